@@ -77,7 +77,7 @@ export async function brokers(context: CommandContext, options: SourceOptions): 
       rows.map((one) => [
         one.nodeId,
         one.draining === true ? `${one.state}, draining` : one.state,
-        one.tenure,
+        one.brokerEpoch,
         one.partitions,
         one.coordinators,
         one.host,

@@ -5,7 +5,7 @@ import { deleteGroupsRequest, deleteGroupsResponse } from "../../lib/protocol/me
 import { offsetDeleteRequest, offsetDeleteResponse } from "../../lib/protocol/messages/offset_delete.ts";
 import { type ClusterClient, Refused } from "../client/cluster_client.ts";
 import { committedOffsets, type DescribedGroup, describeGroup, listGroups } from "../client/groups.ts";
-import { offsetsAt, type PartitionKey, Place } from "../client/partitions.ts";
+import { offsetsAt, type PartitionKey, SpecialTimestamp } from "../client/partitions.ts";
 import type { CommandContext } from "../command_context.ts";
 import { CommandFailure, UsageError } from "../exit.ts";
 import { type ConnectedOptions, counted, say, table, withCluster } from "./connected.ts";
@@ -81,7 +81,7 @@ async function endsOf(client: ClusterClient, keys: readonly PartitionKey[]): Pro
     topics.some(({ name, partitions }) =>
       name === topic && partitions.some(({ partitionIndex }) => partitionIndex === partition)
     );
-  const asked = keys.filter(isThere).map((key) => ({ ...key, timestamp: Place.latest }));
+  const asked = keys.filter(isThere).map((key) => ({ ...key, timestamp: SpecialTimestamp.latest }));
   const ends = asked.length === 0 ? new Map() : await offsetsAt(client, asked);
   return new Map([...ends].map(([key, offset]) => [keyOf(key), offset]));
 }

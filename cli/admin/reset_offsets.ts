@@ -7,7 +7,7 @@ import { ErrorCode } from "../../lib/errors.ts";
 import { offsetCommitRequest, offsetCommitResponse } from "../../lib/protocol/messages/offset_commit.ts";
 import { type ClusterClient, Refused } from "../client/cluster_client.ts";
 import { committedOffsets, describeGroup } from "../client/groups.ts";
-import { offsetsAt, type PartitionKey, Place } from "../client/partitions.ts";
+import { offsetsAt, type PartitionKey, SpecialTimestamp } from "../client/partitions.ts";
 import type { CommandContext } from "../command_context.ts";
 import { CommandFailure, UsageError } from "../exit.ts";
 import { type ConnectedOptions, counted, say, table, withCluster } from "./connected.ts";
@@ -113,7 +113,7 @@ async function plan(
     const found = await offsetsAt(client, asked);
     return asked.map((key) => found.get(key) ?? -1);
   };
-  const [starts, ends] = [await at(Place.earliest), await at(Place.latest)];
+  const [starts, ends] = [await at(SpecialTimestamp.earliest), await at(SpecialTimestamp.latest)];
   const times = target.kind === "time" ? await at(target.ms) : [];
   return keys.map(({ topic, partition }, index) => {
     const currentOffset = committed.get(`${topic}/${partition}`) ?? null;

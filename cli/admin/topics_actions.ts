@@ -7,7 +7,7 @@ import { deleteTopicsRequest, deleteTopicsResponse } from "../../lib/protocol/me
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { Refused, type TopicMetadata } from "../client/cluster_client.ts";
 import { describeConfigs, ResourceType } from "../client/configs.ts";
-import { existingTopics, offsetsAt, partitionsOf, Place } from "../client/partitions.ts";
+import { existingTopics, offsetsAt, partitionsOf, SpecialTimestamp } from "../client/partitions.ts";
 import type { CommandContext } from "../command_context.ts";
 import { CommandFailure, UsageError } from "../exit.ts";
 import { type ConnectedOptions, counted, say, table, withCluster } from "./connected.ts";
@@ -56,7 +56,10 @@ export async function describe(context: CommandContext, names: string[], options
     };
     const described = [];
     for (const topic of topics) {
-      const [starts, ends] = [await offsets(Place.earliest, topic), await offsets(Place.latest, topic)];
+      const [starts, ends] = [
+        await offsets(SpecialTimestamp.earliest, topic),
+        await offsets(SpecialTimestamp.latest, topic),
+      ];
       const [{ configs }] = await describeConfigs(client, [{ type: ResourceType.topic, name: topic.name ?? "" }]);
       const own = configs.filter(({ source }) => source === "topic");
       described.push({

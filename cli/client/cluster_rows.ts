@@ -18,7 +18,7 @@ export interface BrokerRow {
   /** `alive` and `silent` by whether it was seen to renew its session while the command watched. */
   readonly state: "alive" | "silent" | "left";
   readonly draining: boolean | null;
-  readonly tenure: number | null;
+  readonly brokerEpoch: number | null;
   readonly partitions: number;
   readonly coordinators: number | null;
   readonly host: string;

@@ -11,7 +11,7 @@ export interface PartitionKey {
 }
 
 /** Places of a log that are asked for like times. */
-export const Place = { latest: -1, earliest: -2 } as const;
+export const SpecialTimestamp = { latest: -1, earliest: -2 } as const;
 
 /** The offset at a place or time (ms since 1970) of each partition; -1 where nothing is that late. @throws {Refused} */
 export async function offsetsAt<Key extends PartitionKey & { readonly timestamp: number }>(

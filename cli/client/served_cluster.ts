@@ -33,7 +33,7 @@ export async function servedBrokers(client: ClusterClient): Promise<BrokerRow[]>
     nodeId: brokerId,
     state: "alive" as const,
     draining: null,
-    tenure: null,
+    brokerEpoch: null,
     partitions: partitions.filter(({ leader }) => leader === brokerId).length,
     coordinators: null,
     host,

@@ -6,7 +6,7 @@
 import * as z from "zod";
 import { DamagedFileError, readJson, replaceJson } from "../disk/atomic_replace.ts";
 import type { Disk } from "../disk/disk.ts";
-import { listIfThere } from "../disk/list_if_there.ts";
+import { listIfExists } from "../disk/list_if_exists.ts";
 
 const loadSchema = z.looseObject({
   /** Bytes a second that go in and out of `TOPIC/PARTITION`; what is hardly used is left out. */
@@ -37,7 +37,7 @@ export async function writeLoads(disk: Disk, dataFolder: string, nodeId: number,
 /** What all brokers said; what cannot be read is left out. @throws {DiskError} */
 export async function readLoads(disk: Disk, dataFolder: string): Promise<PartitionLoads> {
   const loads = new Map<string, number>();
-  for (const { name } of await listIfThere(disk, folderOf(dataFolder))) {
+  for (const { name } of await listIfExists(disk, folderOf(dataFolder))) {
     if (!/^\d+\.json$/.test(name)) continue;
     for (const [partition, rate] of Object.entries(await readOne(disk, `${folderOf(dataFolder)}/${name}`))) {
       // A partition that moved may be in two of them.

@@ -1,6 +1,6 @@
 /**
  * A lease as a file on the volume: `DATA/__cluster/controller.lease` says who assigns partitions,
- * `DATA/__cluster/brokers/<node id>.json` that a broker is alive, and under which tenure.
+ * `DATA/__cluster/brokers/<node id>.json` that a broker is alive, and under which session.
  *
  * Invariants:
  * - a lease is judged expired only by how long its content has not changed on the observer's own clock, with the duration
@@ -60,11 +60,11 @@ export interface LeaseOptions {
   /** The file. */
   readonly path: string;
   readonly holder: string;
-  /** Unique to this tenure. */
+  /** Unique to this session. */
   readonly incarnation: string;
   readonly process: LeaseRecord["process"];
   readonly durationMs: number;
-  /** The new tenure's epoch is to be no lower than that, whatever the volume knows. */
+  /** The new session's epoch is to be no lower than that, whatever the volume knows. */
   epochFloor?(): number;
   /** What else the file shall say; asked at each renewal. */
   facts?(): Readonly<Record<string, unknown>>;
@@ -123,7 +123,7 @@ export class HeldLease {
     return held;
   }
 
-  /** The epoch of this tenure; higher than any before on this volume. */
+  /** The epoch of this session; higher than any before on this volume. */
   get epoch(): number {
     return this.#lease.epoch;
   }

@@ -10,7 +10,7 @@
 import type { Clock } from "../clock.ts";
 import { DamagedFileError, JsonFile } from "../disk/atomic_replace.ts";
 import { type Disk, DiskError } from "../disk/disk.ts";
-import { listIfThere } from "../disk/list_if_there.ts";
+import { listIfExists } from "../disk/list_if_exists.ts";
 import type { LeaseRecord } from "./lease.ts";
 
 /** One lease, as seen last. */
@@ -47,7 +47,7 @@ export class LeaseWatch<Record extends LeaseRecord> {
   /** Looks at all leases. @throws {DiskError} when they cannot be listed; the view is then as it was */
   async observe(): Promise<void> {
     const { disk, clock, folder } = this.options;
-    const names = (await listIfThere(disk, folder)).map(({ name }) => name)
+    const names = (await listIfExists(disk, folder)).map(({ name }) => name)
       .filter((name) => !name.startsWith(".") && name.endsWith(".json"));
     const records = await Promise.all(names.map((name) => this.#read(name)));
     const nowMs = clock.monotonicMs();

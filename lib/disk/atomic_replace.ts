@@ -8,7 +8,7 @@
 
 import { isTemporaryName } from "../partition_state.ts";
 import { assert } from "../errors.ts";
-import { allEnded } from "./all_ended.ts";
+import { settleAll } from "./settle_all.ts";
 import { type Disk, DiskError } from "./disk.ts";
 
 /** No file system in use takes a longer name, in bytes of UTF-8. */
@@ -56,7 +56,7 @@ export async function replaceFiles(
   assert(files.every(({ path }) => folderOf(path) === folder), "files of several folders cannot be replaced together");
   const replacements = files.map(({ path, bytes }) => ({ path, bytes, temporary: temporaryPath(disk, path) }));
   try {
-    await allEnded([meanwhile(), ...replacements.map(({ temporary, bytes }) => writeSynced(disk, temporary, bytes))]);
+    await settleAll([meanwhile(), ...replacements.map(({ temporary, bytes }) => writeSynced(disk, temporary, bytes))]);
     for (const { temporary, path } of replacements) await disk.rename(temporary, path);
   } catch (error) {
     for (const { temporary } of replacements) await disk.remove(temporary).catch(() => {});

@@ -16,7 +16,7 @@
 
 import { replaceFile } from "../disk/atomic_replace.ts";
 import { type Disk, DiskError, type Entry, type FileHandle } from "../disk/disk.ts";
-import { listAnew } from "../disk/list_anew.ts";
+import { listUncached } from "../disk/list_uncached.ts";
 import { ErrorCode, KafkaError } from "../errors.ts";
 import { concatenate } from "../records/concatenate.ts";
 import { buildBatch, recordsOf } from "../records/record.ts";
@@ -218,7 +218,7 @@ function parseName(name: string): FileName | null {
 
 /** What is in the folder. @throws {KafkaError} NOT_COORDINATOR when a later owner has been here */
 async function survey({ disk, folder, epoch }: JournalOptions) {
-  const files = (await listAnew(disk, folder)).flatMap(({ name }) => parseName(name) ?? []);
+  const files = (await listUncached(disk, folder)).flatMap(({ name }) => parseName(name) ?? []);
   const newest = files.findLast(({ kind }) => kind === "snapshot");
   if (newest !== undefined && newest.epoch > epoch) {
     throw new KafkaError(ErrorCode.NOT_COORDINATOR, `${folder} belongs to epoch ${newest.epoch}`);

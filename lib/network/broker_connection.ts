@@ -19,7 +19,7 @@ interface Waiting {
 }
 
 /** See the file's head. */
-export class ConnectionToBroker {
+export class BrokerConnection {
   readonly #waiting = new Map<number, Waiting>();
   #nextId = 0;
   #sending: Promise<unknown> = Promise.resolve();
@@ -33,7 +33,7 @@ export class ConnectionToBroker {
   static async open(address: { readonly host: string; readonly port: number }, clientId: string) {
     const socket = await Deno.connect({ hostname: address.host, port: address.port });
     socket.setNoDelay(true);
-    return new ConnectionToBroker(socket, clientId);
+    return new BrokerConnection(socket, clientId);
   }
 
   get isClosed(): boolean {

@@ -41,7 +41,7 @@ export interface ControllerFacts {
 }
 
 /** An answer: yes without reasons, no with them. */
-export interface Verdict {
+export interface HealthReport {
   readonly ok: boolean;
   readonly reasons: readonly string[];
 }
@@ -49,16 +49,16 @@ export interface Verdict {
 /** More of them are not listed one by one. */
 const LISTED_PARTITIONS = 10;
 
-function verdict(reasons: readonly (string | null)[]): Verdict {
+function verdict(reasons: readonly (string | null)[]): HealthReport {
   const real = reasons.filter((reason) => reason !== null);
   return { ok: real.length === 0, reasons: real };
 }
 
-export function brokerIsAlive({ superseded }: BrokerFacts): Verdict {
+export function brokerIsAlive({ superseded }: BrokerFacts): HealthReport {
   return verdict([superseded]);
 }
 
-export function brokerIsReady(facts: BrokerFacts): Verdict {
+export function brokerIsReady(facts: BrokerFacts): HealthReport {
   return verdict([
     facts.superseded,
     facts.isStarted ? null : "starting: not all that it needs from the volume is there yet",
@@ -71,7 +71,7 @@ export function brokerIsReady(facts: BrokerFacts): Verdict {
   ]);
 }
 
-export function brokerIsHealthy(facts: BrokerFacts): Verdict {
+export function brokerIsHealthy(facts: BrokerFacts): HealthReport {
   const { stalled } = facts;
   const more = stalled.length - LISTED_PARTITIONS;
   return verdict([
@@ -83,14 +83,14 @@ export function brokerIsHealthy(facts: BrokerFacts): Verdict {
 }
 
 /** A controller that stands by is as ready as the active one. */
-export function controllerIsReady({ isStopping, isPresent }: ControllerFacts): Verdict {
+export function controllerIsReady({ isStopping, isPresent }: ControllerFacts): HealthReport {
   return verdict([
     isStopping ? "stopping" : null,
     isPresent ? null : "the volume does not let it renew its presence",
   ]);
 }
 
-export function controllerIsHealthy(facts: ControllerFacts): Verdict {
+export function controllerIsHealthy(facts: ControllerFacts): HealthReport {
   return verdict([...controllerIsReady(facts).reasons, volumeProblem(facts)]);
 }
 

@@ -56,15 +56,15 @@ export interface EndRequest extends ProducerIdentity {
 }
 
 /** What a request did. `needs-producer-id`: nothing yet; it is to be repeated with a new producer id. */
-export type Outcome =
+export type TransitionOutcome =
   | { readonly kind: "refused"; readonly errorCode: ErrorCode }
   | { readonly kind: "unchanged" }
   | { readonly kind: "changed" }
   | { readonly kind: "needs-producer-id" };
 
-const UNCHANGED: Outcome = { kind: "unchanged" };
-const CHANGED: Outcome = { kind: "changed" };
-const NEEDS_PRODUCER_ID: Outcome = { kind: "needs-producer-id" };
+const UNCHANGED: TransitionOutcome = { kind: "unchanged" };
+const CHANGED: TransitionOutcome = { kind: "changed" };
+const NEEDS_PRODUCER_ID: TransitionOutcome = { kind: "needs-producer-id" };
 
 /** Epochs are int16; the highest one is never told to a producer, so that its last transaction can still be ended. */
 export const LAST_EPOCH = 32766;
@@ -114,7 +114,7 @@ export class Transaction {
    * ongoing one is then to be aborted by {@link fence}, if {@link mayInit} says so.
    * @param freshId a new producer id, or null until one is needed
    */
-  init(request: InitRequest, freshId: number | null, nowMs: number): Outcome {
+  init(request: InitRequest, freshId: number | null, nowMs: number): TransitionOutcome {
     if (!this.mayInit(request)) return refused(ErrorCode.PRODUCER_FENCED);
     switch (this.state) {
       case "Ongoing":
@@ -137,7 +137,7 @@ export class Transaction {
     return this.state !== "Ongoing" && this.#isLast(expected);
   }
 
-  #init({ expected, timeoutMs }: InitRequest, freshId: number | null, nowMs: number): Outcome {
+  #init({ expected, timeoutMs }: InitRequest, freshId: number | null, nowMs: number): TransitionOutcome {
     const isPresent = expected !== null && this.#isPresent(expected);
     // The answer to this very request was lost: the producer has what it asked for.
     if (expected !== null && !isPresent && this.#isLast(expected)) return UNCHANGED;
@@ -162,7 +162,7 @@ export class Transaction {
    * AddPartitionsToTxn, AddOffsetsToTxn, and what adds by itself under the second protocol: begins a transaction where
    * there is none.
    */
-  add(producer: ProducerIdentity, places: readonly TopicPartition[], nowMs: number): Outcome {
+  add(producer: ProducerIdentity, places: readonly TopicPartition[], nowMs: number): TransitionOutcome {
     const refusal = this.#refusalFor(producer);
     if (refusal !== ErrorCode.NONE) return refused(refusal);
     if (this.isPrepared) return refused(ErrorCode.CONCURRENT_TRANSACTIONS);
@@ -193,7 +193,7 @@ export class Transaction {
    * INVALID_TXN_STATE. Under the second protocol aborting nothing raises the epoch all the same.
    * @param freshId a new producer id, or null until one is needed
    */
-  end(request: EndRequest, freshId: number | null, nowMs: number): Outcome {
+  end(request: EndRequest, freshId: number | null, nowMs: number): TransitionOutcome {
     const { commits, protocol } = request;
     const isRepeat = protocol === 2 && this.#isRepeatedEnd(request);
     if (!isRepeat) {
@@ -254,7 +254,7 @@ export class Transaction {
     return this.state !== "Ongoing" && !this.isPrepared && nowMs - this.updatedAtMs >= expirationMs;
   }
 
-  #prepare({ commits, protocol }: EndRequest, freshId: number | null, nowMs: number): Outcome {
+  #prepare({ commits, protocol }: EndRequest, freshId: number | null, nowMs: number): TransitionOutcome {
     if (protocol === 2) {
       if (this.producerEpoch >= LAST_EPOCH) {
         if (freshId === null) return NEEDS_PRODUCER_ID;
@@ -268,7 +268,7 @@ export class Transaction {
     return CHANGED;
   }
 
-  #abortNothing(freshId: number | null, nowMs: number): Outcome {
+  #abortNothing(freshId: number | null, nowMs: number): TransitionOutcome {
     const isUsedUp = this.producerEpoch >= LAST_EPOCH;
     if (isUsedUp && freshId === null) return NEEDS_PRODUCER_ID;
     this.lastProducerEpoch = this.producerEpoch;
@@ -315,6 +315,6 @@ export class Transaction {
   }
 }
 
-function refused(errorCode: ErrorCode): Outcome {
+function refused(errorCode: ErrorCode): TransitionOutcome {
   return { kind: "refused", errorCode };
 }

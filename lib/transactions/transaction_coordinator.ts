@@ -22,10 +22,10 @@ import {
   type EndRequest,
   type InitRequest,
   NO_PRODUCER,
-  type Outcome,
   type ProducerIdentity,
   type TopicPartition,
   Transaction,
+  type TransitionOutcome,
 } from "./transaction.ts";
 import { readTransaction, transactionEntry, transactionRemoval } from "./transaction_store.ts";
 
@@ -39,7 +39,7 @@ export interface TransactionSettings {
 }
 
 /** Where decisions are carried out. */
-export interface Surroundings {
+export interface TransactionEnvironment {
   /** A producer id that nobody has or had; null where none can be had now. */
   newProducerId(): Promise<number | null>;
   /**
@@ -54,7 +54,7 @@ export interface TransactionCoordinatorOptions {
   /** Resolves when the journal's folder is there and nobody else in this process uses it. */
   readonly ready?: Promise<void>;
   readonly clock: Clock;
-  readonly surroundings: Surroundings;
+  readonly surroundings: TransactionEnvironment;
   settings(): TransactionSettings;
   /** Called when the state cannot be read, an entry of it makes no sense, or a decision cannot be carried out yet. */
   onProblem(problem: string, error: unknown): void;
@@ -65,7 +65,7 @@ export interface IdentityReply extends ProducerIdentity {
   readonly errorCode: ErrorCode;
 }
 
-interface Kept {
+interface TransactionEntry {
   readonly transaction: Transaction;
   /** The last saving that is under way; never rejects: the code says how it ended. */
   saving: Promise<ErrorCode> | null;
@@ -93,7 +93,7 @@ const MAX_DELAY_MS = 2 ** 31 - 1;
 export class TransactionCoordinator {
   readonly #options: Omit<TransactionCoordinatorOptions, "journal">;
   readonly #coordinatorEpoch: number;
-  readonly #kept = new Map<string, Kept>();
+  readonly #kept = new Map<string, TransactionEntry>();
   readonly #stopping = new AbortController();
   #journal: Journal | null = null;
   #refusal: ErrorCode = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS;
@@ -259,14 +259,16 @@ export class TransactionCoordinator {
     await this.#journal.append(removals).catch(() => {});
   }
 
-  #refusalFor(transactionalId: string, kept: Kept | undefined): ErrorCode {
+  #refusalFor(transactionalId: string, kept: TransactionEntry | undefined): ErrorCode {
     if (transactionalId === "") return ErrorCode.INVALID_REQUEST;
     if (this.availability !== ErrorCode.NONE) return this.availability;
     return kept === undefined ? ErrorCode.INVALID_PRODUCER_ID_MAPPING : ErrorCode.NONE;
   }
 
   /** Does `attempt`, again with a new producer id where it wants one. */
-  async #withProducerId(attempt: (freshId: number | null) => Outcome): Promise<Outcome | ErrorCode> {
+  async #withProducerId(
+    attempt: (freshId: number | null) => TransitionOutcome,
+  ): Promise<TransitionOutcome | ErrorCode> {
     const outcome = attempt(null);
     if (outcome.kind !== "needs-producer-id") return outcome;
     const freshId = await this.#options.surroundings.newProducerId();
@@ -274,19 +276,25 @@ export class TransactionCoordinator {
     return this.availability || attempt(freshId);
   }
 
-  async #identityReply(kept: Kept): Promise<IdentityReply> {
+  async #identityReply(kept: TransactionEntry): Promise<IdentityReply> {
     const identity = kept.transaction.identity;
     const errorCode = await kept.saving ?? ErrorCode.NONE;
     return errorCode === ErrorCode.NONE ? { errorCode, ...identity } : refusedIdentity(errorCode);
   }
 
-  #keep(transaction: Transaction): Kept {
-    const kept: Kept = { transaction, saving: null, unsaved: new Set(), finishing: null, deadlineMs: Infinity };
+  #keep(transaction: Transaction): TransactionEntry {
+    const kept: TransactionEntry = {
+      transaction,
+      saving: null,
+      unsaved: new Set(),
+      finishing: null,
+      deadlineMs: Infinity,
+    };
     this.#kept.set(transaction.transactionalId, kept);
     return kept;
   }
 
-  #save(kept: Kept): void {
+  #save(kept: TransactionEntry): void {
     if (this.#journal === null) return;
     const saving = this.#journal.append([transactionEntry(kept.transaction)]).then(
       () => ErrorCode.NONE,
@@ -298,7 +306,7 @@ export class TransactionCoordinator {
     });
   }
 
-  async #saveAdded(kept: Kept, places: readonly TopicPartition[]): Promise<ErrorCode> {
+  async #saveAdded(kept: TransactionEntry, places: readonly TopicPartition[]): Promise<ErrorCode> {
     const keys = places.map(keyOf);
     for (const key of keys) kept.unsaved.add(key);
     this.#save(kept);
@@ -307,14 +315,14 @@ export class TransactionCoordinator {
     return errorCode;
   }
 
-  #fence(kept: Kept, successor: ProducerIdentity | null): void {
+  #fence(kept: TransactionEntry, successor: ProducerIdentity | null): void {
     kept.transaction.fence(successor, this.#options.clock.wallMs());
     kept.deadlineMs = Infinity;
     this.#save(kept);
     this.#finish(kept);
   }
 
-  #finish(kept: Kept): void {
+  #finish(kept: TransactionEntry): void {
     const finishing = this.#carryOut(kept).finally(() => {
       if (kept.finishing === finishing) kept.finishing = null;
     });
@@ -322,7 +330,7 @@ export class TransactionCoordinator {
   }
 
   /** Carries a durable decision out, again and again until all of it is done. */
-  async #carryOut(kept: Kept): Promise<void> {
+  async #carryOut(kept: TransactionEntry): Promise<void> {
     if ((await kept.saving ?? ErrorCode.NONE) !== ErrorCode.NONE) return;
     const { clock, surroundings, onProblem } = this.#options;
     const { transaction } = kept;
@@ -399,7 +407,7 @@ export class TransactionCoordinator {
   }
 
   /** Goes on where the last owner was interrupted. */
-  #resume(kept: Kept): void {
+  #resume(kept: TransactionEntry): void {
     const { transaction } = kept;
     if (transaction.isPrepared) return this.#finish(kept);
     if (transaction.state !== "Ongoing") return;
@@ -409,7 +417,7 @@ export class TransactionCoordinator {
   }
 
   /** Sees to it that somebody looks when the transaction has outlived its timeout. */
-  #expect(kept: Kept, deadlineMs: number): void {
+  #expect(kept: TransactionEntry, deadlineMs: number): void {
     kept.deadlineMs = deadlineMs;
     if (deadlineMs < this.#nextLookMs) this.#scheduleLook(deadlineMs);
   }
@@ -445,7 +453,7 @@ export class TransactionCoordinator {
   }
 }
 
-const CONCURRENT: Outcome = { kind: "refused", errorCode: ErrorCode.CONCURRENT_TRANSACTIONS };
+const CONCURRENT: TransitionOutcome = { kind: "refused", errorCode: ErrorCode.CONCURRENT_TRANSACTIONS };
 
 function refusedIdentity(errorCode: ErrorCode): IdentityReply {
   return { errorCode, ...NO_PRODUCER };

@@ -14,17 +14,17 @@ import { type Clock, sleep } from "../clock.ts";
 import { type Disk, DiskError } from "../disk/disk.ts";
 
 /** `"fail"`: kaas must not be run there. `"warn"`: it can be, with the drawback that the finding names. */
-export type Verdict = "pass" | "warn" | "fail" | "not-tested";
+export type CheckVerdict = "pass" | "warn" | "fail" | "not-tested";
 
 /** How a check ended: what was seen, in a sentence, and in numbers for programs. */
-export interface Outcome {
-  readonly verdict: Verdict;
+export interface CheckOutcome {
+  readonly verdict: CheckVerdict;
   readonly finding: string;
   readonly counts?: Readonly<Record<string, number>>;
 }
 
 /** An outcome with its check's name and meaning; part of the JSON that users read, so keys keep their meaning. */
-export interface CheckResult extends Required<Outcome> {
+export interface CheckResult extends Required<CheckOutcome> {
   readonly name: string;
   /** What a failure means (or would mean) for kaas. */
   readonly meaning: string;
@@ -61,7 +61,7 @@ export interface Check {
   /** Part of the whole time that it may take; 0 for one that has a fixed amount of work. */
   readonly share: number;
   /** May throw {@link DiskError}s, which {@link runCheck} turns into a verdict. */
-  run(trial: Trial): Promise<Outcome>;
+  run(trial: Trial): Promise<CheckOutcome>;
 }
 
 /** Runs a check; a file operation that it did not expect to fail is a failure of the check. @throws the abort reason */

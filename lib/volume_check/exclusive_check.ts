@@ -4,7 +4,7 @@
  */
 
 import { DiskError, type FileHandle } from "../disk/disk.ts";
-import { type Check, counted, failureText, type Outcome, throughWhat, type View } from "./check.ts";
+import { type Check, type CheckOutcome, counted, failureText, throughWhat, type View } from "./check.ts";
 
 const LEAST_ROUNDS = 50;
 /** Of each view. */
@@ -28,7 +28,7 @@ export const exclusiveCheck: Check = {
 };
 
 /** One round; null when all is well. `turn` decides who asks first. */
-async function race(views: readonly View[], name: string, turn: number): Promise<Outcome | null> {
+async function race(views: readonly View[], name: string, turn: number): Promise<CheckOutcome | null> {
   const order = views.map((_, at) => (at + turn) % views.length);
   const tries = await Promise.allSettled(
     order.map((at) => views[at].disk.open(`${views[at].folder}/${name}`, "create")),

@@ -4,7 +4,16 @@
 
 import { replaceFile } from "../disk/atomic_replace.ts";
 import type { FileHandle } from "../disk/disk.ts";
-import { type Check, counted, isKind, type Outcome, throughWhat, type Trial, type View, writeNew } from "./check.ts";
+import {
+  type Check,
+  type CheckOutcome,
+  counted,
+  isKind,
+  throughWhat,
+  type Trial,
+  type View,
+  writeNew,
+} from "./check.ts";
 
 const LEAST_SYNCS = 20;
 const MAX_NAME_BYTES = 255;
@@ -75,7 +84,7 @@ export const appendCheck: Check = {
   },
 };
 
-async function sizeFault(handle: FileHandle, expected: number, when: string): Promise<Outcome | null> {
+async function sizeFault(handle: FileHandle, expected: number, when: string): Promise<CheckOutcome | null> {
   const size = await handle.size();
   if (size === expected) return null;
   return { verdict: "fail", finding: `a file has ${size} bytes ${when}, where ${expected} were written` };

@@ -4,7 +4,7 @@
  */
 
 import { DiskError } from "../disk/disk.ts";
-import { failureText, type Trial, type Verdict, type View, writeNew } from "./check.ts";
+import { type CheckVerdict, failureText, type Trial, type View, writeNew } from "./check.ts";
 
 const LEAST_SAMPLES = 20;
 const MAX_SAMPLES = 20_000;
@@ -19,7 +19,7 @@ export interface Latency {
   readonly p50Ms: number | null;
   readonly p99Ms: number | null;
   readonly maxMs: number | null;
-  readonly verdict: Verdict;
+  readonly verdict: CheckVerdict;
   readonly finding: string;
 }
 

@@ -6,7 +6,7 @@
 import { DiskError, type FileHandle } from "../disk/disk.ts";
 import type { LockFinding } from "../disk/machine.ts";
 import { unreachable } from "../errors.ts";
-import { type Check, delayUntil, failureText, isKind, type Outcome, type Trial, writeNew } from "./check.ts";
+import { type Check, type CheckOutcome, delayUntil, failureText, isKind, type Trial, writeNew } from "./check.ts";
 import { contentOf, versionOf } from "./content.ts";
 
 /** Room for one segment of the default size. */
@@ -38,7 +38,7 @@ export const deletionCheck: Check = {
 };
 
 /** Removes a file that `handle` has open, looks at what is left, and closes it. */
-async function removeOpen(trial: Trial, folder: string, handle: FileHandle): Promise<Outcome> {
+async function removeOpen(trial: Trial, folder: string, handle: FileHandle): Promise<CheckOutcome> {
   const { disk } = trial.own;
   const remedy = "kaas closes a file before it removes it, and tries folders that are still busy again later";
   try {

@@ -10,11 +10,11 @@
 import { DiskError } from "../disk/disk.ts";
 import {
   type Check,
+  type CheckOutcome,
   counted,
   delayUntil,
   failureText,
   isKind,
-  type Outcome,
   throughWhat,
   type Trial,
   type View,
@@ -68,7 +68,7 @@ export const renameCheck: Check = {
   },
 };
 
-function outcome(trial: Trial, renames: number, watches: readonly Watch[]): Outcome {
+function outcome(trial: Trial, renames: number, watches: readonly Watch[]): CheckOutcome {
   const reads = watches.reduce((sum, one) => sum + one.reads, 0);
   const staleReads = watches.reduce((sum, one) => sum + one.staleReads, 0);
   const counts = { renames, reads, staleReads };

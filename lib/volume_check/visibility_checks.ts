@@ -10,10 +10,10 @@
 import { replaceFile } from "../disk/atomic_replace.ts";
 import {
   type Check,
+  type CheckOutcome,
   counted,
   delayUntil,
   isKind,
-  type Outcome,
   throughWhat,
   type Trial,
   type View,
@@ -89,7 +89,7 @@ async function names(
   trial: Trial,
   what: string,
   change: (trial: Trial, round: number) => Promise<number | null>,
-): Promise<Outcome> {
+): Promise<CheckOutcome> {
   let [rounds, late, maxDelayMs] = [0, 0, 0];
   while (trial.hasRound(rounds, LEAST_ROUNDS)) {
     const delayMs = await change(trial, ++rounds);
@@ -110,7 +110,7 @@ async function names(
   return { verdict: "warn", finding, counts };
 }
 
-function neverFound({ boundMs }: Trial, what: string): Outcome {
+function neverFound({ boundMs }: Trial, what: string): CheckOutcome {
   return { verdict: "fail", finding: `${what} was not seen through the other view within ${boundMs} ms` };
 }
 

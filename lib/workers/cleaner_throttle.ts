@@ -7,7 +7,7 @@ const LIMIT = 0;
 const IS_SERVING = 1;
 const IS_ENDING = 2;
 
-export class CleaningConditions {
+export class CleanerThrottle {
   readonly #words: Uint32Array<SharedArrayBuffer>;
 
   /** @param memory that of the owner's conditions, in the other thread */

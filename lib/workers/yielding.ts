@@ -1,6 +1,6 @@
 /**
  * Turns for work that one client causes and nobody can interrupt: a batch of 100 KiB may unpack to 128 MiB, and a request
- * may name a hundred of them. Whoever has such work asks for {@link LongWork.turn} before each piece. After a long piece
+ * may name a hundred of them. Whoever has such work asks for {@link Yielder.turn} before each piece. After a long piece
  * everything else has its turn first, sockets included, and of several that wait one goes on at a time.
  */
 import { othersTurn } from "../clock.ts";
@@ -9,13 +9,13 @@ import { othersTurn } from "../clock.ts";
 const LONG_MS = 5;
 
 /** See the file's head. */
-export class LongWork {
+export class Yielder {
   readonly #othersTurn: () => Promise<void>;
   #isOwed = false;
   #last: Promise<void> = Promise.resolve();
 
-  constructor(turn: () => Promise<void> = othersTurn) {
-    this.#othersTurn = turn;
+  constructor(beforeNext: () => Promise<void> = othersTurn) {
+    this.#othersTurn = beforeNext;
   }
 
   /** Null where the next piece may begin at once; else resolves when it may. */
@@ -27,7 +27,7 @@ export class LongWork {
   }
 
   /** Takes note of a piece that took `ms`. */
-  took(ms: number): void {
+  worked(ms: number): void {
     if (ms >= LONG_MS) this.#isOwed = true;
   }
 }
@@ -36,8 +36,8 @@ export class LongWork {
 const AT_ONCE = 1000;
 
 /** The items of one request, in lists inside lists: there may be hundreds of thousands. One for each request. */
-export class RequestItems {
-  readonly #turns = new LongWork();
+export class YieldingItems {
+  readonly #turns = new Yielder();
   #begun = 0;
 
   /** As `Promise.all(items.map(run))`, but others have their turn now and then while the request's items are begun. */
@@ -50,7 +50,7 @@ export class RequestItems {
       this.#begun += some.length;
       if (this.#begun >= AT_ONCE) {
         this.#begun = 0;
-        this.#turns.took(Infinity);
+        this.#turns.worked(Infinity);
       }
       const part = Promise.all(some.map(run));
       // It may fail before it is waited for.

@@ -25,7 +25,7 @@ import {
 } from "./consumer_member.ts";
 import { reconcile } from "./reconciliation.ts";
 import { SubscribedTopics } from "./subscribed_topics.ts";
-import { overlap, type Partitions, samePartitions } from "./topic_partitions.ts";
+import { overlap, samePartitions, type TopicPartitions } from "./topic_partitions.ts";
 import type { TopicView } from "./topic_view.ts";
 
 /** Assignors by the names that members may ask for. */
@@ -203,7 +203,7 @@ export class ConsumerGroupState {
   }
 
   /** Brings a member one step nearer to its target. @param owned what it says it has; null if it does not say */
-  reconcile(member: ConsumerMember, owned: Partitions | null): void {
+  reconcile(member: ConsumerMember, owned: TopicPartitions | null): void {
     const goal = { epoch: this.targetEpoch, partitions: member.target };
     this.setCurrent(
       member,

@@ -1,20 +1,20 @@
 /** Sets of partitions by topic id: what a consumer has, gets, and gives up. A topic without partitions is not in it. */
 
-export type Partitions = ReadonlyMap<string, ReadonlySet<number>>;
+export type TopicPartitions = ReadonlyMap<string, ReadonlySet<number>>;
 
-export const NO_PARTITIONS: Partitions = new Map();
+export const NO_PARTITIONS: TopicPartitions = new Map();
 
-export function countPartitions(partitions: Partitions): number {
+export function countPartitions(partitions: TopicPartitions): number {
   let count = 0;
   for (const { size } of partitions.values()) count += size;
   return count;
 }
 
-export function hasPartition(partitions: Partitions, topicId: string, partition: number): boolean {
+export function hasPartition(partitions: TopicPartitions, topicId: string, partition: number): boolean {
   return partitions.get(topicId)?.has(partition) ?? false;
 }
 
-export function isSubset(part: Partitions, whole: Partitions): boolean {
+export function isSubset(part: TopicPartitions, whole: TopicPartitions): boolean {
   for (const [topicId, indexes] of part) {
     const others = whole.get(topicId);
     if (others === undefined || indexes.size > others.size) return false;
@@ -23,12 +23,12 @@ export function isSubset(part: Partitions, whole: Partitions): boolean {
   return true;
 }
 
-export function samePartitions(a: Partitions, b: Partitions): boolean {
+export function samePartitions(a: TopicPartitions, b: TopicPartitions): boolean {
   return a === b || (a.size === b.size && countPartitions(a) === countPartitions(b) && isSubset(a, b));
 }
 
 /** Whether some partition is in both. */
-export function overlap(a: Partitions, b: Partitions): boolean {
+export function overlap(a: TopicPartitions, b: TopicPartitions): boolean {
   for (const [topicId, indexes] of a) {
     const others = b.get(topicId);
     if (others === undefined) continue;
@@ -48,7 +48,7 @@ export class PartitionsBuilder {
     return this;
   }
 
-  addAll(partitions: Partitions): this {
+  addAll(partitions: TopicPartitions): this {
     for (const [topicId, indexes] of partitions) for (const index of indexes) this.add(topicId, index);
     return this;
   }
@@ -58,18 +58,18 @@ export class PartitionsBuilder {
   }
 
   /** What was gathered; nothing may be added afterwards. */
-  build(): Partitions {
+  build(): TopicPartitions {
     return this.#topics.size === 0 ? NO_PARTITIONS : this.#topics;
   }
 }
 
 /** All partitions that are in one or the other. */
-export function union(a: Partitions, b: Partitions): Partitions {
+export function union(a: TopicPartitions, b: TopicPartitions): TopicPartitions {
   return b.size === 0 ? a : new PartitionsBuilder().addAll(a).addAll(b).build();
 }
 
 /** The partitions of `a` that are not in `b`. */
-export function without(a: Partitions, b: Partitions): Partitions {
+export function without(a: TopicPartitions, b: TopicPartitions): TopicPartitions {
   const rest = new PartitionsBuilder();
   for (const [topicId, indexes] of a) {
     for (const index of indexes) if (!hasPartition(b, topicId, index)) rest.add(topicId, index);

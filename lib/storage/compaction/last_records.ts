@@ -11,7 +11,7 @@ const WORDS_A_PLANE = OFFSETS_A_PIECE / 32;
 const PIECE_BYTES = 2 * WORDS_A_PLANE * 4;
 
 /** What the bits say of a batch: none of its records stays, all do, or it has to be looked into. */
-export type Verdict = "none" | "all" | "look";
+export type KeptRecords = "none" | "all" | "look";
 
 export class LastRecords {
   readonly #pieces = new Map<number, Int32Array<ArrayBuffer>>();
@@ -51,7 +51,7 @@ export class LastRecords {
   }
 
   /** What is known of a batch with `count` records at `first` to `last`. */
-  verdictOn(first: number, last: number, count: number): Verdict {
+  verdictOn(first: number, last: number, count: number): KeptRecords {
     if (first < this.from || last - first >= OFFSETS_A_PIECE) return "look";
     let found = 0;
     for (let offset = first; offset <= last;) {

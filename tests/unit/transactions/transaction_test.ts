@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { ErrorCode } from "../../../lib/errors.ts";
 import {
   LAST_EPOCH,
-  type Outcome,
   type ProducerIdentity,
   Transaction,
   type TransactionProtocol,
+  type TransitionOutcome,
 } from "../../../lib/transactions/transaction.ts";
 
 const ID = 1000;
@@ -25,7 +25,11 @@ function ongoing(epoch = 0): Transaction {
   return transaction;
 }
 
-function init(transaction: Transaction, expected: ProducerIdentity | null, freshId: number | null = null): Outcome {
+function init(
+  transaction: Transaction,
+  expected: ProducerIdentity | null,
+  freshId: number | null = null,
+): TransitionOutcome {
   return transaction.init({ expected, timeoutMs: TIMEOUT_MS }, freshId, 1);
 }
 
@@ -35,11 +39,11 @@ function end(
   commits: boolean,
   protocol: TransactionProtocol,
   { freshId = null as number | null, producerId = ID } = {},
-): Outcome {
+): TransitionOutcome {
   return transaction.end({ producerId, producerEpoch, commits, protocol }, freshId, 9);
 }
 
-function code(outcome: Outcome): ErrorCode | string {
+function code(outcome: TransitionOutcome): ErrorCode | string {
   return outcome.kind === "refused" ? outcome.errorCode : outcome.kind;
 }
 

@@ -1,6 +1,6 @@
 /** What assignors on the server's side have in common (KIP-848). */
 
-import type { Partitions } from "../topic_partitions.ts";
+import type { TopicPartitions } from "../topic_partitions.ts";
 
 export interface AssignorMember {
   readonly memberId: string;
@@ -8,7 +8,7 @@ export interface AssignorMember {
   /** Ids of the topics it consumes, of those that exist, without repetition. Members may share one array. */
   readonly topicIds: readonly string[];
   /** Its part of the last target. */
-  readonly target: Partitions;
+  readonly target: TopicPartitions;
 }
 
 /**
@@ -20,7 +20,7 @@ export interface AssignorMember {
 export type Assignor = (
   members: readonly AssignorMember[],
   partitionCounts: ReadonlyMap<string, number>,
-) => Map<string, Partitions>;
+) => Map<string, TopicPartitions>;
 
 /** Members that consume each topic, in the order of `members`. */
 export function consumersByTopic<M extends AssignorMember>(members: readonly M[]): Map<string, M[]> {

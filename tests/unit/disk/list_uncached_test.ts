@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { listAnew } from "../../../lib/disk/list_anew.ts";
+import { listUncached } from "../../../lib/disk/list_uncached.ts";
 import { realDisk } from "../../../lib/disk/real_disk.ts";
 import { CachingDisk } from "../../simulation/machine/caching_disk.ts";
 import { SimulatedClock } from "../../simulation/machine/simulated_clock.ts";
@@ -13,9 +13,9 @@ Deno.test("listAnew shows what a volume's cache hides, and leaves nothing behind
     // What a crash left of an earlier look.
     await Deno.writeTextFile(`${folder}/.look.writer-1.tmp`, "");
     assert.deepEqual(await disk.list(folder), []);
-    assert.deepEqual((await listAnew(disk, folder)).map(({ name }) => name), ["a"]);
+    assert.deepEqual((await listUncached(disk, folder)).map(({ name }) => name), ["a"]);
     assert.deepEqual([...Deno.readDirSync(folder)].map(({ name }) => name), ["a"]);
-    await assert.rejects(listAnew(disk, `${folder}/none`), { name: "DiskError", kind: "not-found" });
+    await assert.rejects(listUncached(disk, `${folder}/none`), { name: "DiskError", kind: "not-found" });
   } finally {
     await Deno.remove(folder, { recursive: true });
   }

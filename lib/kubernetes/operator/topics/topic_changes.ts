@@ -9,7 +9,7 @@
  * - partitions never become fewer.
  */
 import type { KubeObject } from "../../api.ts";
-import { notReady, statusOf, type Verdict } from "../shared/conditions.ts";
+import { type ConditionStatus, notReady, statusOf } from "../shared/conditions.ts";
 import {
   type DeletionPolicy,
   MANAGED_BY_LABEL,
@@ -39,7 +39,7 @@ export type TopicAction =
 export interface TopicPlan {
   readonly action: TopicAction;
   /** Whether all is well; said when the action has been carried out. */
-  readonly ready: Verdict;
+  readonly ready: ConditionStatus;
   /** The topic's name; null where the resource makes no sense. */
   readonly topicName: string | null;
 }
@@ -67,7 +67,7 @@ export function planTopicResource(input: TopicPlanInput): TopicPlan {
   const { resource, policy, topic, ownId } = input;
   const parsed = parseTopic(resource);
   const topicName = topicNameOf(resource);
-  const plan = (action: TopicAction, ready: Verdict = isReady): TopicPlan => ({ action, ready, topicName });
+  const plan = (action: TopicAction, ready: ConditionStatus = isReady): TopicPlan => ({ action, ready, topicName });
   const hasFinalizer = (resource.metadata.finalizers ?? []).includes(TOPIC_FINALIZER);
   const elder = elderOf(input, topicName);
 
@@ -120,7 +120,12 @@ export function planTopicResource(input: TopicPlanInput): TopicPlan {
   return plan({ kind: "settled" });
 }
 
-const isReady: Verdict = { type: "Ready", status: "True", reason: "Ready", message: "the topic is as it shall be" };
+const isReady: ConditionStatus = {
+  type: "Ready",
+  status: "True",
+  reason: "Ready",
+  message: "the topic is as it shall be",
+};
 
 function deletionPolicyOf({ spec }: KubeObject, policy: TopicPolicy): DeletionPolicy {
   const { deletionPolicy } = (spec ?? {}) as { deletionPolicy?: DeletionPolicy };

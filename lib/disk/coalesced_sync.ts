@@ -6,7 +6,7 @@
 
 import type { Disk } from "./disk.ts";
 
-export class SharedSync {
+export class CoalescedSync {
   #running: Promise<void> = Promise.resolve();
   /** The sync that begins when the running one has ended. */
   #next: Promise<void> | null = null;

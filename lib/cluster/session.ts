@@ -1,4 +1,4 @@
 /** Whether this process may still acknowledge anything (its session with the volume is alive). */
-export interface Tenure {
+export interface Session {
   isValid(): boolean;
 }

@@ -9,7 +9,7 @@ const LOOK = "look";
  * {@link Disk.list} from memory for up to a minute, but ask again after a change of one's own: an empty file comes and goes.
  * @throws {DiskError} `"not-found"` when there is no such folder
  */
-export async function listAnew(disk: Disk, folder: string): Promise<Entry[]> {
+export async function listUncached(disk: Disk, folder: string): Promise<Entry[]> {
   const change = temporaryName(disk, LOOK);
   await (await disk.open(`${folder}/${change}`, "create")).close();
   await removeIfThere(disk, `${folder}/${change}`);

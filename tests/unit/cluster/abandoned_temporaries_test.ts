@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { removeLeftovers } from "../../../lib/cluster/leftovers.ts";
+import { removeAbandonedTemporaries } from "../../../lib/cluster/abandoned_temporaries.ts";
 import { SeededRandom } from "../../simulation/machine/seeded_random.ts";
 import { SimulatedClock } from "../../simulation/machine/simulated_clock.ts";
 import { SimulatedDisk } from "../../simulation/machine/simulated_disk.ts";
@@ -17,9 +17,9 @@ Deno.test("replacements that nobody finished for a day are removed, and nothing 
   clock.advance(24 * 3600 * 1000);
   await make("brokers/.1.json.def-1.tmp");
   clock.advance(1000);
-  await removeLeftovers(disk, clock, FOLDER);
+  await removeAbandonedTemporaries(disk, clock, FOLDER);
   const names = async (folder: string) => (await disk.list(folder)).map(({ name }) => name);
   assert.deepEqual(await names(FOLDER), ["brokers", "cluster.json", "mine.tmp"]);
   assert.deepEqual(await names(`${FOLDER}/brokers`), [".1.json.def-1.tmp", "1.json"]);
-  await removeLeftovers(disk, clock, "/nowhere");
+  await removeAbandonedTemporaries(disk, clock, "/nowhere");
 });

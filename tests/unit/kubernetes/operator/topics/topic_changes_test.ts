@@ -11,7 +11,7 @@ import {
   resourceForTopic,
   resourceNameFor,
   type TopicPlanInput,
-} from "../../../../../lib/kubernetes/operator/topics/topic_plan.ts";
+} from "../../../../../lib/kubernetes/operator/topics/topic_changes.ts";
 
 interface Facts {
   readonly spec?: Record<string, unknown>;

@@ -8,7 +8,7 @@ import { isTemporaryName } from "../partition_state.ts";
 const FORGOTTEN_MS = 24 * 3600 * 1000;
 
 /** Removes them from `folder` and the folders in it. Never throws: what cannot be removed now stays for the next time. */
-export async function removeLeftovers(disk: Disk, clock: Clock, folder: string): Promise<void> {
+export async function removeAbandonedTemporaries(disk: Disk, clock: Clock, folder: string): Promise<void> {
   try {
     const entries = await disk.list(folder);
     for (const { name } of entries.filter(({ isFolder }) => isFolder)) {

@@ -9,7 +9,7 @@ import { type Disk, DiskError } from "../disk/disk.ts";
 const orderSchema = z.looseObject({ partitionTimeoutMs: z.number().positive().optional() });
 
 /** An order's terms. */
-export interface DrainOrder {
+export interface DrainRequest {
   /** How long the broker may take to close one partition before the next ones are no longer held up by it. */
   readonly partitionTimeoutMs?: number | undefined;
 }
@@ -21,8 +21,8 @@ function folderOf(dataFolder: string): string {
 }
 
 /** The orders by node id. One that cannot be understood counts without its terms. @throws {DiskError} */
-export async function readDrainOrders(disk: Disk, dataFolder: string): Promise<ReadonlyMap<number, DrainOrder>> {
-  const orders = new Map<number, DrainOrder>();
+export async function readDrainRequests(disk: Disk, dataFolder: string): Promise<ReadonlyMap<number, DrainRequest>> {
+  const orders = new Map<number, DrainRequest>();
   try {
     for (const { name } of await disk.list(folderOf(dataFolder))) {
       const nodeId = ORDER_NAME.exec(name)?.[1];
@@ -34,7 +34,7 @@ export async function readDrainOrders(disk: Disk, dataFolder: string): Promise<R
   return orders;
 }
 
-async function readOrder(disk: Disk, path: string): Promise<DrainOrder> {
+async function readOrder(disk: Disk, path: string): Promise<DrainRequest> {
   try {
     return await readJson(disk, path, (json) => orderSchema.parse(json)) ?? {};
   } catch (error) {
@@ -44,11 +44,11 @@ async function readOrder(disk: Disk, path: string): Promise<DrainOrder> {
 }
 
 /** Orders that a broker be drained; durable when it resolves. @throws {DiskError} */
-export async function orderDrain(
+export async function requestDrain(
   disk: Disk,
   dataFolder: string,
   nodeId: number,
-  order: DrainOrder = {},
+  order: DrainRequest = {},
 ): Promise<void> {
   await disk.makeFolder(folderOf(dataFolder));
   await disk.syncFolder(`${dataFolder}/__cluster`);

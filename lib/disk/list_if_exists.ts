@@ -2,7 +2,7 @@
 import { type Disk, DiskError, type Entry } from "./disk.ts";
 
 /** The names; none where there is no such folder. @throws {DiskError} */
-export async function listIfThere(disk: Disk, path: string): Promise<readonly Entry[]> {
+export async function listIfExists(disk: Disk, path: string): Promise<readonly Entry[]> {
   try {
     return await disk.list(path);
   } catch (error) {

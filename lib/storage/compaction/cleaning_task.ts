@@ -53,7 +53,7 @@ export interface CleaningFindings {
  * The work of one pass, one call after the other, except for {@link finish}. Rejections: {@link UncleanableError} at damaged
  * segments, {@link DiskError}, and whatever `goOn` throws.
  */
-export interface CleaningWork {
+export interface CleaningTask {
   /** Takes the keys of a dirty segment in. Answers the offset of the first record that found no room; null when all did. */
   gather(segment: SealedSegment): Promise<number | null>;
   /**
@@ -74,8 +74,8 @@ export interface CleaningParts {
 }
 
 /** Where passes have their work done. */
-export interface CleaningPlace {
-  begin(order: CleaningOrder, parts: CleaningParts): CleaningWork;
+export interface CleaningExecutor {
+  begin(order: CleaningOrder, parts: CleaningParts): CleaningTask;
   /** There is nothing to do for now. */
   rest(): void;
   /** There will be nothing to do any more. */
@@ -83,12 +83,16 @@ export interface CleaningPlace {
 }
 
 /** The calling thread as the place. */
-export function cleaningHere(pace: Pace): CleaningPlace {
-  return { begin: (order, parts) => new CleaningHere(order, { ...parts, pace }), rest: () => {}, close: () => {} };
+export function inlineCleaner(pace: Pace): CleaningExecutor {
+  return {
+    begin: (order, parts) => new InlineCleaningTask(order, { ...parts, pace }),
+    rest: () => {},
+    close: () => {},
+  };
 }
 
 /** The work done on the calling thread. */
-export class CleaningHere implements CleaningWork {
+export class InlineCleaningTask implements CleaningTask {
   readonly #order: CleaningOrder;
   readonly #parts: CleaningParts & { readonly pace: Pace };
   readonly #keys: KeyOffsets;

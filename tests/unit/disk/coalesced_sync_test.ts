@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { DiskError } from "../../../lib/disk/disk.ts";
-import { SharedSync } from "../../../lib/disk/shared_sync.ts";
+import { CoalescedSync } from "../../../lib/disk/coalesced_sync.ts";
 
 /** A folder whose syncs end when the test says so. */
 function slowFolder() {
@@ -9,7 +9,7 @@ function slowFolder() {
     syncs.push(Promise.withResolvers<void>());
     return syncs.at(-1)!.promise;
   };
-  return { syncs, shared: new SharedSync({ syncFolder }, "/folder") };
+  return { syncs, shared: new CoalescedSync({ syncFolder }, "/folder") };
 }
 
 /** Everything that can happen without the volume has happened. */

@@ -16,22 +16,22 @@ const addressSchema = z.object({
 const fileSchema = z.looseObject({ version: z.literal(1), addresses: z.array(addressSchema) });
 
 /** Where clients of a listener reach a broker. */
-export type OutsideAddress = Readonly<z.infer<typeof addressSchema>>;
+export type ExternalAddress = Readonly<z.infer<typeof addressSchema>>;
 
 function pathOf(dataFolder: string): string {
   return `${dataFolder}/__cluster/addresses.json`;
 }
 
 /** @throws {DiskError} @throws {DamagedFileError} */
-export async function readOutsideAddresses(disk: Disk, dataFolder: string): Promise<readonly OutsideAddress[]> {
+export async function readExternalAddresses(disk: Disk, dataFolder: string): Promise<readonly ExternalAddress[]> {
   return (await readJson(disk, pathOf(dataFolder), (json) => fileSchema.parse(json)))?.addresses ?? [];
 }
 
 /** Durable when it resolves. @throws {DiskError} */
-export async function writeOutsideAddresses(
+export async function writeExternalAddresses(
   disk: Disk,
   dataFolder: string,
-  addresses: readonly OutsideAddress[],
+  addresses: readonly ExternalAddress[],
 ): Promise<void> {
   await replaceJson(disk, pathOf(dataFolder), { version: 1, addresses });
 }

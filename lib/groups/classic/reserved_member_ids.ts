@@ -4,7 +4,7 @@
 const MAX_IDS = 10_000;
 
 /** See the file's head. */
-export class PendingIds {
+export class ReservedMemberIds {
   readonly #lapses = new Map<string, number>();
 
   get size(): number {
