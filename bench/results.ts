@@ -1,21 +1,21 @@
 /**
- * Measured tables in bench/README.md: each stands between two comments of its name, and is replaced as a whole.
+ * Measured tables in bench/results.md: each stands between two comments of its name, and is replaced as a whole.
  */
 
 import { cpus, totalmem } from "node:os";
 
-const readme = new URL("README.md", import.meta.url).pathname;
+const resultsFile = new URL("results.md", import.meta.url).pathname;
 
-/** Puts a table in place, with when and where it was measured. @throws where the README has no such place */
+/** Puts a table in place, with when and where it was measured. @throws if its markers are missing */
 export async function putResults(name: string, table: string): Promise<void> {
-  const text = await Deno.readTextFile(readme);
+  const text = await Deno.readTextFile(resultsFile);
   const begin = `<!-- ${name} -->\n`;
   const end = `<!-- end of ${name} -->`;
   const from = text.indexOf(begin);
   const to = text.indexOf(end);
-  if (from < 0 || to < from) throw new Error(`${readme} has no place for the results "${name}"`);
+  if (from < 0 || to < from) throw new Error(`${resultsFile} has no place for the results "${name}"`);
   const replaced = `${text.slice(0, from)}${begin}\n${machine()}\n\n${table.trim()}\n\n${text.slice(to)}`;
-  await Deno.writeTextFile(readme, replaced);
+  await Deno.writeTextFile(resultsFile, replaced);
 }
 
 function machine(): string {

@@ -3,7 +3,7 @@
  *
  *     deno task bench [--rounds N] [--warmup N] [--only REGEX] [--relaxed | --transactions] [--write]
  *
- * Prints Markdown; `--write` puts it into bench/README.md as well, with the machine that it was measured on. Every
+ * Prints Markdown; `--write` puts it into bench/results.md as well, with the machine that it was measured on. Every
  * broker, and every folder, is gone when it ends, also after Ctrl-C.
  */
 

@@ -1,6 +1,6 @@
 /**
- * `kaas admin`: look and act from a terminal. Some commands look at what a volume holds and need no broker; the others
- * talk to a running one. Each is in a file of its own, and loads what it does when it runs.
+ * `kaas admin`: the administration commands. Some read the volume directly and need no broker; the others connect to a
+ * running one. Most import their implementation only when they run.
  */
 
 import { Command } from "@commander-js/extra-typings";
@@ -17,7 +17,7 @@ import { inspectPartitionCommand } from "./inspect_partition.ts";
 
 export function adminCommand(context: CommandContext, endWith: EndWith) {
   return new Command("admin")
-    .description("Look at the files of a volume, and act on a running cluster.")
+    .description("Inspect a volume and manage a running cluster.")
     .addCommand(topicsCommand(context))
     .addCommand(groupsCommand(context))
     .addCommand(transactionsCommand(context))

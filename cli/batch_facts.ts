@@ -1,11 +1,10 @@
-/**
- * The header of a batch as one flat object, for people and for JSON.
- */
+/** A batch header as a flat object, for text and JSON output. */
 
 import * as batch from "../lib/records/batch.ts";
+import { compressionName } from "../lib/records/compression.ts";
 import { readEndTransactionMarker } from "../lib/records/control.ts";
 
-/** What a batch's header says; offsets inclusive, times in ms since 1970. */
+/** The fields of a batch header. Offsets are inclusive; timestamps are in ms since 1970. */
 export interface BatchFacts {
   readonly position: number;
   readonly sizeBytes: number;
@@ -27,11 +26,7 @@ export interface BatchFacts {
   readonly marker: "commit" | "abort" | null;
 }
 
-const compressionNames = new Map<number, string>(
-  Object.entries(batch.Compression).map(([name, number]) => [number, name]),
-);
-
-/** The facts of the whole, valid batch in `bytes`, which lies at `position` of its file. */
+/** Reads the header of the complete, valid batch in `bytes`. `position` is its byte position in the file. */
 export function batchFacts(bytes: Uint8Array, position: number): BatchFacts {
   return {
     position,
@@ -43,7 +38,7 @@ export function batchFacts(bytes: Uint8Array, position: number): BatchFacts {
     timestampType: batch.timestampTypeOf(bytes),
     baseTimestamp: batch.baseTimestamp(bytes),
     maxTimestamp: batch.maxTimestamp(bytes),
-    compression: compressionNames.get(batch.compressionOf(bytes)) ?? `unknown (${batch.compressionOf(bytes)})`,
+    compression: compressionName(batch.compressionOf(bytes)) ?? `unknown (${batch.compressionOf(bytes)})`,
     producerId: batch.producerId(bytes),
     producerEpoch: batch.producerEpoch(bytes),
     baseSequence: batch.baseSequence(bytes),

@@ -1,6 +1,6 @@
 /**
- * `kaas broker`: serve Kafka clients until a signal comes. The first SIGTERM or SIGINT stops cleanly: connections are
- * drained, what is acknowledged is durable, every partition is closed; the second ends the process at once.
+ * `kaas broker`: serves Kafka clients until it receives a signal. The first SIGTERM or SIGINT shuts down cleanly: it
+ * drains connections, makes acknowledged records durable and closes every partition. The second exits immediately.
  */
 
 import { Command } from "@commander-js/extra-typings";
@@ -14,18 +14,18 @@ import { ownNames } from "./setting_names.ts";
 import { gatherSettings, withSettingOptions } from "./start_options.ts";
 import { version } from "./version.ts";
 
-/** The command, which tells `endWith` when the broker did not stop cleanly. */
+/** Creates the command. It calls `endWith` if the broker does not stop cleanly. */
 export function brokerCommand(context: CommandContext, endWith: EndWith) {
   const command = new Command("broker")
-    .description("Serve Kafka clients. Alone, one broker is a complete system.")
+    .description("Serve Kafka clients. A single broker is a complete system.")
     .usage("[--data DIR] [--listen [NAME=]HOST:PORT]... [--set NAME=VALUE]...");
   return withSettingOptions(command, ownNames)
     .addHelpText(
       "after",
       `
-A setting is taken from the first place that has it: flag, environment, file, default. In the environment,
+Settings are read in this order of precedence: flag, environment, file, default. In the environment,
 log.retention.ms is KAAS_LOG_RETENTION_MS; in a file it is log.retention.ms: 60000, flat or nested.
-SIGTERM or SIGINT stops the broker cleanly, a second one at once.`,
+SIGTERM or SIGINT stops the broker cleanly; a second signal exits immediately.`,
     )
     .action(async (flags: Record<string, unknown>) => {
       const settings = await gatherSettings(flags, context);
@@ -34,7 +34,7 @@ SIGTERM or SIGINT stops the broker cleanly, a second one at once.`,
     });
 }
 
-/** Starts the broker and serves until it is told to stop. Resolves to whether it stopped cleanly. */
+/** Runs the broker until it receives a stop signal or is superseded. Returns whether it stopped cleanly. */
 async function serve(settings: StartSettings, context: CommandContext): Promise<boolean> {
   const { terminal, nextStopSignal, giveUp, reportUnhandled } = context;
   const logger = createLogger({
@@ -58,14 +58,14 @@ async function serve(settings: StartSettings, context: CommandContext): Promise<
   const superseded = broker.superseded.then((reason) => ({ reason }));
   const ending = await Promise.race([stopSignal.then((signal) => ({ signal })), superseded]);
   if ("reason" in ending) {
-    logger.error("stopping: this broker may not acknowledge anything any more", ending);
+    logger.error("stopping: this broker was superseded and must not acknowledge writes", ending);
     return false;
   }
   logger.info("stopping", ending);
   try {
     await broker.stop();
   } catch (error) {
-    logger.error("stopped with a failure", { error });
+    logger.error("shutdown failed", { error });
     return false;
   }
   logger.info("stopped");
@@ -73,7 +73,7 @@ async function serve(settings: StartSettings, context: CommandContext): Promise<
 }
 
 function sayStarted(broker: RunningBroker, settings: StartSettings, logger: Logger): void {
-  logger.info("kaas broker serves", {
+  logger.info("kaas broker started", {
     version,
     nodeId: broker.nodeId,
     listeners: broker.listeners.map(({ name, host, port }) =>

@@ -1,6 +1,6 @@
 /**
- * `kaas admin check-volume`: whether a volume keeps what kaas needs of it, and how fast it is. Brokers may run meanwhile;
- * everything happens in a folder of its own, which is removed in the end, after Ctrl-C too.
+ * `kaas admin check-volume`: tests whether a volume gives the guarantees that kaas needs, and measures its latency.
+ * Safe while brokers run: it works in a temporary folder, which is removed at the end, even after Ctrl-C.
  */
 
 import { Command } from "@commander-js/extra-typings";
@@ -19,17 +19,17 @@ const DEFAULT_SECONDS = 10;
 
 export function checkVolumeCommand(context: CommandContext, endWith: EndWith) {
   return new Command("check-volume")
-    .description("Try out whether a volume keeps what kaas needs of it, and how fast it is.")
+    .description("Test whether a volume meets kaas's requirements, and measure its latency.")
     .argument("<DIR>", "an existing folder on the volume, such as the data folder")
     .option("--second-mount <DIR2>", "the same folder through another mount of the volume, with a cache of its own")
-    .option("--seconds <N>", "about how long it may take", integerFrom(1), DEFAULT_SECONDS)
+    .option("--seconds <N>", "approximate run time", integerFrom(1), DEFAULT_SECONDS)
     .option("--json", "print one JSON object instead of tables")
     .addHelpText(
       "after",
       `
-Without --second-mount it is tested what this machine sees, not what others do. Linux gives several mounts of one NFS
+Without --second-mount visibility from other machines is not tested. Linux gives several mounts of one NFS
 export a single cache unless they are mounted with nosharecache.
-Works in a folder of its own in DIR and removes it. Exits with 1 when the volume must not be used.`,
+Works in a temporary folder in DIR and removes it. Exits with 1 when the volume must not be used.`,
     )
     .action(async (folder, options) => {
       const { terminal, giveUp } = context;
@@ -45,7 +45,7 @@ Works in a folder of its own in DIR and removes it. Exits with 1 when the volume
       } else {
         sayText(terminal, report);
       }
-      if (report.leftover !== null) terminal.err(`could not be removed, please do: ${report.leftover}\n`);
+      if (report.leftover !== null) terminal.err(`cleanup failed, please remove manually: ${report.leftover}\n`);
       if (!report.usable) endWith(exitCode.failure);
     });
 }
@@ -63,10 +63,10 @@ async function check(
   const { checkVolume, DEFAULT_BOUND_MS, OtherVolumeError } = await import("../lib/volume_check/run.ts");
   const stop = new AbortController();
   void nextStopSignal().then((signal) => {
-    terminal.err(`${signal}: removing what was made; a second one ends at once\n`);
+    terminal.err(`${signal}: removing test files; a second signal exits immediately\n`);
     stop.abort(new CommandFailure(`stopped by ${signal}`));
   });
-  // The clock's timers keep no process alive, and there are moments in which nothing else does.
+  // The clock's timers do not keep the process alive, and at times nothing else does.
   const alive = setInterval(() => {}, 60_000);
   const progress = (name: string) => void (terminal.errIsTerminal && terminal.err(`\r\x1b[K${name}`));
   try {
@@ -90,20 +90,20 @@ async function check(
   }
 }
 
-/** What the system tells mounts apart by; two paths of one device share one cache. @throws {CommandFailure} */
+/** Returns the device id of a folder. Paths on the same device share a cache. @throws {CommandFailure} */
 async function deviceOf(folder: string): Promise<number> {
   let found: Deno.FileInfo;
   try {
     found = await Deno.stat(folder);
   } catch (error) {
     if (error instanceof Deno.errors.NotFound) throw new CommandFailure(`there is no folder ${folder}`);
-    throw new CommandFailure(`cannot look at ${folder}: ${error instanceof Error ? error.message : error}`);
+    throw new CommandFailure(`cannot stat ${folder}: ${error instanceof Error ? error.message : error}`);
   }
   if (!found.isDirectory) throw new CommandFailure(`${folder} is not a folder`);
   return found.dev;
 }
 
-/** Without the slash at its end. */
+/** Strips trailing slashes. */
 function plain(folder: string): string {
   return folder.replace(/(.)\/+$/, "$1");
 }
@@ -137,14 +137,14 @@ function sayText(terminal: Terminal, report: VolumeReport): void {
   }
   const failed = checks.filter((one) => one.verdict === "fail");
   if (failed.length > 0) {
-    terminal.out(`\nwhat that means\n${failed.map((one) => `  ${one.name}: ${one.meaning}\n`).join("")}`);
+    terminal.out(`\nconsequences\n${failed.map((one) => `  ${one.name}: ${one.meaning}\n`).join("")}`);
   }
   terminal.out(`\n${report.verdict}\n`);
 }
 
 function secondMountText({ secondMount, twoMounts }: VolumeReport): string {
-  if (secondMount === null) return "none given: what other machines see is not tested";
-  return twoMounts ? secondMount : `${secondMount}, which is the same mount to this machine: it counts as one`;
+  if (secondMount === null) return "none given: visibility from other machines is not tested";
+  return twoMounts ? secondMount : `${secondMount}, which shares the first mount's cache: it counts as one`;
 }
 
 function verdictText(verdict: VolumeReport["checks"][number]["verdict"]): string {

@@ -1,25 +1,25 @@
 /**
- * A YAML file of settings: a tree whose paths, joined by dots, are names of settings. So `log.retention.ms: 1000`,
- * `log: { retention: { ms: 1000 } }` and `log-retention-ms: 1000` say the same. A value is a scalar or a list of scalars;
- * scalars are taken as written in the file, so that no number loses digits on its way.
+ * Parses a YAML settings file. Nested keys are joined with dots, so `log.retention.ms: 1000`, `log: { retention: { ms:
+ * 1000 } }` and `log-retention-ms: 1000` are equivalent. A value is a scalar or a list of scalars. Scalars keep their
+ * source text, so that numbers do not lose precision.
  */
 
 import { isAlias, isMap, isScalar, isSeq, LineCounter, type Node, parseDocument } from "yaml";
 
-/** One setting as it stands in some place; `where` names the place for people. */
+/** A setting as given in one source. `where` names the source in messages. */
 export interface GivenSetting {
   readonly name: string;
   readonly values: readonly string[];
   readonly where: string;
 }
 
-/** Settings of one place, and everything about it that cannot be right. */
+/** The settings of one source, and the problems found in it. */
 export interface GivenSettings {
   readonly settings: readonly GivenSetting[];
   readonly problems: readonly string[];
 }
 
-/** Reads the text of the file at `path` (used in messages only). Never throws. */
+/** Parses the text of a settings file. `path` is used only in messages. Never throws. */
 export function readConfigFile(path: string, text: string): GivenSettings {
   const lines = new LineCounter();
   const document = parseDocument(text, { lineCounter: lines, prettyErrors: false, merge: true });
@@ -56,12 +56,12 @@ export function readConfigFile(path: string, text: string): GivenSettings {
   const root = document.contents;
   if (isMap(root)) visitMap("", root.items);
   else if (root !== null && !(isScalar(root) && root.value === null)) {
-    problems.push(`${at(root.range?.[0])}: expected settings as NAME: VALUE, one a line`);
+    problems.push(`${at(root.range?.[0])}: expected settings as NAME: VALUE, one per line`);
   }
   return { settings, problems };
 }
 
-/** A scalar as it is written; `null` for anything else, and for a value that is left out. */
+/** Returns the source text of a scalar; `null` for other nodes and for a missing value. */
 function scalarText(node: unknown): string | null {
   if (!isScalar(node) || node.value === null) return null;
   if (typeof node.value === "string") return node.value;

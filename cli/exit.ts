@@ -1,11 +1,9 @@
-/**
- * How a command ends: 0 done, 1 it failed, 2 it was called in a way that cannot work.
- */
+/** Exit codes: 0 success, 1 failure, 2 usage error. */
 
 export const exitCode = { ok: 0, failure: 1, usage: 2 } as const;
 export type ExitCode = (typeof exitCode)[keyof typeof exitCode];
 
-/** The command was called wrongly; each line says what is wrong, where, and what would be right. */
+/** Invalid usage. Each line gives a problem, its source and the expected input. */
 export class UsageError extends Error {
   override readonly name = "UsageError";
 
@@ -14,7 +12,7 @@ export class UsageError extends Error {
   }
 }
 
-/** The command did what it could and failed; the message says at what. */
+/** An expected failure of a command. The message is shown to the user. */
 export class CommandFailure extends Error {
   override readonly name = "CommandFailure";
 }

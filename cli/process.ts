@@ -1,8 +1,8 @@
 /**
- * The process around a command: its arguments, environment, rights and signals.
+ * Connects a command to the process: arguments, environment, permissions and signals.
  *
- * The environment is read once, here: names of variables can only be listed with the right to read them all, and an
- * unknown one must be found. Commands give that right up before they do anything long.
+ * The environment is read once, here. Detecting unknown variables means listing them, which needs full env permission.
+ * Commands revoke that permission before any long-running work.
  */
 
 import type { CommandContext } from "./command_context.ts";

@@ -1,6 +1,6 @@
 /**
- * A progress bar on stderr, for work that takes long: drawn only on a terminal, at most some times a second, and wiped
- * away at the end, so that neither files nor results ever hold one.
+ * A progress bar on stderr. It is drawn only on a terminal, at a limited rate, and erased at the end, so it never
+ * appears in files or results.
  */
 
 import type { Clock } from "../lib/clock.ts";
@@ -17,7 +17,7 @@ export class ProgressBar {
   #drawnAtMs: number;
   #drawn = false;
 
-  /** `total` is the work in any unit; nothing is drawn before some of it took a while. */
+  /** `total` is the amount of work, in any unit. Nothing is drawn during the first `REDRAW_MS`. */
   constructor(terminal: Terminal, clock: Pick<Clock, "monotonicMs">, total: number) {
     this.#terminal = terminal;
     this.#clock = clock;
@@ -25,7 +25,7 @@ export class ProgressBar {
     this.#drawnAtMs = clock.monotonicMs();
   }
 
-  /** Notes that `amount` more is done; `label` says what is worked on. */
+  /** Adds `amount` to the progress. `label` names the current item. */
   advance(amount: number, label: string): void {
     this.#done += amount;
     if (!this.#terminal.errIsTerminal) return;
@@ -39,7 +39,7 @@ export class ProgressBar {
     this.#terminal.err(`\r\x1b[2K${bar} ${String(Math.floor(share * 100)).padStart(3)} %  ${label}`);
   }
 
-  /** Wipes the bar away. */
+  /** Erases the bar. */
   end(): void {
     if (this.#drawn) this.#terminal.err("\r\x1b[2K");
   }

@@ -1,7 +1,4 @@
-/**
- * The flags that commands which run for long have in common: every setting can be given by each of them, as a flag, in
- * the environment or in a file.
- */
+/** Flags shared by the long-running commands. Any setting can be given as a flag, in the environment or in a file. */
 
 import { type Command, Option } from "@commander-js/extra-typings";
 import { errorText } from "../lib/observability/logger.ts";
@@ -11,7 +8,7 @@ import type { GivenSettings } from "./config_file.ts";
 import { UsageError } from "./exit.ts";
 import { environmentName, type OwnName, ownNames } from "./setting_names.ts";
 
-/** The command with flags for these of kaas's own names, and for any setting. */
+/** Adds a flag for each of these short names, plus `--set` and `--config`. */
 export function withSettingOptions<C extends Command>(command: C, names: readonly OwnName[]): C {
   for (const own of names) command.addOption(optionOf(own));
   command
@@ -35,7 +32,10 @@ function collect(value: string, previous: unknown): string[] {
   return [...(Array.isArray(previous) ? previous : []), value];
 }
 
-/** All settings from all places, by the flags that {@link withSettingOptions} made. @throws {UsageError} with everything that is wrong with them */
+/**
+ * Resolves the settings from all sources, given the flags added by {@link withSettingOptions}.
+ * @throws {UsageError} listing all problems
+ */
 export async function gatherSettings(
   flags: Readonly<Record<string, unknown>>,
   context: CommandContext,
@@ -62,7 +62,7 @@ async function readConfig(path: string, byFlag: boolean, context: CommandContext
   } catch (error) {
     throw new UsageError([`${byFlag ? "--config" : "KAAS_CONFIG"}: cannot read ${path}: ${errorText(error)}`]);
   }
-  // Only those who have a file wait for the YAML parser.
+  // Load the YAML parser only if there is a file.
   const { readConfigFile } = await import("./config_file.ts");
   return readConfigFile(path, text);
 }

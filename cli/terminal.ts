@@ -1,17 +1,15 @@
-/**
- * Where commands write: results to `out`, everything said about them to `err`. Handed in, so that tests can read it.
- */
+/** Command output: results go to `out`, diagnostics to `err`. Injected, so that tests can capture it. */
 
-/** The two outputs of a command. Writing never throws: a reader that went away ends nothing but the reading. */
+/** The two output streams of a command. Writes never throw; output to a closed pipe is dropped. */
 export interface Terminal {
   readonly out: (text: string) => void;
   readonly err: (text: string) => void;
-  /** Whether a person reads the output (else a program does). */
+  /** Whether the stream is a terminal. */
   readonly outIsTerminal: boolean;
   readonly errIsTerminal: boolean;
 }
 
-/** This process's own stdout and stderr. */
+/** Returns the stdout and stderr of this process. */
 export function processTerminal(): Terminal {
   return {
     out: writer(Deno.stdout),

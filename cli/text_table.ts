@@ -1,14 +1,12 @@
-/**
- * Columns of text for people: each as wide as its widest cell, numbers to the right.
- */
+/** Plain-text tables. Each column is as wide as its widest cell. */
 
-/** One column: its title, and to which side its cells go. */
+/** A column's title and alignment. */
 export interface Column {
   readonly title: string;
   readonly align: "left" | "right";
 }
 
-/** The rows under their titles, one line each, without blanks at the ends of lines. */
+/** Formats a header line and one line per row, without trailing spaces. */
 export function textTable(columns: readonly Column[], rows: readonly (readonly string[])[]): string {
   const lines = [columns.map((column) => column.title), ...rows];
   const widths = columns.map((_, at) => Math.max(...lines.map((line) => line[at].length)));
@@ -20,7 +18,7 @@ export function textTable(columns: readonly Column[], rows: readonly (readonly s
   }).join("");
 }
 
-/** A size for people: `512 B`, `1.5 KiB`, `20 MiB`. */
+/** Formats a size: `512 B`, `1.5 KiB`, `20 MiB`. */
 export function sizeText(bytes: number): string {
   const units = ["B", "KiB", "MiB", "GiB", "TiB"];
   let value = bytes;

@@ -1,4 +1,4 @@
-/** The version of this kaas, from the one place that states it. */
+/** The kaas version, from deno.json. */
 import manifest from "../deno.json" with { type: "json" };
 
 export const version: string = manifest.version;

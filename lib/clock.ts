@@ -1,27 +1,25 @@
-/**
- * Time and chance as values that are handed in, so that tests and simulations own both. Imports nothing.
- */
+/** Injectable time and randomness, so that tests and simulations control both. Imports nothing. */
 
 /** A pending timer; cancelling one that has fired is harmless. */
 export interface Timer {
   cancel(): void;
 }
 
-/** Where all time comes from. */
+/** The source of all time. */
 export interface Clock {
-  /** Wall-clock time in ms since 1970; may jump. For time stamps only. */
+  /** Returns wall-clock time in ms since 1970; may jump. For timestamps only. */
   wallMs(): number;
-  /** Monotonic time in ms since an arbitrary start; may stand still while the machine sleeps. */
+  /** Returns monotonic time in ms since an arbitrary start; may pause while the machine is suspended. */
   monotonicMs(): number;
   /** Calls `fire` once after `delayMs`. The timer does not keep the process alive. */
   schedule(delayMs: number, fire: () => void): Timer;
 }
 
-/** Where all chance comes from. */
+/** The source of all randomness. */
 export interface Random {
-  /** A number in [0, 1). */
+  /** Returns a number in [0, 1). */
   next(): number;
-  /** A random (version 4) UUID in canonical form. */
+  /** Returns a random (version 4) UUID in canonical form. */
   uuid(): string;
 }
 
@@ -41,12 +39,44 @@ export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
   });
 }
 
-/** The runtime looks at its sockets once in 61 turns of the event loop that all have something to do. */
+/**
+ * Calls `run` repeatedly until the timer is cancelled. Each interval starts when the previous run has finished, so runs
+ * never overlap. A function for `intervalMs` is evaluated before every wait.
+ */
+export function repeat(clock: Clock, intervalMs: number | (() => number), run: () => unknown): Timer {
+  let timer: Timer;
+  let isCancelled = false;
+  const schedule = () => {
+    if (isCancelled) return;
+    timer = clock.schedule(typeof intervalMs === "number" ? intervalMs : intervalMs(), () => {
+      const running = run();
+      if (running instanceof Promise) void running.finally(schedule);
+      else schedule();
+    });
+  };
+  schedule();
+  return {
+    cancel() {
+      isCancelled = true;
+      timer.cancel();
+    },
+  };
+}
+
+/** Resolves to whether `work` finishes within `timeoutMs`; rejects if it fails in that time. The work is not stopped. */
+export function finishesWithin(clock: Clock, timeoutMs: number, work: Promise<unknown>): Promise<boolean> {
+  return new Promise((resolve, reject) => {
+    const timer = clock.schedule(Math.max(timeoutMs, 0), () => resolve(false));
+    work.finally(() => timer.cancel()).then(() => resolve(true), reject);
+  });
+}
+
+/** While the event loop is busy, the runtime polls its sockets only once every 61 iterations. */
 const TURNS_A_LOOK = 64;
 
 /**
- * Resolves when what was ready has had its turn, and what has come on sockets too: in a fraction of the 2 ms that the
- * shortest timer takes. For long work that has the process to itself.
+ * Yields to the event loop until ready tasks and socket events have run. Takes a fraction of the 2 ms of the shortest
+ * timer. For long work that would otherwise block the process.
  */
 export async function othersTurn(): Promise<void> {
   for (let turn = 0; turn < TURNS_A_LOOK; turn++) await new Promise<void>((resolve) => setImmediate(resolve));

@@ -1,38 +1,35 @@
 /**
- * What a partition is, from nothing but the names and sizes of the files in its folder. Pure; opens nothing, imports
- * nothing. Broker, controller and admin all read a partition by these rules.
+ * Derives a partition's state from the names and sizes of the files in its folder. Pure: opens nothing and imports
+ * nothing. Broker, controller and admin all use these rules.
  *
- *     <leader epoch, 8 hex>-<base offset, 20 decimal>.log   record batches; .index .timeindex .txnindex of the same stem
- *     <stem>.log.cut-<leader epoch>                         what a takeover cut off and kept aside
+ *     <leader epoch, 8 hex>-<base offset, 20 decimal>.log   record batches; .index .timeindex .txnindex share the stem
+ *     <stem>.log.cut-<leader epoch>                         a tail that a takeover truncated and saved
  *     manifest.json  producer-state.snapshot  recovery-checkpoint.json  cleaner-checkpoint.json
- *     .<name>.<writer>-<n>.tmp                              a replacement that was being written
+ *     .<name>.<writer>-<n>.tmp                              temporary file of an atomic replace
  *
- * Names are taken strictly: anything else is foreign, reported and never guessed at.
+ * Names are parsed strictly. Any other name is reported as foreign.
  *
- * Rules, in which lie the invariants of the live segments (in order: base offsets rise strictly, epochs never fall):
- * - a segment whose base offset is at or past that of a segment with a higher epoch is dead: a deposed leader made it,
- *   or it was empty when it was replaced;
- * - a live segment ends where the next live one begins. What it holds at or past that offset does not count.
+ * Two rules ensure that, across live segments, base offsets strictly increase and epochs never decrease:
+ * - A segment is dead if its base offset is at or past that of a segment with a higher epoch. Either a deposed leader
+ *   created it, or it was empty when it was replaced.
+ * - A live segment ends where the next live one starts. Its records at or past that offset are ignored.
  */
 
-/** Leader epochs travel as int32. */
+/** Leader epochs are int32 on the wire. */
 const MAX_EPOCH = 0x7fff_ffff;
 
 /** The file kinds that a segment has. */
-export const SEGMENT_SUFFIXES = ["log", "index", "timeindex", "txnindex"] as const;
+const SEGMENT_SUFFIXES = ["log", "index", "timeindex", "txnindex"] as const;
 export type SegmentSuffix = (typeof SEGMENT_SUFFIXES)[number];
 
 /** Names of the small state files beside the segments. */
-export const SIDE_FILES = [
+const SIDE_FILES = [
   "manifest.json",
   "producer-state.snapshot",
   "recovery-checkpoint.json",
   "cleaner-checkpoint.json",
 ] as const;
 export type SideFileName = (typeof SIDE_FILES)[number];
-
-/** Bytes of one entry of an index file; such a file holds whole entries only. */
-export const INDEX_ENTRY_BYTES = { index: 8, timeindex: 12 } as const;
 
 /** A segment's identity. */
 export interface SegmentName {
@@ -51,12 +48,12 @@ export interface SegmentState extends SegmentName {
   /** Name of its files without the suffix. */
   readonly stem: string;
   readonly live: boolean;
-  /** Exclusive: where the next live segment begins; null for the last one, which ends where its batches do. */
+  /** Exclusive: the base offset of the next live segment. Null for the last one, which ends with its last batch. */
   readonly endOffset: number | null;
-  /** What ends it: the next segment of its own leader, or the first of a later one; null for the last and the dead. */
+  /** Whether the next segment is from the same leader or a later one. Null for the last and for dead segments. */
   readonly endedBy: "roll" | "takeover" | null;
   readonly logBytes: number;
-  /** Null where there is no such file. */
+  /** Null if the file does not exist. */
   readonly indexBytes: number | null;
   readonly timeIndexBytes: number | null;
   readonly abortedIndexBytes: number | null;
@@ -70,24 +67,24 @@ export interface PartitionState {
   readonly live: readonly SegmentState[];
   /** Highest epoch of any segment; −1 when there is none. The manifest may know a higher one. */
   readonly epoch: number;
-  /** The small state files that are there. */
+  /** The side files that exist. */
   readonly sideFiles: readonly NamedFile[];
   /** Index files without a .log file. */
   readonly orphans: readonly NamedFile[];
-  /** What takeovers kept aside. */
+  /** Tails that takeovers truncated and saved. */
   readonly cutAside: readonly NamedFile[];
-  /** Replacements that were never finished, or are being written now. */
+  /** Temporary files, abandoned or still being written. */
   readonly temporaries: readonly NamedFile[];
-  /** Names that are none of kaas's. */
+  /** Names that kaas does not use. */
   readonly foreign: readonly string[];
 }
 
-/** The common part of a segment's file names. */
+/** Returns the common part of a segment's file names. */
 export function segmentStem(epoch: number, baseOffset: number): string {
   return `${epoch.toString(16).padStart(8, "0")}-${baseOffset.toString().padStart(20, "0")}`;
 }
 
-/** The segment and kind that a file name stands for; null for any other name. */
+/** Parses a segment file name. Returns null for any other name. */
 export function parseSegmentFileName(name: string): (SegmentName & { readonly suffix: SegmentSuffix }) | null {
   const match = /^([0-9a-f]{8})-([0-9]{20})\.(log|index|timeindex|txnindex)$/.exec(name);
   if (match === null) return null;
@@ -97,17 +94,17 @@ export function parseSegmentFileName(name: string): (SegmentName & { readonly su
   return { epoch, baseOffset, suffix: match[3] as SegmentSuffix };
 }
 
-/** Whether a name is that of a replacement under way, or of one that a crash left unfinished. */
+/** Returns whether this is the name of a temporary file, in use or left by a crash. */
 export function isTemporaryName(name: string): boolean {
   return /^\..*\.[0-9a-zA-Z]+-[0-9a-z]+\.tmp$/.test(name);
 }
 
-/** The name that a takeover keeps the cut part of a segment under. */
+/** Returns the name under which a takeover saves the truncated tail of a segment. */
 export function cutAsideName(logFileName: string, leaderEpoch: number): string {
   return `${logFileName}.cut-${leaderEpoch}`;
 }
 
-/** Reads a partition's state off its folder's files, given in any order. */
+/** Derives a partition's state from the files of its folder, given in any order. */
 export function partitionStateOf(files: Iterable<NamedFile>): PartitionState {
   const bySegment = new Map<string, SegmentFiles>();
   const kept = { sideFiles: [] as NamedFile[], cutAside: [] as NamedFile[], temporaries: [] as NamedFile[] };
@@ -145,11 +142,11 @@ interface SegmentFiles {
   readonly files: Map<SegmentSuffix, NamedFile>;
 }
 
-/** Sorts segments and decides which are live: those in front of which no higher epoch begins. */
+/** Sorts segments and decides which are live: those with no higher epoch at or before their base offset. */
 function judge(found: SegmentFiles[]): SegmentState[] {
   found.sort((a, b) => a.name.baseOffset - b.name.baseOffset || a.name.epoch - b.name.epoch);
   const dead = new Set<SegmentFiles>();
-  let highest = -1; // epoch of the segments in front
+  let highest = -1; // among the preceding segments
   for (let i = 0; i < found.length; i++) {
     const { epoch, baseOffset } = found[i].name;
     const replaced = found[i + 1]?.name.baseOffset === baseOffset;
@@ -191,7 +188,7 @@ function byName(a: NamedFile, b: NamedFile): number {
   return a.name < b.name ? -1 : a.name > b.name ? 1 : 0;
 }
 
-/** The topic and partition of `topic/partition`, read from the right (a topic may hold slashes); null for other text. */
+/** Parses `topic/partition` from the right, since a topic may contain slashes. Returns null for other text. */
 export function parsePartitionKey(key: string): { readonly topic: string; readonly partition: number } | null {
   const match = /^(.+)\/(0|[1-9][0-9]{0,9})$/s.exec(key);
   if (match === null) return null;

@@ -32,10 +32,13 @@ interface Counts {
 async function main(args: readonly string[]): Promise<number> {
   const paths = args.filter((arg) => arg.startsWith("tests/") || arg.startsWith("./tests/"));
   const flags = args.filter((arg) => !paths.includes(arg));
-  const runs = paths.length > 0 ? [paths] : groups.map((group) => group.filter(hasTests));
+  const runs = paths.length > 0 ? [paths] : groups;
   const total: Counts = { passed: 0, failed: 0, skipped: 0 };
   for (const run of runs) {
-    if (run.length === 0) continue;
+    for (const folder of paths.length > 0 ? [] : run.filter((folder) => !hasTests(folder))) {
+      console.error(`${folder} has no tests`);
+      total.failed++;
+    }
     const counts = await runTests([...run], flags);
     total.passed += counts.passed;
     total.failed += counts.failed;
@@ -63,7 +66,7 @@ async function runTests(paths: readonly string[], flags: readonly string[]): Pro
   }
   const { success } = await child.status;
   const counts = countsOf(tail);
-  if (counts === null) return { passed: 0, failed: success ? 0 : 1, skipped: 0 };
+  if (counts === null) return { passed: 0, failed: 1, skipped: 0 };
   return { ...counts, failed: success ? counts.failed : Math.max(1, counts.failed) };
 }
 

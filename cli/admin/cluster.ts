@@ -1,19 +1,19 @@
-/** `kaas admin cluster|brokers|partitions|drain|rebalance`: a cluster by its data folder. No broker has to answer. */
+/** `kaas admin cluster|brokers|partitions|drain|rebalance`. These work on the data folder and need no connection. */
 
 import { Command, Option } from "@commander-js/extra-typings";
 import type { CommandContext } from "../command_context.ts";
 import { collect, connected, integerFrom } from "./connected.ts";
 
-/** The command with `--data`, or a broker to ask, and `--json`. */
+/** Adds `--data`, the connection options and `--json` to a command. */
 function onVolumeOrBroker<Args extends unknown[], Opts extends Record<string, unknown>>(command: Command<Args, Opts>) {
   return connected(command.option("--data <DIR>", "data folder (default: ./data; environment: KAAS_DATA)"))
     .addHelpText(
       "after",
-      "\nIt looks at the data folder, and needs no broker; with --bootstrap or --cluster it asks a broker, which knows less.",
+      "\nReads the data folder and needs no broker. With --bootstrap or --cluster, queries a broker (less detail).",
     );
 }
 
-/** The command with `--data` and `--json`. */
+/** Adds `--data` and `--json` to a command. */
 function onVolume<Args extends unknown[], Opts extends Record<string, unknown>>(command: Command<Args, Opts>) {
   return command
     .option("--data <DIR>", "data folder (default: ./data; environment: KAAS_DATA)")
@@ -21,7 +21,7 @@ function onVolume<Args extends unknown[], Opts extends Record<string, unknown>>(
 }
 
 export function clusterCommand(context: CommandContext) {
-  return onVolumeOrBroker(new Command("cluster").description("Show controller, brokers and partitions in numbers."))
+  return onVolumeOrBroker(new Command("cluster").description("Summarize controller, brokers and partitions."))
     .action(async (options) => {
       const { cluster } = await import("./cluster_actions.ts");
       await cluster(context, options);
@@ -30,7 +30,7 @@ export function clusterCommand(context: CommandContext) {
 
 export function brokersCommand(context: CommandContext) {
   return onVolumeOrBroker(new Command("brokers").description("Show the brokers, and which of them are alive."))
-    .addHelpText("after", "\nIt watches for up to half a session: a broker that renews its own meanwhile is alive.")
+    .addHelpText("after", "\nWaits up to half a session timeout. Brokers that renew their session are alive.")
     .action(async (options) => {
       const { brokers } = await import("./cluster_actions.ts");
       await brokers(context, options);
@@ -39,12 +39,12 @@ export function brokersCommand(context: CommandContext) {
 
 export function partitionsCommand(context: CommandContext) {
   return onVolumeOrBroker(
-    new Command("partitions").description("Show who leads which partition, and under which epoch."),
+    new Command("partitions").description("Show the leader and leader epoch of each partition."),
   )
-    .argument("[TOPIC...]", "names of topics; all without")
-    .option("--broker <ID>", "only those that this broker leads", integerFrom(0))
-    .option("--states", "show each one's state, since when and why; brokers have to run with --health-listen")
-    .option("--health <URL>", "ask these health checks for states (repeatable)", collect)
+    .argument("[TOPIC...]", "topic names (default: all)")
+    .option("--broker <ID>", "only partitions led by this broker", integerFrom(0))
+    .option("--states", "show each partition's state, with time and reason; brokers need --health-listen")
+    .option("--health <URL>", "health endpoint to read states from (repeatable)", collect)
     .action(async (topics, options) => {
       const { partitions } = await import("./cluster_actions.ts");
       await partitions(context, topics, options);
@@ -52,27 +52,27 @@ export function partitionsCommand(context: CommandContext) {
 }
 
 export function drainCommand(context: CommandContext) {
-  return onVolume(new Command("drain").description("Relieve a broker of everything that it leads, and keep it so."))
+  return onVolume(new Command("drain").description("Move all partitions and coordinators off a broker."))
     .argument("<ID>", "node id of the broker", integerFrom(0))
     .option("--timeout <SECONDS>", "how long to wait until it leads nothing (default: 60)", integerFrom(0))
     .option(
       "--partition-timeout <SECONDS>",
-      "how long it may take to close one partition before the next no longer wait for that (default: 10)",
+      "how long to wait for a partition to close before moving the next (default: 10)",
       integerFrom(1),
     )
     .option(
       "--retries <N>",
-      "how often to wait so long again before giving up on a partition (default: 2)",
+      "how many more partition timeouts to wait before giving up on a partition (default: 2)",
       integerFrom(0),
     )
-    .option("--cancel", "take the order back: the broker gets its share again")
-    .option("--status", "only show how far it is")
+    .option("--cancel", "cancel the drain: the broker is assigned partitions again")
+    .option("--status", "only show the progress")
     .addHelpText(
       "after",
       `
-Partitions move one after the other, each when the broker has closed it; the rest is served meanwhile. (Of very many, up
-to eight move at a time.) The order stands until --cancel, whatever is restarted. Exits with 1 when something could not
-move in time, and says why; the order stands then, too.`,
+Partitions move one at a time (up to eight if there are very many), each once the broker has closed it. The others
+stay available. The drain stays in effect until --cancel, even across restarts. If a partition does not move in time,
+the command prints the reason and exits with 1; the drain continues.`,
     )
     .action(async (nodeId, options) => {
       const { drain } = await import("./drain_action.ts");
@@ -82,24 +82,24 @@ move in time, and says why; the order stands then, too.`,
 
 export function rebalanceCommand(context: CommandContext) {
   return onVolume(
-    new Command("rebalance").description("Choose how partitions are spread over brokers, and wait for it."),
+    new Command("rebalance").description("Set the balance policy and wait for partitions to move."),
   )
     .addOption(
       new Option(
         "--by <WHAT>",
-        "what each broker shall get its share of, from now on (default: as it is; at first count)",
+        "balance by partition count or by load from now on (default: unchanged; initially count)",
       )
         .choices(["count", "load"] as const),
     )
-    .option("--release", "forget leaders that were chosen by hand, so that these partitions may move, too")
+    .option("--release", "clear manually assigned leaders, so that those partitions can move too")
     .option("--dry-run", "only show what would move")
     .option("--timeout <SECONDS>", "how long to wait until it is done (default: 60)", integerFrom(0))
     .addHelpText(
       "after",
       `
-Brokers get as many partitions as each other by themselves. With --by load it is bytes in and out a second that are
-evened out, as measured over the last minute, with each partition counting as much as 64 KiB/s besides; brokers that
-differ by less than a fifth are left alone.`,
+Partition counts are balanced automatically. --by load balances bytes in and out per second instead, measured over
+the last minute, plus a fixed 64 KiB/s per partition. Nothing moves between brokers whose loads
+differ by less than 20%.`,
     )
     .action(async (options) => {
       const { rebalance } = await import("./rebalance_action.ts");

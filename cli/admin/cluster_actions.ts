@@ -1,4 +1,4 @@
-/** What `kaas admin cluster|brokers|partitions` do. */
+/** Implements `kaas admin cluster|brokers|partitions`. */
 
 import type { BrokerRow, ClusterFacts, PartitionRow } from "../client/cluster_rows.ts";
 import { partitionStates } from "../client/health.ts";
@@ -13,20 +13,22 @@ export interface VolumeOptions {
   readonly json?: true | undefined;
 }
 
-/** A cluster is known from its folder, or from a broker. */
+/** Selects the source of cluster information: the data folder or a broker. */
 export type SourceOptions = VolumeOptions & ConnectedOptions;
 
-/** The data folder that the options or the environment name. */
+/** Returns the data folder from the options or the environment. */
 export function dataFolderOf({ environment }: CommandContext, { data }: VolumeOptions): string {
   return data ?? (environment.KAAS_DATA || "data");
 }
 
-/** Whether a broker is to be asked, and not the folder. @throws {UsageError} when both are named */
+/** Reports whether to query a broker instead of the data folder. @throws {UsageError} if both are given */
 function asksBroker(options: SourceOptions): boolean {
   const { data, bootstrap } = options;
-  if (data !== undefined && bootstrap !== undefined) throw new UsageError(["--data and --bootstrap: take one"]);
+  if (data !== undefined && bootstrap !== undefined) {
+    throw new UsageError(["--data and --bootstrap are mutually exclusive"]);
+  }
   if (data !== undefined && asksKubernetes(options)) {
-    throw new UsageError(["--data: holds the cluster, without --cluster, --namespace, --kube-context"]);
+    throw new UsageError(["--data: cannot be combined with --cluster, --namespace, --kube-context"]);
   }
   return bootstrap !== undefined || asksKubernetes(options);
 }
@@ -73,7 +75,7 @@ export async function brokers(context: CommandContext, options: SourceOptions): 
     : await volumeBrokers(context, options);
   say(context, options, rows, (rows) =>
     table(
-      ["#NODE", "STATE", "#TENURE", "#PARTITIONS", "#COORDINATORS", "HOST", "ADDRESSES"],
+      ["#NODE", "STATE", "#EPOCH", "#PARTITIONS", "#COORDINATORS", "HOST", "ADDRESSES"],
       rows.map((one) => [
         one.nodeId,
         one.draining === true ? `${one.state}, draining` : one.state,
@@ -98,7 +100,7 @@ export interface PartitionsOptions extends SourceOptions {
   readonly health?: readonly string[] | undefined;
 }
 
-/** A partition with its state on the broker that leads it, or on another one that has not let go of it. */
+/** A partition with its state on the leader, or on another broker that has not released it yet. */
 interface StatedRow extends PartitionRow {
   readonly state: string | null;
   readonly since: string | null;
@@ -117,7 +119,7 @@ export async function partitions(
     : await volumePartitions(context, options, wantsStates);
   if (options.states === true && urls.length + found.urls.length === 0) {
     throw new CommandFailure(
-      "no broker tells where its health checks are; start them with --health-listen, or give --health URL",
+      "no broker advertises a health endpoint; start them with --health-listen, or pass --health URL",
     );
   }
   const known = new Set(found.rows.map(({ topic }) => topic));
@@ -167,7 +169,7 @@ async function volumePartitions(context: CommandContext, options: VolumeOptions,
   return { rows, urls };
 }
 
-/** Of several brokers' words about a partition, that of one that has it counts more than that of a follower. */
+/** Adds the states that brokers report. Any other state takes precedence over `follower`. */
 async function withStates(rows: readonly PartitionRow[], urls: readonly string[]): Promise<StatedRow[]> {
   const told = (await Promise.all(urls.map(partitionStates))).flat();
   const states = new Map<string, (typeof told)[number]>();

@@ -8,24 +8,24 @@ export function configsCommand(context: CommandContext) {
   return new Command("configs")
     .description("Show and change settings of topics and brokers.")
     .addCommand(
-      connected(new Command("describe").description("Show settings that are not the default, or all."))
+      connected(new Command("describe").description("Show non-default settings, or all with --all."))
         .option("--topic <TOPIC>", "settings of a topic (repeatable)", collect)
         .option("--broker <ID>", "settings of a broker (repeatable)", collect)
-        .option("--all-brokers", "what is set for all brokers")
-        .option("--all", "all settings, with where each value comes from")
+        .option("--all-brokers", "cluster-wide broker settings")
+        .option("--all", "all settings, with the source of each value")
         .action(async (options) => {
           const { describe } = await import("./configs_actions.ts");
           await describe(context, options);
         }),
     )
     .addCommand(
-      connected(new Command("alter").description("Change settings, at once and for good."))
+      connected(new Command("alter").description("Change settings. Changes apply immediately and persist."))
         .option("--topic <TOPIC>", "settings of a topic (repeatable)", collect)
         .option("--broker <ID>", "settings of a broker (repeatable)", collect)
         .option("--all-brokers", "for all brokers")
-        .option("--set <NAME=VALUE>", "gives a setting a value (repeatable)", collect)
-        .option("--delete <NAME>", "puts a setting back to what it is without (repeatable)", collect)
-        .option("--dry-run", "only check")
+        .option("--set <NAME=VALUE>", "set a value (repeatable)", collect)
+        .option("--delete <NAME>", "remove an override (repeatable)", collect)
+        .option("--dry-run", "only validate")
         .addHelpText(
           "after",
           "\n  kaas admin configs alter --topic orders --set retention.ms=3600000 --delete segment.bytes",

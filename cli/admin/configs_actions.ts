@@ -1,4 +1,4 @@
-/** What the commands of `kaas admin configs` do. */
+/** Implements `kaas admin configs`. */
 
 import { alterConfigs, describeConfigs, type Resource, resourceText, ResourceType } from "../client/configs.ts";
 import type { CommandContext } from "../command_context.ts";
@@ -23,14 +23,14 @@ export async function describe(
     }));
     say(context, options, described, (described) =>
       described.map(({ resource, configs }) => {
-        if (configs.length === 0) return `${resource}: everything is as the defaults have it\n`;
+        if (configs.length === 0) return `${resource}: all settings have their default values\n`;
         const rows = configs.map(({ name, value, source, synonyms }) => [
           name,
           value,
           source,
           synonyms.slice(1).map((other) => `${other.source}: ${other.name}=${other.value ?? ""}`).join(", "),
         ]);
-        return `${resource}\n\n${table(["NAME", "VALUE", "FROM", "WITHOUT THAT"], rows)}`;
+        return `${resource}\n\n${table(["NAME", "VALUE", "FROM", "OVERRIDES"], rows)}`;
       }).join("\n"));
   });
 }
@@ -55,7 +55,7 @@ export async function alter(
     note(text.slice(0, equals), text.slice(equals + 1), "--set");
   }
   for (const name of options.delete ?? []) note(name, null, "--delete");
-  if (changes.size === 0) throw new UsageError(["what is to be changed? Give --set NAME=VALUE or --delete NAME"]);
+  if (changes.size === 0) throw new UsageError(["no change specified: use --set NAME=VALUE or --delete NAME"]);
   await withCluster(context, options, async (client) => {
     for (const resource of resources) await alterConfigs(client, resource, changes, options.dryRun === true);
     const outcome = resources.map((resource) => ({
@@ -81,6 +81,8 @@ function resourcesOf({ topic, broker, allBrokers }: ResourceOptions): Resource[]
     resources.push({ type: ResourceType.broker, name: id });
   }
   if (allBrokers === true) resources.push({ type: ResourceType.broker, name: "" });
-  if (resources.length === 0) throw new UsageError(["of what? Give --topic TOPIC, --broker ID or --all-brokers"]);
+  if (resources.length === 0) {
+    throw new UsageError(["no resource specified: use --topic TOPIC, --broker ID or --all-brokers"]);
+  }
   return resources;
 }

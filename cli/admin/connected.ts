@@ -1,7 +1,4 @@
-/**
- * What the commands that talk to brokers have in common: where the cluster is, how long to wait, and how results are
- * shown.
- */
+/** Shared by the commands that connect to brokers: bootstrap address, timeout and output formatting. */
 
 import { type Command, InvalidArgumentError } from "@commander-js/extra-typings";
 import { ClusterClient, type HostAndPort } from "../client/cluster_client.ts";
@@ -10,7 +7,7 @@ import { UsageError } from "../exit.ts";
 import { type Column, textTable } from "../text_table.ts";
 import type { KubePlace } from "./kube_bootstrap.ts";
 
-/** What every command of this kind is given. */
+/** Options of every command that connects to brokers. */
 export interface ConnectedOptions extends KubePlace {
   readonly bootstrap?: string | undefined;
   readonly timeout?: number | undefined;
@@ -20,17 +17,17 @@ export interface ConnectedOptions extends KubePlace {
 const DEFAULT_BOOTSTRAP = "localhost:9092";
 const DEFAULT_TIMEOUT_S = 15;
 
-/** The command with `--bootstrap` or what Kubernetes needs instead, `--timeout` and `--json`. */
+/** Adds `--bootstrap`, the Kubernetes discovery options, `--timeout` and `--json` to a command. */
 export function connected<Args extends unknown[], Opts extends Record<string, unknown>>(command: Command<Args, Opts>) {
   return command
     .option(
       "--bootstrap <HOST:PORT>",
-      `broker to ask, or several with commas (default: ${DEFAULT_BOOTSTRAP}; environment: KAAS_BOOTSTRAP)`,
+      `comma-separated bootstrap brokers (default: ${DEFAULT_BOOTSTRAP}; environment: KAAS_BOOTSTRAP)`,
     )
-    .option("--cluster <NAME>", "ask Kubernetes where the brokers of this cluster are (without: the only one there is)")
+    .option("--cluster <NAME>", "find this cluster's brokers through Kubernetes (default: the only cluster)")
     .option("--namespace <NAME>", "namespace of the cluster (default: the kubeconfig's, or the pod's)")
     .option("--kube-context <NAME>", "context of the kubeconfig (default: its current one)")
-    .option("--timeout <SECONDS>", `how long to wait for an answer (default: ${DEFAULT_TIMEOUT_S})`, positiveNumber)
+    .option("--timeout <SECONDS>", `how long to wait for a response (default: ${DEFAULT_TIMEOUT_S})`, positiveNumber)
     .option("--json", "print JSON instead of tables");
 }
 
@@ -51,7 +48,7 @@ export async function withCluster<T>(
   }
 }
 
-/** Whether the options say that Kubernetes knows where the brokers are. */
+/** Reports whether the brokers are to be discovered through Kubernetes. */
 export function asksKubernetes({ cluster, namespace, kubeContext }: KubePlace): boolean {
   return cluster !== undefined || namespace !== undefined || kubeContext !== undefined;
 }
@@ -64,7 +61,7 @@ async function bootstrapOf(
   const { bootstrap } = options;
   if (asksKubernetes(options)) {
     if (bootstrap !== undefined) {
-      const problem = "--bootstrap: says where the brokers are already, without --cluster, --namespace, --kube-context";
+      const problem = "--bootstrap: cannot be combined with --cluster, --namespace, --kube-context";
       throw new UsageError([problem]);
     }
     const { kubeBootstrap } = await import("./kube_bootstrap.ts");
@@ -76,7 +73,7 @@ async function bootstrapOf(
   return given.split(",").map((text) => hostAndPort(text.trim(), place));
 }
 
-/** Says a result: as JSON where that was asked for, else as `text` has it. */
+/** Prints a result: as JSON with `--json`, otherwise formatted by `text`. */
 export function say<T>(
   { terminal }: CommandContext,
   options: ConnectedOptions,
@@ -86,7 +83,7 @@ export function say<T>(
   terminal.out(options.json === true ? `${JSON.stringify(result, null, 2)}\n` : text(result));
 }
 
-/** A table of columns by title; those whose titles begin with `#` hold numbers and go to the right. */
+/** Formats a table. A title that starts with `#` marks a numeric, right-aligned column. */
 export function table(titles: readonly string[], rows: readonly (readonly (string | number | null)[])[]): string {
   const columns: Column[] = titles.map((title) =>
     title.startsWith("#") ? { title: title.slice(1), align: "right" } : { title, align: "left" }
@@ -94,7 +91,7 @@ export function table(titles: readonly string[], rows: readonly (readonly (strin
   return textTable(columns, rows.map((row) => row.map((cell) => cell === null ? "-" : String(cell))));
 }
 
-/** `1 topic`, `2 topics`. */
+/** Formats a count: `1 topic`, `2 topics`. */
 export function counted(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? "" : "s"}`;
 }
@@ -104,7 +101,7 @@ export function collect(value: string, previous: string[] | undefined): string[]
   return [...previous ?? [], value];
 }
 
-/** The parser of an option that takes an integer of at least `min`. */
+/** Returns an option parser for integers of at least `min`. */
 export function integerFrom(min: number): (text: string) => number {
   return (text) => {
     const value = Number(text);

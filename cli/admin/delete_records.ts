@@ -7,9 +7,9 @@ import { connected } from "./connected.ts";
 export function deleteRecordsCommand(context: CommandContext) {
   return connected(new Command("delete-records").description("Delete the records before an offset."))
     .option("--topic <TOPIC[:P,P]>", "topic, or some of its partitions")
-    .option("--before-offset <N|end>", "first offset that stays; end for all that is there")
-    .option("--from-file <JSON>", `partitions and offsets as kafka-delete-records takes them: {"partitions": [...]}`)
-    .option("--yes", "do not ask")
+    .option("--before-offset <N|end>", "first offset to keep; end deletes all records")
+    .option("--from-file <JSON>", `partitions and offsets in kafka-delete-records format: {"partitions": [...]}`)
+    .option("--yes", "do not ask for confirmation")
     .addHelpText("after", "\n  kaas admin delete-records --topic orders:0 --before-offset 1000")
     .action(async (options) => {
       const { deleteRecords } = await import("./delete_records_action.ts");

@@ -1,4 +1,4 @@
-/** What `kaas admin delete-records` does. */
+/** Implements `kaas admin delete-records`. */
 
 import { ErrorCode } from "../../lib/errors.ts";
 import { deleteRecordsRequest, deleteRecordsResponse } from "../../lib/protocol/messages/delete_records.ts";
@@ -33,8 +33,10 @@ export async function deleteRecords(context: CommandContext, options: DeleteReco
     const cuts = isByFile
       ? fileCuts
       : (await topicsAndPartitions(client, [topic!], "--topic")).map((key) => ({ ...key, offset }));
-    if (options.yes !== true && !context.confirm(`Delete records of ${counted(cuts.length, "partition")} for good?`)) {
-      throw new CommandFailure("nothing was deleted: say yes when asked, or --yes");
+    if (
+      options.yes !== true && !context.confirm(`Permanently delete records of ${counted(cuts.length, "partition")}?`)
+    ) {
+      throw new CommandFailure("nothing was deleted: confirm at the prompt or use --yes");
     }
     const starts = new Map<Cut, number>();
     const codes = await client.leaders(cuts, async (nodeId, led) => {

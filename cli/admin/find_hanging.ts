@@ -1,7 +1,6 @@
 /**
- * What `kaas admin transactions find-hanging` does: looks in the logs for transactions that go on, and asks the
- * coordinators whether they know of them. One that no coordinator knows will never end: it holds back every consumer at
- * read_committed.
+ * Implements `kaas admin transactions find-hanging`: finds open transactions in the logs and checks them against the
+ * coordinators. A transaction that no coordinator knows never ends, and blocks every read_committed consumer.
  */
 
 import { partitionsOf } from "../client/partitions.ts";
@@ -42,7 +41,7 @@ export async function findHanging(
       lastRecordAt: new Date(lastTimestamp).toISOString(),
     }));
     say(context, options, found, (found) =>
-      found.length === 0 ? "no transaction hangs\n" : table(
+      found.length === 0 ? "no hanging transactions\n" : table(
         ["TOPIC", "#PARTITION", "#START OFFSET", "#PRODUCER", "#EPOCH", "LAST RECORD"],
         found.map((one) => [
           ...[one.topic, one.partition, one.startOffset, one.producerId, one.producerEpoch],
@@ -52,7 +51,7 @@ export async function findHanging(
     if (found.length > 0) {
       throw new CommandFailure(
         `${counted(found.length, "transaction")} hang${found.length === 1 ? "s" : ""}: ` +
-          "'kaas admin transactions abort --topic TOPIC:P --start-offset N' ends one",
+          "'kaas admin transactions abort --topic TOPIC:P --start-offset N' aborts one",
       );
     }
   });

@@ -6,7 +6,7 @@ import { collect, connected, integerFrom } from "./connected.ts";
 
 export function groupsCommand(context: CommandContext) {
   return new Command("groups")
-    .description("List and describe consumer groups, move their offsets, delete them.")
+    .description("List and describe consumer groups, reset their offsets, delete them.")
     .addCommand(
       connected(new Command("list").description("List the groups of all brokers."))
         .option("--state <STATE>", "only groups in this state, such as Stable or Empty (repeatable)", collect)
@@ -26,27 +26,27 @@ export function groupsCommand(context: CommandContext) {
         }),
     )
     .addCommand(
-      connected(new Command("reset-offsets").description("Move the offsets of a group without members."))
+      connected(new Command("reset-offsets").description("Reset the offsets of a group without members."))
         .argument("<GROUP>", "id of the group")
         .option("--topic <TOPIC[:P,P]>", "topic, or some of its partitions (repeatable)", collect)
         .option("--all-topics", "all topics that the group has offsets for")
         .addOption(new Option("--to-earliest", "to the first record"))
-        .addOption(new Option("--to-latest", "behind the last record"))
-        .addOption(new Option("--to-current", "to what is committed now"))
+        .addOption(new Option("--to-latest", "to the end of the log"))
+        .addOption(new Option("--to-current", "to the committed offset"))
         .addOption(new Option("--to-offset <N>", "to this offset").argParser(integerFrom(0)))
         .addOption(
-          new Option("--shift-by <N>", "by so many records, back if negative")
+          new Option("--shift-by <N>", "by N records, backwards if negative")
             .argParser(integerFrom(Number.MIN_SAFE_INTEGER)),
         )
         .addOption(new Option("--to-datetime <TIME>", "to the first record at or after 2026-01-31T12:00:00Z"))
         .addOption(new Option("--by-duration <DURATION>", "to the first record of the last PT1H30M or P1D"))
         .addOption(new Option("--from-file <CSV>", "to the offsets in a file of TOPIC,PARTITION,OFFSET lines"))
-        .option("--execute", "do it; without this it is only shown")
-        .option("--export", "print TOPIC,PARTITION,OFFSET lines, as --from-file takes them")
+        .option("--execute", "commit the new offsets (default: dry run)")
+        .option("--export", "print TOPIC,PARTITION,OFFSET lines for --from-file")
         .addHelpText(
           "after",
           `
-Offsets outside of the log are moved to its nearest end. Without --execute nothing is changed.
+Out-of-range offsets are clamped to the start or end of the log. Without --execute nothing is changed.
 
   kaas admin groups reset-offsets billing --topic orders --to-earliest
   kaas admin groups reset-offsets billing --topic orders:0,1 --shift-by -100 --execute

@@ -1,4 +1,4 @@
-/** What `kaas admin groups list|describe|delete|delete-offsets` do. */
+/** Implements `kaas admin groups list|describe|delete|delete-offsets`. */
 
 import { ErrorCode, errorName } from "../../lib/errors.ts";
 import { deleteGroupsRequest, deleteGroupsResponse } from "../../lib/protocol/messages/delete_groups.ts";
@@ -11,7 +11,7 @@ import { CommandFailure, UsageError } from "../exit.ts";
 import { type ConnectedOptions, counted, say, table, withCluster } from "./connected.ts";
 import { topicsAndPartitions } from "./topic_arguments.ts";
 
-/** A partition of a group: where the group stands in it and how far behind its end that is; null where not known. */
+/** A group's committed offset and lag in one partition. Unknown values are null. */
 interface PartitionLag extends PartitionKey {
   readonly currentOffset: number | null;
   readonly logEndOffset: number | null;
@@ -74,7 +74,7 @@ async function report(client: ClusterClient, groupId: string): Promise<GroupRepo
   return { ...group, offsets, totalLag: offsets.reduce((sum, { lag }) => sum + (lag ?? 0), 0) };
 }
 
-/** The ends of the logs of those partitions that are there. */
+/** Returns the log end offsets of the partitions that exist. */
 async function endsOf(client: ClusterClient, keys: readonly PartitionKey[]): Promise<Map<string, number>> {
   const { topics } = await client.metadata([...new Set(keys.map(({ topic }) => topic))]);
   const isThere = ({ topic, partition }: PartitionKey) =>
@@ -106,7 +106,7 @@ function reportText({ groupId, type, state, assignor, members, offsets, totalLag
   return [head, memberTable, offsetTable].filter((part) => part !== "").join("\n");
 }
 
-/** `orders:0,1 payments:3`. */
+/** Formats partitions as `orders:0,1 payments:3`. */
 function partitionsText(partitions: readonly PartitionKey[]): string {
   const byTopic = Map.groupBy(partitions, ({ topic }) => topic);
   const parts = [...byTopic].map(([topic, own]) => `${topic}:${own.map(({ partition }) => partition).join(",")}`);

@@ -1,4 +1,4 @@
-/** What `--kube-context`, `--namespace` and `--cluster` of the admin commands do. Loaded only where one of them is given. */
+/** Implements `--kube-context`, `--namespace` and `--cluster` for admin commands. Loaded only if one is given. */
 
 import { connectToKubernetes } from "../../lib/kubernetes/client.ts";
 import { KubeError } from "../../lib/kubernetes/api.ts";
@@ -13,10 +13,10 @@ export interface KubePlace {
   readonly cluster?: string | undefined;
 }
 
-/** A broker that does not accept a connection for this long is not reached from here. */
+/** Connect timeout after which an address counts as unreachable. */
 const CONNECT_MS = 2000;
 
-/** Where the brokers are, by Kubernetes. Says on a terminal what was found. @throws {CommandFailure} */
+/** Finds a bootstrap address through Kubernetes, and prints it if stderr is a terminal. @throws {CommandFailure} */
 export async function kubeBootstrap(
   { terminal }: CommandContext,
   { kubeContext, namespace, cluster }: KubePlace,

@@ -1,6 +1,6 @@
 /**
- * What `kaas admin groups reset-offsets` does: works out where each partition's offset goes, shows it, and commits it with
- * `--execute`. Groups that have members are left alone: they would commit over it.
+ * Implements `kaas admin groups reset-offsets`: computes and prints the new offsets, and commits them with `--execute`.
+ * Groups with members are rejected, because the members would overwrite the offsets.
  */
 
 import { ErrorCode } from "../../lib/errors.ts";
@@ -28,13 +28,13 @@ export interface ResetOptions extends ConnectedOptions {
   readonly export?: true | undefined;
 }
 
-/** One partition's offset now (null: none) and then. */
+/** A partition's current offset (null if none) and new offset. */
 interface Reset extends PartitionKey {
   readonly currentOffset: number | null;
   readonly newOffset: number;
 }
 
-/** Where offsets are to go. */
+/** The position to reset offsets to. */
 type Target =
   | { readonly kind: "earliest" | "latest" | "current" }
   | { readonly kind: "offset"; readonly offset: number }
@@ -45,7 +45,7 @@ type Target =
 export async function resetOffsets(context: CommandContext, groupId: string, options: ResetOptions): Promise<void> {
   const target = await targetOf(options, context);
   if (target.kind !== "file" && options.topic === undefined && options.allTopics !== true) {
-    throw new UsageError(["which offsets? Name topics with --topic, or take --all-topics"]);
+    throw new UsageError(["no topics specified: use --topic or --all-topics"]);
   }
   await withCluster(context, options, async (client) => {
     await refuseActive(client, groupId);
@@ -63,7 +63,7 @@ export async function resetOffsets(context: CommandContext, groupId: string, opt
         resets.map((one) => [one.topic, one.partition, one.currentOffset, one.newOffset]),
       ) + (options.execute === true
         ? `\n${counted(resets.length, "offset")} reset\n`
-        : "\nnothing was changed: add --execute to do it\n"));
+        : "\nnothing was changed: add --execute to apply\n"));
   });
 }
 
@@ -72,10 +72,10 @@ async function refuseActive(client: ClusterClient, groupId: string): Promise<voi
     const { state, members } = await describeGroup(client, groupId);
     if (members.length === 0) return;
     throw new CommandFailure(
-      `group ${groupId} is ${state} with ${counted(members.length, "member")}; stop them first, or they commit over it`,
+      `group ${groupId} is ${state} with ${counted(members.length, "member")}; stop them first, or they undo the reset`,
     );
   } catch (error) {
-    // A group that is not there yet may be given offsets to begin with.
+    // A group that does not exist yet can be given initial offsets.
     if (!(error instanceof Refused) || error.errorCode !== ErrorCode.GROUP_ID_NOT_FOUND) throw error;
   }
 }
@@ -200,21 +200,21 @@ async function targetOf(options: ResetOptions, context: CommandContext): Promise
     "--to-earliest, --to-latest, --to-current, --to-offset, --shift-by, --to-datetime, --by-duration, --from-file";
   throw new UsageError([
     given.length === 0
-      ? `where to? Take one of ${all}`
-      : `${given.map(([flag]) => flag).join(" and ")} contradict each other: take one`,
+      ? `no target specified: use one of ${all}`
+      : `${given.map(([flag]) => flag).join(" and ")} are mutually exclusive`,
   ]);
 }
 
-/** A time as ISO 8601 has it; without a zone, UTC. @throws {UsageError} */
-export function parseTime(text: string): number {
+/** Parses an ISO 8601 timestamp. The default time zone is UTC. @throws {UsageError} */
+function parseTime(text: string): number {
   const hasZone = /(Z|[+-]\d{2}:?\d{2})$/i.test(text);
   const ms = /^\d{4}-\d{2}-\d{2}/.test(text) ? Date.parse(hasZone || !text.includes("T") ? text : `${text}Z`) : NaN;
   if (!Number.isNaN(ms)) return ms;
   throw new UsageError([`--to-datetime: ${JSON.stringify(text)} is not accepted, expected 2026-01-31T12:00:00Z`]);
 }
 
-/** A duration as ISO 8601 has it, up to days, in ms. @throws {UsageError} */
-export function parseDuration(text: string): number {
+/** Parses an ISO 8601 duration into ms. The largest unit is days. @throws {UsageError} */
+function parseDuration(text: string): number {
   const match = /^P(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d+)?)S)?)?$/.exec(text);
   if (match === null || match.slice(1).every((part) => part === undefined)) {
     throw new UsageError([`--by-duration: ${JSON.stringify(text)} is not accepted, expected PT1H30M or P1D`]);

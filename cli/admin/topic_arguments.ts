@@ -4,7 +4,7 @@ import type { ClusterClient } from "../client/cluster_client.ts";
 import { existingTopics, type PartitionKey, partitionsOf } from "../client/partitions.ts";
 import { CommandFailure, UsageError } from "../exit.ts";
 
-/** The partitions that such arguments mean, all of a topic where none is named. @throws {CommandFailure} */
+/** Resolves the arguments to partitions. A bare topic name selects all its partitions. @throws {CommandFailure} */
 export async function topicsAndPartitions(
   client: ClusterClient,
   texts: readonly string[],

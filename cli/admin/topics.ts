@@ -9,7 +9,7 @@ export function topicsCommand(context: CommandContext) {
     .description("List, describe, create, alter and delete topics.")
     .addCommand(
       connected(new Command("list").description("List topics."))
-        .option("--internal", "with those that Kafka hides")
+        .option("--internal", "include internal topics")
         .action(async (options) => {
           const { list } = await import("./topics_actions.ts");
           await list(context, options);
@@ -30,7 +30,7 @@ export function topicsCommand(context: CommandContext) {
         .argument("<TOPIC...>", "names of topics")
         .option("--partitions <N>", "number of partitions (default: the broker's num.partitions)", integerFrom(1))
         .option("--config <NAME=VALUE>", "a setting of the topic (repeatable)", collect)
-        .option("--if-not-exists", "do nothing where there is such a topic")
+        .option("--if-not-exists", "do nothing if the topic exists")
         .addHelpText("after", "\n  kaas admin topics create orders --partitions 6 --config retention.ms=86400000")
         .action(async (topics, options) => {
           const { create } = await import("./topics_actions.ts");
@@ -38,7 +38,7 @@ export function topicsCommand(context: CommandContext) {
         }),
     )
     .addCommand(
-      connected(new Command("alter").description("Raise the number of partitions of a topic."))
+      connected(new Command("alter").description("Increase the number of partitions of a topic."))
         .argument("<TOPIC>", "name of the topic")
         .requiredOption("--partitions <N>", "new number of partitions", integerFrom(1))
         .addHelpText("after", "\nSettings are changed with 'kaas admin configs alter'.")
@@ -50,8 +50,8 @@ export function topicsCommand(context: CommandContext) {
     .addCommand(
       connected(new Command("delete").description("Delete topics and all their records."))
         .argument("<TOPIC...>", "names of topics")
-        .option("--if-exists", "do nothing where there is no such topic")
-        .option("--yes", "do not ask")
+        .option("--if-exists", "do nothing if the topic does not exist")
+        .option("--yes", "do not ask for confirmation")
         .action(async (topics, options) => {
           const { deleteTopics } = await import("./topics_actions.ts");
           await deleteTopics(context, topics, options);

@@ -1,4 +1,4 @@
-/** What the commands of `kaas admin topics` do. */
+/** Implements `kaas admin topics`. */
 
 import { ErrorCode } from "../../lib/errors.ts";
 import { createPartitionsRequest, createPartitionsResponse } from "../../lib/protocol/messages/create_partitions.ts";
@@ -12,7 +12,7 @@ import type { CommandContext } from "../command_context.ts";
 import { CommandFailure, UsageError } from "../exit.ts";
 import { type ConnectedOptions, counted, say, table, withCluster } from "./connected.ts";
 
-/** How many records a partition holds at most: offsets that compaction took count. */
+/** A partition's leader and offset range. The range includes offsets removed by compaction. */
 interface DescribedPartition {
   readonly partition: number;
   readonly leader: number;
@@ -160,7 +160,7 @@ export async function deleteTopics(
   options: ConnectedOptions & { readonly ifExists?: true | undefined; readonly yes?: true | undefined },
 ): Promise<void> {
   if (options.yes !== true && !context.confirm(`Delete ${names.join(", ")} and all records in it?`)) {
-    throw new CommandFailure("nothing was deleted: say yes when asked, or --yes");
+    throw new CommandFailure("nothing was deleted: confirm at the prompt or use --yes");
   }
   await withCluster(context, options, async (client) => {
     const { responses } = await client.controller(deleteTopicsRequest, deleteTopicsResponse, {

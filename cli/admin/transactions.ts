@@ -1,4 +1,4 @@
-/** `kaas admin transactions`: transactions of the whole cluster, and ending those that nobody ends. */
+/** `kaas admin transactions`: lists the cluster's transactions, and finds and aborts hanging ones. */
 
 import { Command } from "@commander-js/extra-typings";
 import type { CommandContext } from "../command_context.ts";
@@ -11,8 +11,8 @@ export function transactionsCommand(context: CommandContext) {
       connected(new Command("list").description("List the transactional ids of all coordinators."))
         .option("--state <STATE>", "only those in this state, such as Ongoing (repeatable)", collect)
         .option("--producer-id <ID>", "only those of this producer (repeatable)", collect)
-        .option("--longer-than <SECONDS>", "only transactions that have been going on for longer", integerFrom(0))
-        .option("--id-pattern <REGEX>", "only ids that this regular expression matches as a whole")
+        .option("--longer-than <SECONDS>", "only transactions open for longer than this", integerFrom(0))
+        .option("--id-pattern <REGEX>", "only ids that fully match this regular expression")
         .action(async (options) => {
           const { list } = await import("./transactions_actions.ts");
           await list(context, options);
@@ -27,15 +27,15 @@ export function transactionsCommand(context: CommandContext) {
         }),
     )
     .addCommand(
-      connected(new Command("abort").description("Abort a transaction, by its id or where it hangs."))
-        .argument("[TRANSACTIONAL_ID]", "transactional id: its producer is fenced, and what it has begun is aborted")
+      connected(new Command("abort").description("Abort a transaction by id, or by partition and offset."))
+        .argument("[TRANSACTIONAL_ID]", "transactional id: its producer is fenced and its open transaction is aborted")
         .option("--topic <TOPIC:P>", "partition in which a transaction hangs")
-        .option("--start-offset <N>", "where the hanging transaction begins", integerFrom(0))
-        .option("--yes", "do not ask")
+        .option("--start-offset <N>", "first offset of the hanging transaction", integerFrom(0))
+        .option("--yes", "do not ask for confirmation")
         .addHelpText(
           "after",
           `
-A transaction that hangs is ongoing in a partition's log while no coordinator knows of it; find-hanging finds those.
+A hanging transaction is open in a partition's log but unknown to the coordinators. find-hanging lists them.
 
   kaas admin transactions abort payments-1
   kaas admin transactions abort --topic orders:0 --start-offset 4711`,
@@ -48,7 +48,7 @@ A transaction that hangs is ongoing in a partition's log while no coordinator kn
     .addCommand(
       connected(new Command("find-hanging").description("Find transactions in logs that no coordinator knows of."))
         .option("--topic <TOPIC[:P,P]>", "only in this topic, or some of its partitions (repeatable)", collect)
-        .option("--older-than <SECONDS>", "only those without a record for so long (default: 900)", integerFrom(0))
+        .option("--older-than <SECONDS>", "only those idle for at least this long (default: 900)", integerFrom(0))
         .addHelpText("after", "\nExits with 1 when it finds any.")
         .action(async (options) => {
           const { findHanging } = await import("./find_hanging.ts");

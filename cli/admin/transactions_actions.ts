@@ -1,4 +1,4 @@
-/** What `kaas admin transactions list|describe|abort` do. */
+/** Implements `kaas admin transactions list|describe|abort`. */
 
 import { ErrorCode } from "../../lib/errors.ts";
 import { initProducerIdRequest, initProducerIdResponse } from "../../lib/protocol/messages/init_producer_id.ts";
@@ -78,7 +78,7 @@ export async function abort(
   }
   const what = id ?? `the transaction at offset ${startOffset} of ${topic}`;
   if (options.yes !== true && !context.confirm(`Abort ${what}?`)) {
-    throw new CommandFailure("nothing was aborted: say yes when asked, or --yes");
+    throw new CommandFailure("nothing was aborted: confirm at the prompt or use --yes");
   }
   await withCluster(context, options, async (client) => {
     if (id !== undefined) await fence(client, id);
@@ -87,7 +87,7 @@ export async function abort(
   });
 }
 
-/** A new session of the id ends the one before, and aborts what that has begun. */
+/** Fences the producer with InitProducerId, which aborts its open transaction. */
 async function fence(client: ClusterClient, id: string): Promise<void> {
   const { timeoutMs } = await describeTransaction(client, id);
   const { errorCode } = await client.coordinator(
@@ -107,7 +107,7 @@ async function abortHanging(client: ClusterClient, topicText: string, startOffse
   const producers = await activeProducers(client, keys);
   const [producer] = producers.filter(({ transactionStart }) => transactionStart === startOffset);
   if (producer === undefined) {
-    throw new CommandFailure(`no transaction that goes on begins at ${startOffset} of ${topicText}`);
+    throw new CommandFailure(`no open transaction starts at ${startOffset} of ${topicText}`);
   }
   const { producerId, producerEpoch, coordinatorEpoch } = producer;
   const codes = await client.leaders(keys, async (nodeId, led) => {
@@ -117,7 +117,7 @@ async function abortHanging(client: ClusterClient, topicText: string, startOffse
         producerEpoch,
         transactionResult: false,
         topics: led.map(({ topic, partition }) => ({ name: topic, partitionIndexes: [partition] })),
-        // A log that has seen no coordinator yet takes any.
+        // A log that has not seen a coordinator epoch yet accepts any.
         coordinatorEpoch: Math.max(0, coordinatorEpoch),
       }],
     });

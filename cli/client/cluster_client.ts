@@ -1,8 +1,8 @@
 /**
- * The admin client: knows the brokers of a cluster, and takes each request to the one that must answer it.
+ * The admin client: tracks the brokers of a cluster and routes each request to the right one.
  *
- * What may be tried again (a broker that is gone, a leader or coordinator that is moving) is, until the time is over. What
- * is refused for good is an error that names the code.
+ * Retriable failures (an unreachable broker, a moving leader or coordinator) are retried until the timeout. Other
+ * failures throw an error that carries the error code.
  */
 
 import { ErrorCode, errorName, isRetriable } from "../../lib/errors.ts";
@@ -20,7 +20,7 @@ export interface HostAndPort {
   readonly port: number;
 }
 
-/** A broker's refusal. */
+/** An error code returned by a broker. */
 export class Refused extends CommandFailure {
   constructor(what: string, readonly errorCode: number, message: string | null = null) {
     const why = message ?? sentences[errorCode] ?? errorName(errorCode);
@@ -41,7 +41,7 @@ const sentences: Readonly<Record<number, string>> = {
 
 const RETRY_PAUSE_MS = 100;
 
-/** See the file's head. Close it after use. */
+/** Routes and retries admin requests. Close it after use. */
 export class ClusterClient {
   readonly #bootstrap: readonly HostAndPort[];
   readonly #timeoutMs: number;
@@ -62,7 +62,7 @@ export class ClusterClient {
     this.#connections.clear();
   }
 
-  /** The brokers, and these topics (or all, with null); a topic that is not there has its error code. */
+  /** Fetches metadata for the brokers and these topics (null for all). An unknown topic has an error code. */
   async metadata(topics: readonly string[] | null): Promise<Metadata> {
     const metadata = await this.#retrying(async () => {
       const connection = await this.#anyConnection();
@@ -75,13 +75,13 @@ export class ClusterClient {
     return this.#metadata = metadata;
   }
 
-  /** The node ids of all live brokers, rising. */
+  /** Returns the node ids of all live brokers in ascending order. */
   async nodeIds(): Promise<number[]> {
     const { brokers } = this.#metadata ?? await this.metadata([]);
     return brokers.map(({ nodeId }) => nodeId).sort((a, b) => a - b);
   }
 
-  /** Asks any broker. */
+  /** Sends a request to any broker. */
   any<Input, Value>(request: Message<unknown, Input>, response: Message<Value, unknown>, value: Input): Promise<Value> {
     return this.#retrying(async () => {
       const connection = await this.#anyConnection();
@@ -89,7 +89,7 @@ export class ClusterClient {
     });
   }
 
-  /** Asks the broker that takes changes of the cluster. */
+  /** Sends a request to the broker that the metadata names as controller. */
   controller<Input, Value>(
     request: Message<unknown, Input>,
     response: Message<Value, unknown>,
@@ -102,7 +102,7 @@ export class ClusterClient {
     });
   }
 
-  /** Asks one broker by its node id. */
+  /** Sends a request to the broker with this node id. */
   node<Input, Value>(
     nodeId: number,
     request: Message<unknown, Input>,
@@ -116,8 +116,8 @@ export class ClusterClient {
   }
 
   /**
-   * Asks the coordinator of a group, or of a transactional id; again while `codeOf` its reply says that it is another one,
-   * or not ready.
+   * Sends a request to the coordinator of a group or transactional id. Retries while `codeOf` the response shows that
+   * the coordinator has moved or is not ready.
    */
   coordinator<Input, Value>(
     key: string,
@@ -144,8 +144,8 @@ export class ClusterClient {
   }
 
   /**
-   * Asks each leader for its part of what concerns partitions. `ask` gets a node id and the keys of the partitions that it
-   * leads, and answers with an error code for each; those that may move are asked for again.
+   * Groups partitions by leader and calls `ask` once per leader. `ask` returns an error code per partition. Partitions
+   * with a retriable error are retried.
    */
   async leaders<Key extends { readonly topic: string; readonly partition: number }>(
     keys: readonly Key[],
@@ -209,7 +209,7 @@ export class ClusterClient {
     return connection;
   }
 
-  /** A broker that cannot be reached at all is not tried for long: that it does not run is the likeliest. */
+  /** Retries `run` until the timeout. Gives up early if no broker is reachable: most likely none is running. */
   async #retrying<T>(run: () => Promise<T>): Promise<T> {
     const deadline = performance.now() + this.#timeoutMs;
     for (let tries = 1;; tries++) {

@@ -1,4 +1,4 @@
-/** What is shown of a cluster, whoever it is known from: its folder, or a broker. Null stands for what that cannot know. */
+/** Cluster information for display, from the data folder or a broker. Values that the source lacks are null. */
 
 export interface ClusterFacts {
   /** The data folder, or the cluster's id. */
@@ -15,7 +15,7 @@ export interface ClusterFacts {
 
 export interface BrokerRow {
   readonly nodeId: number;
-  /** `alive` and `silent` by whether it was seen to renew its session while the command watched. */
+  /** `alive` if the broker renewed its session while the command watched, `silent` if it did not. */
   readonly state: "alive" | "silent" | "left";
   readonly draining: boolean | null;
   readonly brokerEpoch: number | null;
@@ -23,7 +23,7 @@ export interface BrokerRow {
   readonly coordinators: number | null;
   readonly host: string;
   readonly addresses: readonly string[];
-  /** URL of its health checks. */
+  /** URL of its health endpoint. */
   readonly health: string | null;
 }
 

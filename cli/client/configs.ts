@@ -1,4 +1,4 @@
-/** Settings of topics and brokers, asked for and changed. */
+/** Describes and alters topic and broker settings. */
 
 import { ErrorCode } from "../../lib/errors.ts";
 import { describeConfigsRequest, describeConfigsResponse } from "../../lib/protocol/messages/describe_configs.ts";
@@ -8,7 +8,7 @@ import {
 } from "../../lib/protocol/messages/incremental_alter_configs.ts";
 import { type ClusterClient, Refused } from "./cluster_client.ts";
 
-/** Kafka's numbers for what has settings. */
+/** Kafka's config resource types. */
 export const ResourceType = { topic: 2, broker: 4 } as const;
 
 export interface Resource {
@@ -23,11 +23,11 @@ export interface DescribedConfig {
   readonly source: string;
   readonly readOnly: boolean;
   readonly documentation: string | null;
-  /** All places that have a value, the one in effect first. */
+  /** The value from each source that has one, the effective value first. */
   readonly synonyms: readonly { readonly name: string; readonly value: string | null; readonly source: string }[];
 }
 
-/** Kafka's places of settings, by their numbers. */
+/** Names of Kafka's config sources, by id. */
 const sources: Readonly<Record<number, string>> = {
   1: "topic",
   2: "broker",
@@ -36,7 +36,7 @@ const sources: Readonly<Record<number, string>> = {
   5: "default",
 };
 
-/** The settings of each resource. @throws {Refused} */
+/** Returns the settings of each resource. @throws {Refused} */
 export async function describeConfigs(
   client: ClusterClient,
   resources: readonly Resource[],
@@ -68,7 +68,7 @@ export async function describeConfigs(
   return described;
 }
 
-/** Changes settings of a resource: a value sets one, null puts it back to what it is without. @throws {Refused} */
+/** Alters the settings of a resource. A null value removes the override. @throws {Refused} */
 export async function alterConfigs(
   client: ClusterClient,
   resource: Resource,
@@ -90,7 +90,7 @@ export async function alterConfigs(
   if (errorCode !== ErrorCode.NONE) throw new Refused(resourceText(resource), errorCode, errorMessage);
 }
 
-/** `topic orders`, `broker 0`, `all brokers`. */
+/** Formats a resource: `topic orders`, `broker 0`, `all brokers`. */
 export function resourceText({ type, name }: Resource): string {
   if (type === ResourceType.topic) return `topic ${name}`;
   return name === "" ? "all brokers" : `broker ${name}`;

@@ -1,7 +1,4 @@
-/**
- * One connection of the admin client to a broker: requests one after the other, each in the highest version that both
- * sides know.
- */
+/** An admin client connection. Sends one request at a time, in the highest version that both sides support. */
 
 import { decode, encode } from "../../lib/protocol/codec.ts";
 import { requestHeaderVersion, responseHeaderVersion, writeRequestHeader } from "../../lib/protocol/header.ts";
@@ -11,7 +8,7 @@ import { offsetFetchRequest } from "../../lib/protocol/messages/offset_fetch.ts"
 import type { Message } from "../../lib/protocol/schema.ts";
 import { Writer } from "../../lib/protocol/writer.ts";
 
-/** What a request came to nothing by: the network, the time, or a broker that speaks something else. */
+/** A request failed because of a network error, a timeout or a protocol mismatch. */
 export class ConnectionFailure extends Error {
   override readonly name = "ConnectionFailure";
 }
@@ -19,14 +16,14 @@ export class ConnectionFailure extends Error {
 /** The versions of APIs that a broker serves, by API key. */
 type ServedVersions = ReadonlyMap<number, { readonly minVersion: number; readonly maxVersion: number }>;
 
-/** Highest versions that name topics by their names, as people do; later ones name them by their ids. */
+/** Highest versions that identify topics by name. Later versions use topic ids. */
 const byName: Readonly<Record<number, number>> = { [offsetCommitRequest.apiKey]: 9, [offsetFetchRequest.apiKey]: 9 };
 const CLIENT_ID = "kaas-admin";
 const LENGTH_BYTES = 4;
-/** No reply to these requests is larger; a broker that says so is none. */
+/** A larger response size means that the peer is not a Kafka broker. */
 const MAX_REPLY_BYTES = 256 * 1024 * 1024;
 
-/** See the file's head. */
+/** A connection to one broker. */
 export class Connection {
   #nextCorrelationId = 1;
   #served: ServedVersions = new Map();
@@ -34,7 +31,7 @@ export class Connection {
 
   private constructor(private readonly socket: Deno.TcpConn, readonly address: string) {}
 
-  /** Connects, and asks what the broker serves. @throws {ConnectionFailure} */
+  /** Connects and fetches the supported API versions. @throws {ConnectionFailure} */
   static async open(host: string, port: number, timeoutMs: number): Promise<Connection> {
     const address = host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
     let socket: Deno.TcpConn;
@@ -52,7 +49,7 @@ export class Connection {
       own,
       timeoutMs,
     );
-    if (errorCode !== 0) throw new ConnectionFailure(`${address} does not say which versions it serves (${errorCode})`);
+    if (errorCode !== 0) throw new ConnectionFailure(`${address} rejected ApiVersions (error ${errorCode})`);
     connection.#served = new Map(apiKeys.map(({ apiKey, ...versions }) => [apiKey, versions]));
     return connection;
   }
@@ -61,12 +58,12 @@ export class Connection {
     return !this.#closed;
   }
 
-  /** Whether the broker serves the API at all. */
+  /** Reports whether the broker supports a usable version of the API. */
   serves(request: Message<unknown, unknown>): boolean {
     return this.#versionOf(request) !== null;
   }
 
-  /** Sends a request and resolves to its reply. @throws {ConnectionFailure} after which the connection is closed */
+  /** Sends a request and returns its response. @throws {ConnectionFailure} a failed exchange closes the connection */
   call<Input, Value>(
     request: Message<unknown, Input>,
     response: Message<Value, unknown>,
@@ -75,7 +72,7 @@ export class Connection {
   ): Promise<Value> {
     const version = this.#versionOf(request as Message<unknown, unknown>);
     if (version === null) {
-      throw new ConnectionFailure(`${this.address} does not serve ${request.name.replace(/Request$/, "")}`);
+      throw new ConnectionFailure(`${this.address} does not support ${request.name.replace(/Request$/, "")}`);
     }
     return this.#exchange(request, response, version, value, timeoutMs);
   }
@@ -122,10 +119,10 @@ export class Connection {
       for (let sent = 0; sent < chunk.length;) sent += await this.socket.write(chunk.subarray(sent));
     }
     const length = new DataView((await this.#read(LENGTH_BYTES)).buffer).getInt32(0);
-    if (length < 4 || length > MAX_REPLY_BYTES) throw new ConnectionFailure(`${this.address} is no Kafka broker`);
+    if (length < 4 || length > MAX_REPLY_BYTES) throw new ConnectionFailure(`${this.address} is not a Kafka broker`);
     const frame = await this.#read(length);
     const answered = new DataView(frame.buffer).getInt32(0);
-    if (answered !== correlationId) throw new ConnectionFailure(`${this.address} answers out of order`);
+    if (answered !== correlationId) throw new ConnectionFailure(`${this.address} responded out of order`);
     return frame;
   }
 
@@ -140,14 +137,14 @@ export class Connection {
   }
 }
 
-/** What `promise` comes to, if it does in time; what comes too late is handed to `tooLate`. */
+/** Awaits `promise` with a timeout. A result that arrives after the timeout is passed to `tooLate`. */
 async function within<T>(timeoutMs: number, promise: Promise<T>, tooLate: (value: T) => void = () => {}): Promise<T> {
   let timer: ReturnType<typeof setTimeout> | undefined;
   let isOver = false;
   const over = new Promise<never>((_, reject) => {
     timer = setTimeout(() => {
       isOver = true;
-      reject(new Error(`no answer within ${timeoutMs} ms`));
+      reject(new Error(`no response within ${timeoutMs} ms`));
     }, timeoutMs);
   });
   promise.then((value) => isOver && tooLate(value), () => {});

@@ -1,4 +1,4 @@
-/** What brokers say of their partitions' states, by their health checks. */
+/** Reads partition states from the brokers' health endpoints. */
 
 import { CommandFailure } from "../exit.ts";
 
@@ -13,14 +13,14 @@ export interface PartitionState {
 
 const TIMEOUT_MS = 5000;
 
-/** The states of all partitions on the broker with this health URL. @throws {CommandFailure} */
+/** Returns the states of all partitions on the broker with this health URL. @throws {CommandFailure} */
 export async function partitionStates(url: string): Promise<readonly PartitionState[]> {
   const place = `${url.replace(/\/$/, "")}/partitions`;
   try {
     const response = await fetch(place, { signal: AbortSignal.timeout(TIMEOUT_MS) });
     if (!response.ok) throw new Error(`HTTP status ${response.status}`);
     const states: unknown = await response.json();
-    if (!Array.isArray(states)) throw new Error("no list of partitions");
+    if (!Array.isArray(states)) throw new Error("response is not a list of partitions");
     return states as readonly PartitionState[];
   } catch (error) {
     throw new CommandFailure(`${place}: ${error instanceof Error ? error.message : error}`);

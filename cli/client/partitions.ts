@@ -1,4 +1,4 @@
-/** Questions about partitions, each taken to its leader: where logs begin and end, and what stands at a time. */
+/** Partition queries, routed to the leaders: log start offset, log end offset and offset by timestamp. */
 
 import { ErrorCode } from "../../lib/errors.ts";
 import { listOffsetsRequest, listOffsetsResponse } from "../../lib/protocol/messages/list_offsets.ts";
@@ -10,10 +10,14 @@ export interface PartitionKey {
   readonly partition: number;
 }
 
-/** Places of a log that are asked for like times. */
+/** ListOffsets timestamps that select the end or the start of the log. */
 export const SpecialTimestamp = { latest: -1, earliest: -2 } as const;
 
-/** The offset at a place or time (ms since 1970) of each partition; -1 where nothing is that late. @throws {Refused} */
+/**
+ * Returns each partition's offset for a timestamp (ms since 1970, or a `SpecialTimestamp`); -1 if all records are
+ * older.
+ * @throws {Refused}
+ */
 export async function offsetsAt<Key extends PartitionKey & { readonly timestamp: number }>(
   client: ClusterClient,
   keys: readonly Key[],
@@ -44,7 +48,7 @@ export async function offsetsAt<Key extends PartitionKey & { readonly timestamp:
   return offsets;
 }
 
-/** The topics of these names. @throws {CommandFailure} naming those that are not there */
+/** Returns the metadata of these topics. @throws {CommandFailure} naming the topics that do not exist */
 export async function existingTopics(client: ClusterClient, names: readonly string[]): Promise<TopicMetadata[]> {
   if (names.length === 0) return [];
   const { topics } = await client.metadata(names);
@@ -56,7 +60,7 @@ export async function existingTopics(client: ClusterClient, names: readonly stri
   return topics;
 }
 
-/** All partitions of topics, in order. */
+/** Returns all partitions of the topics, in order. */
 export function partitionsOf(topics: readonly TopicMetadata[]): PartitionKey[] {
   return topics.flatMap(({ name, partitions }) =>
     partitions.map(({ partitionIndex }) => ({ topic: name ?? "", partition: partitionIndex })).sort((a, b) =>

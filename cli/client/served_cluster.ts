@@ -1,4 +1,4 @@
-/** A cluster as its brokers say that it is: what the Kafka protocol has of it. Null stands for what that does not have. */
+/** Reads cluster information over the Kafka protocol. Values that the protocol lacks are null. */
 
 import { describeClusterRequest, describeClusterResponse } from "../../lib/protocol/messages/describe_cluster.ts";
 import {
@@ -8,7 +8,7 @@ import {
 import { type ClusterClient, Refused } from "./cluster_client.ts";
 import type { BrokerRow, ClusterFacts, PartitionRow } from "./cluster_rows.ts";
 
-/** All partitions, those of topics in their order. @throws {CommandFailure} */
+/** Returns all partitions, sorted by topic and index. @throws {CommandFailure} */
 export async function servedPartitions(client: ClusterClient): Promise<PartitionRow[]> {
   const { topics } = await client.metadata(null);
   const moves = await movesOf(client);
@@ -24,7 +24,7 @@ export async function servedPartitions(client: ClusterClient): Promise<Partition
   );
 }
 
-/** The brokers that are alive; the protocol knows no others. @throws {CommandFailure} */
+/** Returns the live brokers. The response includes no others. @throws {CommandFailure} */
 export async function servedBrokers(client: ClusterClient): Promise<BrokerRow[]> {
   const partitions = await servedPartitions(client);
   const { brokers, errorCode, errorMessage } = await describe(client);
@@ -68,7 +68,7 @@ function describe(client: ClusterClient) {
   });
 }
 
-/** The brokers that partitions move to, by `TOPIC/PARTITION`. */
+/** Returns the target broker of each moving partition, by `TOPIC/PARTITION`. */
 async function movesOf(client: ClusterClient): Promise<Map<string, number>> {
   const reply = await client.controller(listPartitionReassignmentsRequest, listPartitionReassignmentsResponse, {
     timeoutMs: client.timeoutMs,

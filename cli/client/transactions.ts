@@ -1,4 +1,4 @@
-/** Questions about transactions: to the coordinators about ids, to leaders about producers. */
+/** Transaction queries: transactional ids from the coordinators, producer state from the leaders. */
 
 import { ErrorCode } from "../../lib/errors.ts";
 import { describeProducersRequest, describeProducersResponse } from "../../lib/protocol/messages/describe_producers.ts";
@@ -32,22 +32,22 @@ export interface DescribedTransaction {
   readonly producerId: number;
   readonly producerEpoch: number;
   readonly timeoutMs: number;
-  /** Null while none goes on. */
+  /** Null if no transaction is open. */
   readonly startedAtMs: number | null;
   readonly partitions: readonly PartitionKey[];
 }
 
-/** A producer as a partition's log knows it. */
+/** A producer's state in one partition. */
 export interface ActiveProducer extends PartitionKey {
   readonly producerId: number;
   readonly producerEpoch: number;
   readonly lastTimestamp: number;
   readonly coordinatorEpoch: number;
-  /** Where its transaction begins; -1 while none goes on. */
+  /** First offset of its open transaction; -1 if there is none. */
   readonly transactionStart: number;
 }
 
-/** The transactional ids of all coordinators that the filter lets through, by id. @throws {CommandFailure} */
+/** Lists the matching transactional ids of all coordinators, sorted by id. @throws {CommandFailure} */
 export async function listTransactions(
   client: ClusterClient,
   { states = [], producerIds = [], longerThanMs = -1, idPattern }: TransactionFilter,
@@ -64,7 +64,7 @@ export async function listTransactions(
     if (errorCode !== ErrorCode.NONE) throw new Refused(`transactions of broker ${coordinator}`, errorCode);
     if (unknownStateFilters.length > 0) {
       throw new CommandFailure(
-        `there is no state ${unknownStateFilters.join(", ")}; there is Ongoing, CompleteCommit, …`,
+        `unknown state ${unknownStateFilters.join(", ")}; expected Ongoing, CompleteCommit, …`,
       );
     }
     for (const { transactionalId, transactionState, producerId } of reply.transactionStates) {
@@ -74,7 +74,7 @@ export async function listTransactions(
   return listed.sort((a, b) => a.transactionalId < b.transactionalId ? -1 : 1);
 }
 
-/** One transactional id. @throws {Refused} when there is none */
+/** Describes a transactional id. @throws {Refused} if it does not exist */
 export async function describeTransaction(client: ClusterClient, id: string): Promise<DescribedTransaction> {
   const reply = await client.coordinator(
     id,
@@ -97,7 +97,7 @@ export async function describeTransaction(client: ClusterClient, id: string): Pr
   };
 }
 
-/** The producers that the logs of these partitions know. @throws {Refused} */
+/** Returns the active producers of these partitions. @throws {Refused} */
 export async function activeProducers(client: ClusterClient, keys: readonly PartitionKey[]): Promise<ActiveProducer[]> {
   const producers: ActiveProducer[] = [];
   const codes = await client.leaders(keys, async (nodeId, led) => {

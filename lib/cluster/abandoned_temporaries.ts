@@ -1,13 +1,13 @@
-/** What processes that died in the midst of a replacement have left among the cluster's own files. */
+/** Cleans up temporary files that crashed processes left among the cluster's state files. */
 
 import type { Clock } from "../clock.ts";
 import { type Disk, DiskError, type Entry } from "../disk/disk.ts";
 import { isTemporaryName } from "../partition_state.ts";
 
-/** A replacement that is older was given up, however slow the volume is and however wrong its clock. */
+/** An older temporary file is abandoned, even allowing for a slow volume and clock skew. */
 const FORGOTTEN_MS = 24 * 3600 * 1000;
 
-/** Removes them from `folder` and the folders in it. Never throws: what cannot be removed now stays for the next time. */
+/** Removes them from `folder` and its direct subfolders. After a disk error, the rest is left for the next run. */
 export async function removeAbandonedTemporaries(disk: Disk, clock: Clock, folder: string): Promise<void> {
   try {
     const entries = await disk.list(folder);

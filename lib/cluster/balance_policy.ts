@@ -1,30 +1,30 @@
 /**
- * How partitions are spread over brokers: `DATA/__cluster/balance.json`, written by people through `kaas admin rebalance`
- * and obeyed by whoever is controller. Without the file, each broker gets as many partitions as the others.
+ * The balance policy in `DATA/__cluster/balance.json`, written by `kaas admin rebalance` and applied by the controller.
+ * Without the file, every broker gets the same number of partitions.
  */
 import * as z from "zod";
 import { readJson, replaceJson } from "../disk/atomic_replace.ts";
 import type { Disk } from "../disk/disk.ts";
 
-/** The shape of the file, and of what an assignment says of it. */
+/** Schema of the file, and of its copy in the assignment. */
 export const balancePolicySchema = z.looseObject({
-  /** What is spread evenly: partitions, or the bytes that go in and out of them. */
+  /** Whether to balance by partition count or by bytes in and out. */
   by: z.enum(["count", "load"]),
-  /** Raised to forget all leaders that were chosen by hand until then. */
+  /** Incremented to clear all manually chosen leaders. */
   releases: z.int().nonnegative(),
 });
 
-/** See the file's head. */
+/** How partitions are spread over brokers. */
 export type BalancePolicy = z.infer<typeof balancePolicySchema>;
 
-/** What holds where nobody said otherwise. */
+/** Applies if the file does not exist. */
 export const defaultBalancePolicy: BalancePolicy = { by: "count", releases: 0 };
 
 function pathIn(dataFolder: string): string {
   return `${dataFolder}/__cluster/balance.json`;
 }
 
-/** The policy of a volume. @throws {DiskError} @throws {DamagedFileError} */
+/** Reads the volume's policy. @throws {DiskError} @throws {DamagedFileError} */
 export async function readBalancePolicy(disk: Disk, dataFolder: string): Promise<BalancePolicy> {
   return await readJson(disk, pathIn(dataFolder), (json) => balancePolicySchema.parse(json)) ?? defaultBalancePolicy;
 }

@@ -1,6 +1,6 @@
 /**
- * What a broker says of itself in `DATA/__cluster/brokers/<node id>.json`, the lease of its session: where it can be
- * reached, whether it wants to leave, and what has become of partitions that the controller should do something about.
+ * A broker's registration in its session lease, `DATA/__cluster/brokers/<node id>.json`: its addresses, whether it is
+ * draining, and the partitions that need action from the controller.
  */
 import * as z from "zod";
 import { parseLease } from "./lease.ts";
@@ -11,35 +11,43 @@ const recordSchema = z.looseObject({
   nodeId: z.int().nonnegative(),
   rack: z.string().nullable(),
   listeners: z.array(z.looseObject({ name: z.string(), host: z.string(), port: z.int() })),
-  /** URL of its health checks; null where it has none. */
+  /** URL of its health checks; null if it has none. */
   health: z.string().nullable().optional(),
-  /** Whether the broker asks to be relieved of everything that it leads. */
+  /** Whether the broker asks to be drained. */
   draining: z.boolean(),
-  /** Version of the assignment that it acts on. */
+  /** Version of the assignment that it has applied. */
   assignmentVersion: z.int(),
-  /** Partitions that it led and has closed, or cannot lead on under that epoch; until they are assigned anew. */
+  /** Partitions that it has closed, or that stalled under that leader epoch. Listed until they are reassigned. */
   given: z.array(partitionAt.extend({ why: z.enum(["closed", "stalled"]) })),
-  /** Leaders that somebody chose by hand, through this broker; until the assignment knows. */
+  /** Leaders chosen manually through this broker. Listed until the assignment includes them. */
   wishes: z.array(z.object({ topic: z.string(), partition: z.int(), broker: z.string() })),
-  /** Topics changed through this broker: raised by each change. The latest are named, all are meant where too few are. */
+  /**
+   * Topic changes made through this broker: their count, and the latest names. If the controller has missed more
+   * changes than are named, it reloads all topics.
+   */
   changes: z.object({ count: z.int(), latest: z.array(z.string()) }),
 });
 
-/** A partition under the leader epoch that is meant. */
+/** A partition at a specific leader epoch. */
 export type PartitionAt = z.infer<typeof partitionAt>;
 
-/** The keys of a broker's lease that are its own; see the file's head. */
+/** The broker-specific keys of the lease. */
 export type BrokerFacts = z.infer<typeof recordSchema>;
 
 /** The whole file. */
 export type BrokerRecord = BrokerFacts & ReturnType<typeof parseLease>;
 
-/** The shape check for the file's JSON. @throws {z.ZodError} */
+/** Validates the file's JSON. @throws {z.ZodError} */
 export function parseBrokerRecord(json: unknown): BrokerRecord {
   return { ...recordSchema.parse(json), ...parseLease(json) };
 }
 
-/** The name that the assignment knows a broker by. */
+/** Returns a broker's name in the assignment. */
 export function brokerName(nodeId: number): string {
   return `kaas-${nodeId}`;
+}
+
+/** The inverse of {@link brokerName}. Returns -1 for any other name, such as that of a dedicated controller. */
+export function nodeIdOf(name: string): number {
+  return Number(/^kaas-(\d+)$/.exec(name)?.[1] ?? -1);
 }

@@ -1,7 +1,6 @@
 /**
- * Addresses of brokers that somebody else has found out for them, such as those that load balancers were given:
- * `DATA/__cluster/addresses.json`. Clients are told these instead of what the broker itself advertises. One writer, the
- * operator; every broker reads it from time to time.
+ * External broker addresses, such as those of load balancers, in `DATA/__cluster/addresses.json`. They override the
+ * addresses that brokers advertise. Only the Kubernetes operator writes the file; every broker polls it.
  */
 import * as z from "zod";
 import { readJson, replaceJson } from "../disk/atomic_replace.ts";
@@ -27,7 +26,7 @@ export async function readExternalAddresses(disk: Disk, dataFolder: string): Pro
   return (await readJson(disk, pathOf(dataFolder), (json) => fileSchema.parse(json)))?.addresses ?? [];
 }
 
-/** Durable when it resolves. @throws {DiskError} */
+/** Writes the addresses durably. @throws {DiskError} */
 export async function writeExternalAddresses(
   disk: Disk,
   dataFolder: string,

@@ -1,18 +1,18 @@
 /**
- * A lease as a file on the volume: `DATA/__cluster/controller.lease` says who assigns partitions,
- * `DATA/__cluster/brokers/<node id>.json` that a broker is alive, and under which session.
+ * Leases as files on the volume. `DATA/__cluster/controller.lease` names the controller.
+ * `DATA/__cluster/brokers/<node id>.json` shows that a broker is alive, and in which session.
  *
  * Invariants:
- * - a lease is judged expired only by how long its content has not changed on the observer's own clock, with the duration
- *   that its holder wrote into it; time stamps of two machines are never compared;
- * - each new holder has a higher epoch, and the epoch is claimed by an exclusive create of `<lease>.<epoch>`
- *   before the lease is replaced, so that two candidates never both win one epoch; the holder's own claim stays, and after
- *   a claim the lease is read once more, so that a slow candidate cannot claim an epoch that is already over;
- * - `isValid` is false from the moment the last renewal is older than the duration by the larger of monotonic and wall
- *   time (one of the two stands still or jumps while a machine sleeps), whatever the volume does meanwhile; and a lease
- *   that ran out is over for good: others may have acted on that, so its holder has to acquire a new one.
+ * - An observer treats a lease as expired only when its content has not changed, on the observer's own clock, for the
+ *   duration written in it. Timestamps from different machines are never compared.
+ * - Each new holder has a higher epoch. It claims the epoch by an exclusive create of `<lease>.<epoch>` before it
+ *   replaces the lease, so two candidates never win the same epoch. The holder's claim file stays, and the lease is
+ *   reread after a claim, so a slow candidate cannot claim a past epoch.
+ * - `isValid` is false as soon as the last renewal is older than the duration, whatever the volume does. It uses the
+ *   larger of monotonic and wall time, since one of them pauses or jumps while a machine is suspended.
+ * - Expiry is final. Others may have acted on it, so the holder has to acquire a new lease.
  *
- * A holder that released its lease, or whose process is known to be gone, is followed at once.
+ * A lease can be acquired without waiting if it was released or its holder is known to have died.
  */
 import * as z from "zod";
 import { type Clock, sleep, type Timer } from "../clock.ts";
@@ -24,17 +24,17 @@ const leaseSchema = z.looseObject({
   incarnation: z.string(),
   epoch: z.int().nonnegative(),
   durationMs: z.number().positive(),
-  /** Raised by each renewal, so that the content changes. */
+  /** Incremented by each renewal, so that the content changes. */
   renewals: z.int().nonnegative(),
   released: z.boolean(),
-  /** Where and as what the holder runs; for people and for {@link LeaseOptions.holderIsGone}. */
+  /** Identifies the holder's process, for operators and for {@link LeaseOptions.holderIsGone}. */
   process: z.looseObject({ host: z.string(), bootMs: z.number(), address: z.string() }),
 });
 
-/** The file's content; each kind of lease has keys of its own besides. */
+/** The file's content. Each kind of lease adds its own keys. */
 export type LeaseRecord = z.infer<typeof leaseSchema>;
 
-/** The shape check for the file's JSON. @throws {z.ZodError} */
+/** Validates the file's JSON. @throws {z.ZodError} */
 export function parseLease(json: unknown): LeaseRecord {
   return leaseSchema.parse(json);
 }
@@ -48,7 +48,7 @@ export class LeaseHeldError extends Error {
   }
 }
 
-/** Why a lease is over: another holder's was found in its place, its file is gone, or it was not renewed in time. */
+/** Why a lease was lost: another process took it, its file was removed, or it was not renewed in time. */
 export type LeaseLoss =
   | { readonly kind: "taken"; readonly by: LeaseRecord }
   | { readonly kind: "removed" }
@@ -64,13 +64,13 @@ export interface LeaseOptions {
   readonly incarnation: string;
   readonly process: LeaseRecord["process"];
   readonly durationMs: number;
-  /** The new session's epoch is to be no lower than that, whatever the volume knows. */
+  /** Returns a lower bound for the new epoch, regardless of the epoch on the volume. */
   epochFloor?(): number;
-  /** What else the file shall say; asked at each renewal. */
+  /** Returns additional keys for the file. Called at each renewal. */
   facts?(): Readonly<Record<string, unknown>>;
-  /** Whether the holder of an unreleased lease is known to have died (same machine, lock free). */
+  /** Returns whether the holder of an unreleased lease is known to have died (same machine, lock free). */
   holderIsGone(lease: LeaseRecord): boolean | Promise<boolean>;
-  /** Called once, when the lease is over without having been released. */
+  /** Called once if the lease is lost. Not called on release. */
   onLost?(loss: LeaseLoss): void;
 }
 
@@ -82,7 +82,7 @@ export class HeldLease {
   #timer: Timer | null = null;
   #renewing: Promise<void> | null = null;
   #ended = false;
-  /** Whether the last renewal has failed: the next one comes sooner, for little time may be left. */
+  /** Whether the last renewal failed. The next one then comes sooner, since little time may be left. */
   #hasFailed = false;
 
   private constructor(private readonly options: LeaseOptions, lease: LeaseRecord, startedAt: Moment) {
@@ -91,8 +91,8 @@ export class HeldLease {
   }
 
   /**
-   * Takes the lease, waiting out an unreleased one.
-   * @throws {LeaseHeldError} when its holder renews it, or when another candidate was faster
+   * Acquires the lease. If it was not released, waits for it to expire.
+   * @throws {LeaseHeldError} if its holder renews it, or another candidate wins
    * @throws {DiskError}
    */
   static async acquire(options: LeaseOptions): Promise<HeldLease> {
@@ -102,7 +102,7 @@ export class HeldLease {
     if (!isOver) await waitUntilExpired(options, previous);
     const epoch = await claimEpoch(options, Math.max((previous?.epoch ?? 0) + 1, options.epochFloor?.() ?? 0));
     const now = await readLease(options);
-    // A look while it was waited for may have taken long: a renewal that came in time shows now.
+    // A slow read during the wait may have missed a timely renewal. It is visible now.
     const renewed = !isOver && now !== null && !now.released && now.renewals !== previous.renewals;
     if (now !== null && (now.epoch >= epoch || renewed)) throw new LeaseHeldError(now, path);
     const startedAt = momentOf(clock);
@@ -128,12 +128,12 @@ export class HeldLease {
     return this.#lease.epoch;
   }
 
-  /** Time since the last renewal began that succeeded. */
+  /** Returns the time since the start of the last successful renewal. */
   sinceRenewalMs(): number {
     return this.options.clock.monotonicMs() - this.#renewedMonotonicMs;
   }
 
-  /** Whether this process may still acknowledge anything. */
+  /** Returns whether this process may still acknowledge anything. */
   isValid(): boolean {
     const { clock, durationMs } = this.options;
     const elapsedMs = Math.max(
@@ -144,17 +144,17 @@ export class HeldLease {
   }
 
   /**
-   * Writes the file now, so that others see the present facts soon. Resolves when they are durable, or could not be
-   * written; the usual renewals try again.
+   * Renews now, to publish the current `facts`. Resolves when they are durable or the write has failed; the periodic
+   * renewal then retries.
    */
   async renewNow(): Promise<void> {
-    // A renewal under way may have asked for the facts already: the next one surely has not.
+    // A renewal in flight may already have read the facts, so wait for it and start another.
     await this.#renewing;
     if (this.#ended) return;
     await this.#startRenewal();
   }
 
-  /** Gives the lease back, so that the next process need not wait. @throws {DiskError} */
+  /** Releases the lease, so that the next process need not wait. @throws {DiskError} */
   async release(): Promise<void> {
     const wasHeld = !this.#ended;
     this.#ended = true;
@@ -176,7 +176,7 @@ export class HeldLease {
     this.#timer = this.options.clock.schedule(delayMs, () => void this.#startRenewal());
   }
 
-  /** At most one renewal runs at a time. */
+  /** Starts a renewal unless one is in flight. */
   #startRenewal(): Promise<void> {
     this.#timer?.cancel();
     this.#renewing ??= this.#renew().finally(() => {
@@ -186,7 +186,7 @@ export class HeldLease {
     return this.#renewing;
   }
 
-  /** A renewal that fails is tried again at the next turn; `isValid` runs out by itself meanwhile. */
+  /** Renews once. A failure is retried by the timer; meanwhile `isValid` expires on its own. */
   async #renew(): Promise<void> {
     const { clock, disk, path, incarnation, facts } = this.options;
     if (!this.isValid()) return this.#lose({ kind: "lapsed" });
@@ -200,7 +200,7 @@ export class HeldLease {
       const renewals = this.#lease.renewals + 1;
       this.#lease = { ...this.#lease, ...facts?.(), renewals };
       await replaceJson(disk, path, this.#lease);
-      // What took longer than the lease lasts came too late, whatever it did.
+      // A renewal that completes after expiry does not count.
       if (this.isValid()) this.#markRenewed(startedAt);
       this.#hasFailed = false;
     } catch (error) {
@@ -215,7 +215,7 @@ export class HeldLease {
     this.options.onLost?.(loss);
   }
 
-  /** Counts from before the write began: an observer sees the change later than that, never earlier. */
+  /** Records a renewal as of the start of its write. An observer can only see the change later than that. */
   #markRenewed(at: Moment): void {
     this.#renewedMonotonicMs = at.monotonicMs;
     this.#renewedWallMs = at.wallMs;
@@ -231,7 +231,7 @@ function momentOf(clock: Clock): Moment {
   return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
 }
 
-/** The lease, or null. A damaged file counts as a failing volume: what it held is not known. */
+/** Reads the lease; null if there is none. A damaged file counts as an I/O error, since its holder is unknown. */
 async function readLease({ disk, path }: LeaseOptions): Promise<LeaseRecord | null> {
   try {
     return await readJson(disk, path, parseLease);
@@ -241,7 +241,7 @@ async function readLease({ disk, path }: LeaseOptions): Promise<LeaseRecord | nu
   }
 }
 
-/** Returns once `seen` has stood unchanged for its own duration. @throws {LeaseHeldError} when it changes */
+/** Waits until `seen` has been unchanged for its duration, or is released. @throws {LeaseHeldError} if it is renewed */
 async function waitUntilExpired(options: LeaseOptions, seen: LeaseRecord): Promise<void> {
   const { clock } = options;
   const start = momentOf(clock);
@@ -255,9 +255,9 @@ async function waitUntilExpired(options: LeaseOptions, seen: LeaseRecord): Promi
 }
 
 /**
- * Claims the lowest free epoch from `first` on by an exclusive create. A claim that another made is given the time of a
- * lease to become one; only then its maker counts as dead and is passed over.
- * @throws {LeaseHeldError} when it did become one
+ * Claims the lowest free epoch from `first` on by an exclusive create. If another candidate has claimed an epoch, it
+ * gets one lease duration to write the lease. After that it counts as dead and the epoch is skipped.
+ * @throws {LeaseHeldError} if the other candidate wrote the lease
  */
 async function claimEpoch(options: LeaseOptions, first: number): Promise<number> {
   for (let epoch = first;; epoch++) {

@@ -1,11 +1,11 @@
 /**
- * The processes of a cluster as one observer sees them, by the leases that they keep in one folder of the volume.
+ * Tracks which processes of a cluster are alive, by watching their leases in one folder of the volume.
  *
  * Invariants:
- * - a holder counts as alive until its lease was seen unchanged for its duration on the observer's own clock, was
- *   released, or its process is known to have died;
- * - what the observer could not see does not count: after a time without a look, every lease has its whole duration again;
- * - a file that cannot be read or understood changes nothing.
+ * - A holder is alive until its lease stays unchanged for its duration on the observer's clock, is released, or its
+ *   process is known to have died.
+ * - Unobserved time does not count: after a gap in polling, every lease gets its full duration again.
+ * - A file that cannot be read or parsed changes nothing.
  */
 import type { Clock } from "../clock.ts";
 import { DamagedFileError, JsonFile } from "../disk/atomic_replace.ts";
@@ -13,7 +13,10 @@ import { type Disk, DiskError } from "../disk/disk.ts";
 import { listIfExists } from "../disk/list_if_exists.ts";
 import type { LeaseRecord } from "./lease.ts";
 
-/** One lease, as seen last. */
+/** Interval at which a process that is not the active controller polls the leases of the others. */
+export const LEASE_POLL_MS = 250;
+
+/** A lease as last read. */
 export interface Sighting<Record> {
   readonly record: Record;
   readonly alive: boolean;
@@ -25,7 +28,7 @@ export interface LeaseWatchOptions<Record> {
   /** Holds one lease in each of its `.json` files. */
   readonly folder: string;
   parse(json: unknown): Record;
-  /** Whether the process behind an unreleased lease is known to have died. Asked when a renewal is overdue. */
+  /** Returns whether the holder of an unreleased lease is known to have died. Called when a renewal is overdue. */
   isGone?(record: Record): Promise<boolean>;
 }
 
@@ -35,7 +38,7 @@ interface Seen<Record> {
   gone: boolean;
 }
 
-/** See the file's head. */
+/** One observer's view of the leases in a folder. */
 export class LeaseWatch<Record extends LeaseRecord> {
   readonly #seen = new Map<string, Seen<Record>>();
   readonly #files = new Map<string, JsonFile<Record>>();
@@ -44,7 +47,7 @@ export class LeaseWatch<Record extends LeaseRecord> {
 
   constructor(private readonly options: LeaseWatchOptions<Record>) {}
 
-  /** Looks at all leases. @throws {DiskError} when they cannot be listed; the view is then as it was */
+  /** Reads all leases. @throws {DiskError} if they cannot be listed; the view is then unchanged */
   async observe(): Promise<void> {
     const { disk, clock, folder } = this.options;
     const names = (await listIfExists(disk, folder)).map(({ name }) => name)
@@ -73,12 +76,12 @@ export class LeaseWatch<Record extends LeaseRecord> {
     this.#looks++;
   }
 
-  /** How often all leases were looked at: what {@link sightings} gives stays the same until that changes. */
+  /** Number of completed polls. The result of {@link sightings} changes only when this does. */
   get looks(): number {
     return this.#looks;
   }
 
-  /** All leases that ever were, as of the last {@link observe}. */
+  /** Returns all leases ever seen, as of the last {@link observe}. */
   sightings(): Sighting<Record>[] {
     return Array.from(this.#seen.values(), (seen) => ({ record: seen.record, alive: this.#isAlive(seen) }));
   }

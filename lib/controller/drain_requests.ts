@@ -1,16 +1,16 @@
 /**
- * Orders to relieve brokers of everything that they lead: one file a broker in `DATA/__cluster/drains`. An order stands,
- * whatever is restarted, until it is taken back.
+ * Drain requests: one file per broker in `DATA/__cluster/drains`. A request survives restarts until it is cancelled.
  */
 import * as z from "zod";
 import { DamagedFileError, readJson, replaceJson } from "../disk/atomic_replace.ts";
 import { type Disk, DiskError } from "../disk/disk.ts";
+import { makeDurableFolder } from "../disk/durable_folder.ts";
 
 const orderSchema = z.looseObject({ partitionTimeoutMs: z.number().positive().optional() });
 
-/** An order's terms. */
+/** The options of a drain. */
 export interface DrainRequest {
-  /** How long the broker may take to close one partition before the next ones are no longer held up by it. */
+  /** How long the broker may take to close one partition before other moves stop waiting for it. */
   readonly partitionTimeoutMs?: number | undefined;
 }
 
@@ -20,7 +20,7 @@ function folderOf(dataFolder: string): string {
   return `${dataFolder}/__cluster/drains`;
 }
 
-/** The orders by node id. One that cannot be understood counts without its terms. @throws {DiskError} */
+/** Reads the requests by node id. A damaged file counts as a request with default options. @throws {DiskError} */
 export async function readDrainRequests(disk: Disk, dataFolder: string): Promise<ReadonlyMap<number, DrainRequest>> {
   const orders = new Map<number, DrainRequest>();
   try {
@@ -43,19 +43,18 @@ async function readOrder(disk: Disk, path: string): Promise<DrainRequest> {
   }
 }
 
-/** Orders that a broker be drained; durable when it resolves. @throws {DiskError} */
+/** Requests a drain; durable when it resolves. @throws {DiskError} */
 export async function requestDrain(
   disk: Disk,
   dataFolder: string,
   nodeId: number,
   order: DrainRequest = {},
 ): Promise<void> {
-  await disk.makeFolder(folderOf(dataFolder));
-  await disk.syncFolder(`${dataFolder}/__cluster`);
+  await makeDurableFolder(disk, folderOf(dataFolder));
   await replaceJson(disk, `${folderOf(dataFolder)}/${nodeId}.json`, { drain: true, ...order });
 }
 
-/** Takes an order back; durable when it resolves. Resolves to whether there was one. @throws {DiskError} */
+/** Cancels a drain durably. Resolves to whether one was requested. @throws {DiskError} */
 export async function cancelDrain(disk: Disk, dataFolder: string, nodeId: number): Promise<boolean> {
   try {
     await disk.remove(`${folderOf(dataFolder)}/${nodeId}.json`);

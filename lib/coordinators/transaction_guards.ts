@@ -1,19 +1,19 @@
 /**
- * What protects against a transaction that ends while somebody asks another broker whether it is still open.
+ * Detects a transaction that ends while it is being verified with a remote coordinator.
  *
- * Who asks takes a guard first; whatever ends the transaction in that place trips it. A tripped guard says that the answer
- * is worth nothing: what would be written now, no end of a transaction would ever reach.
+ * The caller takes a guard before sending the request. Ending the transaction in that partition trips the guard. The
+ * response is then stale: a record written now would never get an end marker.
  */
 
 import type { TopicPartition } from "../transactions/transaction.ts";
 
-/** One question that is under way. */
+/** The guard of one in-flight verification. */
 export interface TransactionGuard {
   readonly isTripped: boolean;
   release(): void;
 }
 
-/** See the file's head. */
+/** The active guards, by partition and producer id. */
 export class TransactionGuards {
   readonly #taken = new Map<string, Set<{ isTripped: boolean }>>();
 
@@ -32,7 +32,7 @@ export class TransactionGuards {
     return guard;
   }
 
-  /** The producer's transaction ends in this place now. */
+  /** Trips the producer's guards for a partition in which its transaction is ending. */
   trip(place: TopicPartition, producerId: number): void {
     for (const guard of this.#taken.get(keyOf(place, producerId)) ?? []) guard.isTripped = true;
   }

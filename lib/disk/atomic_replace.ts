@@ -1,9 +1,9 @@
 /**
- * Small state files: replaced as a whole, so that a reader or a crash meets the old content or the new, nothing between.
+ * Atomic replacement of small state files. Readers see either the old or the new content, even after a crash.
  *
- * A temporary name lies in the same folder, starts with a dot, ends in `.tmp`, is at most 255 bytes long, and is used by
- * one call of one process only. What a crash leaves of one is known by {@link isTemporaryName} and may be removed by
- * whoever owns the folder.
+ * A temporary file is in the same folder. Its name starts with a dot, ends in `.tmp`, is at most 255 bytes long, and is
+ * unique to one call of one process. {@link isTemporaryName} recognizes those left by a crash; the folder's owner may
+ * remove them.
  */
 
 import { isTemporaryName } from "../partition_state.ts";
@@ -11,40 +11,40 @@ import { assert } from "../errors.ts";
 import { settleAll } from "./settle_all.ts";
 import { type Disk, DiskError } from "./disk.ts";
 
-/** No file system in use takes a longer name, in bytes of UTF-8. */
+/** Longest file name on common file systems, in UTF-8 bytes. */
 export const MAX_NAME_BYTES = 255;
 
-/** A state file that is there but does not hold what it should; `cause` says what the parser met. */
+/** A state file exists but its content is invalid. `cause` is the parse error. */
 export class DamagedFileError extends Error {
   override readonly name = "DamagedFileError";
 
   constructor(readonly path: string, options?: ErrorOptions) {
-    super(`${path}: the content is not what this file should hold`, options);
+    super(`${path}: invalid file content`, options);
   }
 }
 
 let replacements = 0;
 
-/** What a file is to hold from now on. */
+/** A file and its new content. */
 export interface Replacement {
   readonly path: string;
   readonly bytes: Uint8Array;
 }
 
-/** Replaces (or creates) the file at `path`; durable when it resolves. See {@link replaceFiles}. @throws {DiskError} */
+/** Replaces or creates a file durably. See {@link replaceFiles}. @throws {DiskError} */
 export function replaceFile(disk: Disk, path: string, bytes: Uint8Array): Promise<void> {
   return replaceFiles(disk, [{ path, bytes }]);
 }
 
 /**
- * Replaces (or creates) files of one folder; all are durable when it resolves. Together they take hardly longer than one.
+ * Replaces or creates files in one folder. All are durable when it resolves. Several take barely longer than one.
  *
- * 1. the contents go into temporary files, which are synced — a crash leaves the old contents and maybe leftovers;
- * 2. renames over the paths, in their order — a crash leaves the old content or the new, of each file by itself;
- * 3. sync of the folder — from here on it is the new contents.
+ * 1. Write and sync temporary files. A crash leaves the old contents, and possibly temporary files.
+ * 2. Rename them over the targets, in order. A crash leaves each file with either its old or its new content.
+ * 3. Sync the folder. The new contents are now durable.
  *
- * `meanwhile` runs beside step 1; where it fails, nothing is replaced.
- * @throws {DiskError} after a failure in step 2 or 3 either content of each file may be what a crash leaves
+ * `meanwhile` runs concurrently with step 1. If it fails, nothing is replaced.
+ * @throws {DiskError} after a failure in step 2 or 3, a crash may leave each file with either content
  */
 export async function replaceFiles(
   disk: Disk,
@@ -80,7 +80,7 @@ function folderOf(path: string): string {
   return slash < 0 ? "." : path.slice(0, slash) || "/";
 }
 
-/** A path for a temporary file that is to take the place of the one at `path`; never the same twice. */
+/** Returns a unique path for a temporary file that will replace `path`. */
 export function temporaryPath(disk: Disk, path: string): string {
   const name = path.lastIndexOf("/") + 1;
   return `${path.slice(0, name)}${temporaryName(disk, path.slice(name))}`;
@@ -92,17 +92,16 @@ export function replaceJson(disk: Disk, path: string, value: unknown): Promise<v
 }
 
 /**
- * The content of the JSON file at `path` as `parse` understands it; null when there is no such file. A file that is being
- * replaced may be out of sight for a moment (NFS renames what a process has open aside first): where the folder shows signs of
- * that, it is looked for again.
- * @throws {DamagedFileError} when it is no JSON, or `parse` throws
+ * Reads and parses the JSON file at `path`. Returns null if it does not exist. A file may be briefly invisible while it
+ * is replaced (NFS first silly-renames an open file), so the read is retried if the folder shows signs of that.
+ * @throws {DamagedFileError} if it is not JSON, or `parse` throws
  * @throws {DiskError}
  */
 export async function readJson<T>(disk: Disk, path: string, parse: (json: unknown) => T): Promise<T | null> {
   return await new JsonFile(disk, path, parse).read();
 }
 
-/** A JSON file that is read again and again; see {@link readJson}. */
+/** A JSON file that is read repeatedly; see {@link readJson}. */
 export class JsonFile<T> {
   #last: { readonly text: string; readonly value: T } | null = null;
 
@@ -112,7 +111,7 @@ export class JsonFile<T> {
     private readonly parse: (json: unknown) => T,
   ) {}
 
-  /** What it holds now: the same object as long as its text is the same. */
+  /** Reads the current content. Returns the same object as long as the text is unchanged. */
   async read(): Promise<T | null> {
     const bytes = await visibleContentOf(this.disk, this.path);
     if (bytes === null) return null;
@@ -135,9 +134,9 @@ async function visibleContentOf(disk: Disk, path: string): Promise<Uint8Array | 
   return bytes;
 }
 
-/** Looks at a file that may be out of sight; what a crash left beside it can look the same, and then it is not there. */
+/** Retries for a file that may be briefly invisible. Bounded, because the leftovers of a crash can look the same. */
 const HIDDEN_LOOKS = 20;
-/** What NFS and FUSE make of a file that is replaced or removed while somebody has it open. */
+/** The names that NFS and FUSE give to a file that is replaced or removed while open. */
 const silly = /^\.(nfs[0-9a-f]+|fuse_hidden[0-9a-f]+)$/i;
 
 async function contentOf(disk: Disk, path: string): Promise<Uint8Array | null> {
@@ -149,7 +148,7 @@ async function contentOf(disk: Disk, path: string): Promise<Uint8Array | null> {
   }
 }
 
-/** Whether the folder shows the file, a successor in the making, or a file that was put aside. */
+/** Returns whether the folder lists the file, a temporary file for it, or a silly-renamed file. */
 async function mayBeHidden(disk: Disk, path: string): Promise<boolean> {
   const name = path.slice(path.lastIndexOf("/") + 1);
   try {
@@ -164,18 +163,18 @@ async function mayBeHidden(disk: Disk, path: string): Promise<boolean> {
   }
 }
 
-/** A name for a temporary file that is to become `name`; never the same twice. */
+/** Returns a unique name for a temporary file that will be renamed to `name`. */
 export function temporaryName(disk: Disk, name: string): string {
   const suffix = `.${disk.writerId}-${(++replacements).toString(36)}.tmp`;
   const bytes = new TextEncoder().encode(name);
   const room = MAX_NAME_BYTES - 1 - suffix.length;
   const kept = bytes.byteLength <= room ? name : truncated(bytes, room);
   const temporary = `.${kept}${suffix}`;
-  assert(isTemporaryName(temporary), `no temporary name: ${temporary}`);
+  assert(isTemporaryName(temporary), `invalid temporary name: ${temporary}`);
   return temporary;
 }
 
-/** As many whole characters as fit. */
+/** Returns as many whole characters as fit in `room` bytes. */
 function truncated(bytes: Uint8Array, room: number): string {
   let end = room;
   while (end > 0 && (bytes[end] & 0xc0) === 0x80) end--;

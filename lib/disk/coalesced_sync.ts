@@ -1,14 +1,14 @@
 /**
- * Syncs of one folder in which many names change at a time: those asked for while one runs share the next.
+ * Coalesces the syncs of a busy folder: all calls made while a sync is in flight share the next one.
  *
- * Invariant: a call is answered by a sync that began after it, and by nothing else.
+ * Invariant: a call is settled only by a sync that started after it.
  */
 
 import type { Disk } from "./disk.ts";
 
 export class CoalescedSync {
   #running: Promise<void> = Promise.resolve();
-  /** The sync that begins when the running one has ended. */
+  /** The sync that starts when the running one has finished. */
   #next: Promise<void> | null = null;
 
   constructor(private readonly disk: Pick<Disk, "syncFolder">, private readonly path: string) {}
@@ -18,7 +18,7 @@ export class CoalescedSync {
     return this.#next ??= this.#running.then(() => {
       const sync = this.disk.syncFolder(this.path);
       this.#next = null;
-      // What failed was its callers'; the next ones ask anew.
+      // A failure affects only this sync's callers. Later callers get a new sync.
       this.#running = sync.catch(() => {});
       return sync;
     });

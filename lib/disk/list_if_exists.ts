@@ -1,7 +1,7 @@
-/** Names in a folder that may not have been made yet. */
+/** Lists a folder that may not exist yet. */
 import { type Disk, DiskError, type Entry } from "./disk.ts";
 
-/** The names; none where there is no such folder. @throws {DiskError} */
+/** Returns the folder's entries, or none if it does not exist. @throws {DiskError} */
 export async function listIfExists(disk: Disk, path: string): Promise<readonly Entry[]> {
   try {
     return await disk.list(path);

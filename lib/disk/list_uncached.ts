@@ -5,16 +5,16 @@ import { type Disk, DiskError, type Entry } from "./disk.ts";
 const LOOK = "look";
 
 /**
- * What is in a folder on the volume now, whoever changed it a moment ago. Network file systems answer a plain
- * {@link Disk.list} from memory for up to a minute, but ask again after a change of one's own: an empty file comes and goes.
- * @throws {DiskError} `"not-found"` when there is no such folder
+ * Lists a folder, including recent changes by other machines. Network file systems serve {@link Disk.list} from a cache
+ * for up to a minute, but a local change invalidates it. So this first creates and removes an empty file.
+ * @throws {DiskError} `"not-found"` if the folder does not exist
  */
 export async function listUncached(disk: Disk, folder: string): Promise<Entry[]> {
   const change = temporaryName(disk, LOOK);
   await (await disk.open(`${folder}/${change}`, "create")).close();
   await removeIfThere(disk, `${folder}/${change}`);
   const entries = await disk.list(folder);
-  // Of a process that died in between; one that is alive has no more use for it either.
+  // Remove such files left by crashed processes. A live process no longer needs its file either.
   const isLook = ({ name }: Entry) => name.startsWith(`.${LOOK}.`) && isTemporaryName(name);
   for (const { name } of entries.filter(isLook)) await removeIfThere(disk, `${folder}/${name}`);
   return entries.filter((entry) => !isLook(entry));

@@ -1,39 +1,39 @@
 /**
- * What this process can say about the machine it runs on, what place it takes there, and an advisory lock that the
- * kernel gives back when a process dies. The lock is a shortcut only (a restart after a crash need not wait for a lease to
- * run out): correctness never rests on it, since a network volume may not carry locks from one machine to another.
+ * Machine identity, thread priority, and an advisory lock that the kernel releases when a process dies. The lock is
+ * only an optimization: a restart after a crash need not wait for a lease to expire. Correctness never depends on it,
+ * since a network volume may not share locks between machines.
  */
 
 import { setPriority } from "node:os";
 import { asDiskError } from "./system_errors.ts";
 
-/** A lock that nobody has is had within this time. */
-const LOOK_PATIENCE_MS = 20;
-/** Another's lock that was not had within this time keeps out, on a slow volume too. */
-const PROBE_PATIENCE_MS = 300;
-/** A lock that was given back is had by the next one within this time. */
-const GRANT_PATIENCE_MS = 5000;
+/** A free lock is acquired within this time. */
+const LOOK_TIMEOUT_MS = 20;
+/** A lock that blocks a second handle for this long counts as exclusive, even on a slow volume. */
+const PROBE_TIMEOUT_MS = 300;
+/** A released lock is granted to the next waiter within this time. */
+const GRANT_TIMEOUT_MS = 5000;
 
 /** Two processes with equal `host` and `bootMs` within {@link sameBoot}'s slack run on one kernel. */
 export interface MachineIdentity {
   readonly host: string;
-  /** Wall-clock time of the machine's start, in ms; derived from the uptime, so good to some seconds. */
+  /** Wall-clock boot time in ms. Derived from the uptime, so accurate to a few seconds. */
   readonly bootMs: number;
 }
 
-/** This machine. */
+/** Returns this machine's identity. */
 export function machineIdentity(): MachineIdentity {
   return { host: Deno.hostname(), bootMs: Date.now() - Deno.osUptime() * 1000 };
 }
 
-/** Whether both were taken on one machine between two of its starts. */
+/** Returns whether both identities are from the same boot of the same machine. */
 export function sameBoot(a: MachineIdentity, b: MachineIdentity): boolean {
   return a.host === b.host && Math.abs(a.bootMs - b.bootMs) < 3000;
 }
 
 /**
- * Locks the file at `path` (made if missing) for as long as this process lives. Resolves to false when another process
- * has it still after `waitMs`.
+ * Locks the file at `path` (created if missing) until this process exits. Resolves to false if another process still
+ * holds the lock after `waitMs`.
  */
 export async function lockForLife(path: string, waitMs: number): Promise<boolean> {
   const file = Deno.openSync(path, { read: true, write: true, create: true });
@@ -43,14 +43,14 @@ export async function lockForLife(path: string, waitMs: number): Promise<boolean
   const isLocked = await Promise.race([locking, waiting]);
   clearTimeout(timer);
   if (isLocked) locked.push(file);
-  // A lock that comes after all is not wanted any more.
+  // Release the lock if it is granted later.
   else void locking.then(() => file.close());
   return isLocked;
 }
 
 /**
- * Whether no process on this machine has the lock that {@link lockForLife} takes. A missing file counts as not known.
- * While one has it, a single thread waits for it, however often that is asked.
+ * Returns whether no process on this machine holds the lock of {@link lockForLife}; false if the file is missing. While
+ * the lock is held, only one thread waits for it, however often this is called.
  */
 export async function isLockFree(path: string): Promise<boolean> {
   if (awaited.has(path)) return false;
@@ -62,7 +62,7 @@ export async function isLockFree(path: string): Promise<boolean> {
   }
   awaited.add(path);
   let timer: ReturnType<typeof setTimeout> | undefined;
-  const waiting = new Promise<boolean>((resolve) => timer = setTimeout(() => resolve(false), LOOK_PATIENCE_MS));
+  const waiting = new Promise<boolean>((resolve) => timer = setTimeout(() => resolve(false), LOOK_TIMEOUT_MS));
   const locking = file.lock(true).then(() => true, () => false).finally(() => {
     awaited.delete(path);
     file.close();
@@ -72,12 +72,13 @@ export async function isLockFree(path: string): Promise<boolean> {
   return isFree;
 }
 
-/** What two handles on one file find when both want its lock. */
+/** The result of locking one file through two handles. */
 export type LockFinding = "exclusive" | "shared" | "unsupported";
 
 /**
- * Tries on the file at `path` (made if missing), which `otherPath` names as well, whether a lock keeps others out. Has
- * nothing open afterwards, unless the system never answers. @throws {DiskError} when the file cannot be opened
+ * Tests whether locks are exclusive on the file at `path` (created if missing). `otherPath` names the same file. Leaves
+ * nothing open, unless a lock call never returns.
+ * @throws {DiskError} if the file cannot be opened
  */
 export async function probeLocks(path: string, otherPath: string): Promise<LockFinding> {
   const opened: Deno.FsFile[] = [];
@@ -95,13 +96,13 @@ export async function probeLocks(path: string, otherPath: string): Promise<LockF
     return "unsupported";
   }
   const ended = isLocked(second).finally(() => second.close());
-  const isShared = await within(PROBE_PATIENCE_MS, ended);
+  const isShared = await within(PROBE_TIMEOUT_MS, ended);
   first.close();
-  if (isShared === null) await within(GRANT_PATIENCE_MS, ended);
+  if (isShared === null) await within(GRANT_TIMEOUT_MS, ended);
   return isShared === null ? "exclusive" : isShared ? "shared" : "unsupported";
 }
 
-/** What `promise` resolves to; null when that takes longer. */
+/** Resolves to the value of `promise`, or to null after `delayMs`. */
 async function within<T>(delayMs: number, promise: Promise<T>): Promise<T | null> {
   let timer: ReturnType<typeof setTimeout> | undefined;
   const over = new Promise<null>((resolve) => timer = setTimeout(() => resolve(null), delayMs));
@@ -111,43 +112,43 @@ async function within<T>(delayMs: number, promise: Promise<T>): Promise<T | null
 }
 
 /**
- * Enough for woken threads to go first. Not more: a process that was killed is gone, with its connections, only when each of its
- * threads has had a turn once more, and on a busy machine the lowest priority waits seconds for that.
+ * Just enough for other threads to run first when they wake up. A killed process exits and closes its connections only
+ * after each of its threads has been scheduled again. At the lowest priority that takes seconds on a busy machine.
  */
 const NICENESS = 5;
 
 /**
- * Lets other threads go first from now on. To Linux a process that asks for its own priority is the calling
- * thread; the threads that it reads and writes files by have theirs from it. Elsewhere it would be the whole process.
+ * Lowers the priority of the calling thread; its file I/O threads inherit it. Linux only: elsewhere the call would
+ * affect the whole process.
  */
 export function makeThreadGiveWay(): void {
   if (Deno.build.os !== "linux") return;
   try {
     setPriority(NICENESS);
   } catch {
-    // Not allowed to: then it competes like everybody else.
+    // Not permitted: keep the normal priority.
   }
 }
 
-/** Nobody ever wakes who waits at it. */
+/** Never notified, so a wait on it always times out. */
 const BED = new Int32Array(new SharedArrayBuffer(4));
 
-/** Has this thread sleep for `ms`, at least for as short as the system can, some 60 µs: who waits for its CPU goes first. */
+/** Blocks this thread for `ms`, at least for the OS minimum of about 60 µs, so that other threads get its CPU. */
 export function napThread(ms: number): void {
   Atomics.wait(BED, 0, 0, Math.max(ms, 0.01));
 }
 
-/** Locks as a broker uses them; handed in, so that a simulation has its own. */
+/** The locks that a broker uses. Injected, so that simulations can replace them. */
 export interface MachineLocks {
   lockForLife(path: string, waitMs: number): Promise<boolean>;
   isLockFree(path: string): Promise<boolean>;
 }
 
-/** This machine's. */
+/** The real file locks. */
 export const machineLocks: MachineLocks = { lockForLife, isLockFree };
 
 /** Files whose lock is being waited for. */
 const awaited = new Set<string>();
 
-/** Held so that no collector closes them: closing a descriptor gives its lock back. */
+/** Referenced so that the garbage collector does not close them, which would release the locks. */
 const locked: Deno.FsFile[] = [];

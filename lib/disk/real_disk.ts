@@ -1,12 +1,12 @@
 /**
- * The {@link Disk} that is a real volume: a local folder or a network file system, through `Deno.FsFile`.
+ * The {@link Disk} implementation for a local folder or a network file system, based on `Deno.FsFile`.
  *
  * Invariants:
- * - no descriptor is lost: whoever gets no handle back has none to close, whatever failed in between;
- * - a read or write that the system cut short is continued; a read ends early only at the end of the file;
- * - every failure is a {@link DiskError} whose kind comes from the system's error number, with the original as `cause`;
- * - the calling thread makes no call that waits for a volume which is away: seeks move a number in the system's memory, and
- *   before Deno itself looks at a path, or a file is closed, the volume has answered a moment ago.
+ * - No descriptor leaks: a call that returns no handle leaves nothing open, whatever failed.
+ * - Short reads and writes are continued. A read ends early only at the end of the file.
+ * - Every failure is a {@link DiskError}, with its kind derived from errno and the original error as `cause`.
+ * - The calling thread does not block on an unresponsive volume. Seeks only change kernel memory. Deno's synchronous
+ *   path resolution and close run only if the volume responded a moment ago.
  */
 
 import { statfs } from "node:fs/promises";
@@ -20,56 +20,48 @@ const OPEN_OPTIONS: Readonly<Record<OpenMode, Deno.OpenOptions>> = {
   create: { read: true, write: true, createNew: true },
 };
 
-/** A volume that answered so recently is taken to answer once more. */
+/** A volume that responded this recently is assumed to still be responsive. */
 const FRESH_ANSWER_MS = 50;
 
 /**
- * Handing a small write to another thread costs many times the write itself. One that comes right behind an answer of the volume
- * is therefore made on the calling thread.
+ * Passing a small write to another thread costs many times more than the write itself. So a small write is done
+ * synchronously if the volume has just responded.
  */
 const QUICK_WRITE_BYTES = 128 * 1024;
 const QUICK_WRITE_MS = 0.1;
 
-/** Folders whose last answer is remembered. */
+/** Maximum number of folders whose last response time is cached. */
 const MAX_FOLDERS = 256;
 
-/** When folders last answered, monotonic ms. */
+/** When each folder last responded, monotonic ms. */
 const answers = new Map<string, number>();
 
 /**
- * Resolves when the folder of `path` answers. To be awaited before a file is opened: Deno follows the path's links on the
- * calling thread first (unless a program has each and every right), which waits as long as the volume is away.
+ * Resolves when the folder of `path` responds. Await it before opening a file: unless the program has all permissions,
+ * Deno first resolves symlinks on the calling thread, which blocks while the volume is unresponsive.
  */
 async function folderAnswers(path: string): Promise<void> {
   const folder = path.slice(0, Math.max(1, path.lastIndexOf("/")));
   if (performance.now() - (answers.get(folder) ?? -Infinity) < FRESH_ANSWER_MS) return;
-  await Deno.stat(folder).catch(() => {}); // what is wrong with it the open tells
+  await Deno.stat(folder).catch(() => {}); // the open will report any error
   if (answers.size >= MAX_FOLDERS) answers.clear();
   answers.set(folder, performance.now());
-}
-
-let openHandles = 0;
-
-/** Handles that this process holds on files of the volume at the moment. */
-export function openHandleCount(): number {
-  return openHandles;
 }
 
 class RealFileHandle implements FileHandle {
   readonly path: string;
   readonly #file: Deno.FsFile;
-  /** Where the descriptor's own position stands; −1 when that is not known. Spares a seek on sequential access. */
+  /** The descriptor's file position; −1 if unknown. Saves a seek on sequential access. */
   #cursor = 0;
   #inFlight = 0;
   #last: Promise<unknown> = Promise.resolve();
-  /** When the volume last answered on this handle, monotonic ms. */
+  /** When the volume last responded on this handle, monotonic ms. */
   #answeredMs = performance.now();
   #closing: Promise<void> | null = null;
 
   constructor(path: string, file: Deno.FsFile) {
     this.path = path;
     this.#file = file;
-    openHandles++;
   }
 
   read(position: number, into: Uint8Array): Promise<number> {
@@ -113,10 +105,9 @@ class RealFileHandle implements FileHandle {
 
   close(): Promise<void> {
     return this.#closing ??= this.#last.then(async () => {
-      // The system closes on the calling thread, and a network volume that is away lets it wait there: see whether it is.
+      // Closing is synchronous and would block on an unresponsive network volume, so wait for a response first.
       if (performance.now() - this.#answeredMs > FRESH_ANSWER_MS) await this.#file.stat().catch(() => {});
       this.#file.close();
-      openHandles--;
     });
   }
 
@@ -227,7 +218,7 @@ export const realDisk: Disk = {
         folder.close();
       }
     } catch (error) {
-      // Some file systems (SMB shares among them) have no fsync of folders: there a rename is all that can be had.
+      // Some file systems, such as SMB, cannot fsync a folder. There the rename alone has to do.
       const code = systemCodeOf(error);
       if (code === "EINVAL" || code === "ENOTSUP" || code === "EOPNOTSUPP") return;
       throw asDiskError("sync folder", path, error);
@@ -244,7 +235,7 @@ export const realDisk: Disk = {
   },
 };
 
-/** What a symbolic link leads to; neither file nor folder when it leads nowhere. */
+/** Resolves a symbolic link. A dangling link is neither file nor folder. */
 async function behindLink(folder: string, name: string): Promise<Entry> {
   try {
     const { isFile, isDirectory } = await Deno.stat(`${folder}/${name}`);

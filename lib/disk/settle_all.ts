@@ -1,6 +1,6 @@
-/** Operations on a volume side by side, of which none outlives the others' failure. */
+/** Runs disk operations in parallel; rejects only when all have settled. */
 
-/** Resolves when all of them have ended, to their values; only then throws what the first in their order threw that failed. */
+/** Waits for all operations to settle. Then returns their values, or throws the first error in list order. */
 export async function settleAll<Values extends readonly unknown[]>(
   operations: readonly [...{ [Key in keyof Values]: Promise<Values[Key]> }],
 ): Promise<Values> {

@@ -1,7 +1,4 @@
-/**
- * From what the system says about a failed file operation to a {@link DiskError}: by the error number's name where Deno
- * knows it, else by the number in its message.
- */
+/** Converts OS errors to {@link DiskError}: by errno name if Deno provides one, else by the number in the message. */
 
 import { DiskError, type DiskErrorKind } from "./disk.ts";
 
@@ -20,7 +17,7 @@ const KINDS: Readonly<Record<string, DiskErrorKind>> = {
   EBADF: "closed",
 };
 
-/** Numbers of Linux that Deno may leave unnamed. */
+/** Linux errno values for which Deno may provide no name. */
 const NAMES: Readonly<Record<string, string>> = {
   "1": "EPERM",
   "2": "ENOENT",
@@ -39,7 +36,7 @@ const NAMES: Readonly<Record<string, string>> = {
   "122": "EDQUOT",
 };
 
-/** The name of the system's error number, such as `ENOSPC`; null when the error carries none. */
+/** Returns the errno name, such as `ENOSPC`; null if the error has none. */
 export function systemCodeOf(error: unknown): string | null {
   if (!(error instanceof Error)) return null;
   if ("code" in error && typeof error.code === "string") return error.code;
@@ -47,7 +44,7 @@ export function systemCodeOf(error: unknown): string | null {
   return number === undefined ? null : NAMES[number] ?? `os error ${number}`;
 }
 
-/** The typed form of what a file operation threw. */
+/** Wraps the error of a file operation in a {@link DiskError}. */
 export function asDiskError(operation: string, path: string, error: unknown): DiskError {
   if (error instanceof DiskError) return error;
   return new DiskError(kindOf(error), operation, path, { cause: error });

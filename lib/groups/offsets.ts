@@ -1,31 +1,30 @@
 /**
- * Committed offsets of one group, and when they expire (KIP-211): while a group has members, offsets of the topics they
- * subscribe to stay; without members, the retention runs from when the group became empty, or from the commit where the
- * group never had any; a commit after that renews it. A client may have given an offset an end of its own (OffsetCommit
- * 2 to 4).
+ * Committed offsets of one group, and their expiry (KIP-211). While a group has members, offsets of subscribed topics
+ * never expire. Without members, retention runs from when the group became empty, or from the commit if the group never
+ * had members. A later commit restarts it. OffsetCommit v2 to v4 can set an explicit retention time.
  */
 
 /** One committed offset. Times are wall-clock ms. */
 export interface CommittedOffset {
   readonly offset: number;
-  /** -1 where the client said none. */
+  /** -1 if the client sent none. */
   readonly leaderEpoch: number;
   readonly metadata: string;
   readonly committedAtMs: number;
-  /** -1 where the retention of the broker holds. */
+  /** -1 if the broker's retention applies. */
   readonly expiresAtMs: number;
 }
 
 export interface ExpiryRules {
   readonly nowMs: number;
   readonly retentionMs: number;
-  /** When the group lost its last member; null where it has members or never had any. */
+  /** When the group lost its last member; null if it has members or never had any. */
   readonly emptySinceMs: number | null;
-  /** Topics whose offsets stay whatever their age; "all" where that cannot be known. */
+  /** Topics whose offsets do not expire; "all" if the subscriptions are unknown. */
   readonly subscribed: ReadonlySet<string> | "all";
 }
 
-/** See the file's head. */
+/** One group's offsets, by topic and partition. */
 export class CommittedOffsets {
   readonly #topics = new Map<string, Map<number, CommittedOffset>>();
 
@@ -53,12 +52,12 @@ export class CommittedOffsets {
     this.#topics.clear();
   }
 
-  /** Topics with their offsets by partition, in the order of their first commits. */
+  /** Returns the topics with their offsets by partition, in order of first commit. */
   topics(): Iterable<[topic: string, partitions: ReadonlyMap<number, CommittedOffset>]> {
     return this.#topics;
   }
 
-  /** Those whose time is over. */
+  /** Returns the partitions whose offsets have expired. */
   expired({ nowMs, retentionMs, emptySinceMs, subscribed }: ExpiryRules): { topic: string; partition: number }[] {
     if (subscribed === "all") return [];
     const over: { topic: string; partition: number }[] = [];

@@ -1,6 +1,6 @@
 /**
- * Offsets that transactions have committed in one group and that nobody may see yet: by producer, then by partition. They
- * are here from the moment they are asked for, so that the end of their transaction, whenever it comes, finds them all.
+ * Offsets committed by open transactions, which are not visible yet. They are recorded before they are durable, so that
+ * the transaction's end marker always finds all of them.
  */
 
 import type { CommittedOffset } from "./offsets.ts";
@@ -11,7 +11,7 @@ export interface PendingOffset {
   readonly offset: CommittedOffset;
 }
 
-/** See the file's head. */
+/** One group's pending offsets, by producer and partition. */
 export class PendingOffsets {
   readonly #producers = new Map<number, Map<string, PendingOffset>>();
 
@@ -25,12 +25,12 @@ export class PendingOffsets {
     pending.set(`${topic}/${partition}`, { topic, partition, offset });
   }
 
-  /** Those of a producer's transaction. */
+  /** Returns the producer's pending offsets. */
   of(producerId: number): PendingOffset[] {
     return [...this.#producers.get(producerId)?.values() ?? []];
   }
 
-  /** The transaction is over. */
+  /** Drops the producer's pending offsets. */
   delete(producerId: number): void {
     this.#producers.delete(producerId);
   }
@@ -42,14 +42,14 @@ export class PendingOffsets {
     return false;
   }
 
-  /** All of them, with their producers. */
+  /** Yields all pending offsets with their producer ids. */
   *all(): Iterable<PendingOffset & { readonly producerId: number }> {
     for (const [producerId, pending] of this.#producers) {
       for (const one of pending.values()) yield { producerId, ...one };
     }
   }
 
-  /** Forgets what is about a topic that is no more; answers what that was. */
+  /** Removes and returns the pending offsets of a deleted topic. */
   deleteTopic(topic: string): (PendingOffset & { readonly producerId: number })[] {
     const gone = [...this.all()].filter((one) => one.topic === topic);
     for (const { producerId, partition } of gone) {

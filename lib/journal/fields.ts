@@ -1,4 +1,4 @@
-/** Small self-describing fields for what is kept in journals. Big-endian; a string is its length in bytes and UTF-8. */
+/** Field encoding for journal keys and values. Big-endian; a string is its byte length followed by UTF-8. */
 
 const utf8 = new TextEncoder();
 const text = new TextDecoder("utf-8", { ignoreBOM: true });
@@ -22,7 +22,7 @@ export class FieldWriter {
     return this;
   }
 
-  /** A whole number that a double holds exactly. */
+  /** Writes an integer that a double represents exactly. */
   int64(value: number): this {
     this.#room(8);
     this.#view.setBigInt64(this.#at, BigInt(value));
@@ -30,7 +30,7 @@ export class FieldWriter {
     return this;
   }
 
-  /** A whole number from 0 to 2³¹ − 1, shorter where it is small. */
+  /** Writes an integer from 0 to 2³¹ − 1 in one to five bytes. */
   varint(value: number): this {
     this.#room(5);
     for (; value > 0x7f; value >>>= 7) this.#bytes[this.#at++] = (value & 0x7f) | 0x80;
@@ -38,7 +38,7 @@ export class FieldWriter {
     return this;
   }
 
-  /** A UUID in canonical form, as its 16 bytes. */
+  /** Writes a UUID, given in canonical form, as 16 bytes. */
   uuid(value: string): this {
     this.#room(16);
     const hex = value.replaceAll("-", "");
@@ -72,7 +72,7 @@ export class FieldWriter {
   }
 }
 
-/** Reads what {@link FieldWriter} wrote. @throws {RangeError} from every method where the bytes end too early */
+/** Reads the output of {@link FieldWriter}. @throws {RangeError} from every method if the input is truncated */
 export class FieldReader {
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
@@ -91,10 +91,10 @@ export class FieldReader {
     return this.#view.getInt32(this.#advance(4));
   }
 
-  /** How many elements follow; no more than there are bytes, since each takes some. */
+  /** Reads an element count. It cannot exceed the remaining bytes, since each element takes at least one. */
   count(): number {
     const count = this.int32();
-    if (count < 0 || count > this.#bytes.length - this.#at) throw new RangeError(`${count} elements are too many`);
+    if (count < 0 || count > this.#bytes.length - this.#at) throw new RangeError(`invalid element count ${count}`);
     return count;
   }
 
@@ -109,7 +109,7 @@ export class FieldReader {
       value += (byte & 0x7f) * 2 ** shift;
       if (byte < 0x80) return value;
     }
-    throw new RangeError("a number has too many bytes");
+    throw new RangeError("varint is too long");
   }
 
   uuid(): string {
@@ -134,7 +134,7 @@ export class FieldReader {
 
   #advance(count: number): number {
     const start = this.#at;
-    if (start + count > this.#bytes.length) throw new RangeError(`${this.#bytes.length} bytes are too few`);
+    if (start + count > this.#bytes.length) throw new RangeError(`input truncated at byte ${this.#bytes.length}`);
     this.#at += count;
     return start;
   }

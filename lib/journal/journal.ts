@@ -1,21 +1,22 @@
 /**
- * A durable keyed state: changes are appended to a log, the log is replaced by a snapshot of what lives when it has
- * grown. One owner writes it, of one epoch at a time.
+ * A durable key-value store. Changes are appended to a log. When the log has grown large, a snapshot of the live
+ * entries replaces it. There is one writer at a time, identified by its epoch.
  *
- *     <epoch, 8 hex digits>-<sequence, 20 digits>.snapshot   all that lived when it was made
- *     <epoch, 8 hex digits>-<sequence, 20 digits>.log        changes since
+ *     <epoch, 8 hex digits>-<sequence, 20 digits>.snapshot   all live entries at its creation
+ *     <epoch, 8 hex digits>-<sequence, 20 digits>.log        later changes
  *
- * Both are record batches, an entry being a record; a null value is a removal. Invariants:
- * - the state is the newest snapshot plus the log of its very name; nothing else is ever read;
- * - an owner begins with a snapshot under its own, higher epoch, so what a deposed one still writes is never read;
- * - a snapshot gets its name when it is complete and durable; its log is made, and durable by name, before it is used;
- * - an append is answered when a sync that began after it has returned, and all that queued meanwhile share the next;
- * - a log is never appended to after a failure, nor after a restart: torn ends are read around, not repaired;
+ * Both files hold record batches, one record per entry; a null value is a tombstone. Invariants:
+ * - the state is the newest snapshot plus the log of the same name; no other file is ever read;
+ * - an owner starts with a snapshot under its own, higher epoch, so late writes of a previous owner are never read;
+ * - a snapshot gets its name once it is complete and durable; its log's directory entry is durable before first use;
+ * - an append resolves when a sync that started after it returns; appends queued meanwhile share the next sync;
+ * - a log is never appended to after a failure or restart: a torn tail is ignored, not repaired;
  * - files are closed before they are removed.
  */
 
 import { replaceFile } from "../disk/atomic_replace.ts";
 import { type Disk, DiskError, type Entry, type FileHandle } from "../disk/disk.ts";
+import { makeDurableFolder } from "../disk/durable_folder.ts";
 import { listUncached } from "../disk/list_uncached.ts";
 import { ErrorCode, KafkaError } from "../errors.ts";
 import { concatenate } from "../records/concatenate.ts";
@@ -35,20 +36,20 @@ export interface JournalOptions {
   readonly folder: string;
   /** The owner's epoch; higher than that of every earlier owner. */
   readonly epoch: number;
-  /** Smallest number of dead bytes that is worth a snapshot. */
+  /** Minimum log size that triggers a snapshot, in bytes. */
   readonly minDeadBytes?: number;
-  /** Whether this process still owns the journal; asked before anything is answered as durable. */
+  /** Whether this process still owns the journal. Checked before appends are acknowledged. */
   mayAcknowledge?(): boolean;
   /** Called when nothing more can be read or written under this epoch. */
   onFailure?(): void;
 }
 
 const MIN_DEAD_BYTES = 4 * 1024 * 1024;
-/** A snapshot is due when the dead outweigh the living by this. */
+/** A snapshot is due when the log is this many times the size of the live entries. */
 const DEAD_PER_LIVE = 3;
-/** Entries of one batch end here, so that no batch grows without bound. */
+/** A batch is closed once it reaches this size. */
 const MAX_BATCH_BYTES = 512 * 1024;
-/** About what an entry costs on disk besides key and value. */
+/** Approximate on-disk size of an entry, excluding key and value. */
 const ENTRY_OVERHEAD_BYTES = 12;
 
 interface Queued {
@@ -57,7 +58,7 @@ interface Queued {
   reject(error: KafkaError): void;
 }
 
-/** See the file's head. */
+/** An open journal, owned under one epoch. */
 export class Journal {
   readonly #options: JournalOptions;
   readonly #live: Map<string, JournalEntry>;
@@ -79,20 +80,19 @@ export class Journal {
   }
 
   /**
-   * Takes the journal over: reads the state, and makes it durable under this owner's epoch.
+   * Takes over the journal: reads the state and writes a durable snapshot under this owner's epoch.
    * @throws {DiskError}
-   * @throws {KafkaError} NOT_COORDINATOR when a later owner has been here, KAFKA_STORAGE_ERROR when a snapshot is damaged
+   * @throws {KafkaError} NOT_COORDINATOR if a later epoch owns it, KAFKA_STORAGE_ERROR if the snapshot is damaged
    */
   static async open(options: JournalOptions): Promise<Journal> {
     const { disk, folder, epoch } = options;
-    await disk.makeFolder(folder);
-    await disk.syncFolder(folder.slice(0, folder.lastIndexOf("/")));
+    await makeDurableFolder(disk, folder);
     let found = await survey(options);
     for (;;) {
       const live = await readState(disk, folder, found.newest);
       const before = found.newest?.name;
       found = await survey(options);
-      // An owner that is being deposed may have gone on behind a new snapshot, and removed what was just read.
+      // The previous owner may have switched to a new snapshot meanwhile and removed the files just read.
       if (found.newest?.name !== before) continue;
       if (live === null) throw new DiskError("not-found", "read file", `${folder}/${before}`);
       const sequence = found.highest?.epoch === epoch ? found.highest.sequence + 1 : 1;
@@ -102,17 +102,17 @@ export class Journal {
     }
   }
 
-  /** All that lives, as far as it is durable. The bytes must not be changed. */
+  /** Returns the live, durable entries. The bytes must not be modified. */
   entries(): Iterable<JournalEntry> {
     return this.#live.values();
   }
 
-  /** Why nothing can be appended any more, if so. */
+  /** The error that prevents further appends, or null. */
   get failure(): KafkaError | null {
     return this.#failure;
   }
 
-  /** Resolves when the changes are durable, all of them. The bytes must not be changed afterwards. @throws {KafkaError} */
+  /** Resolves when all entries are durable. The bytes must not be modified after the call. @throws {KafkaError} */
   append(entries: readonly JournalEntry[]): Promise<void> {
     if (this.#failure !== null) return Promise.reject(this.#failure);
     if (entries.length === 0) return Promise.resolve();
@@ -122,7 +122,7 @@ export class Journal {
     });
   }
 
-  /** Makes durable what was appended, and closes. Later appends are refused. */
+  /** Flushes pending appends and closes the log. Later appends are rejected. */
   async close(): Promise<void> {
     while (this.#loop !== null) await this.#loop;
     this.#fail(new KafkaError(ErrorCode.NOT_COORDINATOR, "the journal is closed"));
@@ -130,7 +130,7 @@ export class Journal {
   }
 
   async #run(): Promise<void> {
-    // What is appended in this turn of the event loop still joins the first round.
+    // Yield, so that appends made synchronously after this one share the first write.
     await null;
     while (this.#queue.length > 0) {
       const round = this.#queue;
@@ -140,7 +140,7 @@ export class Journal {
         await this.#log.write(this.#logBytes, batches);
         this.#logBytes += batches.length;
         await this.#log.sync();
-        if (this.#options.mayAcknowledge?.() === false) throw new Error("another broker may own it by now");
+        if (this.#options.mayAcknowledge?.() === false) throw new Error("journal ownership may have been lost");
         for (const { entries, resolve } of round) {
           for (const entry of entries) this.#apply(entry);
           resolve();
@@ -173,7 +173,7 @@ export class Journal {
     return this.#logBytes >= Math.max(enough, this.#nextTryBytes);
   }
 
-  /** Goes on behind a new snapshot. Where the disk has no room for one, the log goes on growing for a while. */
+  /** Switches to a new snapshot and log. If disk space is short, retries once the log has doubled. */
   async #compact(): Promise<void> {
     const { disk, folder, epoch } = this.#options;
     const bytes = snapshotOf(this.#live, epoch);
@@ -216,7 +216,7 @@ function parseName(name: string): FileName | null {
   return { name, epoch: parseInt(parts[1], 16), sequence: Number(parts[2]), kind };
 }
 
-/** What is in the folder. @throws {KafkaError} NOT_COORDINATOR when a later owner has been here */
+/** Finds the newest snapshot and the last file. @throws {KafkaError} NOT_COORDINATOR if a later epoch owns them */
 async function survey({ disk, folder, epoch }: JournalOptions) {
   const files = (await listUncached(disk, folder)).flatMap(({ name }) => parseName(name) ?? []);
   const newest = files.findLast(({ kind }) => kind === "snapshot");
@@ -226,7 +226,7 @@ async function survey({ disk, folder, epoch }: JournalOptions) {
   return { newest, highest: files.at(-1) };
 }
 
-/** Makes snapshot and log of one sequence number, durable; returns the log. The names last a crash only together. */
+/** Creates the snapshot and log of a sequence number and returns the log. One folder sync makes both names durable. */
 async function begin(
   { disk, folder, epoch }: JournalOptions,
   sequence: number,
@@ -244,7 +244,7 @@ async function begin(
   }
 }
 
-/** Removes what the snapshot of this sequence number has made worthless. What resists is tried again next time. */
+/** Removes the files made obsolete by this snapshot. Failed removals are retried next time. */
 async function removeOthers({ disk, folder, epoch }: JournalOptions, sequence: number): Promise<void> {
   let entries: Entry[];
   try {
@@ -254,7 +254,7 @@ async function removeOthers({ disk, folder, epoch }: JournalOptions, sequence: n
     return;
   }
   for (const { name } of entries) {
-    // A temporary name begins with the name it is for: those of a later owner are its own business.
+    // A temporary name contains its target's name, so temporary files of a later owner are left alone.
     const file = parseName(
       isTemporaryName(name) ? name.slice(1, name.indexOf(".snapshot.") + ".snapshot".length) : name,
     );
@@ -268,7 +268,7 @@ async function removeOthers({ disk, folder, epoch }: JournalOptions, sequence: n
   }
 }
 
-/** The batches of a snapshot; the last one is empty and says that nothing is missing in front of it. */
+/** Encodes a snapshot. A final empty batch marks it as complete. */
 function snapshotOf(live: ReadonlyMap<string, JournalEntry>, epoch: number): Uint8Array {
   const end = buildBatch({ records: [], baseOffset: live.size, leaderEpoch: epoch });
   return concatenate([...batchesOf([...live.values()], epoch), end]);
@@ -288,7 +288,7 @@ function* batchesOf(entries: readonly JournalEntry[], leaderEpoch: number): Gene
   if (records.length > 0) yield buildBatch({ records, leaderEpoch });
 }
 
-/** The state by a snapshot and its log; null where the snapshot has gone. @throws as {@link Journal.open} does */
+/** Reads a snapshot and its log. Returns null if the snapshot was removed. @throws as {@link Journal.open} does */
 async function readState(disk: Disk, folder: string, newest: FileName | undefined) {
   const live = new Map<string, JournalEntry>();
   if (newest === undefined) return live;
@@ -300,7 +300,7 @@ async function readState(disk: Disk, folder: string, newest: FileName | undefine
   if (tail < 0 || end !== snapshot.length || recordsCount(snapshot, tail) !== 0) {
     throw new KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, `${folder}/${name} is damaged at byte ${end}`);
   }
-  // Where the log is missing, a crash came before anything was appended to it.
+  // A missing log means that a crash happened before the first append.
   replay(await readIfThere(disk, `${folder}/${stem(epoch, sequence)}.log`) ?? new Uint8Array(0), live);
   return live;
 }
@@ -314,7 +314,7 @@ async function readIfThere(disk: Disk, path: string): Promise<Uint8Array | null>
   }
 }
 
-/** Applies the whole batches at the head of `bytes`; returns where they end. */
+/** Applies the intact batches at the start of `bytes`. Returns the position after them. */
 function replay(bytes: Uint8Array, live: Map<string, JournalEntry>): number {
   let at = 0;
   while (at < bytes.length && checkBatch(bytes, at) === "whole") {
@@ -337,7 +337,7 @@ function bytesOf({ key, value }: JournalEntry): number {
 
 const latin1 = new TextDecoder("latin1");
 
-/** Keys as strings that differ exactly where the bytes do. */
+/** Converts a key to a string. Distinct keys give distinct strings. */
 function mapKey(key: Uint8Array): string {
   return latin1.decode(key);
 }

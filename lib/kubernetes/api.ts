@@ -1,9 +1,9 @@
 /**
- * What kaas needs of the Kubernetes API: six verbs on resources of any kind, and watching them. {@link KubeApi} is
+ * The subset of the Kubernetes API that kaas uses: basic verbs and watches on resources of any kind. {@link KubeApi} is
  * implemented by `client.ts`, and by a fake in tests.
  *
- * Optimistic concurrency is the API server's: what is replaced carries the `resourceVersion` that it was read with, and is
- * refused with status 409 when somebody else was faster.
+ * Updates use optimistic concurrency: they carry the `resourceVersion` that was read, and fail with status 409 if the
+ * object has changed since.
  */
 
 /** A kind of resource, as URLs and objects name it. */
@@ -16,16 +16,16 @@ export interface ResourceKind {
   readonly namespaced: boolean;
 }
 
-/** The part of an object's metadata that kaas looks at; the rest is kept as it is. */
+/** The metadata fields that kaas uses. Other fields are preserved. */
 export interface ObjectMeta {
   readonly name: string;
   readonly namespace?: string;
   readonly uid?: string;
   readonly resourceVersion?: string;
-  /** Raised with each change of what the object wants. */
+  /** Incremented on each change to the spec. */
   readonly generation?: number;
   readonly creationTimestamp?: string;
-  /** Set when it is to be deleted, and stays until the last finalizer is gone. */
+  /** Set when deletion is requested. The object remains until its last finalizer is removed. */
   readonly deletionTimestamp?: string;
   readonly finalizers?: readonly string[];
   readonly labels?: Readonly<Record<string, string>>;
@@ -34,7 +34,7 @@ export interface ObjectMeta {
   readonly [key: string]: unknown;
 }
 
-/** Names the object that another one goes with. */
+/** Identifies an object's owner, for garbage collection. */
 export interface OwnerReference {
   readonly apiVersion: string;
   readonly kind: string;
@@ -54,13 +54,13 @@ export interface KubeObject {
   readonly [key: string]: unknown;
 }
 
-/** Some resources, and the version of the whole list: a watch goes on from there. */
+/** A list of resources and its resource version, from which a watch can start. */
 export interface KubeList {
   readonly items: readonly KubeObject[];
   readonly resourceVersion: string;
 }
 
-/** What a watch tells. A bookmark only says how far it has come. */
+/** A watch event. A bookmark only advances the resource version. */
 export type WatchEvent =
   | { readonly type: "ADDED" | "MODIFIED" | "DELETED"; readonly object: KubeObject }
   | { readonly type: "BOOKMARK"; readonly resourceVersion: string };
@@ -71,25 +71,25 @@ export interface ListOptions {
 }
 
 export interface WatchOptions extends ListOptions {
-  /** Where to go on; see {@link KubeList}. */
+  /** The version to resume from; see {@link KubeList}. */
   readonly resourceVersion: string;
   readonly signal?: AbortSignal;
 }
 
-/** Only an object that still is the one that was meant is deleted. */
+/** Values that an object must still have for the deletion to proceed. */
 export interface DeletePreconditions {
   readonly uid?: string;
   readonly resourceVersion?: string;
 }
 
-/** A request that the API server refused, or that got no answer. */
+/** A request that the API server rejected or that got no response. */
 export class KubeError extends Error {
   override readonly name = "KubeError";
 
   constructor(
-    /** The HTTP status; 0 where there was no answer. */
+    /** The HTTP status; 0 if there was no response. */
     readonly status: number,
-    /** The API server's word for it, such as `Conflict` or `Expired`. */
+    /** The API server's status reason, such as `Conflict` or `Expired`. */
     readonly reason: string,
     message: string,
     options?: ErrorOptions,
@@ -97,40 +97,40 @@ export class KubeError extends Error {
     super(message, options);
   }
 
-  /** Somebody else was faster, or it is there already. */
+  /** Whether the object was modified concurrently or already exists. */
   get isConflict(): boolean {
     return this.status === 409;
   }
 
-  /** What was asked for is too old: list again. */
+  /** Whether the requested resource version is too old. The caller must relist. */
   get isExpired(): boolean {
     return this.status === 410;
   }
 }
 
-/** See the file's head. All methods throw {@link KubeError}. */
+/** A Kubernetes API client. All methods throw {@link KubeError}. */
 export interface KubeApi {
-  /** Where namespaced resources are looked for. */
+  /** The namespace used for namespaced resources. */
   readonly namespace: string;
-  /** The object, or null where there is none. */
+  /** Returns the object, or null if it does not exist. */
   get(kind: ResourceKind, name: string): Promise<KubeObject | null>;
   list(kind: ResourceKind, options?: ListOptions): Promise<KubeList>;
   create(kind: ResourceKind, object: KubeObject): Promise<KubeObject>;
   replace(kind: ResourceKind, object: KubeObject): Promise<KubeObject>;
-  /** Replaces the status alone. */
+  /** Replaces only the status. */
   replaceStatus(kind: ResourceKind, object: KubeObject): Promise<KubeObject>;
-  /** Server-side apply: the fields of `object` become `fieldManager`'s, whoever had them. */
+  /** Performs a forced server-side apply: `fieldManager` takes ownership of the fields in `object`. */
   apply(kind: ResourceKind, object: KubeObject, fieldManager: string): Promise<KubeObject>;
-  /** Resolves to whether there was anything to delete. */
+  /** Deletes an object. Resolves to whether it existed. */
   delete(kind: ResourceKind, name: string, preconditions?: DeletePreconditions): Promise<boolean>;
   /**
-   * Tells of all changes after a version, over one connection. Resolves when the API server ends it, as it does from time
-   * to time, or `signal` says so.
+   * Streams all changes after a resource version over one connection. Resolves when the API server closes the watch, as
+   * it does periodically, or when `signal` aborts.
    */
   watch(kind: ResourceKind, options: WatchOptions, onEvent: (event: WatchEvent) => void): Promise<void>;
 }
 
-/** `group/version` as objects write it. */
+/** Returns the kind's `apiVersion` (`group/version`). */
 export function apiVersionOf({ group, version }: ResourceKind): string {
   return group === "" ? version : `${group}/${version}`;
 }

@@ -1,35 +1,38 @@
 /**
- * Where the API server is, whom to trust and who we are: by a kubeconfig or the pod's service account, both read by
- * `@kubernetes/client-node`. The library is large: only this file imports it, and no more of it than that.
+ * Loads the API server's address, CA and client credentials from a kubeconfig or the pod's service account, using
+ * `@kubernetes/client-node`. The library is large, so only this file imports it, and only its config loader.
  */
 import type { RequestOptions } from "node:https";
 import { KubeConfig } from "@kubernetes/client-node";
 import { KubeError } from "./api.ts";
 
 export interface ApiServerOptions {
-  /** Path of a kubeconfig; found as kubectl does without. */
+  /** Path of a kubeconfig. By default it is located as by kubectl. */
   readonly kubeconfig?: string | undefined;
-  /** Context of the kubeconfig; its current one without. */
+  /** The kubeconfig context. Defaults to the current context. */
   readonly context?: string | undefined;
-  /** Namespace to work in; the context's, or the pod's, without. */
+  /** The namespace. Defaults to that of the context or the pod. */
   readonly namespace?: string | undefined;
 }
 
 export interface ApiServer {
   readonly url: string;
   readonly namespace: string;
-  /** Certificates and headers for a request; tokens in them change with time. */
+  /** Returns the certificates and headers for one request. Tokens rotate. */
   signed(): Promise<RequestOptions>;
 }
 
 const NAMESPACE_FILE = "/var/run/secrets/kubernetes.io/serviceaccount/namespace";
 
-/** Reads who we are; asks nobody. @throws {KubeError} when there is no kubeconfig and no service account, or no such context */
+/**
+ * Loads the connection settings without sending a request.
+ * @throws {KubeError} when there is neither a kubeconfig nor a service account, or the context is unknown
+ */
 export function findApiServer(options: ApiServerOptions): ApiServer {
   const config = new KubeConfig();
   const inPod = options.kubeconfig === undefined && options.context === undefined && isInPod();
   if (!inPod && options.kubeconfig === undefined && !hasKubeconfig()) {
-    const problem = "no Kubernetes here: there is no kubeconfig (KUBECONFIG or ~/.kube/config), and this is no pod";
+    const problem = "no kubeconfig found (KUBECONFIG or ~/.kube/config), and not running in a Kubernetes pod";
     throw new KubeError(0, "NoConfiguration", problem);
   }
   try {
@@ -47,8 +50,8 @@ export function findApiServer(options: ApiServerOptions): ApiServer {
     throw new KubeError(
       0,
       "NotVerified",
-      `the kubeconfig says not to verify ${url} (insecure-skip-tls-verify), which kaas refuses; ` +
-        "give it certificate-authority or certificate-authority-data instead",
+      `the kubeconfig disables TLS verification for ${url} (insecure-skip-tls-verify), which kaas refuses; ` +
+        "set certificate-authority or certificate-authority-data instead",
     );
   }
   if (context === null || url === undefined) {
@@ -75,7 +78,9 @@ function podNamespace(): string {
   return Deno.readTextFileSync(NAMESPACE_FILE).trim();
 }
 
-/** The library falls back to localhost where there is no file; that would be somebody else's server. */
+/**
+ * Returns whether a kubeconfig exists. Without one, the library would fall back to an unrelated server on localhost.
+ */
 function hasKubeconfig(): boolean {
   const paths = (Deno.env.get("KUBECONFIG") ?? `${Deno.env.get("HOME") ?? ""}/.kube/config`).split(":");
   return paths.some((path) => {

@@ -1,6 +1,6 @@
 /**
- * The Kubernetes API over HTTPS: the same few verbs on resources of all kinds, with one way to fail and one bound on how long
- * an answer may take. Where to ask, and as whom, is `api_server.ts`'s matter; that is loaded only when it is needed.
+ * A Kubernetes API client over HTTPS, with the same verbs, error type and timeout for all resource kinds.
+ * `api_server.ts` provides the address and credentials, and is loaded lazily.
  */
 import process from "node:process";
 import {
@@ -18,28 +18,28 @@ import {
 import type { ApiServer, ApiServerOptions } from "./api_server.ts";
 
 export interface KubeClientOptions extends ApiServerOptions {
-  /** How long an answer may take. */
+  /** The request timeout. */
   readonly timeoutMs?: number;
 }
 
-/** More than that is no answer that kaas asked for. */
+/** Maximum size of a response or watch event. */
 const MAX_ANSWER_BYTES = 64 << 20;
 const DEFAULT_TIMEOUT_MS = 10_000;
-/** The API server ends watches by itself; what was silent for longer than this is dead. Bookmarks come each minute. */
+/** A watch that is idle for this long is considered dead. The API server sends a bookmark every minute. */
 const WATCH_SILENCE_MS = 150_000;
 const WATCH_TIMEOUT_S = 300;
 
 /**
- * Connects to the API server that a kubeconfig (`KUBECONFIG`, `~/.kube/config`) or, inside a pod, the service account
- * names. No request is made yet.
- * @throws {KubeError} when there is neither, or no such context
+ * Creates a client from a kubeconfig (`KUBECONFIG`, `~/.kube/config`) or, inside a pod, from the service account. Sends
+ * no request.
+ * @throws {KubeError} when neither exists, or the context is unknown
  */
 export async function connectToKubernetes(options: KubeClientOptions = {}): Promise<KubeApi> {
   const { findApiServer } = await loadLibrary();
   return new KubeClient(findApiServer(options), options.timeoutMs ?? DEFAULT_TIMEOUT_MS);
 }
 
-/** One of the library's own dependencies is told to be out of date at its import, which is no user's business. */
+/** Imports `api_server.ts`, suppressing a deprecation warning from a transitive dependency. */
 async function loadLibrary() {
   const before = process.noDeprecation;
   process.noDeprecation = true;
@@ -58,7 +58,7 @@ interface Call {
   readonly contentType?: string;
 }
 
-/** See the file's head. */
+/** Implements {@link KubeApi} with `fetch`. */
 class KubeClient implements KubeApi {
   #http: Deno.HttpClient | null = null;
 
@@ -83,7 +83,7 @@ class KubeClient implements KubeApi {
       readonly items: readonly KubeObject[];
       readonly metadata: { readonly resourceVersion: string };
     };
-    // Items of a list do not say what they are.
+    // List items lack `apiVersion` and `kind`.
     const [apiVersion, resourceVersion] = [apiVersionOf(kind), metadata.resourceVersion];
     return { items: items.map((item) => ({ ...item, apiVersion, kind: kind.kind })), resourceVersion };
   }
@@ -148,7 +148,7 @@ class KubeClient implements KubeApi {
     } catch (error) {
       if (error instanceof KubeError) throw error;
       if (!signal?.aborted) {
-        throw new KubeError(0, "Broken", `the watch broke off: ${messageOf(error)}`, { cause: error });
+        throw new KubeError(0, "Broken", `the watch was interrupted: ${messageOf(error)}`, { cause: error });
       }
     } finally {
       clearTimeout(silence);
@@ -172,12 +172,12 @@ class KubeClient implements KubeApi {
       return JSON.parse(text);
     } catch (error) {
       if (error instanceof KubeError) throw error;
-      const why = signal.aborted ? `no answer within ${this.timeoutMs} ms` : messageOf(error);
+      const why = signal.aborted ? `no response within ${this.timeoutMs} ms` : messageOf(error);
       throw new KubeError(0, "NoAnswer", `${this.server.url}: ${why}`, { cause: error });
     }
   }
 
-  /** Resolves when the head of the answer is there. */
+  /** Sends a request. Resolves when the response headers arrive. */
   async #send({ method, path, query, body, contentType }: Call, signal: AbortSignal): Promise<Response> {
     const url = new URL(`${this.server.url.replace(/\/$/, "")}${path}`);
     for (const [name, value] of Object.entries(query ?? {})) if (value !== undefined) url.searchParams.set(name, value);
@@ -210,24 +210,24 @@ async function textOf(answer: Response): Promise<string> {
   let text = "";
   for await (const chunk of answer.body ?? []) {
     text += decoder.decode(chunk, { stream: true });
-    if (text.length > MAX_ANSWER_BYTES) throw new Error(`an answer of more than ${MAX_ANSWER_BYTES} bytes`);
+    if (text.length > MAX_ANSWER_BYTES) throw new Error(`response exceeds ${MAX_ANSWER_BYTES} bytes`);
   }
   return text;
 }
 
-/** The lines of an answer that are not empty, as they come. */
+/** Yields the non-empty lines of a response as they arrive. */
 async function* linesOf(answer: Response): AsyncGenerator<string> {
   const decoder = new TextDecoder();
   let rest = "";
   for await (const chunk of answer.body ?? []) {
     const lines = (rest + decoder.decode(chunk, { stream: true })).split("\n");
     rest = lines.pop()!;
-    if (rest.length > MAX_ANSWER_BYTES) throw new Error(`a line of more than ${MAX_ANSWER_BYTES} bytes`);
+    if (rest.length > MAX_ANSWER_BYTES) throw new Error(`watch event exceeds ${MAX_ANSWER_BYTES} bytes`);
     yield* lines.filter((line) => line !== "");
   }
 }
 
-/** The API server explains itself by a Status object. */
+/** Converts an error response, usually a Status object, to a KubeError. */
 function errorOf(status: number, text: string): KubeError {
   try {
     const { reason, message, code } = JSON.parse(text) as { reason?: string; message?: string; code?: number };
@@ -237,7 +237,7 @@ function errorOf(status: number, text: string): KubeError {
   }
 }
 
-/** With what lies beneath it: the outermost message of a failed request is about no request in particular. */
+/** Returns an error's message with its causes, because the outermost message of a failed fetch is generic. */
 function messageOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   return error.cause instanceof Error ? `${error.message}: ${messageOf(error.cause)}` : error.message;

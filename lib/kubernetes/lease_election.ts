@@ -1,16 +1,16 @@
 /**
- * Election by a Lease object (coordination.k8s.io/v1): who holds it may be the controller.
+ * Leader election with a Lease object (coordination.k8s.io/v1). The holder may act as the controller.
  *
  * Invariants:
- * - somebody else's lease is expired only when it has stood unchanged for the duration that is *written in it*, on this
- *   process's own monotonic clock since it last saw it change; time stamps in it are for people and are never compared;
- * - an own lease counts for less than that: it ends, by the larger of monotonic and wall time since the last renewal
- *   *began*, after {@link RENEW_SHARE} of the duration, whatever the API server does or does not say;
- * - every write carries the version that was read, so that of several candidates one wins;
- * - `leaseTransitions` never falls: not at a release, not when the object was deleted, not below what `atLeast` said.
+ * - another holder's lease expires only after it has been unchanged for the duration *recorded in it*, measured on the
+ *   local monotonic clock from the last observed change; its timestamps are informational and never compared;
+ * - the holder gives up earlier, regardless of the API server: after {@link RENEW_SHARE} of the duration, measured from
+ *   the *start* of the last renewal by the larger of monotonic and wall time;
+ * - every update carries the resource version that was read, so only one candidate wins;
+ * - `leaseTransitions` never decreases, even on release or deletion of the object, and respects `atLeast`.
  *
- * A holder that was away and finds its own name still in the lease goes on; it counts as a new time in office, since
- * {@link LeaseElection.isHeld} was false meanwhile.
+ * A holder that missed its deadline but is still named in the lease resumes. This counts as a new term, because {@link
+ * LeaseElection.isHeld} was false in between.
  */
 import { type Clock, type Random, sleep } from "../clock.ts";
 import { apiVersionOf, type KubeApi, KubeError, type KubeObject, leases } from "./api.ts";
@@ -21,21 +21,21 @@ export interface LeaseElectionOptions {
   readonly random: Random;
   /** The Lease's name. */
   readonly name: string;
-  /** Of this process alone. */
+  /** Unique to this process. */
   readonly identity: string;
-  /** How long a holder may be silent. Whole seconds, as the object has it; rounded up. */
+  /** How long the lease lasts without renewal. Rounded up to whole seconds, the Lease's unit. */
   readonly durationMs: number;
   readonly labels?: Readonly<Record<string, string>>;
-  /** The election cannot be held: said when it begins, and when it is something else. */
+  /** Called when lease requests start failing, and again when the error changes. */
   onProblem(problem: string, error: KubeError): void;
 }
 
-/** The part of the lease's duration after which a holder that could not renew it stops. */
-export const RENEW_SHARE = 2 / 3;
-/** Looks in the time of one lease. */
+/** The fraction of the lease duration after which a holder that could not renew steps down. */
+const RENEW_SHARE = 2 / 3;
+/** Attempts to acquire or renew per lease duration. */
 const LOOKS_PER_DURATION = 5;
 
-/** A Lease's content, as far as it matters here. */
+/** The Lease fields used here. */
 interface LeaseSpec {
   readonly holderIdentity?: string;
   readonly leaseDurationSeconds?: number;
@@ -49,10 +49,10 @@ interface Moment {
   readonly wallMs: number;
 }
 
-/** See the file's head. */
+/** One candidate in the election. */
 export class LeaseElection {
   #renewedAt: Moment | null = null;
-  /** The object as seen last, and when it was first seen so. */
+  /** The last observed version of the Lease, and when it was first observed. */
   #seen: { readonly version: string; readonly sinceMs: number; readonly spec: LeaseSpec } | null = null;
   #transitions = 0;
   #floor = 0;
@@ -63,12 +63,12 @@ export class LeaseElection {
 
   constructor(private readonly options: LeaseElectionOptions) {}
 
-  /** Begins to campaign. */
+  /** Starts campaigning. */
   start(): void {
     this.#running ??= this.#run();
   }
 
-  /** Campaigns no more, and gives the lease back if it is held. */
+  /** Stops campaigning and releases the lease if it is held. */
   async stop(): Promise<void> {
     this.#stopping.abort();
     await this.#running;
@@ -81,7 +81,7 @@ export class LeaseElection {
     }
   }
 
-  /** Its name, for whom the lease is one of several. */
+  /** A qualified name that distinguishes this lease from others. */
   get name(): string {
     const { api, name } = this.options;
     return `kubernetes:${api.namespace}/${name}`;
@@ -95,17 +95,17 @@ export class LeaseElection {
     return elapsedMs < this.#durationMs * RENEW_SHARE;
   }
 
-  /** The number of times that the lease changed hands, as it was read or written last. */
+  /** The number of lease transitions, as last read or written. */
   get transitions(): number {
     return this.#transitions;
   }
 
-  /** Who holds it, as was read last; empty where nobody does. */
+  /** The last observed holder; empty if there is none. */
   get holder(): string {
     return this.#holder;
   }
 
-  /** The lease's counter is to be no lower than that from the next renewal on. */
+  /** Sets a lower bound for `leaseTransitions`, effective from the next renewal. */
   atLeast(transitions: number): void {
     this.#floor = Math.max(this.#floor, transitions);
   }
@@ -129,7 +129,7 @@ export class LeaseElection {
         this.#problem = "";
       } catch (error) {
         if (!(error instanceof KubeError)) throw error;
-        // Somebody else was faster: that is what elections are for. The next look shows who.
+        // Another candidate won the race. Read the lease again to learn which.
         if (error.isConflict) continue;
         this.#report(error);
       }
@@ -138,12 +138,12 @@ export class LeaseElection {
     }
   }
 
-  /** Looks at the lease, and renews or takes it. Resolves to whether it is ours now. */
+  /** Tries to acquire or renew the lease. Resolves to whether this process now holds it. */
   async #look(): Promise<boolean> {
     const { api, name, identity } = this.options;
     const found = await api.get(leases, name);
     if (found === null) {
-      // Who held a lease that somebody deleted makes it anew, and has as long for that as for any renewal.
+      // If the lease was deleted, its holder has the usual renewal time to recreate it.
       const { spec, sinceMs } = this.#seen ?? { spec: {}, sinceMs: 0 };
       if (spec.holderIdentity !== identity && !this.#isFree(spec, sinceMs)) return false;
       this.#noteSpec(await api.create(leases, this.#object(null, {})));
@@ -172,7 +172,7 @@ export class LeaseElection {
     this.#holder = holderIdentity;
   }
 
-  /** The lease as it is when it is ours. */
+  /** Builds the Lease with this process as its holder. */
   #object(found: KubeObject | null, before: LeaseSpec): KubeObject {
     const { name, identity, labels } = this.options;
     const now = microTime(this.options.clock.wallMs());
@@ -192,7 +192,7 @@ export class LeaseElection {
     };
   }
 
-  /** What others need to know stays in it: how long it lasts, and the counter. */
+  /** Clears the holder. Keeps the duration and transition count, which other candidates need. */
   async #release(): Promise<void> {
     const { api, name, identity, clock } = this.options;
     const found = await api.get(leases, name);
@@ -208,13 +208,13 @@ export class LeaseElection {
     if (problem === this.#problem) return;
     this.#problem = problem;
     this.options.onProblem(
-      `the lease ${this.options.name} in namespace ${this.options.api.namespace} is out of reach`,
+      `the lease ${this.options.name} in namespace ${this.options.api.namespace} cannot be accessed`,
       error,
     );
   }
 }
 
-/** A time as Kubernetes writes MicroTime: RFC 3339 with six digits. */
+/** Formats a Kubernetes MicroTime: RFC 3339 with six fractional digits. */
 function microTime(wallMs: number): string {
   return new Date(wallMs).toISOString().replace("Z", "000Z");
 }

@@ -1,12 +1,12 @@
 /**
- * All resources of a kind, as they are now: listed once, then followed by a watch.
+ * Caches all resources of a kind: lists them once, then watches for changes.
  *
  * Invariants:
- * - a watch that ends or breaks off goes on from the version that it came to; only when the API server no longer knows that
- *   version (410 Gone) is everything listed again;
- * - what cannot be reached is asked for again after a pause that doubles up to {@link MAX_PAUSE_MS}, with jitter, so that
- *   not all watchers come back at the same moment;
- * - what was known stays known while the API server is away.
+ * - a watch that ends or fails resumes from its last resource version; it relists only if that version has expired (410
+ *   Gone);
+ * - failed requests are retried with exponential backoff up to {@link MAX_PAUSE_MS}, with jitter so that watchers do
+ *   not all reconnect at once;
+ * - the cache is kept while the API server is unreachable.
  */
 import { type Clock, type Random, sleep } from "../clock.ts";
 import { type KubeApi, KubeError, type KubeObject, type ListOptions, type ResourceKind } from "./api.ts";
@@ -16,27 +16,27 @@ export interface ResourceWatchOptions extends ListOptions {
   readonly kind: ResourceKind;
   readonly clock: Clock;
   readonly random: Random;
-  /** Something was added, changed or deleted: its name. */
+  /** Called with the name of each added, changed or deleted resource. */
   onChange(name: string): void;
-  /** Said when a problem begins, and when it is another one. */
+  /** Called when requests start failing, and again when the error changes. */
   onProblem(problem: string, error: unknown): void;
 }
 
 const MIN_PAUSE_MS = 200;
-/** See the file's head. */
+/** Maximum retry backoff. */
 export const MAX_PAUSE_MS = 30_000;
 
-/** See the file's head. */
+/** A resource cache kept current by a watch. */
 export class ResourceWatch {
   #items = new Map<string, KubeObject>();
-  /** Where the watch goes on; null: list first. */
+  /** The resource version to resume from; null if a list is needed first. */
   #version: string | null = null;
   #pauseMs = 0;
   #problem = "";
   readonly #stopping = new AbortController();
   #running: Promise<void> = Promise.resolve();
   readonly #synced = Promise.withResolvers<void>();
-  /** Resolves when everything was listed for the first time, or this was stopped. */
+  /** Resolves after the initial list, or when the watch is stopped. */
   readonly synced: Promise<void> = this.#synced.promise;
 
   constructor(private readonly options: ResourceWatchOptions) {}
@@ -51,7 +51,7 @@ export class ResourceWatch {
     await this.#running;
   }
 
-  /** All that there are, in no particular order. */
+  /** Returns all cached resources, in no particular order. */
   items(): readonly KubeObject[] {
     return [...this.#items.values()];
   }
@@ -109,7 +109,7 @@ export class ResourceWatch {
       onChange(name);
     });
     this.#problem = "";
-    // One that ends as soon as it begins is not asked for again at once.
+    // Back off if the watch ended immediately.
     if (clock.monotonicMs() - startedMs < MIN_PAUSE_MS && !signal.aborted) await this.#pause();
   }
 
@@ -118,14 +118,14 @@ export class ResourceWatch {
     if (problem === this.#problem) return;
     this.#problem = problem;
     const { plural, group } = this.options.kind;
-    const why = error.status === 404 ? `: the API server does not know them; are the CRDs of ${group} installed?` : "";
-    this.options.onProblem(`cannot follow ${plural}${why}`, error);
+    const why = error.status === 404 ? `: unknown resource type; are the CRDs of ${group} installed?` : "";
+    this.options.onProblem(`cannot watch ${plural}${why}`, error);
   }
 
   async #pause(): Promise<void> {
     this.#pauseMs = Math.min(MAX_PAUSE_MS, Math.max(MIN_PAUSE_MS, this.#pauseMs * 2));
     const { clock, random } = this.options;
-    // Only being stopped ends it early.
+    // The sleep rejects only when the watch is stopped.
     await sleep(clock, this.#pauseMs * (0.5 + random.next() / 2), this.#stopping.signal).catch(() => {});
   }
 }

@@ -1,7 +1,6 @@
 /**
- * A connection to another broker, for the few requests that brokers have for one another. Requests are sent as they come;
- * replies are told apart by their correlation ids. Whatever goes wrong ends the connection, and with it every request
- * that waits.
+ * A client connection for inter-broker requests. Requests are pipelined, and responses are matched by correlation id.
+ * Any error closes the connection and ends all requests in flight.
  */
 
 import { decode, encode } from "../protocol/codec.ts";
@@ -9,7 +8,7 @@ import { requestHeaderVersion, responseHeaderVersion, writeRequestHeader } from 
 import type { AnyMessage, InputOf, Message, ValueOf } from "../protocol/schema.ts";
 import { Writer } from "../protocol/writer.ts";
 
-/** No reply between brokers comes near this. */
+/** Far larger than any inter-broker response. */
 const MAX_REPLY_BYTES = 64 * 1024 * 1024;
 
 interface Waiting {
@@ -18,7 +17,7 @@ interface Waiting {
   settle(value: unknown): void;
 }
 
-/** See the file's head. */
+/** A connection to another broker. */
 export class BrokerConnection {
   readonly #waiting = new Map<number, Waiting>();
   #nextId = 0;
@@ -29,7 +28,7 @@ export class BrokerConnection {
     void this.#receive();
   }
 
-  /** Connects. @throws {Error} when nobody listens there */
+  /** Connects. @throws {Error} if the connection fails */
   static async open(address: { readonly host: string; readonly port: number }, clientId: string) {
     const socket = await Deno.connect({ hostname: address.host, port: address.port });
     socket.setNoDelay(true);
@@ -40,7 +39,7 @@ export class BrokerConnection {
     return this.#isClosed;
   }
 
-  /** Resolves with the reply, or with null when the connection ends before it comes. */
+  /** Sends a request. Resolves to the response, or to null if the connection closes first. */
   call<Request extends Message<unknown, unknown>, Response extends Message<unknown, unknown>>(
     request: Request,
     response: Response,
@@ -94,7 +93,7 @@ export class BrokerConnection {
     this.close();
   }
 
-  /** Answers false for a frame that nobody waits for, or that cannot be read. */
+  /** Delivers a response. Returns false for an unknown correlation id; throws if the frame is malformed. */
   #take(frame: Uint8Array): boolean {
     const correlationId = new DataView(frame.buffer).getInt32(0);
     const waiting = this.#waiting.get(correlationId);

@@ -1,16 +1,16 @@
 /**
- * From a frame to a reply: finds the handler of (API, version), decodes, runs it, and encodes what it gives.
+ * Turns a frame into a response: finds the handler for the API and version, decodes the request, runs the handler, and
+ * encodes the result.
  *
- * What a client can do wrong stays with that client (Apache Kafka's behaviour):
- * - ApiVersions in a version nobody serves is answered in the layout of version 0 with UNSUPPORTED_VERSION and the own
- *   range; its body is not looked at, and the connection goes on (KIP-511).
- * - Any other unknown API or version, a frame that cannot be read, and {@link CloseConnection} close the connection, with
- *   one line in the log.
- * - Bytes behind a complete body are not looked at: librdkafka's Metadata request for all topics carries some.
- * - A handler that fails is answered with an error code where the response has a place for one at its top; otherwise it
- *   closes the connection too.
+ * As in Apache Kafka, a bad request affects only its own client:
+ * - An unsupported ApiVersions version gets a version 0 response with UNSUPPORTED_VERSION and the supported range. The
+ *   body is ignored and the connection stays open (KIP-511).
+ * - Any other unknown API or version, a malformed frame, or {@link CloseConnection} closes the connection and logs one
+ *   line.
+ * - Trailing bytes after the body are ignored: librdkafka's Metadata request for all topics has some.
+ * - If a handler fails, the response carries a top-level error code. If it has no such field, the connection is closed.
  *
- * Knows no sockets: order, memory and bytes in flight are the connection's.
+ * Sockets, ordering, memory and bytes in flight are handled by the connection.
  */
 
 import { ErrorCode, KafkaError } from "../errors.ts";
@@ -38,31 +38,31 @@ import {
   type RequestContext,
 } from "./handler.ts";
 
-/** What an exchange knows of the connection it belongs to. */
+/** An exchange's view of its connection. */
 export interface ExchangeOwner {
   readonly listener: ListenerInfo;
   readonly clientHost: string;
   readonly connectionId: number;
   readonly connectionState: ConnectionState;
   readonly signal: AbortSignal;
-  /** Called when an exchange that was left unsettled, or still used its frame, no longer is or does. */
+  /** Called when a pending exchange settles or releases its frame. */
   exchangeMoved(exchange: Exchange): void;
-  /** Starts no further request for so many ms. */
+  /** Starts no further request for `ms`. */
   throttle(ms: number): void;
 }
 
-/** Counts the time that requests take of this process. */
+/** Measures request processing time. */
 export interface RequestMeter {
-  /** Whether anybody's time is to be counted. */
+  /** Returns whether any client's time needs to be measured. */
   isActive(): boolean;
   nowMs(): number;
-  /** Takes note of `ms`; answers for how many ms the client should be silent. */
+  /** Records `ms` of processing time. Returns the client's throttle time in ms. */
   spent(context: RequestContext, ms: number): number;
 }
 
 /**
- * Where an exchange stands: `pending` waits for its handler, `ready` has a response, `silent` has none to come, `fatal`
- * ends the connection.
+ * The state of an exchange: `pending` waits for its handler, `ready` has a response, `silent` needs none, `fatal`
+ * closes the connection.
  */
 export type ExchangeState = "pending" | "ready" | "silent" | "fatal";
 
@@ -75,7 +75,7 @@ export class Exchange implements RequestContext {
   /** Version in which the response is written. */
   responseVersion: number;
   release: (() => void) | null = null;
-  /** For how many ms the client is to be silent. */
+  /** The client's throttle time. */
   throttleMs = 0;
   readonly apiKey: number;
   readonly apiVersion: number;
@@ -117,7 +117,7 @@ export class Exchange implements RequestContext {
   }
 }
 
-/** See the file's head. */
+/** Routes requests to their handlers. */
 export class Dispatcher {
   readonly #handlers: (AnyHandler | undefined)[] = [];
   readonly #logger: Logger;
@@ -131,12 +131,12 @@ export class Dispatcher {
 
   readonly #headerVersionOf = (apiKey: number, apiVersion: number): RequestHeaderVersion => {
     const handler = this.#handlers[apiKey];
-    // An ApiVersions of the future may have a header that nobody knows yet; of the one known only the front is read.
+    // A future ApiVersions version may have an unknown header, so read only the version 1 prefix.
     if (handler === undefined || !handler.request.hasVersion(apiVersion)) return 1;
     return requestHeaderVersion(handler.request, apiVersion);
   };
 
-  /** Opens the exchange that a frame asks for; null where it cannot be answered, which is then in the log. */
+  /** Creates the exchange for a frame. Logs and returns null if the request cannot be served. */
   open(frame: Uint8Array, owner: ExchangeOwner): Exchange | null {
     let header: RequestHeader;
     try {
@@ -175,7 +175,7 @@ export class Dispatcher {
     this.#run(exchange, frame, () => exchange.throttle(meter.spent(exchange, meter.nowMs() - startMs)));
   }
 
-  /** `measured` is called when the handler has returned, which may be before its reply is known. */
+  /** Decodes and handles the request. Calls `measured` when the handler returns, possibly before it has a response. */
   #run(exchange: Exchange, frame: Uint8Array, measured: (() => void) | null): void {
     const { handler } = exchange;
     let request: unknown;
@@ -202,7 +202,7 @@ export class Dispatcher {
     }
   }
 
-  /** Writes the frame of a ready exchange's reply. Answers false where that cannot be done; then nothing is written. */
+  /** Writes the response frame of a ready exchange. On failure, writes nothing and returns false. */
   write(exchange: Exchange, writer: Writer): boolean {
     if (this.#tryWrite(exchange, writer)) return true;
     return this.#answerError(exchange, ErrorCode.UNKNOWN_SERVER_ERROR) && this.#tryWrite(exchange, writer);
@@ -218,7 +218,7 @@ export class Dispatcher {
       return true;
     } catch (error) {
       writer.abandonFrame();
-      this.#logger.error("a reply could not be encoded", { ...described(exchange), error });
+      this.#logger.error("cannot encode response", { ...described(exchange), error });
       return false;
     }
   }
@@ -268,7 +268,7 @@ export class Dispatcher {
     this.#answerError(exchange, known ? error.code : ErrorCode.UNKNOWN_SERVER_ERROR);
   }
 
-  /** Makes the reply one of nothing but an error code. Answers false, and ends the connection, where none has room. */
+  /** Sets a response with only an error code. If it has no such field, marks the exchange fatal and returns false. */
   #answerError(exchange: Exchange, errorCode: ErrorCode): boolean {
     const response = errorResponse(exchange.handler.response, exchange.responseVersion, errorCode);
     exchange.response = response;
@@ -293,7 +293,7 @@ export class Dispatcher {
   }
 }
 
-/** A response that carries an error code at its top and defaults elsewhere; null where it has no such place. */
+/** Returns a response with a top-level error code and defaults elsewhere; null if it has no such field. */
 function errorResponse(response: AnyMessage, version: number, errorCode: ErrorCode): Record<string, unknown> | null {
   const top = response.members.find(({ name }) => name === "errorCode");
   if (top === undefined || !isPresent(top.spec, version)) return null;
@@ -311,7 +311,7 @@ function sourceOf({ connectionId, clientHost, listener }: ExchangeOwner): Record
   return { connection: connectionId, client: clientHost, listener: listener.name };
 }
 
-/** API and version of a frame whose header breaks off behind them. */
+/** Returns the API key and version of a frame with a malformed header. */
 function frontOf(frame: Uint8Array): Record<string, unknown> {
   const view = new DataView(frame.buffer, frame.byteOffset, frame.byteLength);
   return { api: view.getInt16(0), version: view.getInt16(2) };

@@ -1,35 +1,35 @@
 /**
- * Buffers for frames that are too large for a connection's own read buffer, used again instead of being made anew: a
- * fresh megabyte costs the system 256 page faults.
+ * A pool of buffers for frames too large for a connection's read buffer. They are reused because a newly allocated
+ * megabyte costs 256 page faults.
  *
- * Invariant: the bytes kept for reuse never exceed {@link KEPT_BYTES}, whatever clients send. Sizes are powers of two.
+ * Invariant: the pool never exceeds {@link KEPT_BYTES}, whatever clients send. Sizes are powers of two.
  */
 
 const SMALLEST_BYTES = 128 * 1024;
-/** Larger buffers are made for one frame and forgotten. */
+/** Larger buffers are not pooled. */
 export const LARGEST_KEPT_BYTES = 16 << 20;
-/** Bytes that wait for reuse at most. */
+/** Maximum bytes in the pool. */
 export const KEPT_BYTES = 64 << 20;
 
-/** See the file's head. One instance serves all connections of a process. */
+/** The buffer pool, shared by all connections of a process. */
 export class FrameBuffers {
   readonly #free = new Map<number, Uint8Array[]>();
   #keptBytes = 0;
 
-  /** Bytes that wait for reuse. */
+  /** Bytes in the pool. */
   get keptBytes(): number {
     return this.#keptBytes;
   }
 
   /**
-   * A buffer for a frame that claims `claimedBytes`. It holds all of them only where such a buffer is at hand; otherwise
-   * it has room for `nowBytes`, so that a claim alone never takes memory. Its content is arbitrary.
+   * Returns a buffer, with arbitrary content, for a frame of declared length `claimedBytes`. It fits the whole frame if
+   * the pool has such a buffer. Otherwise it fits `nowBytes`, so that a declared length alone allocates nothing.
    */
   take(claimedBytes: number, nowBytes: number): Uint8Array {
     return this.#spare(sizeFor(claimedBytes)) ?? this.#spareOrNew(sizeFor(Math.min(claimedBytes, nowBytes)));
   }
 
-  /** Takes a buffer back that nobody looks at any more. */
+  /** Returns a buffer that is no longer in use to the pool. */
   give(buffer: Uint8Array): void {
     const { length } = buffer;
     if (length > LARGEST_KEPT_BYTES || this.#keptBytes + length > KEPT_BYTES) return;

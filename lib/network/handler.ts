@@ -1,33 +1,33 @@
 /**
- * What a request handler is: the message it takes, the message it gives, and one function between them. Dispatch,
- * ApiVersions and the README's table of APIs all come from the list of handlers.
+ * A request handler is a request schema, a response schema and a function. Dispatch, ApiVersions and the API table in
+ * docs/compatibility.md are all derived from the list of handlers.
  *
  * The contract between a handler and its connection:
- * - Requests of one connection are handled in their order. The next one starts when `handle` has returned, or, where it
- *   returned a plain promise, when that has settled. A handler whose order is fixed before its reply is known returns
- *   {@link later}: the connection goes on, and the reply takes its place in the order when it is there.
- * - The frame, and so every `records` field, is valid until then. What a handler keeps it copies.
- * - Replies leave in the order of the requests, whatever order they become known in.
+ * - Requests of one connection are handled in order. The next one starts when `handle` has returned or, if it returned
+ *   a plain promise, when that has settled. A handler that has done its order-sensitive work but has no response yet
+ *   returns {@link later}, which lets the next request start.
+ * - The frame, and so every `records` field, is valid only until then. A handler must copy any bytes that it keeps.
+ * - Responses are sent in request order, regardless of when they become ready.
  */
 
 import { type ErrorCode, errorName } from "../errors.ts";
 import type { Message } from "../protocol/schema.ts";
 
-/** A listener as clients are told of it. */
+/** A listener as advertised to clients. */
 export interface ListenerInfo {
   readonly name: string;
   readonly advertisedHost: string;
   readonly advertisedPort: number;
 }
 
-/** What a connection remembers from one request to the next. */
+/** State kept across the requests of a connection. */
 export interface ConnectionState {
-  /** From ApiVersions 3 on (KIP-511); null until the client has said it. */
+  /** From ApiVersions v3+ (KIP-511); null until the client sends it. */
   softwareName: string | null;
   softwareVersion: string | null;
 }
 
-/** A request's circumstances. */
+/** A request's header and connection. */
 export interface RequestContext {
   readonly apiKey: number;
   readonly apiVersion: number;
@@ -40,21 +40,21 @@ export interface RequestContext {
   readonly connectionId: number;
   readonly connectionState: ConnectionState;
   /**
-   * Aborted when nothing should be waited for any more: the client has hung up and wants no reply, or, by the reason
-   * {@link CONNECTION_ENDS}, it still gets one if that comes soon.
+   * Aborted when the handler should stop waiting. Either the client has disconnected, or the reason is {@link
+   * CONNECTION_ENDS} and a prompt response is still delivered.
    */
   readonly signal: AbortSignal;
   /**
-   * Silences the client for so many ms from when its reply is known (KIP-219): the reply says so, and the connection
-   * starts no further request meanwhile. The longest counts; 0 is none.
+   * Throttles the client for `ms` from when the response is ready (KIP-219). The response carries the throttle time,
+   * and the connection starts no request during it. The largest value wins; 0 means none.
    */
   throttle(ms: number): void;
 }
 
-/** Why a request's signal is aborted when this broker closes the connection as soon as the replies have left. */
+/** The abort reason when the broker will close the connection after writing the pending responses. */
 export const CONNECTION_ENDS = "the connection ends";
 
-/** See the file's head. `Req` is what decoding the request yields, `Res` what encoding the response takes. */
+/** Handles one API. `Req` is the decoded request, `Res` the response to encode. */
 export interface Handler<Req, Res> {
   readonly request: Message<Req, unknown>;
   readonly response: Message<unknown, Res>;
@@ -63,52 +63,49 @@ export interface Handler<Req, Res> {
    * written, so that a connection holds one of them at most.
    */
   readonly largeReplies?: boolean;
-  /** Whether only other brokers send such requests: clients are not told that they are served. */
+  /** Whether this is an inter-broker API, which is not advertised to clients. */
   readonly betweenBrokers?: boolean;
   /**
-   * Answers a request, null for a request that has no reply.
+   * Handles a request. Returns null if the request has no response.
    *
-   * @throws CloseConnection where the protocol leaves no other answer.
-   * @throws KafkaError to answer with its code where the response has a place for one.
+   * @throws CloseConnection if the protocol has no other way to report the error.
+   * @throws KafkaError to respond with its code, if the response has a top-level error code.
    */
   handle(request: Req, context: RequestContext): Reply<Res> | Promise<Reply<Res>>;
 }
 
-/** A handler of whatever messages. */
+/** A handler of any API. */
 // deno-lint-ignore no-explicit-any
 export type AnyHandler = Handler<any, any>;
 
-/** An answer: the response, null for none, or either with conditions. */
+/** A handler's result: a response, null for none, a deferred result, or a response with a release callback. */
 export type Reply<Res> = Res | null | Later<Res> | Releasing<Res>;
 
-/** A reply that comes later, while further requests of the connection are handled. Made by {@link later}. */
+/** A deferred result. Further requests of the connection are handled meanwhile. Created by {@link later}. */
 export class Later<Res> {
   constructor(readonly reply: Promise<Reply<Res>>) {}
 }
 
-/** A response that holds something until it is written. Made by {@link withRelease}. */
+/** A response that holds a resource until it is written. Created by {@link withRelease}. */
 export class Releasing<Res> {
   constructor(readonly response: Res, readonly release: () => void) {}
 }
 
-/** Fixes the order of the request now, ends the use of its frame, and answers when `reply` settles. */
+/** Releases the request's frame, lets the next request start, and responds when `reply` settles. */
 export function later<Res>(reply: Promise<Reply<Res>>): Later<Res> {
   return new Later(reply);
 }
 
-/**
- * Calls `release` once when the connection needs `response` no longer: its bytes are with the system, or the connection
- * is gone.
- */
+/** Calls `release` once, after `response` was written to the socket or the connection was closed. */
 export function withRelease<Res>(response: Res, release: () => void): Releasing<Res> {
   return new Releasing(response, release);
 }
 
-/** Thrown by a handler to close the connection without an answer; earlier requests are still answered. */
+/** Thrown by a handler to close the connection without a response. Earlier requests still get theirs. */
 export class CloseConnection extends Error {
   override readonly name = "CloseConnection";
 
-  /** `reason` goes into the log; `errorCode` is the refusal behind it, where there is one. */
+  /** `reason` is logged, together with the underlying `errorCode` if there is one. */
   constructor(reason: string, errorCode?: ErrorCode) {
     super(errorCode === undefined ? reason : `${reason} (${errorName(errorCode)})`);
   }

@@ -1,9 +1,9 @@
 /**
- * One address on which clients are accepted. Binding and serving are two steps: the port is known, and clients may
- * queue up at it, before the broker can answer them.
+ * Accepts clients on one address. Binding and serving are separate steps, so the port is known, and clients can queue
+ * in the backlog, before the broker is ready.
  *
- * A failing accept never ends the listener: where the process is out of file descriptors, say, it tries again at growing
- * intervals, and connections that end meanwhile make room.
+ * A failed accept never stops the listener. If the process is out of file descriptors, for example, it retries with
+ * backoff until closed connections free some.
  */
 
 import { type Clock, sleep } from "../clock.ts";
@@ -13,10 +13,10 @@ import type { ListenerInfo } from "./handler.ts";
 
 const FIRST_PAUSE_MS = 10;
 const LONGEST_PAUSE_MS = 1000;
-/** Failures of accepting are logged at most this often. */
+/** Accept failures are logged at most this often. */
 const COMPLAINT_EVERY_MS = 10_000;
 
-/** Where to listen, and what clients are told. */
+/** A listener's bind and advertised addresses. */
 export interface ListenerAddress {
   readonly name: string;
   readonly hostname: string;
@@ -27,10 +27,10 @@ export interface ListenerAddress {
   readonly advertisedPort: number | null;
 }
 
-/** What accepting needs of a bound socket. */
+/** The subset of a listening socket that is used here. */
 export type Acceptor = Pick<Deno.TcpListener, "accept" | "close" | "addr">;
 
-/** See the file's head. */
+/** A bound socket and its accept loop. */
 export class BrokerListener {
   readonly info: ListenerInfo;
   /** The address that is bound. */
@@ -39,7 +39,7 @@ export class BrokerListener {
   readonly #acceptor: Acceptor;
   readonly #stop = new AbortController();
 
-  /** `acceptor` is bound to what `address` says. */
+  /** `acceptor` must already be bound to `address`. */
   constructor(address: ListenerAddress, acceptor: Acceptor) {
     this.#acceptor = acceptor;
     this.hostname = address.hostname;
@@ -54,7 +54,7 @@ export class BrokerListener {
   /**
    * Binds the address. `backlog` is how many clients may wait to be accepted (socket.listen.backlog.size).
    *
-   * @throws {Deno.errors.AddrInUse} and others of the system's, where it cannot be bound.
+   * @throws {Deno.errors.AddrInUse} or another OS error, if binding fails
    */
   static bind(address: ListenerAddress, backlog?: number): BrokerListener {
     const { hostname, port } = address;
@@ -86,7 +86,7 @@ export class BrokerListener {
     }
   }
 
-  /** Accepts no further client; connections go on. */
+  /** Stops accepting. Existing connections stay open. */
   close(): void {
     if (this.#stop.signal.aborted) return;
     this.#stop.abort();
@@ -98,13 +98,13 @@ export class BrokerListener {
       socket.setNoDelay(true);
       socket.setKeepAlive(true);
     } catch {
-      // The client is gone already; the connection's first read finds out.
+      // The client has already disconnected; the first read will detect it.
     }
     registry.admit(socket, { listener: this.info, clientHost: hostOf(socket.remoteAddr) });
   }
 }
 
-/** The address without its port; an IPv4 address that came in over IPv6 as IPv4. */
+/** Returns the host of an address, with IPv4-mapped IPv6 addresses converted to IPv4. */
 function hostOf({ hostname }: Deno.NetAddr): string {
   return hostname.replace(/^::ffff:(?=\d+\.\d+\.\d+\.\d+$)/, "");
 }

@@ -1,52 +1,52 @@
 /**
- * Whether a process is alive, serves, and is healthy: three questions with three answers, as pure functions of facts.
+ * Liveness, readiness and health of a process, as pure functions of its state.
  *
- * - *Alive*: whether it is of use to let it run. It is not once it may never serve again; then a new process should come.
- * - *Ready*, that is *serving*: whether clients should be sent to it. It is from when all that it was given at its start was
- *   opened, or tried, as long as it has a session. A partition that the volume refuses does not make it unready: the others
- *   are served, a restart would not help, and a roll-out must not wait for it.
- * - *Healthy*: whether all is well. People should look when it is not; nobody should be restarted for it.
+ * - *Alive*: false once the process can never serve again and should be restarted.
+ * - *Ready*: whether clients should be sent to it. True once it has tried to open every partition assigned at startup,
+ *   as long as it has a session. A stalled partition does not make it unready: the others are served, a restart would
+ *   not help, and a rollout must not wait for it.
+ * - *Healthy*: whether there is no problem at all. A failure calls for an operator, not for a restart.
  */
 
-/** What a broker knows of itself. */
-export interface BrokerFacts {
-  /** Why the process may not go on; null while it may. */
+/** The broker state that the checks use. */
+export interface BrokerHealthFacts {
+  /** Why the process must exit; null if it need not. */
   readonly superseded: string | null;
-  /** Whether the first assignment that knows this broker is in effect, and the network is served. */
+  /** Whether the first assignment that lists this broker is in effect, and connections are served. */
   readonly isStarted: boolean;
   readonly hasSession: boolean;
-  /** Time since the session was renewed on the volume, or since the start; and how long a session lasts. */
+  /** Time since the session was last renewed, or since startup. */
   readonly sinceRenewalMs: number;
   readonly sessionMs: number;
-  /** Partitions given at the start that have not been opened or tried yet. */
+  /** Partitions assigned at startup that it has not yet tried to open. */
   readonly toOpen: number;
-  /** Set once the process was told to stop. */
+  /** Set once shutdown was requested. */
   readonly isStopping: boolean;
-  /** Partitions and coordinators' shards that it is to lead. */
+  /** Number of partitions and coordinator shards assigned to it. */
   readonly duties: number;
-  /** Whether it is to be relieved of everything. */
+  /** Whether it is being drained. */
   readonly isDraining: boolean;
-  /** Partitions in a state that they should not stay in, as `TOPIC/PARTITION: why`. */
+  /** One line per stalled partition, with the reason. */
   readonly stalled: readonly string[];
 }
 
-/** What a controller that is no broker knows of itself. */
+/** The state of a standalone controller. */
 export interface ControllerFacts {
   readonly isStopping: boolean;
   readonly isActive: boolean;
-  /** Whether its own presence on the volume is renewed in time. */
+  /** Whether its presence lease on the volume is renewed in time. */
   readonly isPresent: boolean;
   readonly sinceRenewalMs: number;
   readonly sessionMs: number;
 }
 
-/** An answer: yes without reasons, no with them. */
+/** The result of a check. `reasons` is empty if `ok`. */
 export interface HealthReport {
   readonly ok: boolean;
   readonly reasons: readonly string[];
 }
 
-/** More of them are not listed one by one. */
+/** Maximum number of stalled partitions listed by name. */
 const LISTED_PARTITIONS = 10;
 
 function verdict(reasons: readonly (string | null)[]): HealthReport {
@@ -54,24 +54,24 @@ function verdict(reasons: readonly (string | null)[]): HealthReport {
   return { ok: real.length === 0, reasons: real };
 }
 
-export function brokerIsAlive({ superseded }: BrokerFacts): HealthReport {
+export function brokerIsAlive({ superseded }: BrokerHealthFacts): HealthReport {
   return verdict([superseded]);
 }
 
-export function brokerIsReady(facts: BrokerFacts): HealthReport {
+export function brokerIsReady(facts: BrokerHealthFacts): HealthReport {
   return verdict([
     facts.superseded,
-    facts.isStarted ? null : "starting: not all that it needs from the volume is there yet",
-    // One that has left in order has none either.
+    facts.isStarted ? null : "starting: waiting for cluster state from the volume",
+    // A broker also has no session after a clean shutdown.
     facts.isStarted && !facts.hasSession && !(facts.isStopping && facts.duties === 0)
-      ? "no session: nothing is led until the volume lets a new one begin"
+      ? "no session: leading no partitions until a new session is written to the volume"
       : null,
     facts.isStarted && facts.toOpen > 0 ? `${counted(facts.toOpen)} to be opened` : null,
     facts.isStopping && facts.duties === 0 ? "stopping: everything was handed over" : null,
   ]);
 }
 
-export function brokerIsHealthy(facts: BrokerFacts): HealthReport {
+export function brokerIsHealthy(facts: BrokerHealthFacts): HealthReport {
   const { stalled } = facts;
   const more = stalled.length - LISTED_PARTITIONS;
   return verdict([
@@ -82,11 +82,11 @@ export function brokerIsHealthy(facts: BrokerFacts): HealthReport {
   ]);
 }
 
-/** A controller that stands by is as ready as the active one. */
+/** Checks a controller's readiness. A standby is as ready as the active one. */
 export function controllerIsReady({ isStopping, isPresent }: ControllerFacts): HealthReport {
   return verdict([
     isStopping ? "stopping" : null,
-    isPresent ? null : "the volume does not let it renew its presence",
+    isPresent ? null : "cannot renew its presence lease on the volume",
   ]);
 }
 
@@ -94,9 +94,9 @@ export function controllerIsHealthy(facts: ControllerFacts): HealthReport {
   return verdict([...controllerIsReady(facts).reasons, volumeProblem(facts)]);
 }
 
-/** A session is renewed each quarter of its duration. */
+/** Reports an overdue renewal. A session is renewed every quarter of its duration. */
 function volumeProblem(
-  { sinceRenewalMs, sessionMs }: Pick<BrokerFacts, "sinceRenewalMs" | "sessionMs">,
+  { sinceRenewalMs, sessionMs }: Pick<BrokerHealthFacts, "sinceRenewalMs" | "sessionMs">,
 ): string | null {
   if (sinceRenewalMs < sessionMs / 2) return null;
   return `volume: no renewal for ${(sinceRenewalMs / 1000).toFixed(1)} s`;

@@ -1,20 +1,20 @@
 /**
- * Health over HTTP: `GET /livez`, `/readyz` and `/healthz` answer 200 or 503, with reasons; further paths answer with JSON.
- * The main loop answers, so a process that hangs does not.
+ * HTTP health checks. `GET /livez`, `/readyz` and `/healthz` return 200, or 503 with reasons. Additional paths return
+ * JSON. They run on the main event loop, so a hung process does not respond.
  */
 
-/** Yes without reasons, no with them. */
+/** The result of a check. `reasons` is empty if `ok`. */
 export interface HealthVerdict {
   readonly ok: boolean;
   readonly reasons: readonly string[];
 }
 
-/** What is asked when a request comes. */
+/** The checks, evaluated for each request. */
 export interface HealthSource {
   livez(): HealthVerdict;
   readyz(): HealthVerdict;
   healthz(): HealthVerdict;
-  /** Figures that `/healthz` shows besides. */
+  /** Returns additional fields for `/healthz`. */
   details(): Readonly<Record<string, unknown>>;
   /** Further paths, such as `/partitions`; each gets the query. */
   readonly lists?: Readonly<Record<string, (query: URLSearchParams) => unknown>>;
@@ -53,14 +53,14 @@ export function serveHealth({ hostname, port }: HealthAddress, source: HealthSou
         const list = Object.hasOwn(source.lists ?? {}, pathname) ? source.lists![pathname] : undefined;
         if (list !== undefined) return json(200, list(searchParams));
         const paths = ["/livez", "/readyz", "/healthz", ...Object.keys(source.lists ?? {})].join(", ");
-        return text(404, `not found; there is ${paths}`);
+        return text(404, `not found; available paths: ${paths}`);
       }
     }
   }
 
   return {
     port: server.addr.port,
-    /** Resolves when no request is being answered any more. */
+    /** Stops the server. Resolves when no request is in flight. */
     close: () => server.shutdown(),
   };
 }

@@ -1,36 +1,38 @@
 /**
- * Structured logging: an event in plain words and fields beside it. On a terminal a line reads
- * `12:04:05.123 INFO  listening  name=PLAINTEXT port=9092`; everywhere else it is one JSON object a line, with `time`
- * (RFC 3339, UTC), `level`, `message` and the fields.
+ * Structured logging: a message plus fields. On a terminal a line reads
+ * `12:04:05.123 INFO  listening  name=PLAINTEXT port=9092`. Elsewhere it is one JSON object per line, with `time` (RFC
+ * 3339, UTC), `level`, `message` and the fields.
  *
- * Invariants: one event is one line, whatever its fields hold; logging never throws and never stops the broker: a line
- * that the output does not take is dropped, and the next line that gets through says how many were.
+ * Invariants:
+ * - One event is one line, whatever its fields contain.
+ * - Logging never throws and never stops the broker. A line that cannot be written is dropped, and the next successful
+ *   write reports how many were.
  */
 
 import type { Clock } from "../clock.ts";
 
-/** Levels from the most talkative to the least. */
+/** Levels from most to least verbose. */
 export const logLevels = ["debug", "info", "warn", "error"] as const;
 export type LogLevel = (typeof logLevels)[number];
 export const logFormats = ["text", "json"] as const;
 export type LogFormat = (typeof logFormats)[number];
 
-/** What may stand beside a message. An `Error` is written with its causes. */
+/** The fields of a log line. An `Error` is written with its causes. */
 export type LogFields = Readonly<Record<string, unknown>>;
 
-/** What lib/ sees of logging. */
+/** The logging interface used throughout lib/. */
 export interface Logger {
   debug(message: string, fields?: LogFields): void;
   info(message: string, fields?: LogFields): void;
   warn(message: string, fields?: LogFields): void;
   error(message: string, fields?: LogFields): void;
-  /** Whether lines of this level are written: spares the making of costly fields. */
+  /** Returns whether this level is enabled, so that callers can skip computing expensive fields. */
   writes(level: LogLevel): boolean;
-  /** The level from which on lines are written; one for this logger and all that came of it by {@link with}. */
+  /** Returns the lowest enabled level. It is shared with all loggers derived by {@link with}. */
   level(): LogLevel;
-  /** Changes that level; null goes back to the one at the start. */
+  /** Changes the level; null restores the initial one. */
   setLevel(level: LogLevel | null): void;
-  /** A logger that adds these fields to every line. */
+  /** Returns a logger that adds these fields to every line. */
   with(fields: LogFields): Logger;
 }
 
@@ -38,11 +40,11 @@ export interface LoggerOptions {
   readonly level: LogLevel;
   readonly format: LogFormat;
   readonly clock: Pick<Clock, "wallMs">;
-  /** Takes one whole line with its end; may throw. */
+  /** Writes one line, including its newline. May throw. */
   readonly write: (line: string) => void;
 }
 
-/** A logger that hands each line to `options.write`. */
+/** Creates a logger that passes each line to `options.write`. */
 export function createLogger(options: LoggerOptions): Logger {
   const sink: Sink = { ...options, least: logLevels.indexOf(options.level), dropped: 0 };
   return loggerOn(sink, {});
@@ -83,7 +85,7 @@ function loggerOn(sink: Sink, base: LogFields): Logger {
 function emit(sink: Sink, level: LogLevel, message: string, fields: LogFields): void {
   try {
     if (sink.dropped > 0) {
-      sink.write(lineOf(sink, "warn", "log lines were dropped: the output did not take them", { lines: sink.dropped }));
+      sink.write(lineOf(sink, "warn", "log lines were dropped: the output was not writable", { lines: sink.dropped }));
       sink.dropped = 0;
     }
     sink.write(lineOf(sink, level, message, fields));
@@ -111,7 +113,7 @@ function lineOf(sink: Sink, level: LogLevel, message: string, fields: LogFields)
   return `${line}\n`;
 }
 
-/** A value as JSON can hold it: errors with their causes as text, big integers as digits, cycles as words. */
+/** Makes a value JSON-safe: errors (with their causes), bigints and cyclic objects become strings. */
 function plain(value: unknown): unknown {
   if (value instanceof Error) return errorText(value);
   if (typeof value === "bigint") return value.toString();
@@ -127,7 +129,7 @@ function bigText(part: unknown): unknown {
   return typeof part === "bigint" ? part.toString() : part;
 }
 
-/** Name and message of an error and of everything that caused it; for people, the messages alone. */
+/** Returns the name and message of an error and of its causes; with `forPeople`, only the messages. */
 export function errorText(error: unknown, { forPeople = false } = {}): string {
   const textOf = ({ name, message }: Error) => forPeople ? message : `${name}: ${message}`;
   const parts: string[] = [];
@@ -138,14 +140,14 @@ export function errorText(error: unknown, { forPeople = false } = {}): string {
   return parts.join(", caused by ");
 }
 
-/** Text that needs no quotes stands as it is; anything else as JSON, so that control characters are escaped. */
+/** Formats a field: unquoted if possible, else as JSON, so that control characters are escaped. */
 function fieldText(value: unknown): string {
   const simple = plain(value);
   if (typeof simple !== "string") return oneLine(JSON.stringify(simple) ?? String(simple));
   return /^[^\s"=\p{C}]+$/u.test(simple) ? simple : oneLine(JSON.stringify(simple));
 }
 
-/** Escapes what some reader takes for an end of line, as JSON would write it. */
+/** Escapes, in JSON style, every character that a log reader might treat as a line break. */
 function oneLine(text: string): string {
   return text.replace(/[\p{Cc}\u2028\u2029]/gu, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, "0")}`);
 }

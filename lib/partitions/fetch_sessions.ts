@@ -1,15 +1,16 @@
 /**
- * Incremental fetch sessions (KIP-227): which partitions a client fetches and what it was last told about each, so that
- * a request names only what changed and a reply only what is new.
+ * Incremental fetch sessions (KIP-227). A session stores the partitions that a client fetches and the state last sent
+ * for each, so that requests and responses contain only changes.
  *
- * Invariants: an id that is not in the cache is refused (70), a wrong epoch is refused (71), never echoed; so is a request
- * that names topics by id where the session has names, or the other way round (106). The cache is bounded in sessions
- * (`max.incremental.fetch.session.cache.slots`) and in partitions; the session unused for longest makes room, once it has
- * been idle for {@link EVICTION_MS}, or when the newcomer is larger.
+ * Invariants:
+ * - An unknown session id (error 70) or a wrong epoch (71) is rejected, never echoed. So is a request that uses topic
+ *   ids in a session with topic names, or vice versa (106).
+ * - The cache is bounded in sessions (`max.incremental.fetch.session.cache.slots`) and in partitions. The least
+ *   recently used session is evicted if it has been idle for {@link EVICTION_MS} or the new session is larger.
  */
 import { ErrorCode } from "../errors.ts";
 
-/** What a client wants of one partition. Offsets are record offsets, `maxBytes` bytes. */
+/** The fetch parameters for one partition. Offsets are record offsets. */
 export interface FetchPartition {
   readonly topic: string;
   readonly topicId: string;
@@ -19,19 +20,19 @@ export interface FetchPartition {
   currentLeaderEpoch: number;
   lastFetchedEpoch: number;
   logStartOffset: number;
-  /** What the last reply of the session said; -1 before the first. */
+  /** The value in the session's last response; -1 before the first. */
   sentHighWatermark: number;
   sentLogStartOffset: number;
 }
 
 const EVICTION_MS = 120_000;
-/** Partitions that all sessions together may hold; some 200 bytes each. */
+/** Maximum number of partitions across all sessions; about 200 bytes each. */
 const MAX_HELD_PARTITIONS = 250_000;
 const FINAL_EPOCH = -1;
 const INITIAL_EPOCH = 0;
 const MAX_EPOCH = 0x7fff_ffff;
 
-/** One client's session. Partition order is the order in which replies are filled. */
+/** One client's session. Responses are filled in the order of `partitions`. */
 export class FetchSession {
   /** The epoch that the next request must carry. */
   epoch = 1;
@@ -43,7 +44,7 @@ export class FetchSession {
     this.lastUsedMs = nowMs;
   }
 
-  /** Moves a partition behind the others: what was served last comes last (fairness under a byte limit). */
+  /** Moves a partition that was just served to the end, for fairness under a byte limit. */
   rotate(key: string): void {
     const partition = this.partitions.get(key);
     if (partition === undefined) return;
@@ -52,13 +53,13 @@ export class FetchSession {
   }
 }
 
-/** What a request's session id and epoch mean. `full` without a session: answer everything, session id 0. */
+/** The result of a session lookup. `full` without a session means a full response with session id 0. */
 export type SessionOutcome =
   | { readonly kind: "full"; readonly session: FetchSession | null }
   | { readonly kind: "incremental"; readonly session: FetchSession }
   | { readonly kind: "refused"; readonly errorCode: ErrorCode };
 
-/** Key of a partition in a session; names and ids never meet in one session version. */
+/** Returns a partition's key in a session. A session uses either topic names or ids, never both. */
 export function sessionKey(
   p: { readonly topic: string; readonly topicId: string; readonly partition: number },
 ): string {
@@ -67,17 +68,17 @@ export function sessionKey(
 
 /** All sessions of a broker. */
 export class FetchSessionCache {
-  /** In order of use: the first was unused for longest. */
+  /** Least recently used first. */
   readonly #sessions = new Map<number, FetchSession>();
   #heldPartitions = 0;
   #nextId: number;
 
-  /** @param seed a number in [0, 1): where the ids begin, so that those of an earlier process are unknown here */
+  /** @param seed a number in [0, 1) that picks the first id, so that the ids of an earlier process are unknown */
   constructor(private readonly maxSessions: number, seed: number) {
     this.#nextId = 1 + Math.floor(seed * 0x7000_0000);
   }
 
-  /** Sessions that are held now. */
+  /** Number of cached sessions. */
   get size(): number {
     return this.#sessions.size;
   }
@@ -139,7 +140,7 @@ export class FetchSessionCache {
     return { kind: "incremental", session };
   }
 
-  /** Ends a session whose id the client has not been told. */
+  /** Closes a session whose id was never sent to the client. */
   abandon(session: FetchSession): void {
     if (this.#sessions.get(session.id) === session) this.#close(session.id);
   }

@@ -1,16 +1,14 @@
-/**
- * How busy the partitions are that this broker leads, told to the others now and then: a controller may balance by it.
- */
-import type { Clock, Timer } from "../clock.ts";
+/** Measures and periodically publishes the throughput of this broker's partitions, for balancing by load. */
+import { type Clock, repeat, type Timer } from "../clock.ts";
 import { writeLoads } from "../cluster/broker_load.ts";
 import { type Disk, DiskError } from "../disk/disk.ts";
 import type { Partition, Partitions } from "./partitions.ts";
 
 /** Time between two measurements. */
 const MEASURE_INTERVAL_MS = 10_000;
-/** What is less than that is not told. */
+/** Lower rates are not published. */
 const LEAST_BYTES_PER_SECOND = 1024;
-/** How much the latest measurement counts against all before it. */
+/** Weight of the latest measurement in the moving average. */
 const LATEST_SHARE = 0.5;
 
 export interface PartitionLoadOptions {
@@ -21,53 +19,49 @@ export interface PartitionLoadOptions {
   readonly partitions: Partitions;
 }
 
-/** What was measured of a partition last. */
+/** A partition's last measurement. */
 interface Measured {
   readonly partition: Partition;
-  /** All that went in and out until then. */
+  /** Total bytes in and out so far. */
   readonly bytes: number;
-  /** Bytes a second. */
+  /** Bytes per second. */
   readonly rate: number;
 }
 
-/** See the file's head. */
+/** Publishes this broker's partition loads. */
 export class PartitionLoad {
   #seen = new Map<string, Measured>();
   #measuredAtMs: number;
-  #toldAny = false;
+  #hasReported = false;
   #timer: Timer | null = null;
 
   constructor(private readonly options: PartitionLoadOptions) {
     this.#measuredAtMs = options.clock.monotonicMs();
   }
 
-  /** Measures from now on. */
+  /** Starts measuring periodically. */
   start(): void {
-    this.#timer = this.options.clock.schedule(MEASURE_INTERVAL_MS, () =>
-      void this.tell().finally(() => {
-        if (this.#timer !== null) this.start();
-      }));
+    this.#timer = repeat(this.options.clock, MEASURE_INTERVAL_MS, () => this.tell());
   }
 
   stop(): void {
     this.#timer?.cancel();
-    this.#timer = null;
   }
 
-  /** Measures what went in and out since the last time, and tells it where there is anything to tell. */
+  /** Measures the throughput since the last call and publishes it, unless the broker has stayed idle. */
   async tell(): Promise<void> {
     const loads = this.#measure();
-    if (loads.size === 0 && !this.#toldAny) return;
+    if (loads.size === 0 && !this.#hasReported) return;
     const { disk, dataFolder, nodeId } = this.options;
     try {
       await writeLoads(disk, dataFolder, nodeId, loads);
-      this.#toldAny = loads.size > 0;
+      this.#hasReported = loads.size > 0;
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
     }
   }
 
-  /** Bytes a second by `TOPIC/PARTITION`. */
+  /** Returns bytes per second by `TOPIC/PARTITION`. */
   #measure(): Map<string, number> {
     const nowMs = this.options.clock.monotonicMs();
     const seconds = (nowMs - this.#measuredAtMs) / 1000;

@@ -1,16 +1,17 @@
 /**
- * What state each partition is in on this broker, since when and why: for people and for health checks. Only changes are
- * noted; nothing depends on what is noted here.
+ * The state of each partition on this broker, with its start time and reason. Only for operators and health checks; no
+ * other behaviour depends on it.
  */
 import type { Clock } from "../clock.ts";
 
 /**
- * - `follower`: another broker leads it, nothing is open here;
- * - `opening`: it is being taken over; `recovering`: what an earlier leader left behind its last checkpoint is read;
- * - `leading`: requests are served; its files are opened at the first of them;
- * - `relinquishing`: it is being closed in order, for another broker;
- * - `stalled`: the volume refused; reads go on, writes do not, until it is led under another epoch;
- * - `abandoned`: it is being closed without a write, for somebody else has it, or it is deleted.
+ * - `follower`: another broker leads it; nothing is open here.
+ * - `opening`: the takeover is running.
+ * - `recovering`: the log after the previous leader's last checkpoint is being scanned.
+ * - `leading`: requests are served; the first one opens the files.
+ * - `relinquishing`: it is being closed cleanly for a handover.
+ * - `stalled`: the volume failed. Reads continue; writes are rejected until the next leader epoch.
+ * - `abandoned`: it is being closed without writing, because it has another leader or was deleted.
  */
 export type PartitionStanding =
   | "follower"
@@ -21,7 +22,7 @@ export type PartitionStanding =
   | "stalled"
   | "abandoned";
 
-/** A partition's state as it was noted last. */
+/** A partition's last recorded state. */
 export interface NotedState {
   readonly state: PartitionStanding;
   /** Wall-clock time in ms since 1970. */
@@ -29,7 +30,7 @@ export interface NotedState {
   readonly why: string;
 }
 
-/** See the file's head. */
+/** The recorded states of all partitions. */
 export class PartitionStates {
   readonly #states = new Map<string, NotedState>();
   readonly #startedMs: number;
@@ -38,7 +39,7 @@ export class PartitionStates {
     this.#startedMs = clock.wallMs();
   }
 
-  /** The partition is in this state from now on, unless it was before. */
+  /** Records a state change. Repeating a state has no effect, except that it updates the reason of a stall. */
   note(topic: string, index: number, state: PartitionStanding, why: string): void {
     const key = `${topic}/${index}`;
     if (this.#states.get(key)?.state === state && state !== "stalled") return;
@@ -46,12 +47,12 @@ export class PartitionStates {
     this.#states.set(key, { state, sinceMs, why });
   }
 
-  /** Partitions that are not there any more are not worth a word. */
+  /** Removes the states of a deleted topic. */
   forgetTopic(topic: string, partitionCount: number): void {
     for (let index = 0; index < partitionCount; index++) this.#states.delete(`${topic}/${index}`);
   }
 
-  /** What was noted, or that another broker has led it all along. */
+  /** Returns the recorded state; by default `follower` since startup. */
   of(topic: string, index: number): NotedState {
     return this.#states.get(`${topic}/${index}`) ??
       { state: "follower", sinceMs: this.#startedMs, why: "another broker leads it" };

@@ -1,8 +1,8 @@
 /**
- * Reading and writing of declared messages. The code for a (message, version) is compiled on its first use and kept
- * with the message.
+ * Decodes and encodes declared messages. The code for each (message, version) is compiled on first use and cached on
+ * the message.
  *
- * Versions are the caller's: whoever takes one from a client checks it against the message first.
+ * Callers must first check that the message supports a version received from a client.
  */
 
 import { assert } from "../errors.ts";
@@ -15,11 +15,11 @@ import type { Writer } from "./writer.ts";
 export { MalformedFrame };
 
 /**
- * Reads `bytes` from `offset` to their end as `message` in `version`.
+ * Decodes `bytes` from `offset` to the end as `version` of `message`.
  *
- * Fields of kind `records` are views into `bytes`; everything else stands on its own.
+ * Fields of kind `records` are views into `bytes`; all others are copies.
  *
- * @throws MalformedFrame when the bytes are not exactly such a message.
+ * @throws MalformedFrame when the message is invalid or has trailing bytes.
  */
 export function decode<Value, Input>(
   message: Message<Value, Input>,
@@ -37,10 +37,9 @@ export function decode<Value, Input>(
 }
 
 /**
- * Reads `message` in `version` from the front of `bytes`, whatever may follow: for data whose later versions only add
- * to the end.
+ * Decodes like {@link decode} but ignores trailing bytes. Used for data whose later versions only append fields.
  *
- * @throws MalformedFrame when the bytes do not begin with such a message.
+ * @throws MalformedFrame when the bytes do not start with a valid message.
  */
 export function decodeFront<Value, Input>(
   message: Message<Value, Input>,
@@ -52,7 +51,7 @@ export function decodeFront<Value, Input>(
 }
 
 /**
- * Writes `value` as `message` in `version` behind what `writer` holds.
+ * Encodes `value` as `version` of `message` and appends it to `writer`.
  *
  * @throws UnencodableValue for a value that the protocol cannot carry.
  */
@@ -88,6 +87,6 @@ function read<Value, Input>(
     return decoder(bytes, view, cursor);
   } catch (error) {
     if (!(error instanceof RangeError)) throw error;
-    throw new MalformedFrame(`${message.name} v${version}: the bytes end inside it`, bytes.length, { cause: error });
+    throw new MalformedFrame(`${message.name} v${version}: unexpected end of data`, bytes.length, { cause: error });
   }
 }

@@ -1,24 +1,24 @@
 /**
- * Turns a message's declaration and one version into the straight-line code that reads it.
+ * Compiles one version of a message declaration into a straight-line decoder.
  *
- * The code keeps its position in a local variable, adds up the widths of neighbouring fixed-size fields, and builds
- * each object by one literal whose keys are in declared order, so that all versions share a shape.
+ * The generated code keeps its position in a local variable and advances it once per run of fixed-size fields. It
+ * builds each object from one literal with the keys in declared order, so that all versions share a shape.
  *
  * Invariants of the generated code:
- * - Nothing is allocated for a length or a count that the bytes left cannot hold, nor for more elements than
- *   {@link MAX_REQUEST_ELEMENTS} in what a client sent.
- * - It ends with a value and the position behind it, or throws MalformedFrame, or lets DataView's RangeError through,
- *   which says that the bytes end inside the message.
+ * - It never allocates for a length or count that exceeds the remaining bytes, nor for more than {@link
+ *   MAX_REQUEST_ELEMENTS} elements of client input.
+ * - It returns a value and advances the cursor, or throws MalformedFrame, or propagates DataView's RangeError if the
+ *   message is truncated.
  */
 
 import { defaultLiteral, type FieldSpec, isPresent, type MemberSpec, type ScalarKind } from "./schema.ts";
 import { MalformedFrame } from "./malformed_frame.ts";
 import { type Cursor, readText, readUuid, readVarintRest } from "./primitives.ts";
 
-/** Reads one message; `cursor.position` is where to begin, and afterwards where the message ended. */
+/** Decodes one message at `cursor.position` and advances the cursor past it. */
 export type Decoder<Value> = (bytes: Uint8Array, view: DataView, cursor: Cursor) => Value;
 
-/** What a declaration must say of itself to be compiled. */
+/** The parts of a message declaration that the compilers need. */
 export interface DecodableMessage {
   readonly name: string;
   readonly type: "request" | "response" | "data";
@@ -26,11 +26,11 @@ export interface DecodableMessage {
   isFlexible(version: number): boolean;
 }
 
-/** Arrays of up to this many elements are allocated at once; longer ones grow with what is really read. */
+/** Arrays up to this length are preallocated; longer ones grow as their elements are decoded. */
 const PREALLOCATED_ELEMENTS = 4096;
 /**
- * Requests hold at most this many array elements in all. Two bytes can be an element that takes fifty times as much
- * memory; without an end, one frame of the allowed size could fill the heap.
+ * Maximum total number of array elements in a request. A two-byte element can take fifty times that in memory, so
+ * without a limit one frame of legal size could exhaust the heap.
  */
 export const MAX_REQUEST_ELEMENTS = 1 << 18;
 const MAX_STRING_BYTES = 0x7fff;
@@ -47,7 +47,7 @@ const FIXED: Partial<Record<FieldSpec["kind"], { readonly bytes: number; readonl
   float64: { bytes: 8, read: (at) => `view.getFloat64(${at})` },
 };
 
-/** Compiles the reader of `message` in `version`. */
+/** Compiles the decoder for `version` of `message`. */
 export function compileDecoder<Value>(message: DecodableMessage, version: number): Decoder<Value> {
   const source = decoderSource(message, version);
   const fail = (position: number, path: string, problem: string) => {
@@ -57,8 +57,8 @@ export function compileDecoder<Value>(message: DecodableMessage, version: number
   return create(fail, readText, readUuid, readVarintRest, readInt64);
 }
 
-/** The code {@link compileDecoder} runs; for tests and for looking at it. */
-export function decoderSource(message: DecodableMessage, version: number): string {
+/** Returns the source that {@link compileDecoder} compiles. Exported for tests and debugging. */
+function decoderSource(message: DecodableMessage, version: number): string {
   return new DecoderWriter(message, version).write(message.members);
 }
 
@@ -68,7 +68,7 @@ function readInt64(view: DataView, at: number): number {
   return value < -Number.MAX_SAFE_INTEGER ? -Number.MAX_SAFE_INTEGER : value;
 }
 
-/** The fewest bytes a value of the field can take; at least 1, so that counts are always bounded by bytes. */
+/** Returns the field's minimum encoded size. It is at least 1, so that the remaining bytes always bound a count. */
 function minBytes(spec: FieldSpec, version: number, flexible: boolean): number {
   const fixed = FIXED[spec.kind];
   if (fixed !== undefined) return fixed.bytes;
@@ -86,7 +86,7 @@ function minBytes(spec: FieldSpec, version: number, flexible: boolean): number {
 class DecoderWriter {
   readonly #version: number;
   readonly #flexible: boolean;
-  /** Whether elements are counted: in all that clients send. */
+  /** Whether the element limit applies. True for all client input. */
   readonly #bounded: boolean;
   readonly #lines: string[] = [];
   #names = 0;
@@ -125,13 +125,13 @@ class DecoderWriter {
     return this.#ahead === 0 ? "p" : `p + ${this.#ahead}`;
   }
 
-  /** Brings `p` up to date; needed before every branch, loop and use of `p` as such. */
+  /** Brings `p` up to date. Required before every branch, loop and direct use of `p`. */
   #settle(): void {
     if (this.#ahead !== 0) this.#emit(`p += ${this.#ahead};`);
     this.#ahead = 0;
   }
 
-  /** Emits the reading of a struct's members; gives the literal that builds the object. */
+  /** Emits code that reads a struct's members. Returns the literal that builds the object. */
   #members(members: readonly MemberSpec[], path: string): string {
     const entries: string[] = [];
     const tagged: { variable: string; member: MemberSpec }[] = [];
@@ -171,11 +171,11 @@ class DecoderWriter {
     }
     this.#emit(`default: p = ${stop};`);
     this.#emit(`}`);
-    this.#emit(`if (p !== ${stop}) fail(p, ${where}, "tagged field " + ${tag} + " is not as long as it claims");`);
+    this.#emit(`if (p !== ${stop}) fail(p, ${where}, "tagged field " + ${tag} + " does not match its length");`);
     this.#emit(`}`);
   }
 
-  /** Emits the reading of one field into `variable`. */
+  /** Emits code that reads one field into `variable`. */
   #value(spec: FieldSpec, variable: string, path: string): void {
     const fixed = FIXED[spec.kind];
     if (fixed !== undefined) {
@@ -187,7 +187,7 @@ class DecoderWriter {
     switch (spec.kind) {
       case "uuid":
         this.#settle();
-        this.#emit(`if (end - p < 16) fail(p, ${JSON.stringify(path)}, "the bytes end inside it");`);
+        this.#emit(`if (end - p < 16) fail(p, ${JSON.stringify(path)}, "unexpected end of data");`);
         this.#emit(`${variable} = readUuid(bytes, p);`);
         this.#ahead = 16;
         return;
@@ -224,7 +224,7 @@ class DecoderWriter {
     const where = JSON.stringify(path);
     this.#openNullable(count, variable, where, nullable);
     this.#emit(`if (${smallest === 1 ? count : `${count} * ${smallest}`} > end - p)`);
-    this.#emit(`  fail(p, ${where}, "there is no room for " + ${count} + " elements");`);
+    this.#emit(`  fail(p, ${where}, "not enough bytes for " + ${count} + " elements");`);
     if (this.#bounded) {
       this.#emit(`elements += ${count};`);
       this.#emit(`if (elements > ${MAX_REQUEST_ELEMENTS}) fail(p, ${where}, "too many elements: " + elements);`);
@@ -248,7 +248,7 @@ class DecoderWriter {
     const where = JSON.stringify(path);
     this.#openNullable(length, variable, where, nullable);
     if (kind === "string" && this.#flexible) {
-      this.#emit(`if (${length} > ${MAX_STRING_BYTES}) fail(p, ${where}, "a string of " + ${length} + " bytes");`);
+      this.#emit(`if (${length} > ${MAX_STRING_BYTES}) fail(p, ${where}, "string too long: " + ${length} + " bytes");`);
     }
     this.#emit(`if (${length} > end - p) fail(p, ${where}, ${length} + " bytes claimed, " + (end - p) + " left");`);
     const read = kind === "string"
@@ -259,13 +259,13 @@ class DecoderWriter {
     this.#emit(`}`);
   }
 
-  /** Opens the block for a length that is not negative; null, or a failure, for one that is. */
+  /** Opens the block for a non-negative length. A negative length decodes as null, or fails if not `nullable`. */
   #openNullable(length: string, variable: string, where: string, nullable: boolean): void {
-    const otherwise = nullable ? `${variable} = null` : `fail(p, ${where}, "null where a value must be")`;
+    const otherwise = nullable ? `${variable} = null` : `fail(p, ${where}, "null in a non-nullable field")`;
     this.#emit(`if (${length} < 0) ${otherwise}; else {`);
   }
 
-  /** Emits the reading of a length or count, `classicBytes` wide where it is not a varint; -1 means null. */
+  /** Emits code that reads a length or count: a varint if flexible, else `classicBytes` wide. -1 means null. */
   #length(classicBytes: 2 | 4): string {
     if (this.#flexible) {
       const length = this.#varint();
@@ -279,7 +279,7 @@ class DecoderWriter {
     return length;
   }
 
-  /** Emits the reading of an unsigned varint into a new variable, or into `variable`. */
+  /** Emits code that reads an unsigned varint into `variable`, or into a new variable. */
   #varint(variable?: string): string {
     const name = variable ?? this.#name("n");
     this.#emit(`${variable === undefined ? "let " : ""}${name} = view.getUint8(${this.#at()});`);

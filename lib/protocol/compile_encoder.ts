@@ -1,16 +1,16 @@
 /**
- * Turns a message's declaration and one version into the straight-line code that writes it.
+ * Compiles one version of a message declaration into a straight-line encoder.
  *
- * The code holds the writer's buffer and position in local variables and asks for room once per run of neighbouring
- * fixed-size fields. What a version does not carry is not looked at. Null where the version cannot say null, in a field
- * that other versions may leave null, is written as the empty value.
+ * The generated code keeps the writer's buffer and position in local variables and checks capacity once per run of
+ * fixed-size fields. It ignores fields that the version lacks. If a field is nullable only in other versions, null is
+ * encoded as the empty value.
  */
 
 import { defaultLiteral, type FieldSpec, isPresent, type MemberSpec } from "./schema.ts";
 import type { DecodableMessage } from "./compile_decoder.ts";
 import type { Writer } from "./writer.ts";
 
-/** Writes one message behind what the writer holds. */
+/** Appends one message to the writer. */
 export type Encoder<Input> = (value: Input, writer: Writer) => void;
 
 const FIXED: Partial<
@@ -27,13 +27,13 @@ const FIXED: Partial<
   float64: { bytes: 8, write: (at, value) => `view.setFloat64(${at}, ${value});` },
 };
 
-/** Compiles the writer of `message` in `version`. */
+/** Compiles the encoder for `version` of `message`. */
 export function compileEncoder<Input>(message: DecodableMessage, version: number): Encoder<Input> {
   return new Function("setInt64", encoderSource(message, version))(setInt64);
 }
 
-/** The code {@link compileEncoder} runs; for tests and for looking at it. */
-export function encoderSource(message: DecodableMessage, version: number): string {
+/** Returns the source that {@link compileEncoder} compiles. Exported for tests and debugging. */
+function encoderSource(message: DecodableMessage, version: number): string {
   return new EncoderWriter(version, message.isFlexible(version)).write(message.members);
 }
 
@@ -47,7 +47,7 @@ class EncoderWriter {
   readonly #flexible: boolean;
   readonly #lines: string[] = [];
   #names = 0;
-  /** Line that will ask for the present run's room; -1 outside a run. */
+  /** Index of the line reserved for the current run's capacity check; -1 outside a run. */
   #runLine = -1;
   #runBytes = 0;
 
@@ -77,7 +77,7 @@ class EncoderWriter {
     return `${prefix}${this.#names++}`;
   }
 
-  /** Room for `bytes` more in the present run; gives the place to write at. */
+  /** Adds `bytes` to the current run. Returns an expression for the position to write at. */
   #reserve(bytes: number): string {
     if (this.#runLine === -1) {
       this.#runLine = this.#lines.length;
@@ -88,7 +88,7 @@ class EncoderWriter {
     return at;
   }
 
-  /** Ends the present run; needed before every branch and loop and wherever `p` must be up to date. */
+  /** Ends the current run. Required before every branch, loop and direct use of `p`. */
   #endRun(): void {
     if (this.#runLine === -1) return;
     this.#lines[this.#runLine] = roomFor(String(this.#runBytes));
@@ -113,7 +113,7 @@ class EncoderWriter {
     if (this.#flexible) this.#taggedFields(tagged, object);
   }
 
-  /** Emits the reading of a member of `object` into a variable, with its default where it may be left out. */
+  /** Emits code that loads a member of `object` into a variable, using the default for an omitted optional one. */
   #take({ name, spec }: MemberSpec, object: string): string {
     const variable = this.#name("v");
     const optional = spec.declaredDefault !== undefined || spec.tag !== null || spec.until !== Infinity;
@@ -179,7 +179,7 @@ class EncoderWriter {
     const length = spec.nullableFrom <= this.#version ? -1 : 0;
     if (spec.kind === "struct") {
       if (length === -1) this.#emit(`view.setInt8(${this.#reserve(1)}, -1);`);
-      else this.#emit(`throw new TypeError("null where this version has a struct");`);
+      else this.#emit(`throw new TypeError("struct is not nullable in this version");`);
     } else if (this.#flexible) {
       this.#emit(`bytes[${this.#reserve(1)}] = ${length + 1};`);
     } else {
@@ -228,7 +228,7 @@ class EncoderWriter {
     this.#emit(`}`);
   }
 
-  /** Emits a length or count in front of what it counts. */
+  /** Emits a length or count prefix. */
   #length(length: string): void {
     if (this.#flexible) this.#varint(`${length} + 1`);
     else this.#emit(`view.setInt32(${this.#reserve(4)}, ${length});`);
@@ -250,7 +250,7 @@ function roomFor(bytes: string): string {
   return `if (p + ${bytes} > bytes.length) { writer.position = p; writer.grow(${bytes}); ${REREAD} }`;
 }
 
-/** Source text of whether `value` differs from the field's default, so that a tagged field must be written. */
+/** Returns an expression that tests whether `value` differs from the default. Only then is a tagged field written. */
 function differs(spec: FieldSpec, value: string, version: number): string {
   const given = `${value} !== undefined`;
   if (spec.declaredDefault !== undefined) return `(${given} && ${value} !== ${defaultLiteral(spec)})`;

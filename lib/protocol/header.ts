@@ -1,5 +1,5 @@
 /**
- * The headers in front of requests and responses.
+ * Request and response headers.
  *
  *     request v0    apiKey int16, apiVersion int16, correlationId int32
  *     request v1    v0, then clientId nullable string (two-byte length in every version)
@@ -7,8 +7,8 @@
  *     response v0   correlationId int32
  *     response v1   v0, then tagged fields
  *
- * A flexible version of an API has header 2 and 1, every other 1 and 0 (KIP-482). The one exception: responses to
- * ApiVersions always carry header 0, so that a client can read the answer to a version the broker does not know
+ * Flexible versions use request header v2 and response header v1; all others use v1 and v0 (KIP-482). The exception:
+ * ApiVersions responses always use header v0, so that a client can parse the response to an unsupported version
  * (KIP-511).
  */
 
@@ -19,37 +19,37 @@ import type { Writer } from "./writer.ts";
 
 const API_VERSIONS_KEY = 18;
 
-/** What stands in front of every request. */
+/** A parsed request header. */
 export interface RequestHeader {
   readonly apiKey: number;
   readonly apiVersion: number;
   readonly correlationId: number;
   /** Null and "" are both allowed and are not the same. */
   readonly clientId: string | null;
-  /** Where the body begins, in the bytes that were parsed. */
+  /** Offset of the body in the frame. */
   readonly bodyOffset: number;
 }
 
 export type RequestHeaderVersion = 0 | 1 | 2;
 export type ResponseHeaderVersion = 0 | 1;
 
-/** The header version in front of `request` in `version`. */
+/** Returns the header version for `version` of `request`. */
 export function requestHeaderVersion(request: AnyMessage, version: number): RequestHeaderVersion {
   return request.isFlexible(version) ? 2 : 1;
 }
 
-/** The header version in front of `response` in `version`. */
+/** Returns the header version for `version` of `response`. */
 export function responseHeaderVersion(response: AnyMessage, version: number): ResponseHeaderVersion {
   return response.isFlexible(version) && response.apiKey !== API_VERSIONS_KEY ? 1 : 0;
 }
 
 /**
- * Reads the header of a request frame (without its length).
+ * Parses the header of a request frame (without its length prefix).
  *
- * `headerVersionOf` says which header an API's version has. For a version it does not know, the answer 1 is safe: the
- * fields up to the client id have the same place in headers 1 and 2.
+ * `headerVersionOf` returns the header version for an API version. It can safely return 1 for an unknown version:
+ * headers v1 and v2 are identical up to and including the client id.
  *
- * @throws MalformedFrame when the frame ends inside its header.
+ * @throws MalformedFrame when the header is truncated.
  */
 export function parseRequestHeader(
   frame: Uint8Array,
@@ -78,7 +78,7 @@ export function parseRequestHeader(
     return { apiKey, apiVersion, correlationId, clientId, bodyOffset: cursor.position };
   } catch (error) {
     if (!(error instanceof RangeError)) throw error;
-    throw new MalformedFrame("request header: the bytes end inside it", frame.length, { cause: error });
+    throw new MalformedFrame("request header: unexpected end of data", frame.length, { cause: error });
   }
 }
 

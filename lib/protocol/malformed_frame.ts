@@ -1,13 +1,13 @@
 /**
- * The error of bytes that are not what their API and version promise. It is thrown at most once per frame and closes
- * the connection it came from; nothing else.
+ * The error for bytes that do not match the schema of their API and version. It is thrown at most once per frame and
+ * only closes the connection that sent the frame.
  */
 
-/** Bytes that cannot be read as the message they claim to be. */
+/** Thrown when bytes cannot be decoded as the expected message. */
 export class MalformedFrame extends Error {
   override readonly name = "MalformedFrame";
 
-  /** `position` is the byte at which reading stopped, counted from the start of the bytes that were read. */
+  /** `position` is the offset in the input at which decoding stopped. */
   constructor(message: string, readonly position: number, options?: ErrorOptions) {
     super(`${message} (at byte ${position})`, options);
   }

@@ -1,18 +1,18 @@
 /**
- * Reading of the few primitive types that do not fit one DataView call, for generated and for hand-written readers.
- * Callers have checked that the bytes are there, except where a function says that it checks itself.
+ * Readers for primitive types that need more than one DataView call, used by generated and hand-written decoders.
+ * Callers must check bounds unless a function documents otherwise.
  */
 
 import { ZERO_UUID } from "./schema.ts";
 import { MalformedFrame } from "./malformed_frame.ts";
 
-/** Strings up to this many bytes are read by a loop; the call into the platform's decoder costs more than that. */
+/** Strings up to this size are read in a loop, which is faster than calling TextDecoder. */
 const SHORT_STRING_BYTES = 24;
 
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 const hex = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, "0"));
 
-/** Where reading stands, for reads whose length only the bytes tell. */
+/** A read position, advanced by variable-length reads. */
 export interface Cursor {
   position: number;
 }
@@ -23,7 +23,7 @@ export function readText(bytes: Uint8Array, position: number, length: number): s
   if (length > SHORT_STRING_BYTES) return decoder.decode(bytes.subarray(position, end));
   let text = "";
   let index = position;
-  // Four at a time halves the cost of names of usual length.
+  // Reading four bytes at a time halves the cost for typical names.
   for (; index + 4 <= end; index += 4) {
     const a = bytes[index], b = bytes[index + 1], c = bytes[index + 2], d = bytes[index + 3];
     if ((a | b | c | d) > 127) return decoder.decode(bytes.subarray(position, end));
@@ -51,7 +51,7 @@ export function readUuid(bytes: Uint8Array, position: number): string {
  * Reads the rest of an unsigned varint whose first byte, `first`, has its continuation bit set; moves `cursor`.
  *
  * @throws MalformedFrame when it does not fit 32 bits.
- * @throws RangeError when the view ends inside it.
+ * @throws RangeError when it is truncated.
  */
 export function readVarintRest(view: DataView, cursor: Cursor, first: number): number {
   let value = first & 127;
@@ -77,10 +77,10 @@ export function readVarint(view: DataView, cursor: Cursor): number {
 }
 
 /**
- * Skips a section of tagged fields (KIP-482) and moves `cursor`; checks that the bytes are there.
+ * Skips a section of tagged fields (KIP-482) and moves `cursor`; checks bounds.
  *
  * @throws MalformedFrame when a field claims more bytes than are left.
- * @throws RangeError when the view ends inside the section.
+ * @throws RangeError when the section is truncated.
  */
 export function skipTaggedFields(view: DataView, cursor: Cursor): void {
   for (let left = readVarint(view, cursor); left > 0; left--) {

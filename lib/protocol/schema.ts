@@ -1,20 +1,20 @@
 /**
- * The language in which Kafka's messages are declared, and the TypeScript types that follow from a declaration.
+ * The DSL for declaring Kafka messages, and the TypeScript types derived from a declaration.
  *
- * A message is an ordered record of fields: key order is wire order. Each field knows the versions that carry it, from
- * which version it may be null, its default and, where it travels as a tagged field (KIP-482), its tag. Declarations
- * are plain data; `compile_decoder.ts` and `compile_encoder.ts` turn (message, version) into code.
+ * A message is an ordered record of fields: key order is wire order. Each field declares its versions, its first
+ * nullable version, its default and, if it is a tagged field (KIP-482), its tag. Declarations are plain data;
+ * `compile_decoder.ts` and `compile_encoder.ts` generate code for each (message, version).
  *
  * Invariants:
- * - All versions of a message share one object shape; a field that a version does not carry takes its default there.
- * - A default that is not declared is Kafka's own: zero, false, "", no bytes, no elements, the zero UUID, and for a
- *   struct the struct of its defaults. That also holds for nullable fields; null is a default only where declared.
+ * - All versions of a message share one object shape. A field that is absent from a version takes its default.
+ * - Implicit defaults are Kafka's: zero, false, "", empty bytes, an empty array, the zero UUID, or a struct of
+ *   defaults. This includes nullable fields: null is a default only if declared.
  */
 
-/** The UUID of 16 zero bytes, by which Kafka says "no id". */
+/** The all-zero UUID, which means "no id" in Kafka. */
 export const ZERO_UUID = "00000000-0000-0000-0000-000000000000";
 
-/** Kinds of a field without elements or members of its own. */
+/** Field kinds other than array and struct. */
 export type ScalarKind =
   | "bool"
   | "int8"
@@ -30,25 +30,25 @@ export type ScalarKind =
   | "bytes"
   | "records";
 
-/** Kinds whose length or marker can say null. */
+/** Kinds that can encode null. */
 const NULLABLE_KINDS: readonly FieldSpec["kind"][] = ["string", "bytes", "records", "array", "struct"];
 
-/** All that is declared about a field, as data. */
+/** A field's declaration as plain data. */
 export interface FieldSpec {
   readonly kind: ScalarKind | "array" | "struct";
-  /** What an array holds; null for every other kind. */
+  /** An array's element type; null for every other kind. */
   readonly element: FieldSpec | null;
   /** A struct's members in wire order; null for every other kind. */
   readonly members: readonly MemberSpec[] | null;
   /** First version that carries the field. */
   readonly since: number;
-  /** Last version that carries the field; `Infinity` when it never left. */
+  /** Last version that carries the field; `Infinity` if it was never removed. */
   readonly until: number;
-  /** First version in which the field may be null; `Infinity` when it never may. */
+  /** First version in which the field is nullable; `Infinity` if there is none. */
   readonly nullableFrom: number;
-  /** The declared default; undefined when Kafka's own applies. */
+  /** The declared default; undefined if the implicit default applies. */
   readonly declaredDefault: unknown;
-  /** The tag under which the field travels; null for a field at a fixed place. */
+  /** The tag of a tagged field; null for a regular field. */
   readonly tag: number | null;
 }
 
@@ -59,43 +59,40 @@ export interface MemberSpec {
 }
 
 /**
- * A field under declaration; every method gives a new field.
+ * An immutable field builder; every method returns a new field.
  *
- * `Value` is what decoding yields, `Input` what encoding takes, `Optional` whether encoding may leave the field out
- * (it has a declared default, is tagged, or left the protocol) and so means the default.
+ * `Value` is the decoded type and `Input` the type that encoding accepts. `Optional` is true if the input may omit the
+ * field to get its default: when the field has a declared default, is tagged, or was removed from the protocol.
  */
-export class Field<Value, Input, Optional extends boolean> {
+class Field<Value, Input, Optional extends boolean> {
   declare readonly value: Value;
   declare readonly input: Input;
   declare readonly optional: Optional;
 
   constructor(readonly spec: FieldSpec) {}
 
-  /** The field travels from `version` on. */
+  /** Sets the first version that carries the field. */
   since(version: number): Field<Value, Input, Optional> {
     return new Field({ ...this.spec, since: version });
   }
 
-  /** The field travels up to and including `version`. */
+  /** Sets the last version that carries the field. */
   until(version: number): Field<Value, Input, true> {
     return new Field({ ...this.spec, until: version });
   }
 
-  /**
-   * The field may be null from `version` on. Where an older version has no way to say null, encoding writes the empty
-   * value in its place.
-   */
+  /** Makes the field nullable from `version` on. Older versions encode null as the empty value. */
   nullable(version = 0): Field<Value | null, Input | null, Optional> {
-    if (!NULLABLE_KINDS.includes(this.spec.kind)) throw new TypeError(`${this.spec.kind} has no way to say null`);
+    if (!NULLABLE_KINDS.includes(this.spec.kind)) throw new TypeError(`${this.spec.kind} cannot be nullable`);
     return new Field({ ...this.spec, nullableFrom: version });
   }
 
-  /** What the field is in versions that do not carry it, and when encoding finds it left out. */
+  /** Sets the value used when a version lacks the field or the encoder's input omits it. */
   default(value: Value): Field<Value, Input, true> {
     return new Field({ ...this.spec, declaredDefault: value });
   }
 
-  /** The field travels as tagged field `tag` from `version` on, and only when it differs from its default. */
+  /** Makes this a tagged field from `version` on. It is encoded only if it differs from its default. */
   tagged(tag: number, version: number): Field<Value, Input, true> {
     return new Field({ ...this.spec, tag, since: version });
   }
@@ -104,10 +101,10 @@ export class Field<Value, Input, Optional extends boolean> {
 /** Members of a struct or message by name, in wire order. */
 export type Shape = Readonly<Record<string, Field<unknown, unknown, boolean>>>;
 
-/** What decoding a struct of this shape yields. */
+/** The decoded type of a struct with this shape. */
 export type ShapeValue<S extends Shape> = { [K in keyof S]: S[K]["value"] };
 
-/** What encoding a struct of this shape takes. */
+/** The encoder's input type for a struct with this shape. */
 export type ShapeInput<S extends Shape> =
   & { [K in keyof S as S[K]["optional"] extends true ? never : K]: S[K]["input"] }
   & { [K in keyof S as S[K]["optional"] extends true ? K : never]?: S[K]["input"] };
@@ -132,9 +129,9 @@ export const int16 = () => scalar<number>("int16");
 export const uint16 = () => scalar<number>("uint16");
 export const int32 = () => scalar<number>("int32");
 export const uint32 = () => scalar<number>("uint32");
-/** A 64-bit number for comparing: what lies beyond ±(2⁵³−1) reads as that bound. */
+/** A 64-bit integer decoded as a number, clamped to ±(2⁵³−1). */
 export const int64 = () => scalar<number>("int64");
-/** A 64-bit number that comes back exactly as it was sent; a third slower than {@link int64}. */
+/** A 64-bit integer decoded exactly, as a bigint. A third slower than {@link int64}. */
 export const int64Exact = () => scalar<bigint>("int64Exact");
 export const float64 = () => scalar<number>("float64");
 /** 16 bytes, as lower-case text with hyphens. */
@@ -146,21 +143,21 @@ export const bytes = () => scalar<Uint8Array>("bytes");
 /** Record batches: decoding yields a view into the frame, encoding links large ones instead of copying them. */
 export const records = () => scalar<Uint8Array>("records");
 
-/** A sequence of `element`. */
+/** Declares an array of `element`. */
 export function array<V, I, O extends boolean>(element: Field<V, I, O>): Field<V[], readonly I[], false> {
   return new Field({ ...scalar("int8").spec, kind: "array", element: element.spec });
 }
 
-/** A group of fields. Where it is nullable, one byte in front of it says so: −1 null, 1 present (KIP-893). */
+/** Declares a struct. A nullable struct is prefixed with a marker byte: −1 null, 1 present (KIP-893). */
 export function struct<S extends Shape>(shape: S): Field<ShapeValue<S>, ShapeInput<S>, false> {
   return new Field({ ...scalar("int8").spec, kind: "struct", members: membersOf(shape) });
 }
 
-/** What identifies a message and says how it travels. */
+/** A message's identity and versions. */
 export interface MessageHead {
   /** Name for logs and errors, such as `FetchRequest`. */
   readonly name: string;
-  /** The API's number; -1 for data that travels inside other messages. */
+  /** The API key; -1 for data embedded in other messages. */
   readonly apiKey: number;
   readonly type: "request" | "response" | "data";
   /** All versions, as `"0-11"` or `"0"`. */
@@ -172,7 +169,7 @@ export interface MessageHead {
 /** A declared message. {@link ValueOf} and {@link InputOf} give its TypeScript types. */
 export class Message<Value, Input> {
   declare readonly value: Value;
-  /** A type only. A method, so that a message may stand for one that takes whole values as for one of unknown type. */
+  /** Type-level only. Methods are bivariant, which makes every message assignable to {@link AnyMessage}. */
   declare readonly takes: { method(value: Input): void }["method"];
   readonly name: string;
   readonly apiKey: number;
@@ -182,7 +179,7 @@ export class Message<Value, Input> {
   /** First flexible version; `Infinity` when there is none. */
   readonly flexibleFrom: number;
   readonly members: readonly MemberSpec[];
-  /** Compiled readers and writers by version; filled by `codec.ts` on first use. */
+  /** Compiled decoders and encoders by version; filled by `codec.ts` on first use. */
   readonly decoders: unknown[] = [];
   readonly encoders: unknown[] = [];
 
@@ -201,22 +198,22 @@ export class Message<Value, Input> {
     this.members = members;
   }
 
-  /** Whether `version` is one that the declaration covers. */
+  /** Returns whether the declaration covers `version`. */
   hasVersion(version: number): boolean {
     return version >= this.minVersion && version <= this.maxVersion;
   }
 
-  /** Whether `version` uses compact lengths and tagged fields. */
+  /** Returns whether `version` uses compact lengths and tagged fields. */
   isFlexible(version: number): boolean {
     return version >= this.flexibleFrom;
   }
 }
 
-/** Any message, where its types do not matter. */
+/** A message of any type. */
 export type AnyMessage = Message<unknown, unknown>;
-/** What decoding the message yields: every field is there in every version. */
+/** The decoded type of a message. Every field is present in every version. */
 export type ValueOf<M extends AnyMessage> = M["value"];
-/** What encoding the message takes: fields with a default may be left out. */
+/** The encoder's input type for a message. Fields with a default may be omitted. */
 export type InputOf<M extends AnyMessage> = Parameters<M["takes"]>[0];
 
 /** Declares a message. Key order is wire order. */
@@ -226,18 +223,18 @@ export function message<S extends Shape>(head: MessageHead, shape: S): Message<S
 
 function membersOf(shape: Shape): MemberSpec[] {
   return Object.entries(shape).map(([name, field]) => {
-    // Names go into generated code; integer-like keys would also lose their place in the order.
-    if (!/^[a-z][A-Za-z0-9]*$/.test(name)) throw new TypeError(`"${name}" is no field name in camelCase`);
+    // Names are inserted into generated code. Integer-like keys would also break the key order.
+    if (!/^[a-z][A-Za-z0-9]*$/.test(name)) throw new TypeError(`"${name}" is not a camelCase field name`);
     return { name, spec: field.spec };
   });
 }
 
-/** Whether messages of `version` carry the field at all, be it in place or tagged. */
+/** Returns whether `version` carries the field, tagged or not. */
 export function isPresent(spec: FieldSpec, version: number): boolean {
   return version >= spec.since && version <= spec.until;
 }
 
-/** Source text of a field's default for generated code: a new object wherever it is one. */
+/** Returns a source expression for the field's default. For objects, each evaluation creates a new one. */
 export function defaultLiteral(spec: FieldSpec): string {
   if (spec.kind === "struct" && spec.declaredDefault === undefined) {
     return `{ ${spec.members!.map(({ name, spec }) => `${name}: ${defaultLiteral(spec)}`).join(", ")} }`;
@@ -248,7 +245,7 @@ export function defaultLiteral(spec: FieldSpec): string {
   return JSON.stringify(value);
 }
 
-/** The value the field has where a version or a sender leaves it out. A new object on each call. */
+/** Returns the value of an absent field. Implicit defaults are new objects on each call. */
 export function defaultOf(spec: FieldSpec): unknown {
   if (spec.declaredDefault !== undefined) return spec.declaredDefault;
   switch (spec.kind) {

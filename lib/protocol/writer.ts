@@ -1,22 +1,22 @@
 /**
- * Where replies are written: one reused, growing buffer, beside which large record batches are linked, not copied.
+ * A reusable, growing output buffer for responses. Large record batches are linked by reference, not copied.
  *
- * The bytes written so far are the linked chunks followed by the *open piece*, `[pieceStart, position)` of the current
- * buffer. Growing moves only the open piece; chunks closed before keep the buffer they are in.
+ * The output consists of the linked chunks followed by the *open piece*, `[pieceStart, position)` of the current
+ * buffer. Growing moves only the open piece; closed chunks keep their old buffer.
  *
  * Invariants:
- * - What {@link Writer.finish} gave stays valid and unchanged until {@link Writer.reset}.
- * - Generated writers keep `bytes`, `view` and `position` in local variables; every method that may grow the buffer is
- *   called with `position` written back, and the three are read anew after it.
+ * - The views returned by {@link Writer.finish} stay valid and unchanged until {@link Writer.reset}.
+ * - Generated encoders cache `bytes`, `view` and `position` in local variables. They store `position` before calling a
+ *   method that may grow the buffer, and reload all three afterwards.
  */
 
 import { assert } from "../errors.ts";
 
-/** Record bytes from this size on are linked into the reply instead of copied. */
+/** Record data of at least this size is linked into the response instead of copied. */
 export const LINKED_BYTES = 8192;
-/** A buffer above this size is given back on reset, so that one huge reply does not stay in memory. */
+/** A larger buffer is released on reset, so that one huge response does not pin memory. */
 const KEPT_BYTES = 1 << 20;
-/** Strings up to this many characters are written by a loop; the platform's encoder costs more than that. */
+/** Strings up to this length are written in a loop, which is faster than calling TextEncoder. */
 const SHORT_STRING_CHARS = 32;
 const MAX_STRING_BYTES = 0x7fff;
 
@@ -38,7 +38,7 @@ export class Writer {
   #chunkBytes = 0;
   #frame: { bytes: Uint8Array; view: DataView; position: number; chunks: number; byteLength: number } | null = null;
 
-  /** `initialBytes` is the buffer's first size. */
+  /** `initialBytes` is the initial capacity. */
   constructor(initialBytes = 4096) {
     this.bytes = new Uint8Array(Math.max(64, initialBytes));
     this.view = new DataView(this.bytes.buffer);
@@ -49,7 +49,7 @@ export class Writer {
     return this.#chunkBytes + this.position - this.#pieceStart;
   }
 
-  /** Makes room for `more` bytes behind `position`. */
+  /** Ensures capacity for `more` bytes after `position`. */
   grow(more: number): void {
     if (this.position + more <= this.bytes.length) return;
     const pieceBytes = this.position - this.#pieceStart;
@@ -70,9 +70,9 @@ export class Writer {
     this.#pieceStart = 0;
   }
 
-  /** Begins a frame: four bytes for its length, which {@link endFrame} fills in. */
+  /** Starts a frame. Reserves four bytes for its length, which {@link endFrame} fills in. */
   beginFrame(): void {
-    assert(this.#frame === null, "a frame is open already");
+    assert(this.#frame === null, "a frame is already open");
     this.grow(4);
     this.#frame = {
       bytes: this.bytes,
@@ -84,7 +84,7 @@ export class Writer {
     this.position += 4;
   }
 
-  /** Ends the frame by writing its length, which does not count the four length bytes; gives the whole size. */
+  /** Ends the frame by writing its length prefix. Returns the frame's size including the prefix. */
   endFrame(): number {
     const frame = this.#frame;
     assert(frame !== null, "no frame is open");
@@ -94,7 +94,7 @@ export class Writer {
     return size;
   }
 
-  /** Takes back all that was written since {@link beginFrame}, as if the frame had never begun. */
+  /** Discards the open frame and everything written since {@link beginFrame}. */
   abandonFrame(): void {
     const frame = this.#frame;
     assert(frame !== null, "no frame is open");
@@ -103,7 +103,7 @@ export class Writer {
       this.position = frame.position;
       return;
     }
-    // The piece that was open when the frame began is closed now; what of it came before the frame stays.
+    // The piece in which the frame started has since been closed. Keep the part before the frame.
     const piece = this.#chunks[frame.chunks];
     this.#chunks.length = frame.chunks;
     this.#chunkBytes = 0;
@@ -113,13 +113,13 @@ export class Writer {
     this.#pieceStart = this.position;
   }
 
-  /** The bytes written, in order, as views that stay valid until {@link reset}. */
+  /** Returns the bytes written, in order, as views that stay valid until {@link reset}. */
   finish(): Uint8Array[] {
     this.#closePiece();
     return this.#chunks;
   }
 
-  /** Forgets what was written; the buffer is used again, so earlier views change. */
+  /** Discards the output. The buffer is reused, which invalidates earlier views. */
   reset(): void {
     this.#chunks = [];
     this.#chunkBytes = 0;
@@ -177,7 +177,7 @@ export class Writer {
   }
 
   /**
-   * Writes a string behind a two-byte length.
+   * Writes a string prefixed with a two-byte length.
    *
    * @throws UnencodableValue above 32,767 bytes.
    */
@@ -198,7 +198,7 @@ export class Writer {
   }
 
   /**
-   * Writes a string behind a varint of its length plus one.
+   * Writes a string prefixed with a varint of its length plus one.
    *
    * @throws UnencodableValue above 32,767 bytes.
    */
@@ -212,7 +212,7 @@ export class Writer {
         return;
       }
     }
-    // The text goes three bytes ahead, the widest its length can be, and moves back where that takes fewer.
+    // Leave three bytes for the longest possible prefix, then move the text back if the prefix is shorter.
     this.grow(3 + length * 3);
     const text = this.position + 3;
     const written = this.#text(value, text);
@@ -223,7 +223,7 @@ export class Writer {
 
   /** Writes a UUID in canonical text as its 16 bytes. */
   uuid(value: string): void {
-    if (value.length !== 36) throw new UnencodableValue(`"${value}" is no UUID in canonical form`);
+    if (value.length !== 36) throw new UnencodableValue(`"${value}" is not a UUID in canonical form`);
     this.grow(16);
     const { view, position } = this;
     view.setUint32(position, parseInt(value.slice(0, 8), 16));
@@ -233,7 +233,10 @@ export class Writer {
     this.position += 16;
   }
 
-  /** Puts the size of all written since {@link byteLength} was `before` in front of it; nothing was linked since. */
+  /**
+   * Prefixes the bytes written since {@link byteLength} was `before` with their size as a varint. Nothing may have been
+   * linked since then.
+   */
   insertSize(before: number): void {
     const size = this.byteLength - before;
     this.grow(5);
@@ -258,7 +261,7 @@ export class Writer {
 
   #text(value: string, at: number): number {
     const { written } = encoder.encodeInto(value, this.bytes.subarray(at));
-    if (written > MAX_STRING_BYTES) throw new UnencodableValue(`a string of ${written} bytes; 32767 are possible`);
+    if (written > MAX_STRING_BYTES) throw new UnencodableValue(`string too long: ${written} bytes, limit 32767`);
     return written;
   }
 

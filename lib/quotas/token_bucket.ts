@@ -1,17 +1,17 @@
 /**
- * A token bucket whose level may go below zero: what is taken beyond it is a debt that time pays off. Pure but for the
- * level it keeps; its rate is given with each use, since quotas change while buckets are in use.
+ * A token bucket whose level may go negative; refills pay off the debt. It does no I/O and reads no clock. The rate is
+ * passed to each call, because quotas can change while a bucket is in use.
  */
 
-/** How a bucket fills. */
+/** A bucket's refill rate and capacity. */
 export interface BucketTerms {
-  /** Tokens that come back in a second; positive. */
+  /** Tokens added per second; positive. */
   readonly rate: number;
-  /** Seconds of the rate that an unused bucket holds; positive. */
+  /** Capacity, in seconds of refill; positive. */
   readonly burstSeconds: number;
 }
 
-/** See the file's head. A new bucket is full. */
+/** A token bucket that starts full. */
 export class TokenBucket {
   #tokens = Infinity;
   #filledAtMs: number;
@@ -21,7 +21,7 @@ export class TokenBucket {
     this.#filledAtMs = nowMs;
   }
 
-  /** What could be taken now without a debt. */
+  /** Refills the bucket and returns the available tokens; negative if it is in debt. */
   level(terms: BucketTerms, nowMs: number): number {
     const gained = Math.max(0, nowMs - this.#filledAtMs) / 1000 * terms.rate;
     this.#tokens = Math.min(terms.rate * terms.burstSeconds, this.#tokens + gained);
@@ -29,24 +29,24 @@ export class TokenBucket {
     return this.#tokens;
   }
 
-  /** Takes `count` whatever is left. Answers the ms until the debt is paid, 0 where there is none. */
+  /** Takes `count` tokens, going into debt if needed. Returns the ms until the debt is paid, or 0. */
   take(count: number, terms: BucketTerms, nowMs: number): number {
     this.#tokens = this.level(terms, nowMs) - count;
     return this.debtMs(terms, nowMs);
   }
 
-  /** Ms until the level is no longer below zero; 0 where it is not. */
+  /** Returns the ms until the debt is paid, or 0 if there is none. */
   debtMs(terms: BucketTerms, nowMs: number): number {
     return waitMs(-this.level(terms, nowMs), terms.rate);
   }
 
-  /** Whether it is as good as a new one. */
+  /** Returns whether the bucket is at capacity, like a new one. */
   isFull(terms: BucketTerms, nowMs: number): boolean {
     return this.level(terms, nowMs) >= terms.rate * terms.burstSeconds;
   }
 }
 
-/** Whole ms in which `missing` tokens come back, at most what the wire can say; 0 where none is missing. */
+/** Returns the ms needed to refill `missing` tokens, rounded up and capped to an int32; 0 if none are missing. */
 export function waitMs(missing: number, rate: number): number {
   return missing <= 0 ? 0 : Math.min(0x7fff_ffff, Math.ceil(missing / rate * 1000));
 }

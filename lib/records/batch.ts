@@ -2,7 +2,7 @@
  * The header of a record batch (magic 2), read and written in place without allocating. The bytes of a batch are the
  * same on the wire and on disk:
  *
- *     0  base offset        int64      17  CRC-32C of all from 21 on  uint32     43  producer id     int64
+ *     0  base offset        int64      17  CRC-32C from byte 21 on    uint32     43  producer id     int64
  *     8  batch length       int32      21  attributes                 int16      51  producer epoch  int16
  *    12  leader epoch       int32      23  last offset delta          int32      53  base sequence   int32
  *    16  magic              int8       27  base timestamp (ms)        int64      57  records count   int32
@@ -10,12 +10,12 @@
  *
  * Attributes: bits 0–2 compression, 3 timestamp type, 4 transactional, 5 control, 6 base timestamp is a delete horizon.
  *
- * Invariants: base offset and leader epoch lie before what the CRC covers, so a broker stamps them freely; every other
- * setter here ends with a right CRC. The accessors trust their caller for `start + HEADER_BYTES <= bytes.length`;
- * bytes from a client or a disk go through `validate.ts` or `checkBatch` first. Base offset, length and magic stand at
- * the same places in message sets of magic 0 and 1.
+ * Invariants: base offset and leader epoch are not covered by the CRC, so a broker can set them freely; every other
+ * setter updates the CRC. Callers of the accessors must ensure `start + HEADER_BYTES <= bytes.length`;
+ * bytes from a client or a disk go through `validate.ts` or `checkBatch` first. Base offset, length and magic are at
+ * the same positions in message sets of magic 0 and 1.
  *
- * An int64 is read as a `number`: exact up to 2⁵³, beyond it the nearest double, which serves for comparing.
+ * An int64 is read as a `number`: exact up to 2⁵³, rounded above that, which is good enough for comparisons.
  */
 import { crc32c } from "./crc32c.ts";
 
@@ -26,13 +26,13 @@ export const LOG_OVERHEAD_BYTES = 12;
 /** Bytes needed to know an entry's offset, length and magic, in every message format. */
 export const HEADER_BYTES_UP_TO_MAGIC = 17;
 /** First byte that the CRC-32C covers. */
-export const CRC_COVERS_FROM = 21;
+const CRC_COVERS_FROM = 21;
 /** The only magic that is stored; 0 and 1 are converted (`legacy.ts`). */
 export const MAGIC = 2;
 
 /** Producer id of a batch whose producer is not idempotent. */
 export const NO_PRODUCER_ID = -1;
-/** Producer epoch beside {@link NO_PRODUCER_ID}. */
+/** Producer epoch of a batch with {@link NO_PRODUCER_ID}. */
 export const NO_PRODUCER_EPOCH = -1;
 /** Base sequence of a batch whose producer is not idempotent. */
 export const NO_SEQUENCE = -1;
@@ -41,7 +41,7 @@ export const NO_TIMESTAMP = -1;
 
 /** Compression of a batch's records, as numbered in the attributes. */
 export const Compression = { none: 0, gzip: 1, snappy: 2, lz4: 3, zstd: 4 } as const;
-/** Number of a compression kind that kaas knows. */
+/** Id of a supported compression codec. */
 export type Compression = (typeof Compression)[keyof typeof Compression];
 
 /** Whose clock a batch's timestamps come from, as in `message.timestamp.type`. */
@@ -54,22 +54,22 @@ const CONTROL_BIT = 0x20;
 /** Attribute bit: the base timestamp is a delete horizon. */
 export const DELETE_HORIZON_BIT = 0x40;
 
-/** Big-endian int16 at `at`. */
+/** Reads a big-endian int16 at `at`. */
 export function readInt16(bytes: Uint8Array, at: number): number {
   return ((bytes[at] << 24) >> 16) | bytes[at + 1];
 }
 
-/** Big-endian int32 at `at`. */
+/** Reads a big-endian int32 at `at`. */
 export function readInt32(bytes: Uint8Array, at: number): number {
   return (bytes[at] << 24) | (bytes[at + 1] << 16) | (bytes[at + 2] << 8) | bytes[at + 3];
 }
 
-/** Big-endian uint32 at `at`. */
+/** Reads a big-endian uint32 at `at`. */
 export function readUint32(bytes: Uint8Array, at: number): number {
   return readInt32(bytes, at) >>> 0;
 }
 
-/** Big-endian int64 at `at`, as a double. */
+/** Reads a big-endian int64 at `at`, as a double. */
 export function readInt64(bytes: Uint8Array, at: number): number {
   return readInt32(bytes, at) * 0x1_0000_0000 + (readInt32(bytes, at + 4) >>> 0);
 }
@@ -94,98 +94,93 @@ export function writeInt64(bytes: Uint8Array, at: number, value: number): void {
   writeInt32(bytes, at + 4, value >>> 0);
 }
 
-/** Offset of the batch's first record (of the place it had before compaction). */
+/** Returns the offset of the batch's original first record, even if compaction has removed that record. */
 export function baseOffset(bytes: Uint8Array, start = 0): number {
   return readInt64(bytes, start);
 }
 
-/** The length field: bytes of the batch after base offset and length. Negative or huge in corrupt bytes. */
-export function batchLength(bytes: Uint8Array, start = 0): number {
-  return readInt32(bytes, start + 8);
-}
-
-/** Bytes of the whole batch: 12 + its length field. This is what `max.message.bytes` limits. */
+/** Returns the size of the whole batch, 12 + its length field. `max.message.bytes` limits this size. */
 export function sizeInBytes(bytes: Uint8Array, start = 0): number {
   return LOG_OVERHEAD_BYTES + readInt32(bytes, start + 8);
 }
 
-/** Epoch of the leader that appended the batch; −1 in a batch from a producer. */
+/** Returns the epoch of the leader that appended the batch; −1 in a batch from a producer. */
 export function leaderEpoch(bytes: Uint8Array, start = 0): number {
   return readInt32(bytes, start + 12);
 }
 
-/** Message format: 0, 1 or 2; needs {@link HEADER_BYTES_UP_TO_MAGIC} bytes. */
+/** Returns the message format: 0, 1 or 2. Needs {@link HEADER_BYTES_UP_TO_MAGIC} bytes. */
 export function magic(bytes: Uint8Array, start = 0): number {
   return (bytes[start + 16] << 24) >> 24;
 }
 
-/** The stored CRC-32C. */
+/** Returns the stored CRC-32C. */
 export function crc(bytes: Uint8Array, start = 0): number {
   return readUint32(bytes, start + 17);
 }
 
-/** The attribute bits (see the head of this file). */
+/** Returns the attribute bits (see the top of this file). */
 export function attributes(bytes: Uint8Array, start = 0): number {
   return readInt16(bytes, start + 21);
 }
 
-/** Offset of the last record relative to the base offset; compaction keeps it when it removes records. */
+/** Returns the last record's offset relative to the base offset. Compaction does not change it. */
 export function lastOffsetDelta(bytes: Uint8Array, start = 0): number {
   return readInt32(bytes, start + 23);
 }
 
-/** Timestamp (ms) that record timestamps are relative to. */
+/** Returns the timestamp (ms) that record timestamps are relative to. */
 export function baseTimestamp(bytes: Uint8Array, start = 0): number {
   return readInt64(bytes, start + 27);
 }
 
-/** Largest record timestamp (ms), or the append time where the broker stamped it. */
+/** Returns the largest record timestamp (ms), or the log append time if the broker set it. */
 export function maxTimestamp(bytes: Uint8Array, start = 0): number {
   return readInt64(bytes, start + 35);
 }
 
-/** Producer id, or {@link NO_PRODUCER_ID}. */
+/** Returns the producer id, or {@link NO_PRODUCER_ID}. */
 export function producerId(bytes: Uint8Array, start = 0): number {
   return readInt64(bytes, start + 43);
 }
 
-/** Producer epoch, or {@link NO_PRODUCER_EPOCH}. */
+/** Returns the producer epoch, or {@link NO_PRODUCER_EPOCH}. */
 export function producerEpoch(bytes: Uint8Array, start = 0): number {
   return readInt16(bytes, start + 51);
 }
 
-/** Sequence number of the first record, or {@link NO_SEQUENCE}. */
+/** Returns the sequence number of the first record, or {@link NO_SEQUENCE}. */
 export function baseSequence(bytes: Uint8Array, start = 0): number {
   return readInt32(bytes, start + 53);
 }
 
-/** Number of records in the batch; 0 in a batch that compaction kept for its range only. */
+/** Returns the number of records; 0 if compaction kept only the header. */
 export function recordsCount(bytes: Uint8Array, start = 0): number {
   return readInt32(bytes, start + 57);
 }
 
-/** Offset of the batch's last record. */
+/** Returns the offset of the batch's last record. */
 export function lastOffset(bytes: Uint8Array, start = 0): number {
   return baseOffset(bytes, start) + lastOffsetDelta(bytes, start);
 }
 
-/** Offset after the batch's last record. */
+/** Returns the offset after the batch's last record. */
 export function nextOffset(bytes: Uint8Array, start = 0): number {
   return baseOffset(bytes, start) + lastOffsetDelta(bytes, start) + 1;
 }
 
-/** Sequence number of the last record; sequences wrap from 2³¹−1 to 0. */
+/** Returns the sequence number of the last record. Sequences wrap from 2³¹−1 to 0. */
 export function lastSequence(bytes: Uint8Array, start = 0): number {
   const base = baseSequence(bytes, start);
   return base === NO_SEQUENCE ? NO_SEQUENCE : incrementSequence(base, lastOffsetDelta(bytes, start));
 }
 
-/** `sequence + increment` in the ring 0 … 2³¹−1. */
+/** Returns `sequence + increment` modulo 2³¹. */
 export function incrementSequence(sequence: number, increment: number): number {
   return (sequence + increment) % 0x8000_0000;
 }
 
-/** Number of the batch's compression: a {@link Compression}, or 5 to 7 in bytes nobody has checked. */
+/** Returns the codec id: a {@link Compression}, or possibly 5 to 7 in an unvalidated batch. */
 export function compressionOf(bytes: Uint8Array, start = 0): number {
   return bytes[start + 22] & COMPRESSION_MASK;
 }
@@ -205,12 +200,12 @@ export function isControl(bytes: Uint8Array, start = 0): boolean {
   return (bytes[start + 22] & CONTROL_BIT) !== 0;
 }
 
-/** Whether the base timestamp is the time from which compaction may drop delete marks (KIP-534). */
+/** Whether the base timestamp is the time from which compaction may drop tombstones (KIP-534). */
 export function hasDeleteHorizon(bytes: Uint8Array, start = 0): boolean {
   return (bytes[start + 22] & DELETE_HORIZON_BIT) !== 0;
 }
 
-/** The attribute bits for a batch. */
+/** Encodes the attribute bits of a batch. */
 export function attributesOf(
   flags: {
     compression: Compression;
@@ -235,26 +230,29 @@ export function setLeaderEpoch(bytes: Uint8Array, start: number, epoch: number):
   writeInt32(bytes, start + 12, epoch);
 }
 
-/** Makes the base timestamp the delete horizon (ms); the records' times must be relative to it, and the CRC follows. */
+/**
+ * Sets the base timestamp to the delete horizon (ms) and updates the CRC. The records' timestamp deltas must already be
+ * relative to the horizon.
+ */
 export function setDeleteHorizon(bytes: Uint8Array, start: number, horizonMs: number): void {
   bytes[start + 22] |= DELETE_HORIZON_BIT;
   writeInt64(bytes, start + 27, horizonMs);
   sealCrc(bytes, start);
 }
 
-/** Computes the CRC-32C of the batch at `start` as it is; its length must have been checked. */
+/** Computes the CRC-32C of the batch at `start`. Its length must have been checked. */
 export function computeCrc(bytes: Uint8Array, start = 0): number {
   return crc32c(bytes, start + CRC_COVERS_FROM, start + sizeInBytes(bytes, start));
 }
 
-/** Writes the CRC-32C of the batch at `start` as it is. */
+/** Recomputes and stores the CRC-32C of the batch at `start`. */
 export function sealCrc(bytes: Uint8Array, start = 0): void {
   writeInt32(bytes, start + 17, computeCrc(bytes, start));
 }
 
 /**
- * Sets max timestamp (ms) and timestamp type, and the CRC where something changed. With `logAppendTime` readers take
- * `timestampMs` as the timestamp of every record.
+ * Sets the max timestamp (ms) and the timestamp type, and updates the CRC if either changed. With `logAppendTime`,
+ * readers use `timestampMs` as the timestamp of every record.
  */
 export function setMaxTimestampAndType(
   bytes: Uint8Array,
@@ -270,8 +268,8 @@ export function setMaxTimestampAndType(
 }
 
 /**
- * Applies a topic's `message.timestamp.type` to a batch that is about to be appended: `logAppendTime` stamps `nowMs`,
- * `createTime` takes back the mark of append time that only a broker may set.
+ * Applies a topic's `message.timestamp.type` before an append. `logAppendTime` sets the timestamp to `nowMs`.
+ * `createTime` clears the log append time flag, which only a broker may set.
  */
 export function applyTimestampType(bytes: Uint8Array, start: number, type: TimestampType, nowMs: number): void {
   if (type === "logAppendTime") setMaxTimestampAndType(bytes, start, nowMs, type);
@@ -280,12 +278,12 @@ export function applyTimestampType(bytes: Uint8Array, start: number, type: Times
   }
 }
 
-/** What {@link checkBatch} found at a place in a file or a buffer. */
+/** Result of {@link checkBatch}. */
 export type BatchCheck = "whole" | "incomplete" | "corrupt";
 
 /**
- * Whether a whole, valid magic-2 batch lies at `start` (before `end`): `incomplete` when the bytes end before the batch
- * does, `corrupt` when header or CRC-32C are wrong. Never throws; for scans over stored bytes.
+ * Checks the stored magic-2 batch at `start`. Returns `incomplete` if it extends past `end`, and `corrupt` if its
+ * header or CRC-32C is invalid. Never throws.
  */
 export function checkBatch(bytes: Uint8Array, start: number, end = bytes.length): BatchCheck {
   if (end - start < HEADER_BYTES_UP_TO_MAGIC) return "incomplete";

@@ -1,11 +1,11 @@
 /**
- * The four compressions that Kafka's batches know, as whole buffers in and out.
+ * Kafka's four compression codecs, applied to whole buffers.
  *
- * Decompression takes nothing on trust: the result grows with the input and ends with a fault at `maxBytes`, whatever
- * size the input claims to unpack to, and broken input is a fault, never an exception.
+ * Compressed input is untrusted. The output grows as the input is decoded and is limited to `maxBytes`, whatever size
+ * the input declares. Malformed or oversized input returns a fault and never throws.
  *
- * gzip and zstd are the runtime's; zstd goes frame by frame, since the runtime decodes the first frame only and takes a
- * cut one for a short one. Snappy and LZ4 have files of their own, which say why.
+ * gzip and zstd come from the runtime. zstd is decoded frame by frame, because the runtime decodes only the first frame
+ * and does not detect truncation. `snappy.ts` and `lz4.ts` explain why those codecs are implemented here.
  */
 import { constants, gunzipSync, gzipSync, zstdCompressSync, zstdDecompressSync } from "node:zlib";
 import { ErrorCode, unreachable } from "../errors.ts";
@@ -17,28 +17,28 @@ import type { Scratch } from "./scratch.ts";
 import { snappyCompress, snappyDecompress } from "./snappy.ts";
 import { zstdFrames } from "./zstd_frames.ts";
 
-/** Most bytes that one batch may unpack to unless the caller says otherwise: 128 MiB. */
+/** Default limit on the decompressed size of one batch: 128 MiB. */
 export const MAX_UNPACKED_BYTES = 128 * 1024 * 1024;
 
 const names: readonly CompressionName[] = ["none", "gzip", "snappy", "lz4", "zstd"];
 
-/** Name of a compression kind, or null for a number that Kafka does not know. */
+/** Returns the name of a codec, or null for an unknown id. */
 export function compressionName(kind: number): CompressionName | null {
   return names[kind] ?? null;
 }
 
-/** Whether `kind` (from the attributes of a batch) is a compression that Kafka knows. */
+/** Whether `kind` (from the batch attributes) is a valid codec id. */
 export function isKnownCompression(kind: number): kind is Compression {
   return kind >= Compression.none && kind <= Compression.zstd;
 }
 
-/** How compressed bytes differ in message sets of magic 0, and how hard to try. */
+/** Options of {@link compress} and {@link decompress}. */
 export interface CompressionOptions {
   /** Magic 0 clients compute the LZ4 frame's header checksum over too many bytes (KIP-57). */
   lz4BrokenHeaderChecksum?: boolean;
-  /** Level for gzip (1–9) and zstd (−131072–22); the library's own without. The lz4 encoder has one level only. */
+  /** Level for gzip (1–9) and zstd (−131072–22). Defaults to the library's level. The lz4 encoder has only one. */
   level?: number;
-  /** Memory that the result may lie in. */
+  /** Scratch memory that may back the result. */
   scratch?: Scratch;
 }
 
@@ -61,8 +61,8 @@ export function compress(kind: Compression, bytes: Uint8Array, options: Compress
 }
 
 /**
- * Decompresses `bytes` to at most `maxBytes`. Returns `bytes` itself where they are not compressed. A fault is
- * UNSUPPORTED_COMPRESSION_TYPE for a kind that Kafka does not know, else INVALID_RECORD.
+ * Decompresses `bytes` to at most `maxBytes`. Uncompressed input is returned without copying. Faults are
+ * UNSUPPORTED_COMPRESSION_TYPE for an unknown codec, otherwise INVALID_RECORD.
  */
 export function decompress(
   kind: number,
@@ -120,12 +120,12 @@ function zstdDecompress(bytes: Uint8Array, maxBytes: number): Uint8Array | Recor
 }
 
 /**
- * Clients write one frame, or one for each time they flush. Each takes a chunk of memory and some 50 µs, however little is in
- * it, and 1 MB has room for 100,000.
+ * Clients write one frame, or one per flush. Even an empty frame costs a chunk of memory and about 50 µs, and 1 MB can
+ * hold 100,000 of them.
  */
 const MAX_ZSTD_FRAMES = 1024;
 
-/** Largest zstd window taken (log₂ of its bytes): zstd's own default limit, 128 MiB. */
+/** Largest accepted zstd window (log₂ of its size): zstd's default limit, 128 MiB. */
 const MAX_ZSTD_WINDOW_LOG = 27;
 
 function catching(codec: CompressionName, maxBytes: number, run: () => Uint8Array): Uint8Array | RecordsFault {
@@ -138,7 +138,7 @@ function catching(codec: CompressionName, maxBytes: number, run: () => Uint8Arra
   }
 }
 
-/** The same bytes as a plain Uint8Array: a node Buffer has a `slice` of another meaning. */
+/** Returns a plain Uint8Array view, because `slice` on a Node Buffer does not copy. */
 function plain(bytes: Uint8Array): Uint8Array {
   return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }

@@ -1,4 +1,4 @@
-/** All parts, one behind the other; a part that is alone is given back as it is. */
+/** Concatenates `parts`. A single part is returned without copying. */
 export function concatenate(parts: readonly Uint8Array[]): Uint8Array {
   if (parts.length === 1) return parts[0];
   const all = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));

@@ -2,7 +2,7 @@
  * Control batches: the markers that end a transaction in a partition (KIP-98).
  *
  * A control batch holds one record: key = version int16, type int16 (0 abort, 1 commit); value = version int16,
- * coordinator epoch int32. Readers take later versions, whose fields follow these.
+ * coordinator epoch int32. Readers accept later versions, which only append fields.
  */
 import {
   HEADER_BYTES,
@@ -25,7 +25,7 @@ export interface EndTransactionMarker {
   result: TransactionResult;
   producerId: number;
   producerEpoch: number;
-  /** Epoch of the transaction coordinator that decided. */
+  /** Epoch of the transaction coordinator that ended the transaction. */
   coordinatorEpoch: number;
 }
 
@@ -33,7 +33,7 @@ const ABORT = 0;
 const COMMIT = 1;
 const KEY_BYTES = 4;
 const VALUE_BYTES = 6;
-/** Most bytes a marker's batch may unpack to. */
+/** Limit on the decompressed size of a control batch. */
 const MAX_MARKER_BYTES = 4096;
 
 /** Builds the control batch that ends a transaction; the append stamps offset and leader epoch. */
@@ -52,8 +52,8 @@ export function buildEndTransactionMarker(marker: EndTransactionMarker, timestam
 }
 
 /**
- * Reads the marker in the control batch at `start`; null where the batch is no control batch, holds a control record of
- * another type (readers skip those) or none (compaction removed it).
+ * Reads the transaction marker at `start`. Returns null if the batch is not a control batch, holds another type of
+ * control record (readers skip those), or was emptied by compaction.
  */
 export function readEndTransactionMarker(bytes: Uint8Array, start = 0): EndTransactionMarker | null {
   if (bytes.length - start < HEADER_BYTES || !isControl(bytes, start)) return null;

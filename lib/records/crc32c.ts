@@ -1,8 +1,8 @@
 /**
  * CRC-32C (Castagnoli, RFC 3720 appendix B.4), the checksum of record batches.
  *
- * Small inputs go through tables in plain JavaScript (slicing-by-8), larger ones are folded in wasm (`crc32c_fold.ts`);
- * where the runtime lacks what that needs, the tables serve all. Compiling the wasm takes a fraction of a millisecond.
+ * Small inputs use lookup tables in JavaScript (slicing-by-8). Larger ones are folded in wasm (`crc32c_fold.ts`),
+ * unless the runtime lacks wasm SIMD. Compiling the wasm takes a fraction of a millisecond.
  */
 import { makeFoldedCrc32c, MIN_FOLDED_BYTES } from "./crc32c_fold.ts";
 
@@ -41,17 +41,14 @@ function byTables(register: number, bytes: Uint8Array, start: number, end: numbe
 
 const folded = makeFoldedCrc32c((bytes, start, end) => byTables(0, bytes, start, end));
 
-/** Whether larger inputs are folded in wasm. */
-export const isFolding = folded !== null;
-
-/** CRC-32C of `bytes[start, end)` as an unsigned 32-bit number. The range must lie within `bytes`. */
+/** Returns the CRC-32C of `bytes[start, end)` as a uint32. The range must be within `bytes`. */
 export function crc32c(bytes: Uint8Array, start = 0, end = bytes.length): number {
   return folded === null || end - start < MIN_FOLDED_BYTES
-    ? byTables(-1, bytes, start, end)
+    ? crc32cByTables(bytes, start, end)
     : folded(bytes, start, end);
 }
 
-/** The same in plain JavaScript, whatever the size. */
+/** Computes the CRC-32C with lookup tables, regardless of the input size. */
 export function crc32cByTables(bytes: Uint8Array, start = 0, end = bytes.length): number {
   return byTables(-1, bytes, start, end);
 }

@@ -1,33 +1,35 @@
 /**
- * CRC-32C of larger inputs by folding: several times as fast as any table, since it only loads, XORs and stores 16
- * bytes at a time. (npm's hash-wasm, with tables in wasm, reaches 1.2–1.8 GB/s on the machine where this reaches 5–8.)
+ * CRC-32C of large inputs by folding. This is several times faster than lookup tables, because it only loads, XORs and
+ * stores 16 bytes at a time: 5–8 GB/s on a machine where npm's table-based hash-wasm reaches 1.2–1.8 GB/s.
  *
  * A CRC is the remainder of the input, read as a polynomial over GF(2), divided by P. With y = x⁸ (one byte),
  *
  *     G(y) = y²⁰⁹ + y¹⁴⁴ + y⁵⁴ + y³⁹ + y¹⁴ + 1
  *
- * is a multiple of P (found by search), so adding multiples of G changes no remainder: a byte is cancelled by XORing it
- * into the bytes 65, 155, 170, 195 and 209 further on. Done from the front, 209 bytes are left in the end, for tables.
- * Squaring a polynomial over GF(2) doubles its exponents, so G(y⁴) and G(y¹⁶) are multiples of P too. Larger steps are
- * faster (what is loaded was stored long ago, and with 16 it is aligned): inputs are folded to 3344, then to 836, then
- * to 209 bytes.
+ * is a multiple of P (found by search), so adding multiples of G preserves the remainder. A byte is cancelled by XORing
+ * it into the bytes 65, 155, 170, 195 and 209 positions later. Doing so front to back leaves 209 bytes, which go
+ * through the tables. Squaring a polynomial over GF(2) doubles its exponents, so G(y⁴) and G(y¹⁶) are also multiples of
+ * P. Larger steps are faster: loads do not depend on recent stores, and at scale 16 they are aligned. Inputs are
+ * therefore folded to 3344, then 836, then 209 bytes.
  *
- * Invariants of the memory: the first area begins at 3344; before each area lie as many zero bytes as its largest step, so that what is loaded from
- * before the input is zero; an input has up to 15 zero bytes in front, which change no remainder, so that its length is
- * a multiple of 16. Of a long input each chunk but the last is folded wholly, and its end then lies before the area in
- * place of the zeros.
+ * Memory layout:
+ * - Each stage has an input area. The first starts at 3344.
+ * - Each area is preceded by as many zero bytes as its largest step, so loads from before the input read zero.
+ * - The input is padded to a multiple of 16 with leading zero bytes, which do not affect the remainder.
+ * - Long inputs are split into chunks. Each chunk but the last is folded completely, and its tail then replaces the
+ *   zeros before the area.
  */
 
-/** Distances to the bytes that cancel a byte, for G(y); the largest is what is left of an input. */
+/** XOR distances for G(y). The largest is also the number of bytes left after folding. */
 const STEPS = [65, 155, 170, 195, 209];
 /** Exponents of the multiples of G that are used, one stage for each. */
 const SCALES = [16, 4, 1];
 const VECTOR_BYTES = 16;
-/** Bytes taken into wasm memory at once. */
+/** Bytes copied into wasm memory at a time. */
 const CHUNK_BYTES = 64 * 1024;
-/** No last chunk is smaller: it must hold more than the first stage leaves. */
+/** Minimum size of the last chunk. It must exceed the output size of the first stage. */
 const LAST_CHUNK_BYTES = 4096;
-/** A stage is left out for inputs that exceed what it leaves by no more than this. */
+/** A stage is skipped unless it shrinks the input by more than this. */
 const DETOUR_BYTES = 1024;
 const MEMORY_PAGES = 2;
 
@@ -38,13 +40,13 @@ export const MIN_FOLDED_BYTES = 512;
 export type Crc32c = (bytes: Uint8Array, start: number, end: number) => number;
 
 interface Stage {
-  /** Bytes that are left of an input; also the number of zeros before {@link at}. */
+  /** Bytes left after folding; also the number of zeros before {@link at}. */
   leaves: number;
-  /** Where the input begins. */
+  /** Start of the input area. */
   at: number;
   /**
-   * Folds from `from` to `foldEnd`, then moves the rest, up to `end`, to `target`. Positions of the input are less by
-   * `leaves`, as constant offsets in wasm are not negative.
+   * Folds `[from, foldEnd)`, then moves the rest, up to `end`, to `target`. Input positions are passed minus `leaves`,
+   * because constant offsets in wasm cannot be negative.
    */
   run: (from: number, foldEnd: number, end: number, target: number) => void;
 }
@@ -52,8 +54,8 @@ interface Stage {
 const roundUp = (bytes: number) => (bytes + VECTOR_BYTES - 1) & ~(VECTOR_BYTES - 1);
 
 /**
- * Makes the folding CRC-32C, for inputs of at least {@link MIN_FOLDED_BYTES}. `finish` is the CRC by tables whose
- * register begins with zeros instead of ones. Null where the runtime has no wasm with vectors.
+ * Creates the folding CRC-32C function, for inputs of at least {@link MIN_FOLDED_BYTES}. `finish` is a table-based CRC
+ * whose register starts at zero instead of all ones. Returns null if the runtime lacks wasm SIMD.
  */
 export function makeFoldedCrc32c(finish: Crc32c): Crc32c | null {
   let exports: WebAssembly.Exports;
@@ -99,7 +101,7 @@ class Folder {
     return this.finish(memory, this.restAt, this.restAt + length);
   }
 
-  /** Brings the input to `at`, all chunks but the last folded away; returns the length of what is there. */
+  /** Copies the input to `at`, folding every chunk but the last. Returns the length of the last chunk. */
   #take(bytes: Uint8Array, start: number, end: number, at: number): number {
     const { memory } = this;
     const { leaves, run } = this.stages[0];
@@ -109,7 +111,7 @@ class Folder {
     let next = start + length - padding;
     memory.fill(0, at, at + padding);
     memory.set(bytes.subarray(start, next), at + padding);
-    // A register that begins with ones is the same as one of zeros and the first four bytes inverted.
+    // Starting with an all-ones register is equivalent to starting at zero and inverting the first four bytes.
     for (let index = at + padding; index < at + padding + 4; index++) memory[index] ^= 0xff;
     while (next < end) {
       run(0, length, length, 0);
@@ -122,13 +124,13 @@ class Folder {
   }
 }
 
-/** How much of `left` bytes (a multiple of 16) the next chunk takes. */
+/** Returns the size of the next chunk when `left` bytes (a multiple of 16) remain. */
 function chunkOf(left: number): number {
   if (left <= CHUNK_BYTES) return left;
   return left - CHUNK_BYTES >= LAST_CHUNK_BYTES ? CHUNK_BYTES : CHUNK_BYTES - LAST_CHUNK_BYTES;
 }
 
-// The wasm module, written down by hand: one function `fold<n>` for each of SCALES, and the memory.
+// The hand-assembled wasm module. It exports its memory and one function `fold<n>` per entry of SCALES.
 
 const I32 = 0x7f;
 const END = 0x0b;
@@ -155,7 +157,7 @@ function assembleModule(): Uint8Array<ArrayBuffer> {
  *     for (; from < foldEnd; from += 16) input[from] = gather
  *     for (; from < inputEnd; from += 16, target += 16) { memory[target] = gather; input[from] = 0 }
  *
- * where gather = input[from] ^ input[from − step] ^ …; the zeros keep what is left from being folded.
+ * where gather = input[from] ^ input[from − step] ^ …; zeroing keeps the remaining bytes from being folded.
  */
 function foldFunction(steps: number[]): number[] {
   const leaves = steps.at(-1)!;
@@ -189,7 +191,7 @@ const section = (id: number, content: number[]) => [id, ...unsigned(content.leng
 const list = (items: number[][]) => [...unsigned(items.length), ...items.flat()];
 const name = (text: string) => list([...text].map((letter) => [letter.charCodeAt(0)]));
 
-/** LEB128, as wasm writes unsigned numbers. */
+/** Encodes an unsigned LEB128 number, as used by wasm. */
 function unsigned(value: number): number[] {
   return value < 0x80 ? [value] : [(value & 0x7f) | 0x80, ...unsigned(value >>> 7)];
 }

@@ -1,23 +1,25 @@
-/**
- * What is wrong with records that a client sent or a disk gave back, as a value. Imports only the error codes.
- */
+/** Error values for invalid records from a client or from disk. Imports only the error codes. */
 import { ErrorCode } from "../errors.ts";
 
 /** Name of a compression kind, as in Kafka's `CompressionType`. */
 export type CompressionName = "none" | "gzip" | "snappy" | "lz4" | "zstd";
 
-/** Why bytes are no valid records: the Kafka error to answer with and a sentence for its message. */
+/** Describes invalid records: the Kafka error code and message for the response. */
 export class RecordsFault {
-  /** @param isTooLarge whether all that is wrong, as far as one knows, is a size: a higher limit may let them pass */
+  /** @param isTooLarge whether size is the only known problem, so a retry with a higher limit may succeed */
   constructor(readonly errorCode: ErrorCode, readonly message: string, readonly isTooLarge = false) {}
 }
 
-/** The fault of input that unpacks to more than `maxBytes`. */
+/** Returns the fault for input that decompresses to more than `maxBytes`. */
 export function tooLarge(maxBytes: number): RecordsFault {
-  return new RecordsFault(ErrorCode.INVALID_RECORD, `Compressed records unpack to more than ${maxBytes} bytes`, true);
+  return new RecordsFault(
+    ErrorCode.INVALID_RECORD,
+    `Compressed records decompress to more than ${maxBytes} bytes`,
+    true,
+  );
 }
 
-/** The fault of input that is no valid output of its compressor. */
+/** Returns the fault for malformed compressed data. */
 export function malformed(codec: CompressionName, what: string): RecordsFault {
   return new RecordsFault(ErrorCode.INVALID_RECORD, `Malformed ${codec} data: ${what}`);
 }

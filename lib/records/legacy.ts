@@ -1,13 +1,13 @@
 /**
- * Message sets of magic 0 and 1, which clients older than Kafka 0.11 speak: turned into one magic-2 batch on produce
- * (Produce 0–2), and made from magic-2 batches on Fetch 0–3. Nothing stored is ever in these formats.
+ * Message sets of magic 0 and 1, used by clients older than Kafka 0.11. They are up-converted to one magic-2 batch on
+ * Produce 0–2 and down-converted on Fetch 0–3. These formats are never stored.
  *
- *     offset int64, size int32, CRC-32 uint32 (of all that follows), magic int8, attributes int8,
+ *     offset int64, size int32, CRC-32 uint32 (of the rest), magic int8, attributes int8,
  *     [timestamp int64, magic 1], key bytes (int32 length, −1 null), value bytes
  *
- * Attributes: bits 0–2 compression, bit 3 timestamp type (magic 1). A compressed message ("wrapper") holds a packed
- * message set as its value; its offset is that of the last message inside. In magic 0 the messages inside carry
- * absolute offsets, in magic 1 offsets relative to the first (KIP-31).
+ * Attributes: bits 0–2 compression, bit 3 timestamp type (magic 1). A wrapper message holds a compressed message set as
+ * its value and has the offset of the last inner message. Inner offsets are absolute in magic 0 and relative to the
+ * first message in magic 1 (KIP-31).
  */
 import { crc32 } from "node:zlib";
 import { ErrorCode } from "../errors.ts";
@@ -40,15 +40,15 @@ const COMPRESSION_MASK = 0x07;
 const LOG_APPEND_TIME_BIT = 0x08;
 /** Bytes before the key. */
 const PREFIX_BYTES = { 0: 18, 1: 26 } as const;
-/** How many times smaller a batch can be at most: a message has at least 34 bytes in magic 1, and a record of it 7. */
+/** Largest factor by which up-conversion shrinks data: a minimal magic-1 message has 34 bytes, its record 7. */
 const MOST_SHRINKAGE = 5;
 /** Smallest size field: CRC, magic, attributes and two null lengths. */
 const MIN_SIZE = 14;
 
 /**
- * Checks the records of one partition of a Produce request before version 3 and turns them into one magic-2 batch, with
- * the compression, keys, values and times that were sent (magic 0 has no times: −1). A cut last message is dropped, as
- * in Kafka. Clients that send a magic-2 batch with an old request version get it checked as it is.
+ * Validates one partition's messages from Produce v0–2 and converts them to one magic-2 batch. Keeps the compression,
+ * keys, values and timestamps (−1 for magic 0). A truncated last message is dropped, as in Kafka. A magic-2 batch sent
+ * with an old request version is validated without conversion.
  */
 export function upConvert(
   messages: Uint8Array | null,
@@ -62,15 +62,15 @@ export function upConvert(
   if (messages.length > MOST_SHRINKAGE * rules.maxMessageBytes) {
     return refused(
       ErrorCode.MESSAGE_TOO_LARGE,
-      `The message set for ${rules.partition} of ${messages.length} bytes makes a larger batch than the configured value ` +
-        `of ${rules.maxMessageBytes} allows`,
+      `The message set for ${rules.partition} of ${messages.length} bytes exceeds the configured maximum batch size ` +
+        `of ${rules.maxMessageBytes}`,
     );
   }
   const set = new MessageSetReader(maxUnpackedBytes);
   const fault = set.read(messages, null);
   if (fault !== null) return refusedBy(fault);
   if (set.records.count === 0) {
-    return refused(ErrorCode.CORRUPT_MESSAGE, `No whole message in the append to ${rules.partition}`);
+    return refused(ErrorCode.CORRUPT_MESSAGE, `No complete message in the append to ${rules.partition}`);
   }
   return validateProduced(batchAround(set.records, { compression: set.compression }), rules, maxUnpackedBytes);
 }
@@ -81,19 +81,19 @@ function corrupt(what: string): RecordsFault {
 
 interface Wrapper {
   magic: LegacyMagic;
-  /** Time of all messages inside where the wrapper is stamped with append time, else null. */
+  /** Timestamp of all inner messages if the wrapper uses log append time, otherwise null. */
   logAppendTime: number | null;
 }
 
 /** Collects the records of a message set, those inside wrappers included. */
 class MessageSetReader {
   readonly records = new RecordsWriter();
-  /** Compression of the last wrapper; that of the batch to be made. */
+  /** Codec of the last wrapper. The resulting batch uses it. */
   compression: Compression = Compression.none;
   #magic = -1;
   #unpackedBytes = 0;
 
-  /** @param maxUnpackedBytes of all wrappers together */
+  /** @param maxUnpackedBytes limit on the total decompressed size of all wrappers */
   constructor(private readonly maxUnpackedBytes: number) {}
 
   read(set: Uint8Array, wrapper: Wrapper | null): RecordsFault | null {
@@ -101,7 +101,7 @@ class MessageSetReader {
     while (at < set.length) {
       const isCut = set.length - at < LOG_OVERHEAD_BYTES ||
         (sizeInBytes(set, at) > set.length - at && readInt32(set, at + 8) >= MIN_SIZE);
-      if (isCut) return wrapper === null ? null : corrupt("a compressed message set is cut");
+      if (isCut) return wrapper === null ? null : corrupt("a compressed message set is truncated");
       const size = readInt32(set, at + 8);
       if (size < MIN_SIZE) return corrupt(`size ${size} is smaller than a message`);
       const end = at + LOG_OVERHEAD_BYTES + size;
@@ -116,7 +116,7 @@ class MessageSetReader {
     const format = magic(set, at);
     if (format !== 0 && format !== 1) return corrupt(`magic ${format} in a message set`);
     if (this.#magic !== -1 && format !== this.#magic) {
-      return new RecordsFault(ErrorCode.INVALID_RECORD, "Messages of one set differ in their magic");
+      return new RecordsFault(ErrorCode.INVALID_RECORD, "Message set has mixed magic values");
     }
     this.#magic = format;
     if (crc32(set.subarray(at + 16, end)) !== readUint32(set, at + 12)) return corrupt("wrong CRC");
@@ -132,7 +132,7 @@ class MessageSetReader {
       this.records.add({ key, value }, wrapper?.logAppendTime ?? timestamp);
       return null;
     }
-    if (wrapper !== null) return new RecordsFault(ErrorCode.INVALID_RECORD, "A compressed message inside another one");
+    if (wrapper !== null) return new RecordsFault(ErrorCode.INVALID_RECORD, "Compressed messages cannot be nested");
     if (value === null) return corrupt("a compressed message without value");
     const isStamped = format === 1 && (attributes & LOG_APPEND_TIME_BIT) !== 0;
     return this.#readWrapped(value, attributes & COMPRESSION_MASK, {
@@ -159,7 +159,7 @@ class MessageSetReader {
   }
 }
 
-/** The byte field at `at`, null where its length is −1, undefined where it does not fit before `end`. */
+/** Reads the bytes field at `at`. Returns null for length −1, and undefined if it does not fit before `end`. */
 function readField(bytes: Uint8Array, at: number, end: number): Uint8Array | null | undefined {
   if (end - at < 4) return undefined;
   const length = readInt32(bytes, at);
@@ -169,11 +169,10 @@ function readField(bytes: Uint8Array, at: number, end: number): Uint8Array | nul
 }
 
 /**
- * Whole magic-2 batches as a message set of magic `to` for fetchers that know no better: offsets, keys, values and (in
- * magic 1) times stay, compressed batches stay compressed; headers and control batches have no place there and are
- * dropped, as are records before `fromOffset`. So the result may be empty where the batches are not. A fault is
- * UNSUPPORTED_COMPRESSION_TYPE for zstd (KIP-110). What one batch unpacks to may take `maxUnpackedBytes`, and so may the set
- * that is made of it.
+ * Converts whole magic-2 batches to a message set of magic `to`, for old consumers. Keeps offsets, keys, values,
+ * compression and (in magic 1) timestamps. Drops headers, control batches and records before `fromOffset`, so the
+ * result may be empty. Returns an UNSUPPORTED_COMPRESSION_TYPE fault for zstd (KIP-110). `maxUnpackedBytes` limits both
+ * the decompressed size of each batch and the size of its converted message set.
  */
 export function downConvert(
   batches: Uint8Array,
@@ -185,7 +184,7 @@ export function downConvert(
   for (let at = 0; at < batches.length; at += sizeInBytes(batches, at)) {
     const room = batches.length - at;
     if (room < HEADER_BYTES || sizeInBytes(batches, at) < HEADER_BYTES || sizeInBytes(batches, at) > room) {
-      return corrupt("a stored batch is cut");
+      return corrupt("a stored batch is truncated");
     }
     if (isControl(batches, at)) continue;
     const set = downConvertBatch(batches, at, to, fromOffset, maxUnpackedBytes);
@@ -217,7 +216,7 @@ function downConvertBatch(
     setBytes += PREFIX_BYTES[to] + 8 + Math.max(0, cursor.keyLength) + Math.max(0, cursor.valueLength);
   }
   if (cursor.fault !== null) return cursor.fault;
-  // Small records take some five times as much in this format.
+  // Small records are about five times larger in this format.
   if (setBytes > maxUnpackedBytes) return tooLarge(maxUnpackedBytes);
   cursor.rewind();
   const timeBit = to === 1 && cursor.logAppendTime !== null ? LOG_APPEND_TIME_BIT : 0;
@@ -251,7 +250,7 @@ interface MessagePrefix {
   attributes: number;
 }
 
-/** Writes a message with a right CRC-32 at `at`; returns the position after it. */
+/** Writes a message and its CRC-32 at `at`. Returns the position after it. */
 function writeMessage(
   into: Uint8Array,
   at: number,

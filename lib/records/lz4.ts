@@ -1,15 +1,16 @@
 /**
- * LZ4 frames (the LZ4 frame format 1.6 and block format descriptions) as Kafka's clients send and expect them.
+ * LZ4 frames (frame format 1.6 and the block format) as used by Kafka clients.
  *
  *     magic 184D2204, flags, block size, [content size 8], [dictionary id 4], header checksum,
- *     { length uint32 (top bit: stored as is), block, [checksum uint32] } …, 0 uint32, [content checksum uint32]
+ *     { length uint32 (top bit: uncompressed), block, [checksum uint32] } …, 0 uint32, [content checksum uint32]
  *
- * Ours, because npm's lz4js does not fit: it writes linked blocks, which Java's consumer refuses; it reads a block's
- * checksum at the wrong place and one frame only, checks no bounds and no checksum, and reserves 5 MiB at import.
+ * npm's lz4js is not usable here. It writes linked blocks, which the Java consumer rejects. It also reads block
+ * checksums at the wrong position, decodes only one frame, checks neither bounds nor checksums, and allocates 5 MiB on
+ * import.
  *
- * Read are linked and independent blocks, with or without sizes and checksums (which are verified), in any number of
- * frames. Written are independent blocks of 64 KiB without checksums, as Java's producer does. Clients of magic 0
- * compute the header checksum over the magic number too (KIP-57): for them both forms are taken and theirs is written.
+ * The decoder accepts any number of frames with linked or independent blocks, and verifies sizes and checksums if
+ * present. The encoder writes independent 64 KiB blocks without checksums, like the Java producer. Magic-0 clients
+ * include the magic number in the header checksum (KIP-57); for them both forms are accepted and theirs is written.
  */
 import { malformed, RecordsFault, tooLarge } from "./fault.ts";
 import { bytesFrom, type Scratch } from "./scratch.ts";
@@ -33,7 +34,7 @@ const MIN_MATCH = 4;
 const LAST_LITERALS = 5;
 const MATCH_LIMIT = 12;
 const HASH_BITS = 13;
-/** Where sequences of four bytes were seen last in the block that is being packed. */
+/** Hash table: the last position of each four-byte sequence in the block being compressed. */
 const table = new Int32Array(1 << HASH_BITS);
 
 function readUint32(bytes: Uint8Array, at: number): number {
@@ -47,7 +48,7 @@ function writeUint32(bytes: Uint8Array, at: number, value: number): void {
   bytes[at + 3] = value >>> 24;
 }
 
-/** Output that grows with what is written, up to a limit. */
+/** Growable output buffer with a size limit. */
 class Output {
   bytes = new Uint8Array(0);
   length = 0;
@@ -61,7 +62,7 @@ class Output {
     this.#scratch = scratch;
   }
 
-  /** Answers what was written, and holds it no longer. */
+  /** Returns the written bytes and releases the buffer. */
   end(): Uint8Array {
     const written = this.bytes.subarray(0, this.length);
     this.bytes = new Uint8Array(0);
@@ -69,7 +70,7 @@ class Output {
     return written;
   }
 
-  /** Makes room for `more` bytes after `length`; false where that exceeds the limit. */
+  /** Reserves `more` bytes after `length`. Returns false if that exceeds the limit. */
   ensure(more: number): boolean {
     const needed = this.length + more;
     if (needed <= this.bytes.length) return true;
@@ -81,7 +82,7 @@ class Output {
   }
 }
 
-/** One for all: nothing else runs while something is unpacked, and V8 keeps the code that it compiled for what lives on. */
+/** Shared by all calls: decompression is synchronous, and a long-lived object lets V8 keep its optimized code. */
 const output = new Output();
 
 interface FrameHeader {
@@ -92,7 +93,7 @@ interface FrameHeader {
   end: number;
 }
 
-/** Unpacks one or more LZ4 frames to at most `maxBytes`; `isMagic0` takes the old clients' header checksum too. */
+/** Decompresses LZ4 frames to at most `maxBytes`. `isMagic0` also accepts the old clients' header checksum. */
 export function lz4Decompress(
   bytes: Uint8Array,
   maxBytes: number,
@@ -109,11 +110,11 @@ function unpackFrames(bytes: Uint8Array, isMagic0: boolean): RecordsFault | null
   let at = 0;
   if (bytes.length === 0) return malformed("lz4", "no frame");
   while (at < bytes.length) {
-    if (bytes.length - at < 8) return malformed("lz4", "cut frame");
+    if (bytes.length - at < 8) return malformed("lz4", "truncated frame");
     const magic = readUint32(bytes, at);
     if (((magic & 0xfffffff0) >>> 0) === SKIPPABLE_MAGIC) {
       at += 8 + readUint32(bytes, at + 4);
-      if (at > bytes.length) return malformed("lz4", "cut skippable frame");
+      if (at > bytes.length) return malformed("lz4", "truncated skippable frame");
       continue;
     }
     const header = readFrameHeader(bytes, at, isMagic0);
@@ -133,7 +134,7 @@ function readFrameHeader(bytes: Uint8Array, start: number, isMagic0: boolean): F
   const sizeId = (bytes[start + 5] >>> 4) & 7;
   if (sizeId < SMALLEST_BLOCK_SIZE_ID) return malformed("lz4", "unknown block size");
   const checksumAt = start + 6 + ((flags & CONTENT_SIZE) !== 0 ? 8 : 0);
-  if (checksumAt >= bytes.length) return malformed("lz4", "cut frame header");
+  if (checksumAt >= bytes.length) return malformed("lz4", "truncated frame header");
   const checksum = bytes[checksumAt];
   const isRight = checksum === headerChecksum(bytes, start + 4, checksumAt) ||
     (isMagic0 && checksum === headerChecksum(bytes, start, checksumAt));
@@ -152,13 +153,13 @@ function headerChecksum(bytes: Uint8Array, start: number, end: number): number {
   return (xxhash32(bytes, start, end) >>> 8) & 0xff;
 }
 
-/** Unpacks the blocks of one frame; returns the position after the frame. */
+/** Decompresses the blocks of one frame. Returns the position after the frame. */
 function readBlocks(bytes: Uint8Array, header: FrameHeader): number | RecordsFault {
   const frameStart = output.length;
   const checksumBytes = (header.flags & BLOCK_CHECKSUMS) === 0 ? 0 : 4;
   let at = header.end;
   while (true) {
-    if (bytes.length - at < 4) return malformed("lz4", "cut before the end mark");
+    if (bytes.length - at < 4) return malformed("lz4", "truncated before the end mark");
     const field = readUint32(bytes, at);
     at += 4;
     if (field === 0) break;
@@ -177,7 +178,7 @@ function readBlocks(bytes: Uint8Array, header: FrameHeader): number | RecordsFau
     return malformed("lz4", "wrong content size");
   }
   if ((header.flags & CONTENT_CHECKSUM) === 0) return at;
-  if (bytes.length - at < 4) return malformed("lz4", "cut content checksum");
+  if (bytes.length - at < 4) return malformed("lz4", "truncated content checksum");
   const isRight = xxhash32(output.bytes, frameStart, output.length) === readUint32(bytes, at);
   return isRight ? at + 4 : malformed("lz4", "wrong content checksum");
 }
@@ -209,7 +210,7 @@ function unpackBlock(
     let literals = token >>> 4;
     if (literals === 15) {
       for (let more = 255; more === 255; literals += more) {
-        if (at >= end) return malformed("lz4", "cut literal length");
+        if (at >= end) return malformed("lz4", "truncated literal length");
         more = bytes[at++];
       }
     }
@@ -230,18 +231,18 @@ function unpackBlock(
       return null;
     }
 
-    if (end - at < 2) return malformed("lz4", "cut match");
+    if (end - at < 2) return malformed("lz4", "truncated match");
     const distance = bytes[at] | (bytes[at + 1] << 8);
     at += 2;
     let matched = (token & 15) + MIN_MATCH;
     if (matched === 15 + MIN_MATCH) {
       for (let more = 255; more === 255; matched += more) {
-        if (at >= end) return malformed("lz4", "cut match length");
+        if (at >= end) return malformed("lz4", "truncated match length");
         more = bytes[at++];
       }
     }
     if (distance === 0 || distance > position - floor) return malformed("lz4", "match before the start");
-    if (position + matched > blockLimit) return malformed("lz4", "block unpacks to more than its size");
+    if (position + matched > blockLimit) return malformed("lz4", "block decompresses to more than its size");
     if (position + matched > to.length) {
       output.length = position;
       if (!output.ensure(matched)) return tooLarge(output.maxBytes);
@@ -250,7 +251,7 @@ function unpackBlock(
     let from = position - distance;
     const stop = position + matched;
     if (distance >= 4 && stop + 3 <= to.length) {
-      // By words, up to three bytes too far: what follows is written over them.
+      // Copy by words. This may overshoot by up to three bytes, which later output overwrites.
       for (; position < stop; position += 4, from += 4) view.setUint32(position, view.getUint32(from));
       position = stop;
     } else while (position < stop) to[position++] = to[from++];
@@ -262,7 +263,7 @@ function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-/** Packs `bytes` into one frame of independent blocks; `isMagic0` writes the old clients' header checksum. */
+/** Compresses `bytes` into one frame of independent blocks. `isMagic0` writes the old clients' header checksum. */
 export function lz4Compress(bytes: Uint8Array, isMagic0 = false, scratch?: Scratch): Uint8Array {
   const blocks = Math.ceil(bytes.length / BLOCK_BYTES);
   const packed = bytesFrom(scratch, 7 + bytes.length + blocks * 4 + 4);
@@ -287,9 +288,7 @@ export function lz4Compress(bytes: Uint8Array, isMagic0 = false, scratch?: Scrat
   return packed.subarray(0, to + 4);
 }
 
-/**
- * Packs `bytes[start, end)` to `to`; returns the position after it, or −1 where the block would not shrink.
- */
+/** Compresses `bytes[start, end)` to position `to`. Returns the end position, or −1 if it would not shrink. */
 function packBlock(
   bytes: Uint8Array,
   start: number,
@@ -320,7 +319,7 @@ function packBlock(
   return writeSequence(packed, to, limit, bytes, anchor, end, 0, MIN_MATCH);
 }
 
-/** Writes literals `bytes[anchor, at)` and, where `distance` > 0, a match; −1 where that passes `limit`. */
+/** Writes the literals `bytes[anchor, at)` and, if `distance` > 0, a match. Returns −1 if `limit` is too low. */
 function writeSequence(
   packed: Uint8Array,
   to: number,

@@ -1,12 +1,12 @@
 /**
  * The records inside one batch (magic 2): reading them lazily, and building whole batches for kaas's own logs, for
- * compaction and for tests. Producing and fetching never come here; batches travel as opaque bytes.
+ * compaction and for tests. The common produce and fetch paths treat batches as opaque bytes and do not use this.
  *
  *     length varint, attributes int8, timestamp delta varlong, offset delta varint,
  *     key length varint (−1 null), key, value length varint (−1 null), value,
  *     headers count varint, { key length varint, key, value length varint (−1 null), value } …
  *
- * Bytes that are no records end in a {@link RecordsFault}, never in an exception.
+ * Malformed records result in a {@link RecordsFault}, never in an exception.
  */
 import { ErrorCode } from "../errors.ts";
 import {
@@ -41,11 +41,11 @@ export interface RecordHeader {
   value: Uint8Array | null;
 }
 
-/** One record, its byte fields being views into the batch (or into what it unpacked to). */
+/** One record. Its byte fields are views into the batch or its decompressed payload. */
 export interface BatchRecord {
   /** Absolute offset. */
   offset: number;
-  /** Milliseconds since 1970, or −1. The append time where the batch is stamped with one. */
+  /** Milliseconds since 1970, or −1. The log append time if the batch uses it. */
   timestamp: number;
   key: Uint8Array | null;
   value: Uint8Array | null;
@@ -57,17 +57,17 @@ const utf8 = new TextDecoder();
 const utf8Bytes = new TextEncoder();
 
 /**
- * Walks the records of one batch after the other without allocating: each {@link next} moves the fields to the next record.
- * When it returns false, {@link fault} tells whether the batch ended well.
+ * Iterates over a batch's records without allocating, and can be reused for further batches. {@link next} advances the
+ * fields to the next record. When it returns false, check {@link fault}.
  */
 export class RecordCursor {
-  /** The records of the batch that is open, unpacked. */
+  /** Decompressed records of the open batch. */
   bytes: Uint8Array = NO_BYTES;
-  /** Of the batch. */
+  /** Base offset of the batch. */
   baseOffset = 0;
-  /** Of the batch. */
+  /** Base timestamp of the batch, in ms. */
   baseTimestamp = 0;
-  /** Timestamp of all records where the broker's clock set it, else null. */
+  /** Timestamp of all records if the batch uses log append time, otherwise null. */
   logAppendTime: number | null = null;
   /** Offset relative to the batch's base offset. */
   offsetDelta = 0;
@@ -82,9 +82,9 @@ export class RecordCursor {
   /** The whole record is `bytes[start, end)`, its length field included. */
   start = 0;
   end = 0;
-  /** What follows the timestamp delta, up to {@link end}: it means the same under another base timestamp. */
+  /** Position after the timestamp delta. The bytes from here to {@link end} do not depend on the base timestamp. */
   afterTimestamp = 0;
-  /** Why the walk ended early, or null. */
+  /** Why iteration ended early, or null. */
   fault: RecordsFault | null = null;
 
   #reader = new VarintReader(this.bytes);
@@ -92,17 +92,17 @@ export class RecordCursor {
   #left = 0;
   #headersStart = 0;
 
-  /** @param scratch memory to unpack into, cleared for each batch */
+  /** @param scratch memory to decompress into, cleared for each batch */
   constructor(readonly scratch?: Scratch) {}
 
   /**
-   * Stands in front of the first record of the batch at `start` (whose header and length were checked), unpacking at most
-   * `maxBytes`. Answers what is wrong with it, or null; there is no record then.
+   * Positions the cursor before the first record of the batch at `start`, decompressing at most `maxBytes`. The header
+   * and length must have been checked. Returns null on success; after a fault the cursor is empty.
    */
   open(bytes: Uint8Array, start: number, maxBytes: number): RecordsFault | null {
     const { scratch } = this;
     scratch?.clear();
-    // What was open goes before more memory is taken.
+    // Release the previous batch before allocating more memory.
     this.bytes = NO_BYTES;
     this.#count = 0;
     this.rewind();
@@ -118,7 +118,7 @@ export class RecordCursor {
     return null;
   }
 
-  /** Goes back in front of the first record. */
+  /** Moves back to before the first record. */
   rewind(): void {
     this.#reader = new VarintReader(this.bytes);
     this.#left = this.#count;
@@ -165,17 +165,17 @@ export class RecordCursor {
     return true;
   }
 
-  /** The record's key. */
+  /** Returns the record's key. */
   key(): Uint8Array | null {
     return this.keyLength < 0 ? null : this.bytes.subarray(this.keyStart, this.keyStart + this.keyLength);
   }
 
-  /** The record's value. */
+  /** Returns the record's value. */
   value(): Uint8Array | null {
     return this.valueLength < 0 ? null : this.bytes.subarray(this.valueStart, this.valueStart + this.valueLength);
   }
 
-  /** The record's headers; also a fault where they do not end with the record. */
+  /** Returns the record's headers, or a fault if they are malformed or do not end where the record does. */
   headers(): RecordHeader[] | RecordsFault {
     const reader = new VarintReader(this.bytes, this.#headersStart, this.end);
     const count = reader.varint();
@@ -208,7 +208,7 @@ function corrupt(what: string): RecordsFault {
   return new RecordsFault(ErrorCode.INVALID_RECORD, `Malformed record batch: ${what}`);
 }
 
-/** A cursor of its own for the batch at `start`, see {@link RecordCursor.open}. */
+/** Returns a new cursor for the batch at `start`. See {@link RecordCursor.open}. */
 export function openRecords(
   bytes: Uint8Array,
   start = 0,
@@ -219,8 +219,8 @@ export function openRecords(
 }
 
 /**
- * Calls `visit` with each record of one batch (the bytes at the head of `batch`), in order; a false answer stops the
- * walk. Returns what was wrong, or null.
+ * Calls `visit` for each record of the first batch in `batch`, in order, until it returns false. Returns a fault, or
+ * null.
  */
 export function forEachRecord(
   batch: Uint8Array,
@@ -238,7 +238,7 @@ export function forEachRecord(
   return cursor.fault;
 }
 
-/** All records of one batch, for tests, admin and small internal logs. */
+/** Returns all records of one batch. For tests, admin tools and small internal logs. */
 export function recordsOf(batch: Uint8Array, maxBytes: number = MAX_UNPACKED_BYTES): BatchRecord[] | RecordsFault {
   const all: BatchRecord[] = [];
   return forEachRecord(batch, (record) => void all.push(record), maxBytes) ?? all;
@@ -251,17 +251,17 @@ export interface RecordInput {
   key?: Uint8Array | string | null;
   value?: Uint8Array | string | null;
   headers?: readonly { key: string; value: Uint8Array | string | null }[];
-  /** Offset relative to the batch's; the record's index when absent. Must rise. */
+  /** Offset relative to the base offset. Defaults to the record's index. Must increase. */
   offsetDelta?: number;
 }
 
-/** A batch to be written. Absent fields take what a plain producer sends. */
+/** A batch to be written. Fields default to the values of a non-idempotent producer. */
 export interface BatchInput {
   records: readonly RecordInput[];
   baseOffset?: number;
   leaderEpoch?: number;
   compression?: Compression;
-  /** Timestamp (ms) of the records that have none themselves. */
+  /** Default timestamp (ms) of the records. */
   timestamp?: number;
   timestampType?: TimestampType;
   /** The header's max timestamp; the largest of the records' when absent. */
@@ -278,7 +278,7 @@ export interface BatchInput {
   hasDeleteHorizon?: boolean;
 }
 
-/** Builds a whole magic-2 batch with a right CRC. */
+/** Builds a complete magic-2 batch, including its CRC. */
 export function buildBatch(input: BatchInput): Uint8Array {
   const { records, timestamp = NO_TIMESTAMP } = input;
   const writer = new RecordsWriter(input.baseTimestamp);
@@ -286,7 +286,7 @@ export function buildBatch(input: BatchInput): Uint8Array {
   return batchAround(writer, input);
 }
 
-/** The batch of what was written, with `input` for all that the records do not say. */
+/** Wraps encoded records in a batch. `input` supplies the remaining header fields. */
 export function batchAround(records: RecordsWriter, input: Omit<BatchInput, "records"> = {}): Uint8Array {
   const compression = input.compression ?? Compression.none;
   const payload = compress(compression, records.written());
@@ -313,12 +313,12 @@ function toBytes(text: Uint8Array | string | null | undefined): Uint8Array | nul
   return typeof text === "string" ? utf8Bytes.encode(text) : text ?? null;
 }
 
-/** Writes records one behind the other, as a batch holds them before they are packed. */
+/** Encodes records in sequence, as the uncompressed payload of a batch. */
 export class RecordsWriter {
   count = 0;
-  /** Of the last record. */
+  /** Offset delta of the last record. */
   lastOffsetDelta = 0;
-  /** The largest of all, ms. */
+  /** Largest record timestamp, in ms. */
   maxTimestamp = NO_TIMESTAMP;
   #bytes = new Uint8Array(256);
   #length = 0;
@@ -326,7 +326,7 @@ export class RecordsWriter {
   /** @param baseTimestamp ms; the first record's when absent */
   constructor(public baseTimestamp: number | null = null) {}
 
-  /** Adds a record of that time, ms; `record.timestamp` is not looked at. */
+  /** Adds a record with `timestamp` (ms). `record.timestamp` is ignored. */
   add(record: RecordInput, timestamp: number): void {
     const timestampDelta = timestamp - (this.baseTimestamp ??= timestamp);
     const offsetDelta = record.offsetDelta ?? this.count;
@@ -354,7 +354,7 @@ export class RecordsWriter {
     this.maxTimestamp = Math.max(this.maxTimestamp, timestamp);
   }
 
-  /** All of them; good until the next is added. */
+  /** Returns the encoded records. Valid until the next {@link add}. */
   written(): Uint8Array {
     return this.#bytes.subarray(0, this.#length);
   }

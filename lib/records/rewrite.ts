@@ -1,10 +1,9 @@
 /**
- * Batches made from stored or produced ones: with fewer records (compaction) or another compression
- * (`compression.type`).
+ * Rewrites batches with fewer records (compaction) or another codec (`compression.type`).
  *
- * Invariant: a rewritten batch keeps base offset, last offset delta, leader epoch, producer id, epoch and sequence, and
- * each record kept has its offset, time and bytes; records count, max timestamp, length and CRC are right for what it
- * holds. So offsets never change and producers' state can be rebuilt from what compaction left.
+ * Invariant: a rewritten batch keeps its base offset, last offset delta, leader epoch, and producer id, epoch and
+ * sequence. Retained records keep their offset, timestamp and content. Record count, max timestamp, length and CRC are
+ * updated. Offsets therefore never change, and producer state can be rebuilt from a compacted log.
  */
 import {
   baseTimestamp,
@@ -28,18 +27,18 @@ import { openRecords, type RecordCursor } from "./record.ts";
 import { bytesFrom } from "./scratch.ts";
 import { varlongSize, writeVarint, writeVarlong } from "./varint.ts";
 
-/** Time (ms) from which compaction may drop the batch's delete marks (KIP-534), or null where none was set. */
+/** Returns the time (ms) from which compaction may drop the batch's tombstones (KIP-534), or null if not set. */
 export function deleteHorizonOf(bytes: Uint8Array, start = 0): number | null {
   return hasDeleteHorizon(bytes, start) ? baseTimestamp(bytes, start) : null;
 }
 
-/** How {@link recompressBatch} packs; the codec's own level where none is said. */
+/** Target codec of {@link recompressBatch}. Without `level`, the codec's default applies. */
 export interface Recompression {
   readonly codec: Compression;
   readonly level?: number;
 }
 
-/** The batch at `start` with its records packed in another way; a copy even where nothing changes. */
+/** Recompresses the batch at `start`. Returns a copy even if the codec is unchanged. */
 export function recompressBatch(
   bytes: Uint8Array,
   start: number,
@@ -62,13 +61,13 @@ export function recompressBatch(
 export interface FilterOptions {
   /** Sets the batch's delete horizon (ms); left as it is when absent. */
   deleteHorizonMs?: number;
-  /** Where the batch is open already, in front of its first record. The result may lie in the cursor's scratch memory. */
+  /** A cursor already open on the batch, before its first record. Its scratch memory may back the result. */
   records?: RecordCursor;
 }
 
 /**
- * The batch at `start` with those records only that `keep` is true for. The result may hold no records at all: it then
- * keeps the batch's range. `keep` sees the cursor at each record and must not move it.
+ * Returns the batch at `start` with only the records for which `keep` is true. The offset range is preserved even if no
+ * record remains. `keep` must not move the cursor.
  */
 export function filterBatch(
   bytes: Uint8Array,
@@ -83,7 +82,7 @@ export function filterBatch(
   const isMoved = deleteHorizonMs !== baseTimestamp;
   const kept = bytesFrom(scratch, cursor.bytes.length * (isMoved ? MOST_GROWTH : 1));
   let length = 0;
-  // What stays as it is: neighbours are copied in one piece.
+  // Pending run of adjacent unchanged records, copied in one step.
   let [from, to] = [0, 0];
   let newest = NO_TIMESTAMP;
   let count = 0;
@@ -117,8 +116,8 @@ export function filterBatch(
 }
 
 /**
- * The batch at `start` without any record, whatever those are. It keeps the batch's range, its producer's sequence, and
- * its max timestamp: by that retention judges how old it is.
+ * Returns the batch at `start` with all records removed, without reading them. Keeps the offset range, the producer
+ * sequence, and the max timestamp, from which retention computes its age.
  */
 export function emptyBatch(bytes: Uint8Array, start = 0): Uint8Array {
   const batch = withPayload(bytes, start, new Uint8Array(0), Compression.none);
@@ -129,10 +128,10 @@ export function emptyBatch(bytes: Uint8Array, start = 0): Uint8Array {
   return batch;
 }
 
-/** By how much a record can grow with another timestamp delta: it has at least 7 bytes, and at most 13 are added. */
+/** Largest factor by which a new timestamp delta grows a record: it has at least 7 bytes and gains at most 13. */
 const MOST_GROWTH = 3;
 
-/** Writes the record at `at` with its time relative to `base`; returns the position after it. */
+/** Writes the record at `at` with its timestamp relative to `base`. Returns the position after it. */
 function writeMoved(cursor: RecordCursor, base: number, into: Uint8Array, at: number): number {
   const delta = cursor.baseTimestamp + cursor.timestampDelta - base;
   const rest = cursor.bytes.subarray(cursor.afterTimestamp, cursor.end);
@@ -143,7 +142,7 @@ function writeMoved(cursor: RecordCursor, base: number, into: Uint8Array, at: nu
   return at + rest.length;
 }
 
-/** The batch with other records, in `batch`, which has the room for them; its CRC is still to be sealed. */
+/** Copies the header and a new payload into `batch`, which must fit them exactly. The caller must update the CRC. */
 function withPayload(
   bytes: Uint8Array,
   start: number,

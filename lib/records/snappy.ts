@@ -1,14 +1,14 @@
 /**
- * Snappy as Kafka's clients send it: Java's wrap it in the block framing of snappy-java ("xerial"), some others send
- * one raw block. Written in the framing, read in both:
+ * Snappy as used by Kafka clients. Java clients use the block framing of snappy-java ("xerial"); some others send one
+ * raw block. The decoder accepts both, and the encoder writes the framing:
  *
  *     82 "SNAPPY" 00, version int32, lowest compatible version int32, { length int32, raw block } …
  *
- * Packing is npm's snappyjs. Unpacking is ours, because that package's decoder trusts its input: a literal of negative
- * length sends it into an endless loop, and it takes a block for good that unpacks to less than it claims.
+ * Compression uses npm's snappyjs. Its decoder is not used because it trusts its input: it loops forever on a literal
+ * of negative length, and accepts a block that decompresses to less than its declared size.
  *
- * A raw block cannot unpack to more than 22 times its size (a copy of 64 bytes takes three), so the claimed size is
- * checked against that before any memory is taken.
+ * A raw block expands at most 22 times (a 64-byte copy takes three bytes). The declared size is checked against this
+ * bound before allocating.
  */
 import { compress as compressBlock } from "snappyjs";
 import { readInt32, writeInt32 } from "./batch.ts";
@@ -17,12 +17,12 @@ import { bytesFrom, type Scratch } from "./scratch.ts";
 
 const MAGIC_HEADER = Uint8Array.of(0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0x00);
 const FRAMING_HEADER_BYTES = 16;
-/** Bytes that go into one block, as snappy-java cuts them. */
+/** Uncompressed block size, as in snappy-java. */
 const BLOCK_BYTES = 32 * 1024;
-/** Bound of unpacked to packed size: a copy of 64 bytes takes 3. */
+/** Maximum compression ratio: a 64-byte copy takes 3 bytes. */
 const MAX_RATIO = 22;
 
-/** Packs `bytes` into the framing of snappy-java. */
+/** Compresses `bytes` with snappy-java framing. */
 export function snappyCompress(bytes: Uint8Array): Uint8Array {
   const blocks: Uint8Array[] = [];
   let size = FRAMING_HEADER_BYTES;
@@ -44,7 +44,7 @@ export function snappyCompress(bytes: Uint8Array): Uint8Array {
   return packed;
 }
 
-/** Unpacks framed or raw snappy to at most `maxBytes`. */
+/** Decompresses framed or raw snappy to at most `maxBytes`. */
 export function snappyDecompress(bytes: Uint8Array, maxBytes: number, scratch?: Scratch): Uint8Array | RecordsFault {
   const blocks = isFramed(bytes, 0) ? framedBlocks(bytes) : [bytes];
   if (blocks instanceof RecordsFault) return blocks;
@@ -69,7 +69,7 @@ function isFramed(bytes: Uint8Array, at: number): boolean {
   return bytes.length - at >= FRAMING_HEADER_BYTES && MAGIC_HEADER.every((byte, index) => bytes[at + index] === byte);
 }
 
-/** The raw blocks of framed data; a header may stand again where streams were joined. */
+/** Splits framed data into raw blocks. The header may repeat if streams were concatenated. */
 function framedBlocks(bytes: Uint8Array): Uint8Array[] | RecordsFault {
   const blocks: Uint8Array[] = [];
   let at = FRAMING_HEADER_BYTES;
@@ -78,7 +78,7 @@ function framedBlocks(bytes: Uint8Array): Uint8Array[] | RecordsFault {
       at += FRAMING_HEADER_BYTES;
       continue;
     }
-    if (bytes.length - at < 4) return malformed("snappy", "cut block length");
+    if (bytes.length - at < 4) return malformed("snappy", "truncated block length");
     const length = readInt32(bytes, at);
     if (length <= 0 || length > bytes.length - at - 4) return malformed("snappy", "block exceeds its frame");
     blocks.push(bytes.subarray(at + 4, at + 4 + length));
@@ -87,7 +87,7 @@ function framedBlocks(bytes: Uint8Array): Uint8Array[] | RecordsFault {
   return blocks;
 }
 
-/** The unpacked size that a raw block states (an unsigned varint of 32 bits), or −1. */
+/** Returns the declared uncompressed size of a raw block (an unsigned 32-bit varint), or −1. */
 function claimedBytes(block: Uint8Array): number {
   let value = 0;
   for (let at = 0; at < 5 && at < block.length; at++) {
@@ -97,7 +97,7 @@ function claimedBytes(block: Uint8Array): number {
   return -1;
 }
 
-/** Unpacks one raw block into exactly `output[start, end)`; false where the block is broken. */
+/** Decompresses one raw block into exactly `output[start, end)`. Returns false if it is malformed. */
 function decompressBlock(block: Uint8Array, output: Uint8Array, start: number, end: number): boolean {
   const inputEnd = block.length;
   let at = 0;

@@ -1,6 +1,6 @@
 /**
- * Finding a record by time inside one batch, for ListOffsets: the time indexes of a segment lead to the batch, the
- * answer is the record's own offset and time.
+ * Finds a record by timestamp within one batch, for ListOffsets. The time index only leads to the batch, but the
+ * response needs the record's own offset and timestamp.
  */
 import { MAX_UNPACKED_BYTES } from "./compression.ts";
 import { RecordsFault } from "./fault.ts";
@@ -13,15 +13,15 @@ export interface TimedOffset {
   timestamp: number;
 }
 
-/** What is looked for in one batch. */
+/** A timestamp search within one batch. */
 export interface TimeQuery {
-  /** The first record (in offset order) that is as old as this or newer, ms; null for the first of the newest. */
+  /** Finds the first record at or after this timestamp (ms). Null finds the first with the largest timestamp. */
   readonly timestampMs: number | null;
-  /** Records before this offset do not count: a log may start inside a batch. */
+  /** Records before this offset are ignored: the log start offset may fall inside a batch. */
   readonly fromOffset: number;
 }
 
-/** The record of `batch` that is asked for, or null when there is none. */
+/** Returns the record of `batch` that matches the query, or null. */
 export function findByTime(
   batch: Uint8Array,
   { timestampMs, fromOffset }: TimeQuery,

@@ -1,13 +1,14 @@
 /**
- * Whether what a producer sent may be appended (Produce v3 and later): exactly one batch of magic 2 that is whole,
- * consistent and checksummed, and that fits the topic's rules.
+ * Validates produced records (Produce v3 and later). They must be exactly one complete, consistent magic-2 batch with a
+ * valid CRC that satisfies the topic's rules.
  *
- * Only the header is looked at and the CRC computed, nothing is unpacked. Kafka also unpacks compressed batches and checks each
- * record; here a client that lies about the inside of its batch deceives its own readers only. Records are read in two
- * cases: the topic is compacted (each record needs a key), or a timestamp limit is broken or cannot be judged from the
- * header (`message.timestamp.before.max.ms`: the header does not hold the smallest timestamp).
+ * Normally only the header and CRC are checked. Kafka also decompresses batches and checks each record; here, a batch
+ * whose contents contradict its header affects only its consumers. Records are read in two cases:
+ * - The topic is compacted, so each record needs a key.
+ * - A timestamp limit is violated or cannot be checked from the header (`message.timestamp.before.max.ms`: the header
+ *   lacks the smallest timestamp).
  *
- * Kafka refuses a base offset other than 0; here it is overwritten by the append like any other.
+ * Kafka rejects a base offset other than 0; here the append overwrites it.
  */
 import { ErrorCode } from "../errors.ts";
 import {
@@ -38,16 +39,16 @@ import { openRecords, type RecordCursor } from "./record.ts";
 
 /** First Produce version that may carry zstd (KIP-110). */
 const ZSTD_SINCE_PRODUCE_VERSION = 7;
-/** Smallest entry of any message format: what Kafka calls corrupt below it. */
+/** Minimum entry size in any message format. Kafka treats smaller entries as corrupt. */
 const MIN_ENTRY_BYTES = 14;
 
 /** A record without key, value and headers: seven fields of a byte each. */
 const MIN_RECORD_BYTES = 7;
 
-/** Records named in one refusal at most, so that a batch of bad records does not blow up the reply. */
+/** Maximum record errors reported per batch, to bound the response size. */
 const MAX_RECORD_ERRORS = 1000;
 
-/** What the topic, the request and the moment ask of a batch. */
+/** Inputs to validation: topic settings, request version and current time. */
 export interface ProduceRules {
   /** Version of the Produce request. */
   apiVersion: number;
@@ -57,7 +58,7 @@ export interface ProduceRules {
   nowMs: number;
   /** `max.message.bytes`: the largest batch in bytes, inclusive. */
   maxMessageBytes: number;
-  /** `message.timestamp.type`; append time takes no notice of what the producer wrote. */
+  /** `message.timestamp.type`. Log append time ignores the producer's timestamps. */
   timestampType: TimestampType;
   /** `message.timestamp.before.max.ms`; Infinity (or Long.MAX) for no limit. */
   timestampBeforeMaxMs: number;
@@ -67,28 +68,28 @@ export interface ProduceRules {
   requiresKeys: boolean;
 }
 
-/** A refused record: its index in the batch and why (Produce v8 and later tell the client). */
+/** A rejected record's index in the batch and the reason. Returned to the client since Produce v8. */
 export interface RecordError {
   batchIndex: number;
   message: string;
 }
 
-/** The batch may not be appended. `message` and `recordErrors` go into the reply from v8 on. */
+/** A rejected batch. The response includes `message` and `recordErrors` since v8. */
 export interface RefusedRecords {
   kind: "refused";
   errorCode: ErrorCode;
   message: string;
   recordErrors: RecordError[];
-  /** Whether its records unpack to more than was allowed: a higher limit may let it pass. */
+  /** Whether the decompression limit was exceeded, so a retry with a higher limit may succeed. */
   isTooLarge?: boolean;
 }
 
-/** Outcome of {@link validateProduced}; `batch` is the one batch without whatever lay behind it. */
+/** Outcome of {@link validateProduced}. `batch` excludes any trailing bytes. */
 export type ProducedOutcome = { kind: "valid"; batch: Uint8Array } | RefusedRecords;
 
 /**
- * Checks the records of one partition of a Produce request. Never throws, whatever the bytes. Where they have to be read they
- * may unpack to `maxUnpackedBytes`.
+ * Validates one partition's records from a Produce request. Never throws. `maxUnpackedBytes` applies if records must be
+ * decompressed.
  */
 export function validateProduced(
   records: Uint8Array | null,
@@ -110,12 +111,12 @@ export function validateProduced(
   return checkRecords(batch, rules, maxUnpackedBytes) ?? { kind: "valid", batch };
 }
 
-/** A refusal without a list of records. */
+/** Returns a refusal without record errors. */
 export function refused(errorCode: ErrorCode, message: string): RefusedRecords {
   return { kind: "refused", errorCode, message, recordErrors: [] };
 }
 
-/** The refusal of a batch whose records cannot be read. */
+/** Returns the refusal for a batch whose records cannot be read. */
 export function refusedBy({ errorCode, message, isTooLarge }: RecordsFault): RefusedRecords {
   return { ...refused(errorCode, message), isTooLarge };
 }
@@ -124,7 +125,7 @@ function request(rules: ProduceRules): string {
   return `Produce requests with version ${rules.apiVersion}`;
 }
 
-/** Magic, lengths, and that no second batch follows. */
+/** Checks the magic, the lengths, and that no second batch follows. */
 function checkEnvelope(records: Uint8Array, rules: ProduceRules): RefusedRecords | null {
   const size = sizeInBytes(records);
   if (size < MIN_ENTRY_BYTES || magic(records) < 0 || magic(records) > MAGIC) {
@@ -218,7 +219,7 @@ function checkProducer(batch: Uint8Array): RefusedRecords | null {
   return null;
 }
 
-/** The rules about single records: keys of compacted topics, and timestamps. */
+/** Checks the per-record rules: keys in compacted topics, and timestamps. */
 function checkRecords(batch: Uint8Array, rules: ProduceRules, maxUnpackedBytes: number): RefusedRecords | null {
   const limits = timestampLimits(rules);
   const newest = maxTimestamp(batch);
@@ -257,7 +258,7 @@ interface FoundErrors {
   hasTimestampError: boolean;
 }
 
-/** Limits at or beyond 2⁵³ (Kafka's defaults reach Long.MAX) are none. */
+/** Returns the allowed timestamp range. Settings of 2⁵³−1 or more (such as Kafka's Long.MAX) mean no limit. */
 function timestampLimits(rules: ProduceRules): TimestampLimits {
   if (rules.timestampType === "logAppendTime") return { earliest: -Infinity, latest: Infinity };
   const { nowMs, timestampBeforeMaxMs: before, timestampAfterMaxMs: after } = rules;

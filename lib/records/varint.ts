@@ -2,13 +2,13 @@
  * Zigzag varints as records use them (Protocol Buffers' sint32/sint64): little-endian groups of 7 bits.
  */
 
-/** Bytes that `value` (int32) takes as a varint. */
+/** Returns the size of `value` (int32) as a varint. */
 export function varintSize(value: number): number {
   const zigzag = ((value << 1) ^ (value >> 31)) >>> 0;
   return zigzag < 0x80 ? 1 : zigzag < 0x4000 ? 2 : zigzag < 0x20_0000 ? 3 : zigzag < 0x1000_0000 ? 4 : 5;
 }
 
-/** Bytes that `value` (an integer of at most 53 bits) takes as a varlong. */
+/** Returns the size of `value` (an integer of at most 53 bits) as a varlong. */
 export function varlongSize(value: number): number {
   let zigzag = value < 0 ? -2 * value - 1 : 2 * value;
   let size = 1;
@@ -33,13 +33,13 @@ export function writeVarlong(bytes: Uint8Array, at: number, value: number): numb
 }
 
 /**
- * Reads varints from a stretch of bytes. Reading past the end, or a varint that is too long, marks the reader `bad` once
- * and yields zeros from then on; whoever uses it asks at the end.
+ * Reads varints from a byte range. A read past the end, or of an overlong varint, returns 0 and sets `bad`. The flag
+ * stays set, so the caller can check it once at the end.
  */
 export class VarintReader {
   /** Position of the next byte to read. */
   at: number;
-  /** Whether anything read so far was not there. */
+  /** Whether any read has failed. */
   bad = false;
 
   constructor(readonly bytes: Uint8Array, start = 0, readonly end = bytes.length) {
@@ -80,7 +80,7 @@ export class VarintReader {
     return 0;
   }
 
-  /** Steps over `length` bytes; none for a negative length, which stands for null. */
+  /** Skips `length` bytes. A negative length means null and skips nothing. */
   skip(length: number): void {
     if (length <= 0) return;
     if (length > this.end - this.at) this.bad = true;

@@ -20,7 +20,7 @@ function word(bytes: Uint8Array, at: number): number {
   return bytes[at] | (bytes[at + 1] << 8) | (bytes[at + 2] << 16) | (bytes[at + 3] << 24);
 }
 
-/** xxHash32 of `bytes[start, end)` as an unsigned 32-bit number. */
+/** Returns the xxHash32 of `bytes[start, end)` as a uint32. */
 export function xxhash32(bytes: Uint8Array, start = 0, end = bytes.length): number {
   let at = start;
   let hash = PRIME_5;

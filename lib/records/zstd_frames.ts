@@ -1,14 +1,14 @@
 /**
- * Where the frames of zstd data begin and end (RFC 8878, section 3), without decoding them.
+ * Finds the frame boundaries in zstd data (RFC 8878, section 3) without decoding it.
  *
- *     magic FD2FB528, descriptor, [window], [dictionary id], [content size], { block header 3 bytes, block } …, [checksum]
+ *     magic FD2FB528, descriptor, [window], [dictionary id], [content size], { 3-byte header, block } …, [checksum]
  *
- * The runtime's decoder stops after the first frame and gives no error for a frame that is cut; Kafka's clients may
+ * The runtime's decoder stops after the first frame and reports no error for a truncated frame; Kafka's clients may
  * flush several frames into one batch. All numbers are little-endian.
  */
 import { malformed, type RecordsFault } from "./fault.ts";
 
-/** One frame, and the size it says it unpacks to (null where it does not say). */
+/** One frame and its declared decompressed size (null if not declared). */
 export interface ZstdFrame {
   bytes: Uint8Array;
   contentBytes: number | null;
@@ -23,12 +23,12 @@ const RLE_BLOCK = 1;
 const RESERVED_BLOCK = 3;
 const CHECKSUM_BYTES = 4;
 
-/** The frames of `bytes` in order, skippable ones left out; a fault where they do not end with the bytes. */
+/** Returns the frames of `bytes` in order, except skippable ones, or a fault if any is truncated or malformed. */
 export function zstdFrames(bytes: Uint8Array): ZstdFrame[] | RecordsFault {
   const frames: ZstdFrame[] = [];
   let at = 0;
   while (at < bytes.length) {
-    if (bytes.length - at < 8) return malformed("zstd", "cut frame");
+    if (bytes.length - at < 8) return malformed("zstd", "truncated frame");
     const magic = little(bytes, at, 4);
     if (magic - (magic % 16) === SKIPPABLE_MAGIC) {
       at += 8 + little(bytes, at + 4, 4);
@@ -40,15 +40,15 @@ export function zstdFrames(bytes: Uint8Array): ZstdFrame[] | RecordsFault {
     const sizeBytes = isSingleSegment && descriptor < 0x40 ? 1 : CONTENT_SIZE_BYTES[descriptor >>> 6];
     const sizeAt = at + 5 + (isSingleSegment ? 0 : 1) + DICTIONARY_ID_BYTES[descriptor & 3];
     const end = blocksEnd(bytes, sizeAt + sizeBytes, (descriptor & 4) === 0 ? 0 : CHECKSUM_BYTES);
-    if (end < 0) return malformed("zstd", "cut or broken frame");
+    if (end < 0) return malformed("zstd", "truncated or broken frame");
     const contentBytes = sizeBytes === 0 ? null : little(bytes, sizeAt, sizeBytes) + (sizeBytes === 2 ? 256 : 0);
     frames.push({ bytes: bytes.subarray(at, end), contentBytes });
     at = end;
   }
-  return at > bytes.length ? malformed("zstd", "cut skippable frame") : frames;
+  return at > bytes.length ? malformed("zstd", "truncated skippable frame") : frames;
 }
 
-/** Position after the last block and the checksum, or −1 where the bytes end before. */
+/** Returns the position after the last block and the checksum, or −1 if the frame is truncated or malformed. */
 function blocksEnd(bytes: Uint8Array, at: number, checksumBytes: number): number {
   while (at + BLOCK_HEADER_BYTES <= bytes.length) {
     const header = little(bytes, at, BLOCK_HEADER_BYTES);

@@ -1,17 +1,17 @@
 /**
- * Which names a topic may have. Kafka's rules: 1 to 249 of the characters a–z, A–Z, 0–9, `.`, `_` and `-`, but not `.`
- * or `..`; two topics whose names differ only in `.` against `_` cannot both exist, because their metrics would collide.
- * Names of folders that kaas keeps beside the topics are refused too.
+ * Topic name validation. Kafka's rules: 1 to 249 characters from a–z, A–Z, 0–9, `.`, `_` and `-`, but not `.` or `..`.
+ * Names that differ only in `.` versus `_` cannot coexist, because their metrics would collide. The names of kaas's own
+ * folders are also rejected.
  */
 
-/** Longest topic name, in characters (all of one byte). */
+/** Longest topic name, in ASCII characters. */
 export const MAX_TOPIC_NAME_LENGTH = 249;
 
-/** Folders of the cluster, of deleted topics and of topics in the making. */
+/** Folders for cluster state, deleted topics and topics being created. */
 const RESERVED = /^(__cluster|\.deleted|\.new-.*)$/;
 const INTERNAL: ReadonlySet<string> = new Set(["__consumer_offsets", "__transaction_state", "__share_group_state"]);
 
-/** Why this cannot be a topic's name, or `null` if it can. */
+/** Returns why the name is invalid, or `null` if it is valid. */
 export function topicNameProblem(name: string): string | null {
   if (name === "") return "the topic name is empty";
   if (name === "." || name === "..") return `"${name}" is not a topic name`;
@@ -25,12 +25,12 @@ export function topicNameProblem(name: string): string | null {
   return null;
 }
 
-/** Names with the same key collide. */
+/** Returns a key that is equal for colliding names. */
 export function collisionKey(name: string): string {
   return name.replaceAll(".", "_");
 }
 
-/** Whether Kafka hides topics of this name from subscriptions by pattern. */
+/** Returns whether Kafka hides this topic from pattern subscriptions. */
 export function isInternalTopic(name: string): boolean {
   return INTERNAL.has(name);
 }

@@ -1,18 +1,18 @@
 /**
- * What becomes of one transactional id: who may produce under it, what its transaction covers, and how that ends. Pure:
- * no time, no disk, no waiting; the coordinator saves and carries out what changes here.
+ * The state of one transactional id: its producer, and the partitions and outcome of its transaction. Pure: no clock,
+ * no I/O, no waiting. The coordinator saves the changes and writes the markers.
  *
  *     Empty ──add──▶ Ongoing ──end──▶ PrepareCommit ──complete──▶ CompleteCommit ──add──▶ Ongoing …
  *                       └──end, fence──▶ PrepareAbort ──complete──▶ CompleteAbort
  *
  * Invariants:
- * - once a transaction is prepared its outcome never changes;
- * - epochs of one producer id only rise; where they are used up a new id begins at 0;
- * - nobody but the holder of the present id and epoch changes anything. The holder of the last one is recognised as long
- *   as nobody else has come in between, so that a repeated request gets the answer that was lost (KIP-360, KIP-890).
+ * - once a transaction is prepared, its outcome never changes;
+ * - the epoch of a producer id only increases; when epochs are exhausted, a new id starts at 0;
+ * - only the current producer id and epoch can change the state. The previous epoch is recognised until another
+ *   producer takes over, so that a retry gets the response that was lost (KIP-360, KIP-890).
  *
- * Both protocols are served side by side. In the second (KIP-890) every end raises the epoch, so that what a producer
- * sent late can be told from its next transaction; in the first the epoch stays until a producer initialises anew.
+ * Both transaction protocols are supported. In protocol 2 (KIP-890) every commit or abort bumps the epoch, so that late
+ * writes cannot become part of the next transaction. In protocol 1 the epoch stays until the next InitProducerId.
  */
 
 import { ErrorCode, unreachable } from "../errors.ts";
@@ -30,7 +30,7 @@ export type TransactionState = (typeof transactionStates)[number];
 /** Which protocol a producer speaks: `transaction.version` 0 and 1, or 2. */
 export type TransactionProtocol = 1 | 2;
 
-/** Who produces. */
+/** A producer id and epoch. */
 export interface ProducerIdentity {
   readonly producerId: number;
   readonly producerEpoch: number;
@@ -38,14 +38,14 @@ export interface ProducerIdentity {
 
 export const NO_PRODUCER: ProducerIdentity = { producerId: -1, producerEpoch: -1 };
 
-/** What can take part in a transaction: a partition, or what the coordinator's surroundings know by such a name. */
+/** A transaction participant: a partition, or a group shard that is addressed like one. */
 export interface TopicPartition {
   readonly topic: string;
   readonly partition: number;
 }
 
 export interface InitRequest {
-  /** What the producer was until now (KIP-360); null where it is a new one. */
+  /** The producer's existing id and epoch (KIP-360); null for a new producer. */
   readonly expected: ProducerIdentity | null;
   readonly timeoutMs: number;
 }
@@ -55,7 +55,7 @@ export interface EndRequest extends ProducerIdentity {
   readonly protocol: TransactionProtocol;
 }
 
-/** What a request did. `needs-producer-id`: nothing yet; it is to be repeated with a new producer id. */
+/** The result of a request. `needs-producer-id`: nothing changed; retry with a new producer id. */
 export type TransitionOutcome =
   | { readonly kind: "refused"; readonly errorCode: ErrorCode }
   | { readonly kind: "unchanged" }
@@ -66,22 +66,22 @@ const UNCHANGED: TransitionOutcome = { kind: "unchanged" };
 const CHANGED: TransitionOutcome = { kind: "changed" };
 const NEEDS_PRODUCER_ID: TransitionOutcome = { kind: "needs-producer-id" };
 
-/** Epochs are int16; the highest one is never told to a producer, so that its last transaction can still be ended. */
+/** Epochs are int16. The maximum is never given to a producer, so that its last transaction can still be ended. */
 export const LAST_EPOCH = 32766;
 
-/** See the file's head. */
+/** The state machine of one transactional id. */
 export class Transaction {
   state: TransactionState = "Empty";
   producerId = -1;
   producerEpoch = -1;
-  /** The id before this one, where the epochs of that were used up; −1 otherwise. */
+  /** The previous id, if its epochs were exhausted; −1 otherwise. */
   previousProducerId = -1;
-  /** The id that the producer has from the end of the prepared transaction on; −1 where it keeps its own. */
+  /** The producer's id once the prepared transaction completes; −1 if it keeps the current one. */
   nextProducerId = -1;
-  /** The epoch before this one, as long as whoever had it is the producer of now; −1 otherwise. */
+  /** The previous epoch, if it belonged to the current producer; −1 otherwise. */
   lastProducerEpoch = -1;
   timeoutMs = 0;
-  /** Wall-clock ms; −1 where no transaction has begun since the producer initialised. */
+  /** Wall-clock ms; −1 if no transaction has started since the producer initialised. */
   startedAtMs = -1;
   /** Wall-clock ms of the last change. */
   updatedAtMs = 0;
@@ -89,18 +89,18 @@ export class Transaction {
 
   constructor(readonly transactionalId: string) {}
 
-  /** Whether the outcome is decided and not carried out yet. */
+  /** Whether the outcome is decided but the transaction is not yet complete. */
   get isPrepared(): boolean {
     return this.state === "PrepareCommit" || this.state === "PrepareAbort";
   }
 
-  /** Who produces under this id once what is prepared has been carried out. */
+  /** The producer id and epoch that apply once any prepared transaction completes. */
   get identity(): ProducerIdentity {
     if (this.nextProducerId >= 0) return { producerId: this.nextProducerId, producerEpoch: 0 };
     return { producerId: this.producerId, producerEpoch: this.producerEpoch };
   }
 
-  /** What takes part. */
+  /** Returns the partitions in the transaction. */
   participants(): TopicPartition[] {
     const places: TopicPartition[] = [];
     for (const [topic, indexes] of this.partitions) {
@@ -110,8 +110,8 @@ export class Transaction {
   }
 
   /**
-   * InitProducerId: makes the caller the one producer. CONCURRENT_TRANSACTIONS while a transaction has to end first; an
-   * ongoing one is then to be aborted by {@link fence}, if {@link mayInit} says so.
+   * Handles InitProducerId: makes the caller the only producer. Fails with CONCURRENT_TRANSACTIONS if a transaction
+   * must end first. The coordinator must abort an ongoing one with {@link fence} if {@link mayInit} is true.
    * @param freshId a new producer id, or null until one is needed
    */
   init(request: InitRequest, freshId: number | null, nowMs: number): TransitionOutcome {
@@ -130,7 +130,7 @@ export class Transaction {
     }
   }
 
-  /** Whether the one that initialises may: a new producer always, an old one unless another came after it. */
+  /** Whether the producer may initialise: a new one always, an existing one unless it has been superseded. */
   mayInit({ expected }: InitRequest): boolean {
     if (expected === null || this.producerId < 0) return true;
     if (this.#isPresent(expected)) return true;
@@ -139,7 +139,7 @@ export class Transaction {
 
   #init({ expected, timeoutMs }: InitRequest, freshId: number | null, nowMs: number): TransitionOutcome {
     const isPresent = expected !== null && this.#isPresent(expected);
-    // The answer to this very request was lost: the producer has what it asked for.
+    // A retry after a lost response: the epoch has already been bumped.
     if (expected !== null && !isPresent && this.#isLast(expected)) return UNCHANGED;
     if (this.producerId < 0 || this.producerEpoch >= LAST_EPOCH) {
       if (freshId === null) return NEEDS_PRODUCER_ID;
@@ -159,8 +159,8 @@ export class Transaction {
   }
 
   /**
-   * AddPartitionsToTxn, AddOffsetsToTxn, and what adds by itself under the second protocol: begins a transaction where
-   * there is none.
+   * Adds partitions, starting a transaction if none is ongoing. Serves AddPartitionsToTxn, AddOffsetsToTxn and the
+   * implicit adds of protocol 2.
    */
   add(producer: ProducerIdentity, places: readonly TopicPartition[], nowMs: number): TransitionOutcome {
     const refusal = this.#refusalFor(producer);
@@ -180,7 +180,7 @@ export class Transaction {
     return CHANGED;
   }
 
-  /** Why a producer may not write to these now; NONE if it may. TRANSACTION_ABORTABLE for what was never added. */
+  /** Returns NONE if the producer may write to these partitions; TRANSACTION_ABORTABLE if one was never added. */
   verify(producer: ProducerIdentity, places: readonly TopicPartition[]): ErrorCode {
     const refusal = this.#refusalFor(producer);
     if (refusal !== ErrorCode.NONE) return refusal;
@@ -189,8 +189,8 @@ export class Transaction {
   }
 
   /**
-   * EndTxn. The same end asked for again is `unchanged` once it is carried out; the other one, and an end of nothing, is
-   * INVALID_TXN_STATE. Under the second protocol aborting nothing raises the epoch all the same.
+   * Handles EndTxn. A retry after completion is `unchanged`. Requesting the opposite outcome, or ending when there is
+   * no transaction, is INVALID_TXN_STATE. In protocol 2, an abort without a transaction succeeds and bumps the epoch.
    * @param freshId a new producer id, or null until one is needed
    */
   end(request: EndRequest, freshId: number | null, nowMs: number): TransitionOutcome {
@@ -205,7 +205,7 @@ export class Transaction {
         return isRepeat ? refused(ErrorCode.PRODUCER_FENCED) : this.#prepare(request, freshId, nowMs);
       case "PrepareCommit":
       case "PrepareAbort": {
-        // Whoever names the epoch that was just decided on means its next transaction, which has to wait for this one.
+        // A request with the bumped epoch belongs to the next transaction, which must wait for this one.
         if (protocol === 2 && !isRepeat) return refused(ErrorCode.CONCURRENT_TRANSACTIONS);
         const isSame = commits === (this.state === "PrepareCommit");
         return refused(isSame ? ErrorCode.CONCURRENT_TRANSACTIONS : ErrorCode.INVALID_TXN_STATE);
@@ -226,8 +226,8 @@ export class Transaction {
   }
 
   /**
-   * Aborts the ongoing transaction against its producer's will, which loses its epoch by that.
-   * @param successor the producer that asks for it where it is the same one: it stays recognised
+   * Aborts the ongoing transaction and fences its producer by bumping the epoch.
+   * @param successor the requesting producer; if it is the current one, its old epoch stays recognised
    */
   fence(successor: ProducerIdentity | null, nowMs: number): void {
     this.lastProducerEpoch = successor !== null && this.#isPresent(successor) ? this.producerEpoch : -1;
@@ -236,7 +236,7 @@ export class Transaction {
     this.updatedAtMs = nowMs;
   }
 
-  /** What was prepared has been carried out everywhere. */
+  /** Completes the prepared transaction after all markers are written. */
   complete(nowMs: number): void {
     this.state = this.state === "PrepareCommit" ? "CompleteCommit" : "CompleteAbort";
     if (this.nextProducerId >= 0) {
@@ -249,7 +249,7 @@ export class Transaction {
     this.updatedAtMs = nowMs;
   }
 
-  /** Whether nothing has happened here for so long that the id may be forgotten. */
+  /** Whether the transactional id has been idle long enough to expire. */
   isExpired(nowMs: number, expirationMs: number): boolean {
     return this.state !== "Ongoing" && !this.isPrepared && nowMs - this.updatedAtMs >= expirationMs;
   }
@@ -283,14 +283,14 @@ export class Transaction {
     return CHANGED;
   }
 
-  /** Whether this end was already asked for, and answered with the epoch of now. */
+  /** Whether this EndTxn is a retry of the one that bumped the epoch. */
   #isRepeatedEnd(producer: ProducerIdentity): boolean {
     return !this.#isPresent(producer) && this.#isLast(producer);
   }
 
   #refusalFor({ producerId, producerEpoch }: ProducerIdentity): ErrorCode {
     if (producerId !== this.producerId) {
-      // Its new id is decided on, and holds from the end of what is prepared on.
+      // The new producer id is valid only once the prepared transaction completes.
       const isNext = producerId === this.nextProducerId && producerId >= 0 && producerEpoch === 0;
       return isNext ? ErrorCode.CONCURRENT_TRANSACTIONS : ErrorCode.INVALID_PRODUCER_ID_MAPPING;
     }
@@ -301,7 +301,7 @@ export class Transaction {
     return producerId === this.producerId && producerEpoch === this.producerEpoch;
   }
 
-  /** Whether this was the producer of now before its epoch was raised, or before its epochs were used up. */
+  /** Whether this is the current producer's identity from before its last epoch bump or id change. */
   #isLast({ producerId, producerEpoch }: ProducerIdentity): boolean {
     if (producerEpoch < 0 || producerEpoch !== this.lastProducerEpoch) return false;
     return producerId === this.producerId

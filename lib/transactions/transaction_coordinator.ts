@@ -1,17 +1,17 @@
 /**
- * The edge of transactions: keeps them, saves each change before it is answered, carries out what was decided, and lets
- * time end what nobody ends.
+ * The entry point for transaction requests. Holds the transactions, saves each change before responding, writes end
+ * markers, and aborts transactions that time out.
  *
  * Invariants:
- * - nothing is answered before it is durable; changes are in the journal in the order in which they happened in memory;
- * - nothing may be written to a place for a transaction before it is durable that the place takes part;
- * - a decision is carried out only when it is durable, and then whatever happens: in every place, durably, before the
- *   transaction counts as complete. What a crash interrupts is done again: a place where it was done is left as it is;
- * - while the state is read every request is refused with COORDINATOR_LOAD_IN_PROGRESS, and once the journal has failed
- *   with COORDINATOR_NOT_AVAILABLE.
+ * - no change is acknowledged before it is durable; the journal has changes in the order they were applied in memory;
+ * - a transaction may write to a partition only once the partition's addition is durable;
+ * - markers are written only once the decision is durable. The transaction completes only when they are durable in
+ *   every partition. After a crash they are sent again, which has no effect on partitions that already have one;
+ * - requests fail with COORDINATOR_LOAD_IN_PROGRESS during loading, and with COORDINATOR_NOT_AVAILABLE once the journal
+ *   has failed.
  *
- * That a transaction is complete needs no durability of its own before the producer is told: whoever reads an older state
- * finds the markers in place, and the producer's next transaction is behind it in the journal.
+ * The completed state need not be durable before the response: a coordinator that loads the prepared state finds the
+ * markers already written, and the producer's next transaction follows the completion in the journal.
  */
 
 import { type Clock, sleep, type Timer } from "../clock.ts";
@@ -29,67 +29,67 @@ import {
 } from "./transaction.ts";
 import { readTransaction, transactionEntry, transactionRemoval } from "./transaction_store.ts";
 
-/** Settings, asked each time they are needed. */
+/** Transaction settings, read on every use. */
 export interface TransactionSettings {
   readonly maxTimeoutMs: number;
-  /** Longest time between two looks for transactions that outlived their timeout. */
+  /** Maximum interval between checks for timed-out transactions. */
   readonly timeoutIntervalMs: number;
   readonly idExpirationMs: number;
   readonly idExpiryIntervalMs: number;
 }
 
-/** Where decisions are carried out. */
+/** The broker services that the coordinator needs. */
 export interface TransactionEnvironment {
-  /** A producer id that nobody has or had; null where none can be had now. */
+  /** Returns a producer id that was never used, or null if none is available now. */
   newProducerId(): Promise<number | null>;
   /**
-   * Ends the transaction in some places; asked again, it changes nothing where it has. Resolves with one code a place: NONE
-   * when that is durable, or the place is no more; with anything else it is tried again.
+   * Writes the end marker to these partitions. Idempotent. Resolves with one code per partition: NONE if the marker is
+   * durable or the partition no longer exists. The coordinator retries on any other code.
    */
   endPlaces(places: readonly TopicPartition[], marker: EndTransactionMarker): Promise<ErrorCode[]>;
 }
 
 export interface TransactionCoordinatorOptions {
   readonly journal: JournalOptions;
-  /** Resolves when the journal's folder is there and nobody else in this process uses it. */
+  /** Resolves when the journal's folder exists and is not otherwise in use in this process. */
   readonly ready?: Promise<void>;
   readonly clock: Clock;
-  readonly surroundings: TransactionEnvironment;
+  readonly environment: TransactionEnvironment;
   settings(): TransactionSettings;
-  /** Called when the state cannot be read, an entry of it makes no sense, or a decision cannot be carried out yet. */
+  /** Called when the state cannot be loaded, an entry is invalid, or marker writes keep failing. */
   onProblem(problem: string, error: unknown): void;
 }
 
-/** An answer that carries the producer's present id and epoch. */
+/** A response with the producer's current id and epoch. */
 export interface IdentityReply extends ProducerIdentity {
   readonly errorCode: ErrorCode;
 }
 
 interface TransactionEntry {
   readonly transaction: Transaction;
-  /** The last saving that is under way; never rejects: the code says how it ended. */
+  /** The latest save, while it is in flight. Resolves with an error code and never rejects. */
   saving: Promise<ErrorCode> | null;
-  /** What takes part, but not durably yet. */
+  /** Partitions whose addition is not yet durable. */
   readonly unsaved: Set<string>;
-  /** Set while a decision is carried out. */
+  /** Set while markers are being written. */
   finishing: Promise<void> | null;
-  /** When the ongoing transaction is aborted, on the monotonic clock. */
+  /** When the ongoing transaction times out, in monotonic ms. */
   deadlineMs: number;
 }
 
-/** How long a producer waits to be told that its transaction has ended, which is certain once that is decided. */
-const END_PATIENCE_MS = 1000;
-/** Time until a decision that could not be carried out is tried again: at first, and at most. */
+/** How long EndTxn waits for the markers. It then succeeds anyway, because the outcome is final. */
+const END_TIMEOUT_MS = 1000;
+/** Initial and maximum backoff for retrying marker writes. */
 const RETRY_MS = 50;
 const MAX_RETRY_MS = 2000;
-/** At this pause between two tries it is told that something is wrong: a partition that moves has long been back. */
-const TOLD_RETRY_MS = 16 * RETRY_MS;
-/** Shortest time between two looks for transactions that outlived their timeout. */
+/** A problem is reported when the backoff reaches this value. A normal partition move finishes well before. */
+const REPORTED_RETRY_MS = 16 * RETRY_MS;
+/** Minimum interval between checks for timed-out transactions. */
 const MIN_LOOK_MS = 20;
-/** No timer takes a longer delay. */
+/** The longest delay that timers support. */
 const MAX_DELAY_MS = 2 ** 31 - 1;
 
-/** See the file's head. */
+/** The transaction coordinator of one shard. */
 export class TransactionCoordinator {
   readonly #options: Omit<TransactionCoordinatorOptions, "journal">;
   readonly #coordinatorEpoch: number;
@@ -100,12 +100,12 @@ export class TransactionCoordinator {
   #timeoutTimer: Timer | null = null;
   #nextLookMs = Infinity;
   #expiryTimer: Timer | null = null;
-  /** Resolves when the state has been read, or could not be. */
+  /** Resolves when loading has finished or failed. */
   readonly loaded: Promise<void>;
 
-  /** Begins to read the state. */
+  /** Starts loading the state. */
   constructor(options: TransactionCoordinatorOptions);
-  /** Without a journal it keeps nothing: every request is refused with NOT_COORDINATOR. */
+  /** Without a journal, rejects every request with NOT_COORDINATOR. */
   constructor(options: Omit<TransactionCoordinatorOptions, "journal">);
   constructor(options: Omit<TransactionCoordinatorOptions, "journal"> & Partial<TransactionCoordinatorOptions>) {
     this.#options = options;
@@ -120,7 +120,7 @@ export class TransactionCoordinator {
     return this.#journal?.failure == null ? ErrorCode.NONE : ErrorCode.COORDINATOR_NOT_AVAILABLE;
   }
 
-  /** Saves what was changed, and serves no more. What is being carried out is finished by whoever comes next. */
+  /** Flushes changes and stops serving. The shard's next owner completes any prepared transactions. */
   async stop(): Promise<void> {
     await this.loaded;
     this.#refusal = ErrorCode.NOT_COORDINATOR;
@@ -131,7 +131,7 @@ export class TransactionCoordinator {
     await this.#journal?.close();
   }
 
-  /** InitProducerId for a transactional id. */
+  /** Handles InitProducerId for a transactional id. */
   async init(transactionalId: string, request: InitRequest): Promise<IdentityReply> {
     const { maxTimeoutMs } = this.#options.settings();
     const isInvalid = request.timeoutMs <= 0 || request.timeoutMs > maxTimeoutMs;
@@ -153,7 +153,7 @@ export class TransactionCoordinator {
     const kept = this.#kept.get(transactionalId);
     if (typeof outcome === "number") return refusedIdentity(outcome);
     if (outcome.kind === "refused" || kept === undefined) {
-      // An abort that was begun here is certain before anybody builds on it.
+      // An abort started here must be durable before the response is sent.
       const saved = await kept?.saving ?? ErrorCode.NONE;
       return refusedIdentity(outcome.kind === "refused" ? saved || outcome.errorCode : saved);
     }
@@ -162,8 +162,8 @@ export class TransactionCoordinator {
   }
 
   /**
-   * Takes places into the producer's transaction, and begins one if need be. Resolves when that is durable; at once where
-   * it is already.
+   * Adds partitions to the producer's transaction, starting one if necessary. Resolves once that is durable; returns
+   * synchronously if it already is.
    */
   add(
     transactionalId: string,
@@ -183,7 +183,7 @@ export class TransactionCoordinator {
     return this.#saveAdded(kept, places);
   }
 
-  /** Why nothing may be written for the transaction to these now; NONE if it may. */
+  /** Returns NONE if the transaction may write to these partitions now, or else the error. */
   verify(transactionalId: string, producer: ProducerIdentity, places: readonly TopicPartition[]): ErrorCode {
     const kept = this.#kept.get(transactionalId);
     const refusal = this.#refusalFor(transactionalId, kept);
@@ -194,8 +194,8 @@ export class TransactionCoordinator {
   }
 
   /**
-   * EndTxn. Resolves when the transaction has ended everywhere or, where that takes longer, when it is certain that it
-   * will, with what the producer is from then on.
+   * Handles EndTxn. Resolves with the producer's next id and epoch once all markers are written, or at the latest
+   * {@link END_TIMEOUT_MS} after the decision is durable.
    */
   async end(transactionalId: string, request: EndRequest): Promise<IdentityReply> {
     const known = this.#refusalFor(transactionalId, this.#kept.get(transactionalId));
@@ -227,23 +227,23 @@ export class TransactionCoordinator {
     return await this.#identityReply(kept);
   }
 
-  /** All transactional ids. To be asked only while {@link availability} is NONE. */
+  /** Yields the state of every transactional id. Call only while {@link availability} is NONE. */
   *list(): Iterable<Transaction> {
     for (const { transaction } of this.#kept.values()) yield transaction;
   }
 
-  /** The transaction of an id, or undefined. To be asked only while {@link availability} is NONE. */
+  /** Returns the state of a transactional id, or undefined. Call only while {@link availability} is NONE. */
   describe(transactionalId: string): Transaction | undefined {
     return this.#kept.get(transactionalId)?.transaction;
   }
 
-  /** No transaction reaches into a topic that is no more, nor into the next one of its name. */
+  /** Removes a deleted topic from all transactions, so that they cannot affect a new topic of the same name. */
   async topicDeleted(topic: string): Promise<void> {
     await this.loaded;
     for (const { transaction } of this.#kept.values()) transaction.partitions.delete(topic);
   }
 
-  /** Forgets ids that were not used for long. Resolves when that is durable, or cannot be. */
+  /** Removes expired transactional ids. Resolves when that is durable or has failed. */
   async expire(): Promise<void> {
     if (this.availability !== ErrorCode.NONE || this.#journal === null) return;
     const nowMs = this.#options.clock.wallMs();
@@ -255,7 +255,7 @@ export class TransactionCoordinator {
       this.#kept.delete(id);
       removals.push(transactionRemoval(id));
     }
-    // Who initialises such an id meanwhile is behind its removal in the journal.
+    // A concurrent InitProducerId for such an id is appended after its tombstone.
     await this.#journal.append(removals).catch(() => {});
   }
 
@@ -265,13 +265,13 @@ export class TransactionCoordinator {
     return kept === undefined ? ErrorCode.INVALID_PRODUCER_ID_MAPPING : ErrorCode.NONE;
   }
 
-  /** Does `attempt`, again with a new producer id where it wants one. */
+  /** Runs `attempt`, and retries with a new producer id if it needs one. */
   async #withProducerId(
     attempt: (freshId: number | null) => TransitionOutcome,
   ): Promise<TransitionOutcome | ErrorCode> {
     const outcome = attempt(null);
     if (outcome.kind !== "needs-producer-id") return outcome;
-    const freshId = await this.#options.surroundings.newProducerId();
+    const freshId = await this.#options.environment.newProducerId();
     if (freshId === null) return ErrorCode.COORDINATOR_NOT_AVAILABLE;
     return this.availability || attempt(freshId);
   }
@@ -329,10 +329,10 @@ export class TransactionCoordinator {
     kept.finishing = finishing;
   }
 
-  /** Carries a durable decision out, again and again until all of it is done. */
+  /** Writes the markers once the decision is durable, retrying until all succeed, and completes the transaction. */
   async #carryOut(kept: TransactionEntry): Promise<void> {
     if ((await kept.saving ?? ErrorCode.NONE) !== ErrorCode.NONE) return;
-    const { clock, surroundings, onProblem } = this.#options;
+    const { clock, environment, onProblem } = this.#options;
     const { transaction } = kept;
     const { producerId, producerEpoch, transactionalId } = transaction;
     const commits = transaction.state === "PrepareCommit";
@@ -345,11 +345,11 @@ export class TransactionCoordinator {
     let places = transaction.participants();
     let delayMs = RETRY_MS;
     for (;;) {
-      const codes = places.length === 0 ? [] : await surroundings.endPlaces(places, marker);
+      const codes = places.length === 0 ? [] : await environment.endPlaces(places, marker);
       const problem = codes.find((code) => code !== ErrorCode.NONE);
       if (problem === undefined) break;
-      if (delayMs === TOLD_RETRY_MS && !this.#stopping.signal.aborted) {
-        onProblem(`the transaction of ${transactionalId} cannot be ended everywhere yet`, problem);
+      if (delayMs === REPORTED_RETRY_MS && !this.#stopping.signal.aborted) {
+        onProblem(`failed to write transaction markers for ${transactionalId}; retrying`, problem);
       }
       places = places.filter((_, at) => codes[at] !== ErrorCode.NONE);
       try {
@@ -364,11 +364,11 @@ export class TransactionCoordinator {
     this.#save(kept);
   }
 
-  /** Waits, but not for ever. */
+  /** Waits for `finishing`, for at most {@link END_TIMEOUT_MS}. */
   #patiently(finishing: Promise<void> | null): Promise<void> {
     if (finishing === null) return Promise.resolve();
     return new Promise((resolve) => {
-      const timer = this.#options.clock.schedule(END_PATIENCE_MS, resolve);
+      const timer = this.#options.clock.schedule(END_TIMEOUT_MS, resolve);
       void finishing.finally(() => {
         timer.cancel();
         resolve();
@@ -391,7 +391,7 @@ export class TransactionCoordinator {
       this.#scheduleExpiry();
     } catch (error) {
       this.#refusal = ErrorCode.COORDINATOR_NOT_AVAILABLE;
-      this.#options.onProblem("transactions cannot be served: their state cannot be read", error);
+      this.#options.onProblem("transaction coordinator unavailable: transaction state cannot be read", error);
       options.onFailure?.();
     }
   }
@@ -401,12 +401,12 @@ export class TransactionCoordinator {
       return readTransaction(entry);
     } catch (error) {
       if (!(error instanceof RangeError)) throw error;
-      this.#options.onProblem("an entry of the transactions' state makes no sense and is passed over", error);
+      this.#options.onProblem("skipped an invalid entry in the transaction journal", error);
       return null;
     }
   }
 
-  /** Goes on where the last owner was interrupted. */
+  /** Resumes a transaction that the previous owner left unfinished. */
   #resume(kept: TransactionEntry): void {
     const { transaction } = kept;
     if (transaction.isPrepared) return this.#finish(kept);
@@ -416,7 +416,7 @@ export class TransactionCoordinator {
     kept.deadlineMs = clock.monotonicMs() + Math.max(0, transaction.timeoutMs - elapsedMs);
   }
 
-  /** Sees to it that somebody looks when the transaction has outlived its timeout. */
+  /** Sets the transaction's deadline and ensures that a timeout check runs then. */
   #expect(kept: TransactionEntry, deadlineMs: number): void {
     kept.deadlineMs = deadlineMs;
     if (deadlineMs < this.#nextLookMs) this.#scheduleLook(deadlineMs);

@@ -1,6 +1,6 @@
 /**
- * What of transactions lasts, as journal entries: one per transactional id. Every key and value begins with the number of
- * its layout, so that a later layout can be told apart.
+ * How transactions are stored in the journal: one entry per transactional id. Every key and value starts with a layout
+ * version, so that the format can evolve.
  */
 
 import { FieldReader, FieldWriter } from "../journal/fields.ts";
@@ -8,10 +8,10 @@ import type { JournalEntry } from "../journal/journal.ts";
 import { Transaction, type TransactionState, transactionStates } from "./transaction.ts";
 
 const LAYOUT = 1;
-/** The only kind of entries so far. */
+/** The only entry kind so far. */
 const TRANSACTION = 1;
 
-/** Numbers of states on disk; never to be changed. */
+/** On-disk state numbers. They must never change. */
 const stateNumbers: Readonly<Record<TransactionState, number>> = {
   Empty: 0,
   Ongoing: 1,
@@ -39,8 +39,8 @@ export function transactionRemoval(transactionalId: string): JournalEntry {
 }
 
 /**
- * Reads an entry back; null for one of a layout or kind that is not known here.
- * @throws {RangeError} for cut fields and for a state that there is not
+ * Decodes an entry. Returns null for an unknown layout or kind.
+ * @throws {RangeError} for truncated fields or an unknown state
  */
 export function readTransaction({ key, value }: JournalEntry): Transaction | null {
   const keys = new FieldReader(key);
@@ -49,7 +49,7 @@ export function readTransaction({ key, value }: JournalEntry): Transaction | nul
   const transaction = new Transaction(keys.string() ?? "");
   const number = values.int8();
   const state = transactionStates.find((name) => stateNumbers[name] === number);
-  if (state === undefined) throw new RangeError(`there is no transaction state ${number}`);
+  if (state === undefined) throw new RangeError(`unknown transaction state ${number}`);
   transaction.state = state;
   transaction.producerId = values.int64();
   transaction.producerEpoch = values.int32();

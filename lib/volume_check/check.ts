@@ -1,32 +1,31 @@
 /**
- * What a check of a volume is: a name, what a failure of it would mean, and a run on a folder of its own that ends in a
- * verdict and a sentence.
+ * Types and helpers for volume checks. Each check runs in its own folder and returns a verdict and a finding.
  *
- * A check works through two views of one folder. With two mounts of the volume these are two views in truth. With one
- * they are one path used twice: the system calls of both still race for real, since each asynchronous one runs on a
- * thread of its own, but whatever one machine's cache hides from another stays unseen, and the finding says so.
+ * A check uses two views of one folder. With two mounts the views are independent. With one mount they are the same
+ * path: their system calls still race, since each asynchronous call runs on its own thread, but cache effects between
+ * machines go undetected. The finding notes this.
  *
- * Invariants: a check that ends, in whatever way, has closed its handles and has nothing under way; a failed file
- * operation is a verdict, and only the abort signal and bugs are thrown.
+ * Invariants: however a check ends, its handles are closed and no operation is in flight. A failed file operation
+ * becomes a verdict; only aborts and bugs throw.
  */
 
 import { type Clock, sleep } from "../clock.ts";
 import { type Disk, DiskError } from "../disk/disk.ts";
 
-/** `"fail"`: kaas must not be run there. `"warn"`: it can be, with the drawback that the finding names. */
+/** `"fail"`: kaas must not run on this volume. `"warn"`: it can, with the drawback given in the finding. */
 export type CheckVerdict = "pass" | "warn" | "fail" | "not-tested";
 
-/** How a check ended: what was seen, in a sentence, and in numbers for programs. */
+/** The outcome of a check: a verdict, a one-sentence finding and machine-readable counts. */
 export interface CheckOutcome {
   readonly verdict: CheckVerdict;
   readonly finding: string;
   readonly counts?: Readonly<Record<string, number>>;
 }
 
-/** An outcome with its check's name and meaning; part of the JSON that users read, so keys keep their meaning. */
+/** An outcome with the check's name and meaning. Part of the JSON output, so the keys are stable. */
 export interface CheckResult extends Required<CheckOutcome> {
   readonly name: string;
-  /** What a failure means (or would mean) for kaas. */
+  /** The consequence of a failure for kaas. */
   readonly meaning: string;
 }
 
@@ -37,7 +36,7 @@ export interface View {
   readonly folder: string;
 }
 
-/** What a check is given. */
+/** The inputs of a check. */
 export interface Trial {
   readonly own: View;
   readonly other: View;
@@ -45,10 +44,10 @@ export interface Trial {
   readonly areTwoMounts: boolean;
   readonly clock: Clock;
   readonly signal: AbortSignal;
-  /** How long something may stay unseen through the other view before it counts as never seen, in ms. */
+  /** How long to wait for a change to become visible through the other view, in ms. */
   readonly boundMs: number;
   /**
-   * Whether there is to be another round after `done` ones: always below `least`, then while the check has time.
+   * Reports whether to run another round: always while `done < least`, then until the check's time is up.
    * @throws the abort signal's reason
    */
   hasRound(done: number, least: number): boolean;
@@ -58,13 +57,13 @@ export interface Check {
   /** Also the name of its folder. */
   readonly name: string;
   readonly meaning: string;
-  /** Part of the whole time that it may take; 0 for one that has a fixed amount of work. */
+  /** Fraction of the time budget; 0 for a check with a fixed amount of work. */
   readonly share: number;
   /** May throw {@link DiskError}s, which {@link runCheck} turns into a verdict. */
   run(trial: Trial): Promise<CheckOutcome>;
 }
 
-/** Runs a check; a file operation that it did not expect to fail is a failure of the check. @throws the abort reason */
+/** Runs a check. An unexpected disk error fails the check. @throws the abort reason */
 export async function runCheck(check: Check, trial: Trial): Promise<CheckResult> {
   const { name, meaning } = check;
   try {
@@ -76,20 +75,20 @@ export async function runCheck(check: Check, trial: Trial): Promise<CheckResult>
   }
 }
 
-/** A failed operation in words: `fdatasync failed: Input/output error (os error 5)`. */
+/** Describes a failed operation: `fdatasync failed: Input/output error (os error 5)`. */
 export function failureText(error: DiskError): string {
   const names: Readonly<Record<string, string>> = { "sync": "fdatasync", "sync folder": "fsync of a folder" };
   const system = error.cause instanceof Error ? error.cause.message : error.kind;
-  // Deno repeats the call with its paths, which are of no use to anybody after the folder is gone.
+  // Deno appends the call and its paths, which are useless once the folder is removed.
   return `${names[error.operation] ?? error.operation} failed: ${system.replace(/: [a-z]+ '.*$/s, "")}`;
 }
 
-/** Whether `error` is a failed file operation of one of these kinds. */
+/** Reports whether `error` is a `DiskError` of one of these kinds. */
 export function isKind(error: unknown, ...kinds: readonly DiskError["kind"][]): boolean {
   return error instanceof DiskError && kinds.includes(error.kind);
 }
 
-/** Makes the file at `path`, whole, and closes it; it must not be there. @throws {DiskError} */
+/** Creates, writes and closes the file at `path`, which must not exist. @throws {DiskError} */
 export async function writeNew(disk: Disk, path: string, bytes: Uint8Array): Promise<void> {
   const handle = await disk.open(path, "create");
   try {
@@ -100,8 +99,8 @@ export async function writeNew(disk: Disk, path: string, bytes: Uint8Array): Pro
 }
 
 /**
- * Asks until the answer is yes: 0 when it is at the first time, else the ms that went by; null when the bound is over.
- * @throws the abort reason, and what `ask` throws
+ * Polls `ask` until it returns true. Returns the elapsed ms, 0 if the first call succeeds, or null after `boundMs`.
+ * @throws the abort reason, and any error from `ask`
  */
 export async function delayUntil(
   { clock, boundMs, signal }: Pick<Trial, "clock" | "boundMs" | "signal">,
@@ -117,12 +116,12 @@ export async function delayUntil(
   }
 }
 
-/** What a check of two views says of its limits; empty with two mounts. */
+/** Returns a suffix for a finding that says whether one or two mounts were tested. */
 export function throughWhat({ areTwoMounts }: Trial): string {
   return areTwoMounts ? " (through two mounts)" : " (through one mount)";
 }
 
-/** `1 read`, `12,000 reads`. */
+/** Formats a count: `1 read`, `12,000 reads`. */
 export function counted(count: number, noun: string): string {
   return `${count.toLocaleString("en-US")} ${noun}${count === 1 ? "" : "s"}`;
 }

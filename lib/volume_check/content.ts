@@ -1,18 +1,18 @@
 /**
- * Contents of test files that prove themselves: whoever reads one knows whether it is whole, and which one it is.
+ * Self-verifying test file contents: a reader can tell whether a file is complete, and which version it is.
  *
- * The first word (32 bits) is the size in bytes, every other one the version. Neighbouring versions differ in size, so
- * that a mixture of two shows at its length or at its words.
+ * The first 32-bit word is the size in bytes; all others hold the version. Consecutive versions differ in size, so a
+ * mix of two is detected by its length or its words.
  */
 
-/** The content with number `version`, some KiB long. */
+/** Returns the content for `version`, a few KiB long. */
 export function contentOf(version: number): Uint8Array {
   const words = new Uint32Array(1024 + (version % 7) * 512).fill(version);
   words[0] = words.byteLength;
   return new Uint8Array(words.buffer);
 }
 
-/** Which version `bytes` is; null when it is not one, and whole. */
+/** Returns the version of `bytes`, or null if they are incomplete or mixed. */
 export function versionOf(bytes: Uint8Array): number | null {
   if (bytes.byteLength < 8 || bytes.byteLength % 4 !== 0) return null;
   const words = new Uint32Array(bytes.slice().buffer);

@@ -1,13 +1,13 @@
 /**
- * Exclusive creation (O_EXCL): several race for one new name, round after round. Exactly one must get it, the others must
- * hear that it exists, and the file must then hold what the winner wrote.
+ * Checks exclusive creation (O_EXCL). In each round, several contenders race to create one file. Exactly one must
+ * succeed, the others must get EEXIST, and the file must contain the winner's data.
  */
 
 import { DiskError, type FileHandle } from "../disk/disk.ts";
 import { type Check, type CheckOutcome, counted, failureText, throughWhat, type View } from "./check.ts";
 
 const LEAST_ROUNDS = 50;
-/** Of each view. */
+/** Per view. */
 const CONTENDERS = 2;
 
 export const exclusiveCheck: Check = {
@@ -27,7 +27,7 @@ export const exclusiveCheck: Check = {
   },
 };
 
-/** One round; null when all is well. `turn` decides who asks first. */
+/** Runs one round and returns null on success. `turn` selects the contender that starts first. */
 async function race(views: readonly View[], name: string, turn: number): Promise<CheckOutcome | null> {
   const order = views.map((_, at) => (at + turn) % views.length);
   const tries = await Promise.allSettled(
@@ -45,11 +45,11 @@ async function race(views: readonly View[], name: string, turn: number): Promise
       if (error.kind !== "exists") {
         return {
           verdict: "fail",
-          finding: `whoever came too late did not hear that the name exists: ${failureText(error)}`,
+          finding: `a losing contender got an error other than EEXIST: ${failureText(error)}`,
         };
       }
     }
-    if (winners.length === 0) return { verdict: "fail", finding: "a new name was refused to everybody" };
+    if (winners.length === 0) return { verdict: "fail", finding: "no contender could create a new file" };
     if (winners.length > 1) {
       return { verdict: "fail", finding: `${winners.length} of ${views.length} contenders all created the same name` };
     }
@@ -61,5 +61,5 @@ async function race(views: readonly View[], name: string, turn: number): Promise
   const bytes = await disk.readFile(`${folder}/${name}`);
   await disk.remove(`${folder}/${name}`);
   if (bytes.byteLength === 1 && bytes[0] === winners[0].at) return null;
-  return { verdict: "fail", finding: "a created file does not hold what its only creator wrote" };
+  return { verdict: "fail", finding: "a created file does not contain its creator's data" };
 }

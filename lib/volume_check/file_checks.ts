@@ -1,6 +1,4 @@
-/**
- * Single files: syncs that report, sizes and positions after a reopen, and names.
- */
+/** Checks on single files: syncs, sizes and positions after reopening, and file names. */
 
 import { replaceFile } from "../disk/atomic_replace.ts";
 import type { FileHandle } from "../disk/disk.ts";
@@ -18,10 +16,10 @@ import {
 const LEAST_SYNCS = 20;
 const MAX_NAME_BYTES = 255;
 
-/** That fdatasync and the fsync of a folder are there and say that they worked. */
+/** Checks that fdatasync and folder fsync are supported and report success. */
 export const syncCheck: Check = {
   name: "fsync",
-  meaning: "What kaas acknowledges to a producer would not be on the volume: acknowledged records could be lost.",
+  meaning: "Writes would not be durable: acknowledged records could be lost.",
   share: 0.05,
   async run(trial) {
     const { disk, folder } = trial.own;
@@ -39,12 +37,12 @@ export const syncCheck: Check = {
       await handle.close();
     }
     const finding = `${counted(syncs * 2, "sync")} of files and ${syncs} of a folder reported success; ` +
-      "that the bytes outlive a power cut cannot be proved by a program that lives on";
+      "durability across a power cut cannot be tested";
     return { verdict: "pass", finding, counts: { syncs } };
   },
 };
 
-/** That a file has the size that was written, that writing goes on at its end, and that truncation cuts. */
+/** Checks file sizes, appending after a reopen, and truncation. */
 export const appendCheck: Check = {
   name: "append",
   meaning: "Records would be written over others, or with holes between them.",
@@ -54,7 +52,7 @@ export const appendCheck: Check = {
     await writeNew(trial.own.disk, `${trial.own.folder}/log`, expected);
     let rounds = 0;
     for (; trial.hasRound(rounds, 16) && rounds < 64; rounds++) {
-      // Taken in turns: the next leader goes on where another machine's broker stopped.
+      // Alternate views, like a new leader that continues a log written on another machine.
       const view = rounds % 2 === 0 ? trial.own : trial.other;
       const appended = new Uint8Array(997 + rounds * 31).fill(rounds + 1);
       const handle = await view.disk.open(`${view.folder}/log`, "write");
@@ -64,7 +62,7 @@ export const appendCheck: Check = {
         await handle.write(expected.byteLength, appended);
         expected = joined(expected, appended);
         if (rounds % 5 === 4) {
-          // A torn tail that is cut off.
+          // Simulate truncating a torn tail.
           await handle.truncate(expected.byteLength - 100);
           expected = expected.slice(0, -100);
         }
@@ -76,7 +74,7 @@ export const appendCheck: Check = {
       }
       const read = await view.disk.readFile(`${view.folder}/log`);
       if (read.byteLength !== expected.byteLength || read.some((byte, at) => byte !== expected[at])) {
-        return { verdict: "fail", finding: "a file that was written at its end holds other bytes than those written" };
+        return { verdict: "fail", finding: "after an append, a file's content differs from the bytes written" };
       }
     }
     const finding = `${counted(rounds, "write")} at the end of a reopened file: sizes and bytes as written`;
@@ -97,7 +95,7 @@ function joined(a: Uint8Array, b: Uint8Array): Uint8Array<ArrayBuffer> {
   return whole;
 }
 
-/** Which names the volume takes: long ones, ones that differ in case only, ones that end in a dot. */
+/** Checks long names, names that differ only in case, and names that end in a dot. */
 export const namesCheck: Check = {
   name: "file-names",
   meaning: "Some topic names that Kafka allows could not be used, or two topics would share one folder.",
@@ -106,10 +104,10 @@ export const namesCheck: Check = {
     const remarks: string[] = [];
     const longest = await longestName(own);
     if (longest < MAX_NAME_BYTES) {
-      remarks.push(`names can have ${longest} bytes only: topics with names of nearly that length cannot be made`);
+      remarks.push(`names are limited to ${longest} bytes: topics with names near that length cannot be created`);
     }
     if (!await takes(own, "Case") || !await takes(own, "case")) {
-      remarks.push("names that differ in case only are one name: topics must differ in more than that");
+      remarks.push("names are case-insensitive: topic names must differ in more than case");
     }
     if (!await takes(own, "dot.")) remarks.push("a dot at the end of a name is lost: no topic may end in one");
     if (remarks.length > 0) return { verdict: "warn", finding: remarks.join("; "), counts: { longest } };
@@ -129,7 +127,7 @@ async function longestName(view: View): Promise<number> {
   return works;
 }
 
-/** Whether a new file can have that name, and is listed under it. */
+/** Reports whether a file can be created with this name and is listed under it. */
 async function takes({ disk, folder }: View, name: string): Promise<boolean> {
   try {
     await writeNew(disk, `${folder}/${name}`, new Uint8Array(1));

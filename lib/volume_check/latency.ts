@@ -1,6 +1,6 @@
 /**
- * How long the operations take that kaas waits for: percentiles in ms, each with a verdict against what is comfortable.
- * Slowness is never a failure, as kaas waits for as long as it takes.
+ * Measures the latency of the operations that kaas waits for, as percentiles in ms. High latency is a warning, never a
+ * failure, because kaas still works.
  */
 
 import { DiskError } from "../disk/disk.ts";
@@ -11,7 +11,7 @@ const MAX_SAMPLES = 20_000;
 const LISTED_NAMES = 1000;
 const NAMES_AT_ONCE = 16;
 
-/** Figures of one operation; null when it failed. Part of the JSON that users read. */
+/** Latency of one operation; the times are null if it failed. Part of the JSON output. */
 export interface Latency {
   readonly name: string;
   readonly what: string;
@@ -27,12 +27,12 @@ export interface Latency {
 export interface Measurement {
   readonly name: string;
   readonly what: string;
-  /** Part of the whole time that it may take. */
+  /** Fraction of the time budget. */
   readonly share: number;
-  /** A 99th percentile above this, in ms, deserves a warning. */
+  /** Warning threshold for the 99th percentile, in ms. */
   readonly comfortableMs: number;
   readonly whenSlow: string;
-  /** Gets ready; `once` does it once, timed, `between` what belongs between two, untimed; `end` closes what is open. */
+  /** Sets up the measurement. `once` is timed, `between` runs untimed between samples, `end` closes handles. */
   prepare(trial: Trial): Promise<{ once(): Promise<void>; between?(): Promise<void>; end?(): Promise<void> }>;
 }
 
@@ -49,7 +49,7 @@ export const measurements: readonly Measurement[] = [
       let writes = 0;
       return {
         async once() {
-          // Over again after 64 MiB, so that a long run does not fill the volume.
+          // Wrap around after 64 MiB, so that a long run does not fill the volume.
           await handle.write((writes++ % 4096) * block.byteLength, block);
           await handle.sync();
         },
@@ -62,7 +62,7 @@ export const measurements: readonly Measurement[] = [
     what: "rename and fsync of the folder",
     share: 0.08,
     comfortableMs: 100,
-    whenSlow: "slow, but works: topics, moves and commits of state take that much longer",
+    whenSlow: "slow, but works: topic changes, moves and state commits take that much longer",
     async prepare({ own }) {
       const between = () => replaceTemporary(own);
       await between();
@@ -91,7 +91,7 @@ export const measurements: readonly Measurement[] = [
     what: "listing of a folder with 1,000 names",
     share: 0.08,
     comfortableMs: 200,
-    whenSlow: "slow, but works: a start and a takeover list folders",
+    whenSlow: "slow, but works: folders are listed at startup and on takeover",
     async prepare(trial) {
       const { disk, folder } = trial.own;
       let made = 0;
@@ -100,7 +100,7 @@ export const measurements: readonly Measurement[] = [
           await writeNew(disk, `${folder}/name-${made++}`, new Uint8Array());
         }
       };
-      // All of them end before a failure is thrown on: nothing is under way when this check's folder is removed.
+      // Wait for all before rethrowing, so that nothing is in flight when the folder is removed.
       const ends = await Promise.allSettled(Array.from({ length: NAMES_AT_ONCE }, maker));
       for (const end of ends) if (end.status === "rejected") throw end.reason;
       trial.signal.throwIfAborted();
@@ -148,13 +148,13 @@ export async function measure(measurement: Measurement, trial: Trial): Promise<L
   };
 }
 
-/** What is left of a measurement that failed. */
+/** Returns the result for a failed measurement. */
 export function failedLatency({ name, what }: Measurement, samples: number, error: DiskError): Latency {
   const none = { p50Ms: null, p99Ms: null, maxMs: null };
   return { name, what, samples, ...none, verdict: "fail", finding: failureText(error) };
 }
 
-/** The smallest value that `part` of the sorted values do not exceed, in ms with three decimals. */
+/** Returns the nearest-rank percentile (`part` is 0 to 1), rounded to three decimals. */
 export function percentile(sorted: readonly number[], part: number): number {
   const at = Math.max(0, Math.ceil(sorted.length * part) - 1);
   return Math.round(sorted[at] * 1000) / 1000;

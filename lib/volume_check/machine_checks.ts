@@ -1,6 +1,6 @@
 /**
- * How the volume deletes and replaces open files, locks, and how much room it has. None of these is something that kaas's
- * correctness rests on, so that what differs from a local folder is said and no more.
+ * Checks deleting and replacing open files, file locks and free space. Correctness does not depend on these, so the
+ * usual differences from a local file system are only warnings.
  */
 
 import { DiskError, type FileHandle } from "../disk/disk.ts";
@@ -9,13 +9,13 @@ import { unreachable } from "../errors.ts";
 import { type Check, type CheckOutcome, delayUntil, failureText, isKind, type Trial, writeNew } from "./check.ts";
 import { contentOf, versionOf } from "./content.ts";
 
-/** Room for one segment of the default size. */
+/** Space for one segment of the default size. */
 const LITTLE_ROOM = 1024 * 1024 * 1024;
 
-/** What becomes of a file that is removed while it is open, and of its folder. */
+/** Checks the effect of removing an open file, on the file and on its folder. */
 export const deletionCheck: Check = {
   name: "delete-while-open",
-  meaning: "Deleted topics and segments would keep their room, or their names.",
+  meaning: "Deleted topics and segments would not free their space or their names.",
   share: 0,
   async run(trial) {
     const { disk, folder } = trial.own;
@@ -37,10 +37,10 @@ export const deletionCheck: Check = {
   },
 };
 
-/** Removes a file that `handle` has open, looks at what is left, and closes it. */
+/** Removes the file that `handle` has open, checks for leftovers, and closes the handle. */
 async function removeOpen(trial: Trial, folder: string, handle: FileHandle): Promise<CheckOutcome> {
   const { disk } = trial.own;
-  const remedy = "kaas closes a file before it removes it, and tries folders that are still busy again later";
+  const remedy = "kaas closes a file before it removes it, and retries busy folders later";
   try {
     await handle.write(0, new Uint8Array(10));
     try {
@@ -61,7 +61,7 @@ async function removeOpen(trial: Trial, folder: string, handle: FileHandle): Pro
       const finding = `the folder of a removed file stays as long as the file is open; ${remedy}`;
       return { verdict: "warn", finding, counts: { hidden: 0 } };
     }
-    const finding = "a removed file leaves no name, though it is open, and its folder can be removed";
+    const finding = "a file removed while open leaves no entry, and its folder can be removed";
     return { verdict: "pass", finding, counts: { hidden: 0 } };
   } finally {
     await handle.close();
@@ -80,10 +80,10 @@ async function canRemoveFolder({ own }: Trial, folder: string): Promise<boolean>
   }
 }
 
-/** What becomes of a file that another one is renamed over while this machine has it open. */
+/** Checks the effect of renaming over a file that this machine has open. */
 export const replacementCheck: Check = {
   name: "replace-while-open",
-  meaning: "Whoever looks at a state file in the moment of its replacement may find none.",
+  meaning: "A reader may not find a state file while it is being replaced.",
   share: 0,
   async run({ own: { disk, folder } }) {
     await writeNew(disk, `${folder}/state`, contentOf(1));
@@ -96,22 +96,21 @@ export const replacementCheck: Check = {
         return { verdict: "fail", finding: "an open file was renamed over, and its name still leads to the old one" };
       }
       if (hidden.length > 0) {
-        const finding =
-          `a file that is open is renamed to ${hidden[0]} before it is replaced: for a moment there is none ` +
-          "of its name. kaas opens state files only for as long as it takes to read them; let nothing else have them open";
+        const finding = `a file that is open is renamed to ${hidden[0]} before it is replaced: its name is briefly ` +
+          "missing. kaas keeps state files open only while reading them; other programs must not hold them open";
         return { verdict: "warn", finding, counts: { hidden: hidden.length } };
       }
-      return { verdict: "pass", finding: "an open file can be replaced and leaves no name", counts: { hidden: 0 } };
+      return { verdict: "pass", finding: "an open file can be replaced without leftovers", counts: { hidden: 0 } };
     } finally {
       await handle.close();
     }
   },
 };
 
-/** Free bytes; `"not-tested"` where the process or the volume has no word on it. */
+/** Checks free space. The verdict is `"not-tested"` if it cannot be queried. */
 export const roomCheck: Check = {
   name: "free-space",
-  meaning: "A full volume refuses every write: partitions stall until there is room.",
+  meaning: "A full volume refuses every write: partitions stall until space is freed.",
   share: 0,
   async run({ own }) {
     let space: { freeBytes: number; totalBytes: number };
@@ -119,10 +118,10 @@ export const roomCheck: Check = {
       space = await own.disk.space(own.folder);
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
-      return { verdict: "not-tested", finding: "this process may not ask, or the volume does not say" };
+      return { verdict: "not-tested", finding: "permission denied, or the volume does not report free space" };
     }
     const { freeBytes, totalBytes } = space;
-    if (totalBytes === 0) return { verdict: "not-tested", finding: "the volume does not say how large it is" };
+    if (totalBytes === 0) return { verdict: "not-tested", finding: "the volume does not report its size" };
     const counts = { freeBytes, totalBytes };
     const finding = `${gibibytes(freeBytes)} of ${gibibytes(totalBytes)} GiB are free`;
     if (freeBytes >= LITTLE_ROOM) return { verdict: "pass", finding, counts };
@@ -134,11 +133,11 @@ function gibibytes(bytes: number): string {
   return (bytes / 2 ** 30).toLocaleString("en-US", { maximumFractionDigits: bytes < 10 * 2 ** 30 ? 2 : 0 });
 }
 
-/** Locks of files; `probe` is told the path of one file in both views, which it makes. */
+/** Returns the file lock check. `probe` receives the path of one file in both views, and creates the file. */
 export function lockCheck(probe: (path: string, otherPath: string) => Promise<LockFinding>): Check {
   return {
     name: "locks",
-    meaning: "Nothing but time: a broker that restarts on the same machine waits for its old lease to run out.",
+    meaning: "Only a delay: a broker that restarts on the same machine waits for its old lease to expire.",
     share: 0,
     async run({ own, other }) {
       const found = await probe(`${own.folder}/lock`, `${other.folder}/lock`);

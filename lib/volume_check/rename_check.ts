@@ -1,10 +1,9 @@
 /**
- * Atomic rename: readers that never pause look at a file while another one is renamed over it, again and again. Each read
- * must find a whole file. ESTALE is no fault: a network file system may say it to a reader whose file was replaced, and
- * kaas opens the name again then.
+ * Checks atomic rename. Readers continuously read a file while others are renamed over it. Every read must return a
+ * complete file. ESTALE is allowed: a network file system may return it for a replaced file, and kaas then reopens it.
  *
- * With two mounts all readers are on the other one, as in kaas, where a file's only writer keeps no handle on it: what a
- * handle of the writer's own machine changes is the matter of `replace-while-open`.
+ * With two mounts, all readers use the second one. This matches kaas, where a file's only writer keeps no handle on it.
+ * `replace-while-open` covers handles on the writer's machine.
  */
 
 import { DiskError } from "../disk/disk.ts";
@@ -23,11 +22,11 @@ import {
 import { contentOf, versionOf } from "./content.ts";
 
 const LEAST_RENAMES = 100;
-/** Of each reader. */
+/** Per reader. */
 const LEAST_READS = 100;
 const READERS = 2;
 
-/** What the readers have seen so far. */
+/** One reader's results so far. */
 interface Watch {
   reads: number;
   staleReads: number;
@@ -37,7 +36,7 @@ interface Watch {
 
 export const renameCheck: Check = {
   name: "atomic-rename",
-  meaning: "A broker that starts or takes over could read half a state file, or find none, and lose what it held.",
+  meaning: "A broker that starts or takes over could read half a state file, or find none, and lose that state.",
   share: 0.2,
   async run(trial) {
     const { own, other } = trial;
@@ -74,12 +73,12 @@ function outcome(trial: Trial, renames: number, watches: readonly Watch[]): Chec
   const counts = { renames, reads, staleReads };
   const fault = watches.find((one) => one.fault !== null)?.fault;
   if (fault != null) return { verdict: "fail", finding: fault, counts };
-  const stale = staleReads === 0 ? "" : `, ${staleReads} of them at a second open`;
+  const stale = staleReads === 0 ? "" : `, ${staleReads} of them after reopening`;
   const finding = `${counted(reads, "read")} during ${counted(renames, "rename")} each found a whole file${stale}`;
   return { verdict: "pass", finding: finding + throughWhat(trial), counts };
 }
 
-/** Reads until it is over or something is wrong. Never rejects. */
+/** Reads until it is stopped or finds a fault. Never rejects. */
 async function watch(view: View, path: string, seen: Watch): Promise<void> {
   while (!seen.isOver && seen.fault === null) {
     try {

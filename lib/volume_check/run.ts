@@ -1,6 +1,6 @@
 /**
- * All checks on one volume, in a folder of their own that is gone afterwards: at the end, after a failure, and after an
- * abort. Its name is none that a topic can have, so that brokers that use the volume meanwhile do not see it.
+ * Runs all checks on a volume in a temporary folder, which is removed even after a failure or an abort. Its name is not
+ * a valid topic name, so running brokers ignore it.
  */
 
 import { type Clock, sleep } from "../clock.ts";
@@ -14,26 +14,26 @@ import { deletionCheck, lockCheck, replacementCheck, roomCheck } from "./machine
 import { renameCheck } from "./rename_check.ts";
 import { closeToOpenCheck, listingCheck, renamedCheck } from "./visibility_checks.ts";
 
-/** Half of the default session: whatever takes longer to be seen outlives what kaas waits for. */
+/** Half the default session timeout. kaas does not tolerate longer visibility delays. */
 export const DEFAULT_BOUND_MS = 5000;
 
 export interface VolumeCheckOptions {
   readonly disk: Disk;
   readonly folder: string;
-  /** The same folder through another mount; `sharesCache` when it is none in truth. */
+  /** The same folder through another mount. `sharesCache` is true if the mounts are not independent. */
   readonly second: { readonly disk: Disk; readonly folder: string; readonly sharesCache: boolean } | null;
   readonly clock: Clock;
-  /** About how long all may take, in ms; each check has a least amount of work whatever this says. */
+  /** Approximate total run time, in ms. Each check does a minimum amount of work regardless. */
   readonly budgetMs: number;
-  /** How long something may stay unseen, in ms. */
+  /** How long to wait for a change to become visible, in ms. */
   readonly boundMs: number;
   readonly signal: AbortSignal;
   readonly probeLocks: (path: string, otherPath: string) => Promise<LockFinding>;
-  /** Told the name of what begins. */
+  /** Called with the name of each check or measurement as it starts. */
   readonly onBegin: (name: string) => void;
 }
 
-/** The JSON that `check-volume --json` prints: keys keep their meaning, and may get company. */
+/** The output of `check-volume --json`. Existing keys are stable; new ones may be added. */
 export interface VolumeReport {
   readonly folder: string;
   readonly secondMount: string | null;
@@ -47,7 +47,7 @@ export interface VolumeReport {
   readonly leftover: string | null;
 }
 
-/** The second folder does not show what is made in the first one. */
+/** A folder created through the first mount is not visible through the second. */
 export class OtherVolumeError extends Error {
   override readonly name = "OtherVolumeError";
 }
@@ -58,9 +58,9 @@ const writable = {
 };
 
 /**
- * Checks the volume that `folder`, which must be there, lies on.
+ * Checks the volume that contains `folder`, which must exist.
  * @throws {OtherVolumeError}
- * @throws the abort signal's reason, after everything is removed
+ * @throws the abort signal's reason, after cleaning up
  */
 export async function checkVolume(options: VolumeCheckOptions): Promise<VolumeReport> {
   const { disk, folder, second, signal } = options;
@@ -79,7 +79,7 @@ export async function checkVolume(options: VolumeCheckOptions): Promise<VolumeRe
     return report(options, unwritable(error, checks), [], null);
   }
   const results: CheckResult[] = [
-    { ...writable, verdict: "pass", finding: "a folder can be made and removed", counts: {} },
+    { ...writable, verdict: "pass", finding: "a folder can be created and removed", counts: {} },
   ];
   const latencies: Latency[] = [];
   let leftover: string | null = own.folder;
@@ -119,7 +119,7 @@ async function measureOne(options: VolumeCheckOptions, own: View, other: View, w
   }
 }
 
-/** A folder for one check, seen through both views, and its share of the time from now on. */
+/** Creates the folder for a check, waits until both views see it, and starts the check's time budget. */
 async function trialOf(
   { clock, signal, second, budgetMs, boundMs }: VolumeCheckOptions,
   own: View,
@@ -148,7 +148,7 @@ async function trialOf(
 async function meet(options: VolumeCheckOptions, own: View, other: View): Promise<void> {
   if (await delayUntil(options, () => isFolder(other)) !== null) return;
   throw new OtherVolumeError(
-    `${other.folder} does not show up within ${options.boundMs} ms after ${own.folder} was made: ` +
+    `${other.folder} does not show up within ${options.boundMs} ms after ${own.folder} was created: ` +
       "these are not two mounts of one folder",
   );
 }
@@ -162,7 +162,7 @@ async function isFolder({ disk, folder }: View): Promise<boolean> {
   }
 }
 
-/** Removes a folder with all in it, again and again while it is busy; its path when it stays. Never rejects. */
+/** Removes a folder recursively, retrying for up to `boundMs`. Returns its path on failure. Never rejects. */
 async function removeFolder({ disk, clock, boundMs }: VolumeCheckOptions, folder: string): Promise<string | null> {
   const endMs = clock.monotonicMs() + boundMs;
   for (;;) {
@@ -202,9 +202,9 @@ function report(
   let verdict = "this volume can be used";
   if (failed.length > 0) verdict = `this volume must not be used: ${failed.join(", ")}`;
   else {
-    if (warned.length > 0) verdict += `; see what is said about ${warned.join(", ")}`;
+    if (warned.length > 0) verdict += `; see the warnings for ${warned.join(", ")}`;
     if (!twoMounts) {
-      verdict += "; by brokers on other machines only if their mounts see what this one does (--second-mount)";
+      verdict += "; sharing it between machines was not tested (--second-mount)";
     }
   }
   const usable = failed.length === 0;

@@ -1,10 +1,9 @@
 /**
- * What one view sees of what was done through the other: contents at the next open after a close, files that were renamed
- * into place, and names in a folder. Before each change the other view looks at the old state, so that whatever it caches
- * is in its cache.
+ * Checks that changes through one view are visible through the other: file contents after close and reopen, renamed
+ * files, and folder listings. Before each change, the other view reads the old state to fill its cache.
  *
- * Contents must be right at once: that is what "close-to-open" means, and recovery rests on it. Names may come late, as
- * network file systems keep them for a while: that is a warning up to the bound, and a failure beyond it.
+ * Contents must be visible immediately (close-to-open consistency), because recovery depends on it. Names may be
+ * delayed, since network file systems cache them. A delay up to `boundMs` is a warning; a longer one is a failure.
  */
 
 import { replaceFile } from "../disk/atomic_replace.ts";
@@ -38,8 +37,8 @@ export const closeToOpenCheck: Check = {
       await overwrite(writer, "content", contentOf(++rounds));
       const delayMs = await delayUntil(trial, () => sees(reader, "content", rounds));
       if (delayMs !== 0) {
-        const later = delayMs === null ? `not within ${trial.boundMs} ms either` : `only ${delayMs} ms later`;
-        const finding = `a file that was written and closed was read with other content at the next open, ${later}`;
+        const later = delayMs === null ? `did not appear within ${trial.boundMs} ms` : `appeared ${delayMs} ms later`;
+        const finding = `a file that was written and closed was stale at the next open; the new content ${later}`;
         return { verdict: "fail", finding, counts: { rounds } };
       }
     }
@@ -50,7 +49,7 @@ export const closeToOpenCheck: Check = {
 
 export const renamedCheck: Check = {
   name: "rename-visible",
-  meaning: "Brokers would go on with old assignments and leases after they were replaced.",
+  meaning: "Brokers would keep using old assignments and leases after they were replaced.",
   share: 0.1,
   run: (trial) =>
     names(trial, "a file that was renamed into place", async ({ own, other }, round) => {
@@ -69,10 +68,10 @@ export const renamedCheck: Check = {
 
 export const listingCheck: Check = {
   name: "listing-visible",
-  meaning: "Brokers and topics that are new would stay unknown to others, and deleted ones would not go.",
+  meaning: "Other brokers would not notice when brokers and topics are added or removed.",
   share: 0.1,
   run: (trial) =>
-    names(trial, "a file that was made or removed", async ({ own, other }, round) => {
+    names(trial, "a file that was created or removed", async ({ own, other }, round) => {
       const name = `listed-${round}`;
       const isListed = async () => (await other.disk.list(other.folder)).some((entry) => entry.name === name);
       await isListed();
@@ -84,7 +83,7 @@ export const listingCheck: Check = {
     }),
 };
 
-/** Rounds of a change of names: `change` resolves to how late it was seen, in ms; null for never. */
+/** Runs rounds of a name change. `change` returns the visibility delay in ms, or null on timeout. */
 async function names(
   trial: Trial,
   what: string,
@@ -96,16 +95,16 @@ async function names(
     if (delayMs === null) return { ...neverFound(trial, what), counts: { rounds, late, maxDelayMs } };
     if (delayMs > 0) late++;
     maxDelayMs = Math.max(maxDelayMs, delayMs);
-    // Each late one takes long, and a few say it all.
+    // Delayed rounds are slow, and a few are enough.
     if (late >= 5) break;
   }
   const counts = { rounds, late, maxDelayMs };
   if (late === 0) {
-    const finding = `${counted(rounds, "change")} seen at the first look${throughWhat(trial)}`;
+    const finding = `${counted(rounds, "change")} visible immediately${throughWhat(trial)}`;
     return { verdict: "pass", finding, counts };
   }
   const finding = `${what} was seen late ${late} of ${counted(rounds, "time")}, up to ${maxDelayMs} ms: ` +
-    "moves of partitions and changes of leaders take that much longer; mount it without a cache of names (NFS: " +
+    "partition moves and leader changes take that much longer; mount it without a lookup cache (NFS: " +
     "lookupcache=none, or a small acdirmax)";
   return { verdict: "warn", finding, counts };
 }
@@ -124,7 +123,7 @@ async function overwrite(view: View, name: string, bytes: Uint8Array): Promise<v
   }
 }
 
-/** Whether a new open finds the file, and in it exactly that content. */
+/** Reports whether a fresh open finds the file with exactly this version. */
 async function sees(view: View, name: string, version: number): Promise<boolean> {
   try {
     return versionOf(await view.disk.readFile(`${view.folder}/${name}`)) === version;

@@ -1,6 +1,6 @@
-/** What sets the pace of the cleaner's thread, in memory that its owner shares with it: neither needs to listen to the other. */
+/** The cleaner thread's throttle settings. They are in shared memory, so neither thread has to handle messages. */
 
-/** No volume moves more bytes in a second: a higher limit is as good as none. */
+/** No volume is faster, in bytes per second, so a higher limit means no limit. */
 const HIGHEST_LIMIT = 2 ** 32 - 1;
 
 const LIMIT = 0;
@@ -10,7 +10,7 @@ const IS_ENDING = 2;
 export class CleanerThrottle {
   readonly #words: Uint32Array<SharedArrayBuffer>;
 
-  /** @param memory that of the owner's conditions, in the other thread */
+  /** @param memory in the worker, the memory of the main thread's instance */
   constructor(readonly memory: SharedArrayBuffer = new SharedArrayBuffer(3 * 4)) {
     this.#words = new Uint32Array(memory);
   }
@@ -23,7 +23,7 @@ export class CleanerThrottle {
     Atomics.store(this.#words, LIMIT, Math.min(Math.max(1, limit), HIGHEST_LIMIT));
   }
 
-  /** Whether clients are served at present. */
+  /** Whether the broker is currently serving requests. */
   get isServing(): boolean {
     return Atomics.load(this.#words, IS_SERVING) === 1;
   }
@@ -32,7 +32,7 @@ export class CleanerThrottle {
     Atomics.store(this.#words, IS_SERVING, is ? 1 : 0);
   }
 
-  /** Whether the pass is to end. */
+  /** Whether the pass was cancelled. */
   get isEnding(): boolean {
     return Atomics.load(this.#words, IS_ENDING) === 1;
   }

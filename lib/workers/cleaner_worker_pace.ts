@@ -1,32 +1,29 @@
-/**
- * The pace of compaction: no more bytes in a second than the settings allow, and after each short run of work others get
- * theirs.
- */
+/** Throttles compaction to the configured bytes per second, and yields after each short run of work. */
 
 import { type Clock, othersTurn, sleep } from "../clock.ts";
 import type { Pace } from "../storage/compaction/cleaner_pace.ts";
 
-/** How long a thread has no ear for anything else. */
+/** Longest run without yielding, in ms. */
 const RUN_MS = 5;
-/** What is owed less is not waited for. */
+/** Shorter debts are not waited for, in ms. */
 const SHORTEST_WAIT_MS = 1;
-/** Longest single rest: what is to end looks up in between. */
+/** Longest single sleep, so that a cancellation is noticed in between. */
 const LONGEST_REST_MS = 100;
 
 export interface CleanerPaceOptions {
   readonly clock: Clock;
-  /** Asked again and again: the limit may change. */
+  /** Returns the current I/O limit. Polled, since it may change. */
   bytesPerSecond(): number;
-  /** How long work goes on until others have their turn. */
+  /** Returns how long to work before yielding. */
   runMs?(): number;
-  /** Lets others have their turn, and passes `owedMs`; in the thread that calls where nothing else is said. */
+  /** Yields and waits `owedMs`. The default yields to the calling thread's event loop. */
   giveWay?(owedMs: number): Promise<void> | void;
 }
 
 export class CleanerPace implements Pace {
   readonly #options: CleanerPaceOptions;
   #runEndsMs = -Infinity;
-  /** Bytes that were moved before the limit allows it, as of {@link #settledMs}. */
+  /** Bytes transferred in excess of the limit, as of {@link #settledMs}. */
   #owedBytes = 0;
   #settledMs = -Infinity;
 
@@ -51,7 +48,7 @@ export class CleanerPace implements Pace {
     this.#runEndsMs = clock.monotonicMs() + runMs();
   }
 
-  /** How long it takes, at the present limit, until nothing is owed. */
+  /** Returns the time needed to pay off the debt at the current limit. */
   #debtMs(): number {
     const { clock, bytesPerSecond } = this.#options;
     const nowMs = clock.monotonicMs();

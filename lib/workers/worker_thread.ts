@@ -1,18 +1,18 @@
 /**
- * A thread of this process that answers calls: it begins with the first message, which waits until it listens, and begins
- * anew after an end. What it runs is `thread_entry.ts`.
+ * A worker thread that serves calls. It starts with the first message, and starts again with the next one after it was
+ * terminated. Messages are queued until it is ready. It runs `thread_entry.ts`.
  */
 
-/** The threads there are; see `thread_entry.ts`. */
+/** The kinds of worker thread; see `thread_entry.ts`. */
 export type ThreadName = "cleaner" | "batches";
 
-/** What a thread sends: that it listens, and then the answers to calls. */
+/** Messages from a worker: first "ready", then the results of calls. */
 export type FromThread<Failure> =
   | "ready"
   | { readonly id: number; readonly value: unknown }
   | { readonly id: number; readonly failure: Failure };
 
-/** All that is known of an error, for the thread's owner to log. */
+/** Returns an error's stack or message, for the main thread to log. */
 export function textOfFailure(error: unknown): string {
   return error instanceof Error ? error.stack ?? error.message : String(error);
 }
@@ -24,18 +24,18 @@ interface Call {
 
 export interface WorkerThreadOptions<Failure> {
   readonly name: ThreadName;
-  /** The program's first module, which serves the thread when it is evaluated there. */
+  /** The program's main module. When evaluated in a worker, it runs that worker. */
   readonly module: string;
-  /** Classes of errors do not survive the way between threads. */
+  /** Rebuilds an error, since error classes are lost between threads. */
   errorOf(failure: Failure): Error;
 }
 
-/** See the file's head. `Message` is what it is sent; a call is one with an `id`. */
+/** The main thread's handle on a worker. `Message` is the type sent to it; a call is a message with an `id`. */
 export class WorkerThread<Message, Failure> {
   readonly #options: WorkerThreadOptions<Failure>;
   #worker: Worker | null = null;
-  /** What the thread is told as soon as it listens; null when it does. */
-  #untold: Message[] | null = null;
+  /** Messages queued until the worker is ready; null once it is. */
+  #queued: Message[] | null = null;
   readonly #calls = new Map<number, Call>();
   #lastId = 0;
 
@@ -47,14 +47,17 @@ export class WorkerThread<Message, Failure> {
     return this.#worker !== null;
   }
 
-  /** Sends what needs no answer. */
+  /** Sends a message that has no response. */
   send(message: Message): void {
     this.#worker ??= this.#start();
-    if (this.#untold === null) this.#worker.postMessage(message);
-    else this.#untold.push(message);
+    if (this.#queued === null) this.#worker.postMessage(message);
+    else this.#queued.push(message);
   }
 
-  /** Sends what `withId` makes of a new id; resolves with the answer. @throws {Error} also when the thread ends before */
+  /**
+   * Sends the message that `withId` builds for a new id, and resolves to the result.
+   * @throws {Error} if the call fails or the thread ends first
+   */
   call(withId: (id: number) => Message): Promise<unknown> {
     const id = ++this.#lastId;
     const answer = new Promise((resolve, reject) => this.#calls.set(id, { resolve, reject }));
@@ -62,8 +65,8 @@ export class WorkerThread<Message, Failure> {
     return answer;
   }
 
-  /** Ends the thread, in the midst of what it does, and with it all calls. */
-  end(reason = `the ${this.#options.name} thread was ended`): void {
+  /** Terminates the thread immediately and rejects all calls in flight. */
+  end(reason = `the ${this.#options.name} thread was terminated`): void {
     this.#worker?.terminate();
     this.#worker = null;
     for (const call of this.#calls.values()) call.reject(new Error(reason));
@@ -73,12 +76,12 @@ export class WorkerThread<Message, Failure> {
   #start(): Worker {
     const { name, module, errorOf } = this.#options;
     const worker = new Worker(module, { type: "module", name });
-    this.#untold = [];
+    this.#queued = [];
     worker.onmessage = ({ data }: MessageEvent<FromThread<Failure>>) => {
       if (worker !== this.#worker) return;
       if (data === "ready") {
-        for (const message of this.#untold ?? []) worker.postMessage(message);
-        this.#untold = null;
+        for (const message of this.#queued ?? []) worker.postMessage(message);
+        this.#queued = null;
         return;
       }
       const call = this.#calls.get(data.id);

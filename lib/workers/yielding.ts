@@ -1,50 +1,50 @@
 /**
- * Turns for work that one client causes and nobody can interrupt: a batch of 100 KiB may unpack to 128 MiB, and a request
- * may name a hundred of them. Whoever has such work asks for {@link Yielder.turn} before each piece. After a long piece
- * everything else has its turn first, sockets included, and of several that wait one goes on at a time.
+ * Yielding for long synchronous work caused by one client: a 100 KiB batch may decompress to 128 MiB, and a request may
+ * contain a hundred of them. Callers await {@link Yielder.beforeNext} before each step. After a long step, other tasks and
+ * socket events run first, and waiting callers resume one at a time.
  */
 import { othersTurn } from "../clock.ts";
 
-/** A piece that took less, in ms, keeps nobody waiting. */
+/** Shorter steps do not cause a yield, in ms. */
 const LONG_MS = 5;
 
-/** See the file's head. */
+/** Yields to the event loop after each long step. */
 export class Yielder {
   readonly #othersTurn: () => Promise<void>;
   #isOwed = false;
   #last: Promise<void> = Promise.resolve();
 
-  constructor(beforeNext: () => Promise<void> = othersTurn) {
-    this.#othersTurn = beforeNext;
+  constructor(yieldToOthers: () => Promise<void> = othersTurn) {
+    this.#othersTurn = yieldToOthers;
   }
 
-  /** Null where the next piece may begin at once; else resolves when it may. */
-  turn(): Promise<void> | null {
+  /** Returns null if the next step may start now, or else a promise that resolves when it may. */
+  beforeNext(): Promise<void> | null {
     if (!this.#isOwed) return null;
     return this.#last = this.#last.then(this.#othersTurn).then(() => {
       this.#isOwed = false;
     });
   }
 
-  /** Takes note of a piece that took `ms`. */
+  /** Records a step that took `ms`. */
   worked(ms: number): void {
     if (ms >= LONG_MS) this.#isOwed = true;
   }
 }
 
-/** So many items of a request are begun without a turn for others. */
+/** Number of request items started without yielding. */
 const AT_ONCE = 1000;
 
-/** The items of one request, in lists inside lists: there may be hundreds of thousands. One for each request. */
+/** Maps the nested lists of a request, which may have hundreds of thousands of items. One instance per request. */
 export class YieldingItems {
   readonly #turns = new Yielder();
   #begun = 0;
 
-  /** As `Promise.all(items.map(run))`, but others have their turn now and then while the request's items are begun. */
+  /** Works like `Promise.all(items.map(run))`, but yields periodically while it starts the items. */
   async map<T, R>(items: readonly T[], run: (item: T) => R | Promise<R>): Promise<R[]> {
     const parts: Promise<R[]>[] = [];
     for (let start = 0; start < items.length; start += AT_ONCE) {
-      const turn = this.#turns.turn();
+      const turn = this.#turns.beforeNext();
       if (turn !== null) await turn;
       const some = items.slice(start, start + AT_ONCE);
       this.#begun += some.length;
@@ -53,10 +53,15 @@ export class YieldingItems {
         this.#turns.worked(Infinity);
       }
       const part = Promise.all(some.map(run));
-      // It may fail before it is waited for.
+      // It may reject before it is awaited.
       part.catch(() => {});
       parts.push(part);
     }
     return (await Promise.all(parts)).flat();
   }
+}
+
+/** Like `Promise.resolve(value).then(next)`, but synchronous if `value` is not a promise. */
+export function andThen<T, R>(value: T | Promise<T>, next: (value: T) => R | Promise<R>): R | Promise<R> {
+  return value instanceof Promise ? value.then(next) : next(value);
 }

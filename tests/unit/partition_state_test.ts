@@ -62,14 +62,14 @@ Deno.test("parseSegmentFileName takes nothing that is not exactly a segment's fi
   for (const name of names) assert.equal(parseSegmentFileName(name), null, name);
 });
 
-Deno.test("segments of one leader are live and end where the next begins", () => {
+Deno.test("Segments of one leader are live and end where the next begins", () => {
   assert.deepEqual(verdict(logs([1, 200], [1, 0], [1, 100])), {
     live: ["1@0..100", "1@100..200", "1@200.."],
     dead: [],
   });
 });
 
-Deno.test("a later leader's segment cuts the one in front of it short", () => {
+Deno.test("A later leader's segment cuts the one in front of it short", () => {
   const { live } = partitionStateOf(logs([1, 0], [3, 70], [3, 90]));
   assert.deepEqual(live.map(({ endOffset, endedBy }) => ({ endOffset, endedBy })), [
     { endOffset: 70, endedBy: "takeover" },
@@ -78,28 +78,28 @@ Deno.test("a later leader's segment cuts the one in front of it short", () => {
   ]);
 });
 
-Deno.test("what a deposed leader rolls at or past its successor's first offset is dead", () => {
+Deno.test("What a deposed leader rolls at or past its successor's first offset is dead", () => {
   assert.deepEqual(verdict(logs([1, 0], [1, 100], [2, 70], [1, 70])), {
     live: ["1@0..70", "2@70.."],
     dead: ["1@70", "1@100"],
   });
 });
 
-Deno.test("an empty active segment that was replaced at its base offset is dead", () => {
+Deno.test("An empty active segment that was replaced at its base offset is dead", () => {
   assert.deepEqual(verdict(logs([1, 0], [2, 50, 0], [3, 50, 0], [4, 50, 0])), {
     live: ["1@0..50", "4@50.."],
     dead: ["2@50", "3@50"],
   });
 });
 
-Deno.test("a dead segment in between hides none of those behind it", () => {
+Deno.test("A dead segment in between hides none of those behind it", () => {
   assert.deepEqual(verdict(logs([1, 0], [5, 50], [2, 60], [5, 80], [4, 90], [6, 100])), {
     live: ["1@0..50", "5@50..80", "5@80..100", "6@100.."],
     dead: ["2@60", "4@90"],
   });
 });
 
-Deno.test("live segments rise in offset and never fall in epoch, and a segment is dead by the rule alone", () => {
+Deno.test("Live segments rise in offset and never fall in epoch, and a segment is dead by the rule alone", () => {
   // Every set of up to four segments with three epochs and three base offsets.
   const all = [1, 2, 3].flatMap((epoch) => [0, 10, 20].map((base) => [epoch, base] as const));
   for (let chosen = 0; chosen < 1 << all.length; chosen++) {
@@ -119,7 +119,7 @@ Deno.test("live segments rise in offset and never fall in epoch, and a segment i
   }
 });
 
-Deno.test("every other name is sorted into what it is, and unknown ones are reported", () => {
+Deno.test("Every other name is sorted into what it is, and unknown ones are reported", () => {
   const stem = segmentStem(2, 40);
   const orphan = segmentStem(1, 7);
   const state = partitionStateOf([
@@ -161,7 +161,7 @@ Deno.test("every other name is sorted into what it is, and unknown ones are repo
   assert.deepEqual(state.foreign, [".nfs0000000000c0ffee", "manifest.json.bak", "notes.txt", "x.log.cut-3"]);
 });
 
-Deno.test("an empty folder is a partition without segments", () => {
+Deno.test("An empty folder is a partition without segments", () => {
   assert.deepEqual(partitionStateOf([]), {
     segments: [],
     live: [],

@@ -2,13 +2,13 @@
 
 import type { JoinReply, SyncReply } from "./replies.ts";
 
-/** A protocol (assignor) that a member can take part in, with what it tells the leader about itself. */
+/** A protocol (assignor) that a member supports, with its metadata for the leader. */
 export interface MemberProtocol {
   readonly name: string;
   readonly metadata: Uint8Array;
 }
 
-/** Part of what a member says of itself when it joins, and all that a restart needs of it. */
+/** The fields of a member's JoinGroup request that are needed after a restart. */
 export interface MemberFacts {
   readonly instanceId: string | null;
   readonly clientId: string;
@@ -20,27 +20,27 @@ export interface MemberFacts {
 
 export const NO_BYTES = new Uint8Array(0);
 
-/** How long a member that has not got its first answer may stay silent: it cannot know yet that it should beat. */
-const NEW_MEMBER_PATIENCE_MS = 300_000;
+/** Minimum session timeout until the first JoinGroup response: the member cannot send heartbeats before it. */
+const NEW_MEMBER_TIMEOUT_MS = 300_000;
 
-/** See the file's head. */
+/** A member's metadata, assignment, session and pending requests. */
 export class GroupMember {
   assignment: Uint8Array = NO_BYTES;
-  /** Answers the JoinGroup that waits for the round to end; null while none does. */
+  /** Completes the JoinGroup that is waiting for the join phase to end; null if there is none. */
   join: ((reply: JoinReply) => void) | null = null;
-  /** Answers the SyncGroup that waits for the leader; null while none does. */
+  /** Completes the SyncGroup that is waiting for the leader; null if there is none. */
   sync: ((reply: SyncReply) => void) | null = null;
-  /** When the session ends unless the member is heard of, in monotonic ms. */
+  /** When the session expires unless renewed, in monotonic ms. */
   sessionEndMs = 0;
-  /** Whether its first JoinGroup has not been answered. */
+  /** Whether its first JoinGroup is still pending. */
   isNew = true;
-  /** Whether it has been told of the generation and has not asked for its part of it. */
+  /** Whether it has joined the generation but not yet sent SyncGroup. */
   owesSync = false;
 
   constructor(readonly memberId: string, public facts: MemberFacts) {}
 
   heard(nowMs: number): number {
-    const patienceMs = this.isNew ? NEW_MEMBER_PATIENCE_MS : 0;
+    const patienceMs = this.isNew ? NEW_MEMBER_TIMEOUT_MS : 0;
     this.sessionEndMs = nowMs + Math.max(this.facts.sessionTimeoutMs, patienceMs);
     return this.sessionEndMs;
   }
@@ -49,7 +49,7 @@ export class GroupMember {
     return this.facts.protocols.find(({ name }) => name === protocolName)?.metadata ?? NO_BYTES;
   }
 
-  /** Whether `protocols` say exactly what the member said before. */
+  /** Whether `protocols` equal the member's current protocols, including metadata. */
   matches(protocols: readonly MemberProtocol[]): boolean {
     const own = this.facts.protocols;
     return own.length === protocols.length &&

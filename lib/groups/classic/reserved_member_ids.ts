@@ -1,9 +1,9 @@
-/** Ids handed out to new members that nobody has joined with yet (KIP-394). Each lapses at its time. */
+/** Ids given to new members that have not yet rejoined with them (KIP-394). */
 
-/** Ids that may wait for their members; beyond it the oldest lapses. */
+/** Maximum number of reserved ids. Beyond it, the oldest is dropped. */
 const MAX_IDS = 10_000;
 
-/** See the file's head. */
+/** The reserved ids of one group, each with its expiry time. */
 export class ReservedMemberIds {
   readonly #lapses = new Map<string, number>();
 
@@ -11,7 +11,7 @@ export class ReservedMemberIds {
     return this.#lapses.size;
   }
 
-  /** When the first of them lapses, in monotonic ms; Infinity where there is none. */
+  /** The earliest expiry time, in monotonic ms; Infinity if there are no ids. */
   get nextLapseMs(): number {
     let next = Infinity;
     for (const lapseMs of this.#lapses.values()) next = Math.min(next, lapseMs);
@@ -23,7 +23,7 @@ export class ReservedMemberIds {
     this.#lapses.set(id, lapseMs);
   }
 
-  /** Whether the id was among them; it is no longer. */
+  /** Removes the id. Returns whether it was reserved. */
   delete(id: string): boolean {
     return this.#lapses.delete(id);
   }

@@ -1,15 +1,15 @@
 /**
- * What a group of the consumer protocol is (KIP-848), and the steps all its members take, whichever protocol they speak.
- * Pure: time comes in with each call, what must be saved is collected until {@link takeChanges}.
+ * The state of a consumer-protocol group (KIP-848), and the transitions shared by members of both protocols. Pure: the
+ * time is passed to each call, and changes to be saved accumulate until {@link takeChanges}.
  *
- * The group has an epoch, which rises whenever its members, their subscriptions or their topics change. An assignor then
- * makes a target under that epoch: what each member shall have. Each member is brought to its target in steps of its own.
+ * The group epoch is bumped whenever members, subscriptions or subscribed topics change. An assignor then computes the
+ * target assignment for that epoch. Each member is reconciled with its target independently.
  *
  * Invariants:
- * - a partition has one owner at most: the member that was told of it and has not confirmed that it gave it up, and is
- *   still in the group;
- * - no member's epoch is above the target's, and the target's is not above the group's;
- * - `wakeMs` is never later than the next thing that time alone makes happen.
+ * - a partition has at most one owner: the member it was assigned to, until that member acknowledges the revocation or
+ *   leaves the group;
+ * - member epoch <= target epoch <= group epoch;
+ * - `wakeMs` is never later than the next deadline.
  */
 
 import { assignByRange } from "./assignors/range.ts";
@@ -36,41 +36,41 @@ export const assignors: ReadonlyMap<string, Assignor> = new Map([
 
 export type ConsumerGroupPhase = "Empty" | "Assigning" | "Reconciling" | "Stable";
 
-/** What has changed since it was last asked for, to be saved. */
+/** The changes to be saved, accumulated since the last `takeChanges`. */
 export interface ConsumerGroupChanges {
-  /** Epochs and topics of the group itself. */
+  /** Whether the group's own epochs or topics changed. */
   group: boolean;
   readonly facts: Set<ConsumerMember>;
   readonly targets: Set<ConsumerMember>;
   readonly currents: Set<ConsumerMember>;
-  /** Ids of members that are gone. */
+  /** Ids of removed members. */
   readonly removed: Set<string>;
 }
 
 export interface AssignmentRules {
-  /** The assignor where members ask for none. */
+  /** The assignor used if no member requests one. */
   readonly defaultAssignor: string;
-  /** Least time between two targets of a large group. */
+  /** Minimum time between two target assignments of a large group. */
   readonly intervalMs: number;
 }
 
-/** A group that is larger is not given a new target for each member that comes or goes. */
+/** Groups with more members do not get a new target assignment for every join or leave. */
 const LARGE_GROUP = 200;
 
-/** See the file's head. */
+/** The epochs, members and partition owners of one group. */
 export class ConsumerGroupState {
   epoch = 0;
   targetEpoch = 0;
-  /** Of the topics the target was made for. */
+  /** Hash of the topics for which the target assignment was computed. */
   fingerprint = 0;
   emptySinceMs: number;
-  /** When {@link expired} may have something, in monotonic ms. */
+  /** The earliest time at which {@link expired} can return a member, in monotonic ms. */
   wakeMs = Infinity;
   readonly members = new Map<string, ConsumerMember>();
   /** How many members speak the classic protocol. */
   classicCount = 0;
   readonly #byInstance = new Map<string, string>();
-  /** Who has a partition, or may have it. */
+  /** The member that owns, or may still own, each partition. */
   readonly #owners = new Map<string, Map<number, string>>();
   readonly #subscribed: SubscribedTopics;
   #lists: ReadonlySet<readonly string[]> | null = null;
@@ -96,19 +96,19 @@ export class ConsumerGroupState {
     return this.members.get(this.#byInstance.get(instanceId) ?? "");
   }
 
-  /** The topics that members consume, some of which may not exist. */
+  /** Returns the subscribed topics, some of which may not exist. */
   consumedTopics(): Set<string> {
     return new Set([...this.#listsInUse()].flat());
   }
 
-  /** Takes a member in. A new one raises the group's epoch. */
+  /** Adds a new member and bumps the group epoch. */
   enter(member: ConsumerMember): void {
     this.#put(member);
     this.#changes.facts.add(member);
     this.raiseEpoch();
   }
 
-  /** A member as it was before a restart. Returns false, and leaves it out, if another has what it says it has. */
+  /** Restores a member after a restart or upgrade. Skips it and returns false if another owns one of its partitions. */
   restore(member: ConsumerMember): boolean {
     for (const partitions of [member.current.assigned, member.current.revoking]) {
       for (const [topicId, indexes] of partitions) {
@@ -123,7 +123,7 @@ export class ConsumerGroupState {
     return true;
   }
 
-  /** After all members are back: a target that was not saved as a whole is made anew. */
+  /** Finishes restoring. Overlapping targets were only partly saved, and are recomputed. */
   restored(): void {
     const wanted = new Map<string, Set<number>>();
     for (const { target } of this.members.values()) {
@@ -136,14 +136,14 @@ export class ConsumerGroupState {
     }
   }
 
-  /** Lets a member go; what it had is free. */
+  /** Removes a member and releases its partitions. */
   remove(member: ConsumerMember, wallMs: number): void {
     this.#takeOut(member);
     this.raiseEpoch();
     if (this.members.size === 0) this.emptySinceMs = wallMs;
   }
 
-  /** Puts `next` in the place of a static member, with all that it has. */
+  /** Replaces a static member with `next`, which inherits its assignment. */
   replace(old: ConsumerMember, next: ConsumerMember): void {
     this.#takeOut(old);
     next.current = old.current;
@@ -153,14 +153,14 @@ export class ConsumerGroupState {
     for (const set of [this.#changes.facts, this.#changes.targets, this.#changes.currents]) set.add(next);
   }
 
-  /** The member has given up all that it had; what of it is its own still, it is told again. */
-  startAnew(member: ConsumerMember): void {
+  /** Resets a member that has given up all its partitions. Those still assigned to it are sent again. */
+  startAgain(member: ConsumerMember): void {
     const { assigned } = member.current;
     this.setCurrent(member, { ...NOTHING_YET, assigned });
     member.answerDueMs = Infinity;
   }
 
-  /** Notes what a member says of itself; a new subscription raises the group's epoch. */
+  /** Updates a member's metadata. A changed subscription bumps the group epoch. */
   update(member: ConsumerMember, facts: ConsumerFacts): void {
     const before = member.facts;
     if (sameFacts(before, facts)) return;
@@ -178,7 +178,7 @@ export class ConsumerGroupState {
   }
 
   raiseEpoch(): void {
-    // However many changes there are, one new target serves them all.
+    // One new target assignment covers any number of changes.
     if (this.epoch === this.targetEpoch) this.epoch++;
     this.#changes.group = true;
   }
@@ -191,7 +191,7 @@ export class ConsumerGroupState {
     this.#changes.currents.add(member);
   }
 
-  /** Makes a new target if one is due. */
+  /** Computes a new target assignment if one is due. */
   refreshTarget(rules: AssignmentRules, nowMs: number): void {
     this.#noticeTopics();
     if (this.epoch === this.targetEpoch) return;
@@ -202,7 +202,7 @@ export class ConsumerGroupState {
     this.#isUrgent = false;
   }
 
-  /** Brings a member one step nearer to its target. @param owned what it says it has; null if it does not say */
+  /** Moves a member one step towards its target. @param owned the partitions it reports; null if not reported */
   reconcile(member: ConsumerMember, owned: TopicPartitions | null): void {
     const goal = { epoch: this.targetEpoch, partitions: member.target };
     this.setCurrent(
@@ -211,7 +211,7 @@ export class ConsumerGroupState {
     );
   }
 
-  /** Whether something that the member shall have is still in other hands. */
+  /** Whether another member still owns a partition of this member's target. */
   waitsForOthers(member: ConsumerMember): boolean {
     for (const [topicId, partitions] of member.target) {
       for (const partition of partitions) if (this.#isTaken(member, topicId, partition)) return true;
@@ -219,7 +219,7 @@ export class ConsumerGroupState {
     return false;
   }
 
-  /** The assignor that most members ask for. */
+  /** Returns the assignor that most members request. */
   preferredAssignor({ defaultAssignor }: AssignmentRules): string {
     const votes = new Map<string, number>();
     let best = defaultAssignor;
@@ -232,7 +232,7 @@ export class ConsumerGroupState {
     return best;
   }
 
-  /** Members whose time is over. */
+  /** Returns the members whose session or rebalance timeout has expired. */
   expired(nowMs: number): ConsumerMember[] {
     if (nowMs < this.wakeMs) return [];
     const gone: ConsumerMember[] = [];
@@ -249,14 +249,14 @@ export class ConsumerGroupState {
     if (member.dueMs < this.wakeMs) this.wakeMs = member.dueMs;
   }
 
-  /** What is to be saved; the group begins to collect anew. */
+  /** Returns and clears the changes to be saved. */
   takeChanges(): ConsumerGroupChanges {
     const changes = this.#changes;
     this.#changes = noChanges();
     return changes;
   }
 
-  /** Everything is to be saved. */
+  /** Marks the whole state as changed. */
   markAll(): void {
     this.#changes.group = true;
     for (const set of [this.#changes.facts, this.#changes.targets, this.#changes.currents]) {

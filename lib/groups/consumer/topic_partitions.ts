@@ -1,10 +1,10 @@
-/** Sets of partitions by topic id: what a consumer has, gets, and gives up. A topic without partitions is not in it. */
+/** Sets of partitions by topic id, as used in assignments. Topics without partitions have no entry. */
 
 export type TopicPartitions = ReadonlyMap<string, ReadonlySet<number>>;
 
 export const NO_PARTITIONS: TopicPartitions = new Map();
 
-export function countPartitions(partitions: TopicPartitions): number {
+function countPartitions(partitions: TopicPartitions): number {
   let count = 0;
   for (const { size } of partitions.values()) count += size;
   return count;
@@ -37,7 +37,7 @@ export function overlap(a: TopicPartitions, b: TopicPartitions): boolean {
   return false;
 }
 
-/** Gathers partitions one by one. */
+/** Builds a set one partition at a time. */
 export class PartitionsBuilder {
   readonly #topics = new Map<string, Set<number>>();
 
@@ -57,18 +57,18 @@ export class PartitionsBuilder {
     return this.#topics.size === 0;
   }
 
-  /** What was gathered; nothing may be added afterwards. */
+  /** Returns the set. Nothing may be added afterwards. */
   build(): TopicPartitions {
     return this.#topics.size === 0 ? NO_PARTITIONS : this.#topics;
   }
 }
 
-/** All partitions that are in one or the other. */
+/** Returns the partitions that are in `a` or `b`. */
 export function union(a: TopicPartitions, b: TopicPartitions): TopicPartitions {
   return b.size === 0 ? a : new PartitionsBuilder().addAll(a).addAll(b).build();
 }
 
-/** The partitions of `a` that are not in `b`. */
+/** Returns the partitions of `a` that are not in `b`. */
 export function without(a: TopicPartitions, b: TopicPartitions): TopicPartitions {
   const rest = new PartitionsBuilder();
   for (const [topicId, indexes] of a) {

@@ -9,8 +9,8 @@ export interface TopicFacts {
 export interface TopicView {
   byName(name: string): TopicFacts | undefined;
   byId(topicId: string): TopicFacts | undefined;
-  /** Names that patterns are held against: those of all topics that are not internal. */
+  /** Returns the names that regexes are matched against: all topics except internal ones. */
   names(): Iterable<string>;
-  /** Changes whenever a topic comes, goes or grows. */
+  /** Changes whenever a topic is created, deleted or expanded. */
   readonly version: number;
 }

@@ -1,9 +1,6 @@
-/**
- * Operations a client may do, as the bit sets that Metadata and describe responses carry (KIP-430): bit n stands for the
- * ACL operation of that number.
- */
+/** Authorized operations, as the bit sets in Metadata and describe responses (KIP-430). Bit n is ACL operation n. */
 
-/** The field's value when nobody asked for it. */
+/** The field's value if it was not requested. */
 export const NOT_ASKED = -2147483648;
 
 const Operation = {
@@ -25,7 +22,7 @@ function bits(...names: OperationName[]): number {
   return names.reduce((set, name) => set | (1 << Operation[name]), 0);
 }
 
-/** Everything that can be done with a topic. */
+/** All operations on a topic. */
 export const ALL_TOPIC_OPERATIONS = bits(
   "READ",
   "WRITE",
@@ -36,7 +33,7 @@ export const ALL_TOPIC_OPERATIONS = bits(
   "DESCRIBE_CONFIGS",
   "ALTER_CONFIGS",
 );
-/** Everything that can be done with the cluster. */
+/** All operations on the cluster. */
 export const ALL_CLUSTER_OPERATIONS = bits(
   "CREATE",
   "ALTER",
@@ -46,5 +43,5 @@ export const ALL_CLUSTER_OPERATIONS = bits(
   "ALTER_CONFIGS",
   "IDEMPOTENT_WRITE",
 );
-/** Everything that can be done with a group. */
+/** All operations on a group. */
 export const ALL_GROUP_OPERATIONS = bits("READ", "DELETE", "DESCRIBE", "DESCRIBE_CONFIGS", "ALTER_CONFIGS");

@@ -1,7 +1,7 @@
 /**
  * AddPartitionsToTxn (KIP-98).
  *
- * v3 flexible · v4 several transactions, and verifying alone, for brokers (KIP-890) · v5 abortable errors.
+ * v3 flexible · v4 batched transactions and verify-only mode for brokers (KIP-890) · v5 abortable errors.
  */
 
 import { array, bool, int16, int32, int64, message, string, struct } from "../schema.ts";

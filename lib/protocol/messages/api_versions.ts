@@ -2,10 +2,10 @@
  * ApiVersions (KIP-35, KIP-511): which APIs and versions, and which features, this broker serves.
  *
  * v1 throttle time · v2 as v1 · v3 flexible; client software in, features out (KIP-584) · v4 a supported feature may
- * begin at version 0 (KIP-1022).
+ * start at version 0 (KIP-1022).
  *
- * The answer to a version the broker does not know is v0 with error 35 and ApiVersions' own range, so that the client
- * can ask again.
+ * An unsupported version gets a v0 response with error 35 and ApiVersions' own range, so that the client
+ * can retry.
  */
 
 import { ErrorCode } from "../../errors.ts";
@@ -33,7 +33,7 @@ export const apiVersionsResponse = message(
   },
 );
 
-/** The body, to be written in version 0, that answers a request of a version outside `minVersion`–`maxVersion`. */
+/** Returns the response to a request version outside `minVersion`–`maxVersion`. It must be encoded as version 0. */
 export function unsupportedApiVersions(
   { minVersion, maxVersion }: { readonly minVersion: number; readonly maxVersion: number },
 ): InputOf<typeof apiVersionsResponse> {

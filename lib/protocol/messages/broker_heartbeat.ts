@@ -1,7 +1,7 @@
 /**
- * BrokerHeartbeat (KIP-631): a broker tells another one up to where it acts on what is known of the cluster.
+ * BrokerHeartbeat (KIP-631): a broker reports how much of the cluster metadata it has applied.
  *
- * v1 folders that have failed (KIP-858) · v2 folders that take nothing new (KIP-1066).
+ * v1 failed folders (KIP-858) · v2 cordoned folders (KIP-1066).
  */
 
 import { array, bool, int16, int32, int64, message, uuid } from "../schema.ts";

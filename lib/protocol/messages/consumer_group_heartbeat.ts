@@ -1,7 +1,7 @@
 /**
- * ConsumerGroupHeartbeat (KIP-848): joining, staying in and leaving a consumer group. What is null has not changed.
+ * ConsumerGroupHeartbeat (KIP-848): joining, staying in and leaving a consumer group. Null fields are unchanged.
  *
- * v1 subscription by regular expression; the client makes its member id (KIP-1082).
+ * v1 subscription by regular expression; the client generates its member id (KIP-1082).
  */
 
 import { array, int16, int32, message, string, struct, uuid } from "../schema.ts";

@@ -1,15 +1,14 @@
 /**
- * What members of a classic consumer group put into the opaque bytes of JoinGroup and SyncGroup.
+ * The subscription and assignment that classic consumers embed in the opaque bytes of JoinGroup and SyncGroup.
  *
  *     version int16, then the message in that version
  *
- * v1 owned partitions (KIP-429) · v2 generation (KIP-792) · v3 rack (KIP-881). A later version only adds to the end, so
- * what is above the known ones is read as the highest known one, and bytes behind it are let be. Elements are plain
- * (never flexible).
+ * v1 owned partitions (KIP-429) · v2 generation (KIP-792) · v3 rack (KIP-881). Later versions only append fields, so a
+ * newer version is decoded as the highest known one and trailing bytes are ignored. No version is flexible.
  */
 
 import { decodeFront, encode, MalformedFrame } from "../codec.ts";
-import { array, bytes, type InputOf, int32, type Message, message, string, struct, type ValueOf } from "../schema.ts";
+import { array, bytes, int32, type Message, message, string, struct, type ValueOf } from "../schema.ts";
 import { Writer } from "../writer.ts";
 
 const topicPartitions = () => array(struct({ topic: string(), partitions: array(int32()) }));
@@ -33,47 +32,67 @@ export const consumerProtocolAssignment = message(
   },
 );
 
-export type Subscription = ValueOf<typeof consumerProtocolSubscription>;
-export type Assignment = ValueOf<typeof consumerProtocolAssignment>;
+/** The start of every version of a subscription. */
+const subscriptionTopics = message(
+  { name: "ConsumerProtocolSubscription", apiKey: -1, type: "data", versions: "0", flexible: "none" },
+  { topics: array(string()) },
+);
 
-/**
- * Reads a member's subscription, version included.
- *
- * @throws MalformedFrame when the bytes are no subscription.
- */
-export function decodeSubscription(bytes: Uint8Array): Subscription {
-  return decodeVersioned(consumerProtocolSubscription, bytes);
+/** A member's subscription and the version it was written in. */
+export type Subscription = ValueOf<typeof consumerProtocolSubscription> & { readonly version: number };
+
+/** Partitions of one topic, by topic name. */
+export interface NamedPartitions {
+  readonly topic: string;
+  readonly partitions: readonly number[];
 }
 
-/**
- * Reads a member's assignment, version included.
- *
- * @throws MalformedFrame when the bytes are no assignment.
- */
-export function decodeAssignment(bytes: Uint8Array): Assignment {
-  return decodeVersioned(consumerProtocolAssignment, bytes);
+/** The protocol type of groups whose members consume topics. */
+export const CONSUMER_PROTOCOL_TYPE = "consumer";
+
+/** Decodes a subscription. Returns null if it is malformed. */
+export function readSubscription(metadata: Uint8Array): Subscription | null {
+  return readVersioned(consumerProtocolSubscription, metadata);
 }
 
-/** Writes a subscription in `version`, version included. */
-export function encodeSubscription(value: InputOf<typeof consumerProtocolSubscription>, version = 3): Uint8Array {
-  return encodeVersioned(consumerProtocolSubscription, version, value);
+/** Decodes the subscription of a member's first protocol; all of them name the same topics. Null if there is none. */
+export function subscriptionOf(protocols: readonly { readonly metadata: Uint8Array }[]): Subscription | null {
+  return protocols.length === 0 ? null : readSubscription(protocols[0].metadata);
 }
 
-/** Writes an assignment in `version`, version included. */
-export function encodeAssignment(value: InputOf<typeof consumerProtocolAssignment>, version = 3): Uint8Array {
-  return encodeVersioned(consumerProtocolAssignment, version, value);
+/** Decodes only the topics of a subscription, whatever follows them. Returns null if they are malformed. */
+export function subscribedTopics(metadata: Uint8Array): readonly string[] | null {
+  return readVersioned(subscriptionTopics, metadata)?.topics ?? null;
 }
 
-function decodeVersioned<Value, Input>(message: Message<Value, Input>, bytes: Uint8Array): Value {
-  if (bytes.length < 2) throw new MalformedFrame(`${message.name}: the bytes end inside its version`, bytes.length);
-  const version = new DataView(bytes.buffer, bytes.byteOffset, 2).getInt16(0);
-  if (version < 0) throw new MalformedFrame(`${message.name}: there is no version ${version}`, 0);
-  return decodeFront(message, Math.min(version, message.maxVersion), bytes, 2);
+/** Decodes an assignment; empty bytes assign nothing. Returns null if it is malformed. */
+export function readAssignment(assignment: Uint8Array): readonly NamedPartitions[] | null {
+  if (assignment.length === 0) return [];
+  return readVersioned(consumerProtocolAssignment, assignment)?.assignedPartitions ?? null;
 }
 
-function encodeVersioned<Value, Input>(message: Message<Value, Input>, version: number, value: Input): Uint8Array {
+/** Encodes an assignment for a member that subscribed in `subscriptionVersion`. */
+export function writeAssignment(
+  subscriptionVersion: number,
+  assignedPartitions: readonly NamedPartitions[],
+): Uint8Array {
+  const version = Math.min(subscriptionVersion, consumerProtocolAssignment.maxVersion);
   const writer = new Writer(256);
   writer.int16(version);
-  encode(message, version, value, writer);
+  encode(consumerProtocolAssignment, version, { assignedPartitions }, writer);
   return writer.finish()[0].slice();
+}
+
+function readVersioned<Value, Input>(
+  message: Message<Value, Input>,
+  bytes: Uint8Array,
+): Value & { version: number } | null {
+  const version = bytes.length < 2 ? -1 : new DataView(bytes.buffer, bytes.byteOffset, 2).getInt16(0);
+  if (version < 0) return null;
+  try {
+    return { ...decodeFront(message, Math.min(version, message.maxVersion), bytes, 2), version };
+  } catch (error) {
+    if (error instanceof MalformedFrame) return null;
+    throw error;
+  }
 }

@@ -2,7 +2,7 @@
  * CreateTopics.
  *
  * v1 validate only, error messages · v2 throttle time · v4 -1 partitions or replicas mean the broker's defaults
- * (KIP-464) · v5 flexible; the reply tells what was made (KIP-525) · v6 quota errors (KIP-599) · v7 topic id (KIP-516).
+ * (KIP-464) · v5 flexible; configs in the response (KIP-525) · v6 quota errors (KIP-599) · v7 topic id (KIP-516).
  */
 
 import { array, bool, int16, int32, int8, message, string, struct, uuid } from "../schema.ts";

@@ -1,7 +1,7 @@
 /**
  * DeleteTopics.
  *
- * v1 throttle time · v4 flexible · v5 error messages, quota errors (KIP-599) · v6 a topic is named by name or by id
+ * v1 throttle time · v4 flexible · v5 error messages, quota errors (KIP-599) · v6 topics by name or by id
  * (KIP-516).
  */
 

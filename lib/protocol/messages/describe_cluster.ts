@@ -6,7 +6,7 @@
 
 import { array, bool, int16, int32, int8, message, string, struct } from "../schema.ts";
 
-/** What "authorized operations" say when they were not asked for. */
+/** The value of an authorized operations field that was not requested. */
 const OPERATIONS_NOT_ASKED = -2147483648;
 
 export const describeClusterRequest = message(

@@ -1,5 +1,5 @@
 /**
- * DescribeConfigs (KIP-133): settings of topics, brokers and groups with where they come from.
+ * DescribeConfigs (KIP-133): settings of topics, brokers and groups with their sources.
  *
  * v0 only says whether a value is the default · v1 sources and synonyms (KIP-226) · v3 types and documentation
  * (KIP-569) · v4 flexible.

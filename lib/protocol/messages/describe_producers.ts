@@ -1,6 +1,4 @@
-/**
- * DescribeProducers (KIP-664): the producers a partition remembers.
- */
+/** DescribeProducers (KIP-664): the active producers of a partition. */
 
 import { array, int16, int32, int64, message, string, struct } from "../schema.ts";
 

@@ -1,13 +1,11 @@
-/**
- * DescribeTopicPartitions (KIP-966): topics and partitions in pages, with a cursor to go on from.
- */
+/** DescribeTopicPartitions (KIP-966): topics and partitions, paginated with a cursor. */
 
 import { array, bool, int16, int32, message, string, struct, uuid } from "../schema.ts";
 
-/** What "authorized operations" say when they were not asked for. */
+/** The value of an authorized operations field that was not requested. */
 const OPERATIONS_NOT_ASKED = -2147483648;
 
-/** Where a listing stopped, and so where the next one begins. */
+/** The start of the next page. */
 const cursor = () => struct({ topicName: string(), partitionIndex: int32() }).nullable().default(null);
 
 export const describeTopicPartitionsRequest = message(

@@ -1,7 +1,7 @@
 /**
  * ElectLeaders (KIP-183).
  *
- * v1 kind of election, error of the whole (KIP-460) · v2 flexible.
+ * v1 election type, top-level error (KIP-460) · v2 flexible.
  */
 
 import { array, int16, int32, int8, message, string, struct } from "../schema.ts";

@@ -1,7 +1,7 @@
 /**
  * EndTxn (KIP-98): commits or aborts.
  *
- * v3 flexible · v4 abortable errors (KIP-890) · v5 every end raises the producer epoch; the answer tells it.
+ * v3 flexible · v4 abortable errors (KIP-890) · v5 every commit or abort bumps the producer epoch and returns it.
  */
 
 import { bool, int16, int32, int64, message, string } from "../schema.ts";

@@ -1,9 +1,9 @@
 /**
- * JoinGroup: a member enters the round that makes the next generation.
+ * JoinGroup: a member joins the rebalance for the next generation.
  *
- * v1 rebalance time-out (KIP-62) · v2 throttle time · v4 the first answer may demand a member id (KIP-394) · v5 static
- * members (KIP-345) · v6 flexible · v7 protocol type and name in the answer (KIP-559) · v8 reason (KIP-800) · v9 the
- * leader may be told to leave the assignment alone (KIP-814).
+ * v1 rebalance timeout (KIP-62) · v2 throttle time · v4 the first response may require a member id (KIP-394) · v5
+ * static members (KIP-345) · v6 flexible · v7 protocol type and name in the response (KIP-559) · v8 reason (KIP-800) ·
+ * v9 skip-assignment flag for the leader (KIP-814).
  */
 
 import { array, bool, bytes, int16, int32, message, string, struct } from "../schema.ts";

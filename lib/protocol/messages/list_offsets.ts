@@ -1,10 +1,10 @@
 /**
- * ListOffsets: offsets by time stamp; special time stamps ask for ends of the log.
+ * ListOffsets: offsets by timestamp; special timestamps ask for ends of the log.
  *
- *     -1 latest   -2 earliest   -3 largest time stamp (KIP-734, v7)   -4 earliest local (KIP-405, v8)
+ *     -1 latest   -2 earliest   -3 largest timestamp (KIP-734, v7)   -4 earliest local (KIP-405, v8)
  *     -5 latest tiered (KIP-1005, v9)   -6 earliest pending upload (KIP-1023, v11)
  *
- * v0 several offsets per partition, newest first · v1 one offset with its time stamp (KIP-79) · v2 isolation level,
+ * v0 several offsets per partition, newest first · v1 one offset with its timestamp (KIP-79) · v2 isolation level,
  * throttle time · v4 leader epoch (KIP-320) · v6 flexible · v10 time limit for remote lookups (KIP-1075).
  */
 

@@ -1,7 +1,7 @@
 /**
  * OffsetCommit.
  *
- * v1 generation and member, a time stamp per partition · v2 one retention time instead of the time stamps · v3 throttle
+ * v1 generation and member, a timestamp per partition · v2 one retention time instead of the timestamps · v3 throttle
  * time · v5 no retention time (KIP-211) · v6 leader epoch (KIP-320) · v7 static members (KIP-345) · v8 flexible · v9
  * member epochs (KIP-848) · v10 topic ids instead of names.
  */

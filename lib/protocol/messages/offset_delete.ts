@@ -1,6 +1,4 @@
-/**
- * OffsetDelete (KIP-496). Its answer has the error in front of the throttle time, unlike any other.
- */
+/** OffsetDelete (KIP-496). Unusually, its response starts with the error code, followed by the throttle time. */
 
 import { array, int16, int32, message, string, struct } from "../schema.ts";
 

@@ -1,7 +1,7 @@
 /**
  * OffsetFetch.
  *
- * v0 and v1 look alike · v2 null topics mean all; top-level error (KIP-88) · v3 throttle time · v5 leader epoch
+ * v0 and v1 are identical · v2 null topics mean all; top-level error (KIP-88) · v3 throttle time · v5 leader epoch
  * (KIP-320) · v6 flexible · v7 unstable offsets may be refused (KIP-447) · v8 several groups at once (KIP-709) · v9
  * member epochs (KIP-848) · v10 topic ids instead of names.
  */

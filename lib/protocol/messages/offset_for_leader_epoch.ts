@@ -1,7 +1,7 @@
 /**
  * OffsetForLeaderEpoch: where a leader epoch ends (KIP-101).
  *
- * v1 the epoch that was found (KIP-279) · v2 current leader epoch, throttle time (KIP-320) · v3 replica id (KIP-320),
+ * v1 the epoch that was found (KIP-279) · v2 current leader epoch, throttle time (KIP-320) · v3 replica id (KIP-392),
  * -2 for a consumer · v4 flexible.
  */
 

@@ -3,7 +3,7 @@
  *
  * v0–2 message sets of magic 0 or 1 · v1 throttle time · v2 log append time · v3 magic 2, transactional id (KIP-98) ·
  * v5 log start offset · v7 zstd (KIP-110) · v8 errors per record (KIP-467) · v9 flexible · v10 current leader and its
- * address (KIP-951) · v11 abortable errors (KIP-890) · v12 transactions gain partitions by producing · v13 topic ids
+ * address (KIP-951) · v11 abortable errors (KIP-890) · v12 adds partitions to the transaction · v13 topic ids
  * instead of names (KIP-516).
  */
 
@@ -53,7 +53,7 @@ export const produceResponse = message(
   },
 );
 
-/** A whole request, as it was read. */
+/** A decoded request. */
 export type ProduceRequest = ValueOf<typeof produceRequest>;
-/** A whole response, which its handler fills in piece by piece. */
+/** A response, which the handler fills in incrementally. */
 export type ProduceResponse = ValueOf<typeof produceResponse>;

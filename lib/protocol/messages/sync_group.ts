@@ -1,5 +1,5 @@
 /**
- * SyncGroup: the leader hands in the assignment, everybody receives its own.
+ * SyncGroup: the leader submits the assignments and each member receives its own.
  *
  * v1 throttle time · v3 static members (KIP-345) · v4 flexible · v5 protocol type and name (KIP-559).
  */

@@ -1,5 +1,5 @@
 /**
- * WriteTxnMarkers (KIP-98): a coordinator has control records written to the partitions of a transaction.
+ * WriteTxnMarkers (KIP-98): a coordinator asks leaders to write control records to the partitions of a transaction.
  *
  * v1 flexible · v2 transaction version (KIP-1228).
  */

@@ -1,19 +1,19 @@
-/** How a compaction pass leaves room for others: it asks often whether a rest is due, and says what it moves. */
+/** Throttles a compaction pass and makes it yield. The pass reports its I/O and polls `isDue` frequently. */
 export interface Pace {
-  /** Bytes were read from a log, or written to a new segment. */
+  /** Counts bytes read from a log or written to a new segment. */
   moved(bytes: number): void;
-  /** Whether others have waited long enough, or too many bytes were moved in too short a time. */
+  /** Whether the pass has run too long without yielding, or has exceeded its I/O rate. */
   isDue(): boolean;
-  /** Lets others run; returns within a fraction of a second, and may have to be called again. */
+  /** Yields for at most a fraction of a second. May need to be called repeatedly. */
   rest(): Promise<void>;
 }
 
-/** Thrown inside a pass that is to end: the log is closing, or leadership is over. Nothing is broken. */
+/** Aborts a pass because the log is closing or leadership has ended. Not a failure. */
 export class CleaningInterrupted extends Error {
   override readonly name = "CleaningInterrupted";
 }
 
-/** Thrown inside a pass that met bytes which are no batch, where there should be one. */
+/** Thrown when a pass finds an invalid batch, or its output would exceed the maximum segment size. */
 export class UncleanableError extends Error {
   override readonly name = "UncleanableError";
 }

@@ -1,10 +1,9 @@
 /**
- * The part of a compaction pass that goes over records: it reads segments, and writes what stays of them into temporary
- * files. It is told everything as plain data and opens files by itself, so that it can run on another thread; what becomes of
- * the log is not its business.
+ * The record processing of a compaction pass: reads segments and writes the retained records to temporary files. It
+ * takes plain data and opens its own files, so it can run on a worker thread. It never changes the log itself.
  *
- * A pass asks for the keys of its dirty segments first, in order, then for each group of neighbours from the log's start on.
- * Nobody removes a segment while it is being read.
+ * A pass first calls `gather` for each dirty segment in order, then `write` for each group from the start of the log.
+ * Segments are not removed while they are being read.
  */
 
 import type { Disk, FileHandle } from "../../disk/disk.ts";
@@ -19,11 +18,11 @@ import { CleanedTransactions } from "./cleaner_transactions.ts";
 import { KeyOffsets } from "./key_offsets.ts";
 import { LastRecords } from "./last_records.ts";
 
-/** What a pass goes by. */
+/** Parameters of a pass. */
 export interface CleaningOrder {
-  /** Records in front have been compacted by earlier passes. */
+  /** Records below this offset were compacted by earlier passes. */
   readonly cleanedUpTo: number;
-  /** Records from here on are not judged. */
+  /** Records at or past this offset are always kept. */
   readonly endOffset: number;
   /** Every aborted transaction of the log. */
   readonly aborted: readonly AbortedTransaction[];
@@ -32,57 +31,57 @@ export interface CleaningOrder {
   readonly nowMs: number;
   readonly deleteRetentionMs: number;
   readonly indexIntervalBytes: number;
-  /** Memory for the table of keys (`log.cleaner.dedupe.buffer.size`), and how full it may become. */
+  /** Memory for the key table (`log.cleaner.dedupe.buffer.size`), and its maximum load factor. */
   readonly dedupeBytes: number;
   readonly loadFactor: number;
-  /** Two random words that hash the keys. */
+  /** Two random 32-bit words that seed the key hash. */
   readonly secret: readonly [number, number];
   /** Bytes of one read or write (`log.cleaner.io.buffer.size`). */
   readonly ioBufferBytes: number;
 }
 
-/** What a pass learned on its way. */
+/** Results collected during a pass. */
 export interface CleaningFindings {
-  /** Latest delete horizon (ms) in what stays; null when there is none. */
+  /** Latest unexpired delete horizon (ms) among the retained batches, or null. */
   readonly latestHorizonMs: number | null;
   /** Batches that were left as they are because their records cannot be read. */
   readonly unreadableBatches: number;
 }
 
 /**
- * The work of one pass, one call after the other, except for {@link finish}. Rejections: {@link UncleanableError} at damaged
- * segments, {@link DiskError}, and whatever `goOn` throws.
+ * The work of one pass. Calls must not overlap, except for {@link finish}. They reject with {@link UncleanableError}
+ * for damaged segments, with {@link DiskError}, or with any error from `goOn`.
  */
 export interface CleaningTask {
-  /** Takes the keys of a dirty segment in. Answers the offset of the first record that found no room; null when all did. */
+  /** Collects the keys of a dirty segment. Returns the first offset that did not fit, or null if all did. */
   gather(segment: SealedSegment): Promise<number | null>;
   /**
-   * Writes what stays of neighbours into a new file at `path`. After a rejection, and where nothing would change, the caller
-   * removes it; otherwise it is to be {@link finish}ed.
+   * Writes the retained records of `group` to a new file at `path`. On failure, or if nothing changed, the caller must
+   * remove the file. Otherwise it must call {@link finish}.
    */
   write(group: readonly SealedSegment[], path: string): Promise<CleanedGroup>;
-  /** Makes a written file durable and closes it; to be asked for each, while the next one is written. */
+  /** Syncs and closes a written file. May run concurrently with the next {@link write}. */
   finish(path: string): Promise<void>;
   findings(): Promise<CleaningFindings>;
 }
 
-/** What the work is done with. */
+/** Dependencies of a task. */
 export interface CleaningParts {
   readonly disk: Disk;
-  /** Asked after each wait; throws when the pass is to end. */
+  /** Called after each wait. Throws to abort the pass. */
   goOn(): void;
 }
 
-/** Where passes have their work done. */
+/** Runs cleaning tasks, inline or on a worker thread. */
 export interface CleaningExecutor {
   begin(order: CleaningOrder, parts: CleaningParts): CleaningTask;
-  /** There is nothing to do for now. */
+  /** Signals that there is no work for now. */
   rest(): void;
-  /** There will be nothing to do any more. */
+  /** Shuts the executor down. */
   close(): void;
 }
 
-/** The calling thread as the place. */
+/** Returns an executor that runs tasks on the calling thread. */
 export function inlineCleaner(pace: Pace): CleaningExecutor {
   return {
     begin: (order, parts) => new InlineCleaningTask(order, { ...parts, pace }),
@@ -91,7 +90,7 @@ export function inlineCleaner(pace: Pace): CleaningExecutor {
   };
 }
 
-/** The work done on the calling thread. */
+/** A task that runs on the calling thread. */
 export class InlineCleaningTask implements CleaningTask {
   readonly #order: CleaningOrder;
   readonly #parts: CleaningParts & { readonly pace: Pace };
@@ -106,7 +105,7 @@ export class InlineCleaningTask implements CleaningTask {
     this.#order = order;
     this.#parts = parts;
     const { dedupeBytes: maxBytes, loadFactor, secret, cleanedUpTo, aborted } = order;
-    // Two of twice this size to read into, two to write from, with room for their rounding.
+    // Two double-size read buffers and two write buffers, plus headroom for rounding up to powers of two.
     this.#buffers = new BufferPool(16 * order.ioBufferBytes);
     this.#keys = new KeyOffsets({ maxBytes, loadFactor, secret });
     this.#last = new LastRecords(cleanedUpTo, maxBytes / 8);
@@ -148,7 +147,7 @@ export class InlineCleaningTask implements CleaningTask {
     return Promise.resolve({ latestHorizonMs, unreadableBatches: unreadable });
   }
 
-  /** Judges by the keys as they are now. */
+  /** Creates a batch cleaner from the keys collected so far. */
   #judge(): BatchCleaner {
     const { aborted, producers, endOffset, nowMs, deleteRetentionMs } = this.#order;
     return new BatchCleaner({

@@ -1,39 +1,39 @@
 /**
- * The newest offset of each key that a compaction pass has met: a table of bounded memory over hashes of 128 bits.
+ * Maps each key seen by a compaction pass to its latest offset: a bounded-memory table of 128-bit hashes.
  *
- * Keys are hashed by HalfSipHash-2 with a secret drawn for each table, and the whole of its state is kept: what is done at
- * the end is a bijection, so keys collide only where their states do. Nobody can send keys that collide, and by chance two
- * of a billion keys do so with a probability below 2⁻⁶⁸.
+ * Keys are hashed with HalfSipHash-2 and a random secret per table. The hash is the full internal state; finalization
+ * is a bijection, so keys collide only if their states do. Clients cannot craft collisions, and the chance of an
+ * accidental one among a billion keys is below 2⁻⁶⁸.
  *
- * Invariants: never more than `maxBytes` are held, also while the table grows; at least one slot is always free, so every
- * search ends; an offset once put is never lowered.
+ * Invariants: memory stays within `maxBytes`, even while growing; at least one slot is free, so every probe terminates;
+ * a stored offset never decreases.
  *
- * A slot is four words of hash and the offset + 1 as a double, 0 in free slots; it lies in one piece, since a large table is
- * mostly out of the processor's caches.
+ * A slot holds four hash words and offset + 1 as a double (0 if free). They are stored together, because most lookups
+ * in a large table miss the CPU cache.
  */
 
 import type { Pace } from "./cleaner_pace.ts";
 
-/** What {@link KeyOffsets.put} answers where a new key finds no room. */
+/** Returned by {@link KeyOffsets.put} if a new key does not fit. */
 export const NO_ROOM = -2;
 
 const SLOT_BYTES = 4 * 4 + 8;
 const SLOT_WORDS = SLOT_BYTES / 4;
 const SLOT_DOUBLES = SLOT_BYTES / 8;
-/** The offset's place among a slot's doubles. */
+/** Index of the offset among a slot's doubles. */
 const OFFSET = 2;
 const FIRST_SLOTS = 1024;
-/** The table grows before it is fuller than this, as long as it may. */
+/** Load factor at which the table grows, until it reaches its maximum size. */
 const GROW_AT = 0.6;
-/** Slots moved between two looks at the pace. */
+/** Slots moved between checks of whether to yield. */
 const SLOTS_A_STEP = 4096;
 
 export interface KeyOffsetsOptions {
   /** Memory for the table. */
   readonly maxBytes: number;
-  /** How full the largest table may become: up to 1. */
+  /** Maximum load factor at full size; at most 1. */
   readonly loadFactor: number;
-  /** Two secret words. */
+  /** Hash secret: two 32-bit words. */
   readonly secret: readonly [number, number];
 }
 
@@ -43,18 +43,18 @@ export class KeyOffsets {
   readonly #k0: number;
   readonly #k1: number;
   #slots: number;
-  /** The same memory in words and in doubles. */
+  /** Two views of the same memory. */
   #words: Int32Array<ArrayBuffer>;
   #doubles: Float64Array<ArrayBuffer>;
   #size = 0;
-  // The hash of the key asked for last.
+  // Hash of the current key.
   #h0 = 0;
   #h1 = 0;
   #h2 = 0;
   #h3 = 0;
 
   constructor({ maxBytes, loadFactor, secret }: KeyOffsetsOptions) {
-    // While it grows, the old table stands beside one of at most twice its size.
+    // While growing, the old table coexists with a new one of at most twice its size.
     this.#maxSlots = Math.max(2, Math.floor(maxBytes / SLOT_BYTES / 1.5));
     this.#maxKeys = Math.min(this.#maxSlots - 1, Math.max(1, Math.floor(this.#maxSlots * loadFactor)));
     [this.#k0, this.#k1] = secret;
@@ -73,14 +73,14 @@ export class KeyOffsets {
     return this.#slots * SLOT_BYTES;
   }
 
-  /** Whether {@link grow} should be called before the next key: searches get long, or there is hardly a free slot. */
+  /** Whether {@link grow} should be called before the next key is added. */
   get isCrowded(): boolean {
     return this.#slots < this.#maxSlots && this.#size + 1 > this.#slots * GROW_AT;
   }
 
   /**
-   * Notes that the key `bytes[start, start + length)` is at `offset`. Answers the newest offset that it was at before, −1 for a
-   * new key, {@link NO_ROOM} for one that cannot be taken in.
+   * Records `offset` for the key `bytes[start, start + length)`. Returns the key's previous offset, −1 for a new key,
+   * or {@link NO_ROOM} if a new key does not fit.
    */
   put(bytes: Uint8Array, start: number, length: number, offset: number): number {
     this.#hash(bytes, start, length);
@@ -96,7 +96,7 @@ export class KeyOffsets {
     return before;
   }
 
-  /** The newest offset of a key; −1 when it was not met. */
+  /** Returns the latest offset of a key, or −1 if it is unknown. */
   get(bytes: Uint8Array, start: number, length: number): number {
     this.#hash(bytes, start, length);
     return this.#doubles[this.#find() * SLOT_DOUBLES + OFFSET] - 1;
@@ -125,7 +125,7 @@ export class KeyOffsets {
     }
   }
 
-  /** Writes the present hash into a free slot. */
+  /** Writes the current hash into a free slot. */
   #take(slot: number): void {
     const words = this.#words;
     const at = slot * SLOT_WORDS;
@@ -135,7 +135,7 @@ export class KeyOffsets {
     words[at + 3] = this.#h3;
   }
 
-  /** The slot that holds the present hash, or the free one where it belongs. */
+  /** Returns the slot that holds the current hash, or the free slot for it. */
   #find(): number {
     const words = this.#words;
     const doubles = this.#doubles;
@@ -151,7 +151,7 @@ export class KeyOffsets {
     return slot;
   }
 
-  /** Takes in a word at a time, the last one with the key's length on top; then mixes. */
+  /** Hashes a key word by word, with its length in the top byte of the last word, then finalizes. */
   #hash(bytes: Uint8Array, start: number, length: number): void {
     let v0 = this.#k0 | 0;
     let v1 = this.#k1 | 0;

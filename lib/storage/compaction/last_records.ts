@@ -1,16 +1,16 @@
 /**
- * Which records of a log's dirty part are the last of their key, as far as a compaction pass has read it: so that most
- * batches need not be opened again, and no key of the others looked up, when the pass decides what stays.
+ * Bitmap of the dirty records that are the latest for their key. With it, the second phase of a pass decides most dirty
+ * batches without opening them, and the others without key lookups.
  *
- * Two bits for each offset, in pieces that are made as they are needed: whether the record is the last of its key, and
- * whether its batch has to be looked into whatever the first ones say. Memory is bounded.
+ * Each offset has two bits: the record is the latest for its key, and its batch must be inspected regardless. Pieces of
+ * the bitmap are allocated on demand, up to a memory limit.
  */
 
 const OFFSETS_A_PIECE = 1 << 16;
 const WORDS_A_PLANE = OFFSETS_A_PIECE / 32;
 const PIECE_BYTES = 2 * WORDS_A_PLANE * 4;
 
-/** What the bits say of a batch: none of its records stays, all do, or it has to be looked into. */
+/** Which records of a batch are retained: none, all, or unknown until it is inspected (`look`). */
 export type KeptRecords = "none" | "all" | "look";
 
 export class LastRecords {
@@ -18,19 +18,19 @@ export class LastRecords {
   readonly #maxPieces: number;
 
   /**
-   * @param from offsets in front of it are not kept track of
-   * @param maxBytes memory for the bits; two pieces there may always be
+   * @param from first tracked offset
+   * @param maxBytes memory limit; two pieces are always allowed
    */
   constructor(readonly from: number, maxBytes: number) {
     this.#maxPieces = Math.max(2, Math.floor(maxBytes / PIECE_BYTES));
   }
 
-  /** The record at `offset`, at or past `from`, is the last of its key for now. False where it finds no room. */
+  /** Marks the record at `offset` (≥ `from`) as the latest for its key. Returns false if the bitmap is full. */
   add(offset: number): boolean {
     return this.#set(offset, 0);
   }
 
-  /** A later one has its key. */
+  /** Unmarks a record that a later one has superseded. */
   delete(offset: number): void {
     if (offset < this.from) return;
     const piece = this.#pieces.get(Math.floor(offset / OFFSETS_A_PIECE));
@@ -38,7 +38,7 @@ export class LastRecords {
     if (piece !== undefined) piece[bit >>> 5] &= ~(1 << (bit & 31));
   }
 
-  /** The batch that this offset is in has to be looked into. False where that finds no room. */
+  /** Marks the batch containing `offset` for inspection. Returns false if the bitmap is full. */
   look(offset: number): boolean {
     return this.#set(offset, WORDS_A_PLANE);
   }
@@ -50,7 +50,7 @@ export class LastRecords {
     return piece !== undefined && (piece[bit >>> 5] & (1 << (bit & 31))) !== 0;
   }
 
-  /** What is known of a batch with `count` records at `first` to `last`. */
+  /** Classifies a batch with `count` records at offsets `first` to `last`. */
   verdictOn(first: number, last: number, count: number): KeptRecords {
     if (first < this.from || last - first >= OFFSETS_A_PIECE) return "look";
     let found = 0;

@@ -1,24 +1,24 @@
 /**
- * Leader epochs and where each begins, derived from the names of the live segments: a takeover begins a segment that
- * carries its epoch, so a segment's name says the epoch of everything in it.
+ * Leader epochs and their start offsets, derived from the names of the live segments. Each takeover starts a segment
+ * named with its epoch, so a segment's name gives the epoch of all its records.
  */
 
-/** What is needed of a segment here. */
+/** The segment fields needed for epoch lookups. */
 export interface EpochOfSegment {
   readonly epoch: number;
   readonly baseOffset: number;
 }
 
-/** The answer to OffsetForLeaderEpoch; both −1 when the epoch is not known. */
+/** Result of OffsetForLeaderEpoch. Both fields are −1 for an unknown epoch. */
 export interface EpochEnd {
   readonly epoch: number;
   readonly endOffset: number;
 }
 
 /**
- * The largest epoch not above `wanted`, and the offset where the next one begins (the log's end for the newest). An
- * epoch above the newest gives (−1, −1). One below the oldest that is left keeps its number, and ends where the log
- * begins, as in Apache Kafka.
+ * Returns the largest epoch ≤ `wanted` and the start offset of the next one (the log end for the newest). An epoch
+ * above the newest gives (−1, −1). An epoch below the oldest is returned unchanged with the log start offset, as in
+ * Apache Kafka.
  * @param segments live segments, in order, at least one
  */
 export function endOffsetForEpoch(
@@ -40,7 +40,7 @@ export function endOffsetForEpoch(
   return { epoch: newest, endOffset: logEnd.endOffset };
 }
 
-/** The epoch of the record at `offset`. */
+/** Returns the leader epoch of the record at `offset`. */
 export function epochOfOffset(segments: readonly EpochOfSegment[], offset: number): number {
   let low = 0;
   let high = segments.length;

@@ -1,21 +1,21 @@
 /**
- * The settings that a partition's log obeys. The broker resolves topic overrides and broker defaults into one
- * {@link LogConfig} and hands a new one in when a setting changes; a log never looks settings up itself.
+ * The settings of a partition's log. The broker resolves topic overrides and broker defaults into one {@link
+ * LogConfig}, and passes a new one when a setting changes. A log never looks up settings itself.
  */
 
 /** Settings of one log, resolved. Sizes in bytes, times in ms. */
 export interface LogConfig {
-  /** A new segment begins before a batch would make the active one larger than this (`segment.bytes`). */
+  /** The log rolls before the active segment would exceed this size (`segment.bytes`). */
   readonly segmentBytes: number;
-  /** A new segment begins when the active one spans more time than this (`segment.ms`). */
+  /** The log rolls when the active segment spans more time than this (`segment.ms`). */
   readonly segmentMs: number;
-  /** At most this much is randomly taken off `segmentMs`, so that logs do not roll together (`segment.jitter.ms`). */
+  /** Maximum random jitter subtracted from `segmentMs`, so that logs do not roll together (`segment.jitter.ms`). */
   readonly segmentJitterMs: number;
-  /** A new segment begins when an index file would grow past this (`segment.index.bytes`). */
+  /** The log rolls before an index file would exceed this size (`segment.index.bytes`). */
   readonly segmentIndexBytes: number;
   /** Bytes of log between two index entries (`index.interval.bytes`). */
   readonly indexIntervalBytes: number;
-  /** Largest batch that is accepted, header included (`max.message.bytes`); checked where batches come in. */
+  /** Maximum batch size, including the header (`max.message.bytes`). Enforced by produce validation. */
   readonly maxMessageBytes: number;
   /** Whose clock stamps the records (`message.timestamp.type`). */
   readonly messageTimestampType: "CreateTime" | "LogAppendTime";
@@ -23,25 +23,25 @@ export interface LogConfig {
   readonly flushMessages: number | null;
   /** `flush.ms`; null when not set. */
   readonly flushMs: number | null;
-  /** A producer silent for this long is forgotten (`producer.id.expiration.ms`). */
+  /** Producer state expires after this idle time (`producer.id.expiration.ms`). */
   readonly producerIdExpirationMs: number;
-  /** Whether segments leave by age and size (`cleanup.policy` has delete). */
+  /** Whether segments are deleted by age and size (`cleanup.policy` has delete). */
   readonly deletes: boolean;
   /** Whether the log is compacted (`cleanup.policy` has compact). */
   readonly compacts: boolean;
-  /** Age of its newest record at which a segment leaves; −1: never (`retention.ms`). */
+  /** A segment is deleted once its newest record is older than this; −1: never (`retention.ms`). */
   readonly retentionMs: number;
-  /** Oldest segments leave while what remains is at least this large; −1: never (`retention.bytes`). */
+  /** The oldest segments are deleted as long as at least this size remains; −1: never (`retention.bytes`). */
   readonly retentionBytes: number;
-  /** How long delete marks stay after the compaction that first met them (`delete.retention.ms`). */
+  /** How long tombstones are kept after their first compaction (`delete.retention.ms`). */
   readonly deleteRetentionMs: number;
-  /** A record is left alone by compaction for at least this long (`min.compaction.lag.ms`). */
+  /** Minimum age of a record before it is compacted (`min.compaction.lag.ms`). */
   readonly minCompactionLagMs: number;
-  /** A record is due for compaction at the latest after this long (`max.compaction.lag.ms`). */
+  /** Maximum age of a record before compaction is due (`max.compaction.lag.ms`). */
   readonly maxCompactionLagMs: number;
-  /** Share of the log that has to be uncompacted before it is due (`min.cleanable.dirty.ratio`). */
+  /** Dirty fraction of the log above which compaction is due (`min.cleanable.dirty.ratio`). */
   readonly minCleanableDirtyRatio: number;
-  /** Producer snapshot and recovery checkpoint are renewed after this many synced bytes: bounds a takeover's scan. */
+  /** Synced bytes between writes of the producer snapshot and recovery checkpoint. Bounds the recovery scan. */
   readonly checkpointIntervalBytes: number;
 }
 
@@ -68,15 +68,15 @@ export const defaultLogConfig: LogConfig = {
   checkpointIntervalBytes: 64 * 1024 * 1024,
 };
 
-/** When a log syncs although nobody waits for it; each limit may be Infinity, not both. */
+/** Limits that trigger a background sync. At most one of them is Infinity. */
 export interface RelaxedFlush {
   readonly messages: number;
   readonly ms: number;
 }
 
 /**
- * How far `flush.messages` and `flush.ms` relax durability; null when every acknowledgement has to wait for its sync:
- * neither is set, or one of them asks for it (1 message, 0 ms).
+ * Returns the limits set by `flush.messages` and `flush.ms`. Returns null if every acknowledgement must wait for a
+ * sync: neither is set, or one of them requires it (1 message, 0 ms).
  */
 export function relaxedFlush(config: LogConfig): RelaxedFlush | null {
   const messages = limitOf(config.flushMessages);

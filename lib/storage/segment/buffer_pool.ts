@@ -1,14 +1,13 @@
 /**
- * Buffers for reads, reused, with one bound for the whole process. Sizes are powers of two, so that a returned buffer
- * fits the next wish.
+ * Pool of read buffers with one limit for the whole process. Sizes are powers of two, to make reuse likely.
  *
- * When more than the bound is lent out (many slow readers), further reads are asked to be small ({@link BufferPool.grant})
- * instead of being refused: one batch always travels.
+ * When the limit is exceeded (many slow readers), {@link BufferPool.grant} shrinks further reads instead of rejecting
+ * them, so a read can always return one batch.
  */
 
 const SMALLEST_BITS = 12;
 const LARGEST_KEPT_BITS = 24;
-/** What a read may still take when the pool is exhausted. */
+/** Read size granted when the pool is exhausted. */
 const EXHAUSTED_GRANT_BYTES = 64 * 1024;
 
 /** A buffer on loan; `bytes` must not be touched after `release`. Releasing twice is harmless. */
@@ -23,7 +22,7 @@ export class BufferPool {
   #freeBytes = 0;
   #lentBytes = 0;
 
-  /** @param maxBytes bound on what is lent, and on what is kept for reuse */
+  /** @param maxBytes limit on the lent bytes and, separately, on the bytes kept for reuse */
   constructor(maxBytes: number) {
     this.#maxBytes = maxBytes;
   }
@@ -38,7 +37,7 @@ export class BufferPool {
     return this.#freeBytes;
   }
 
-  /** How many of `wanted` bytes a read should take at present. */
+  /** Returns how many of the `wanted` bytes a read should use now. */
   grant(wanted: number): number {
     const left = this.#maxBytes - this.#lentBytes;
     return wanted <= left ? wanted : Math.min(wanted, Math.max(left, EXHAUSTED_GRANT_BYTES));

@@ -1,22 +1,22 @@
 /**
- * Bounds the file handles that all logs of a process keep open. Owners of handles enter them here when they open one;
- * when there are too many, those not used for longest are asked to close theirs and reopen when next needed.
+ * Limits the open file handles of all logs in a process. Owners register each handle they open. Above the limit, the
+ * least recently used handles are evicted, and their owners reopen them on demand.
  *
- * A handle with unsynced writes or a read in flight refuses (`evict` answers false), so the bound is soft: at worst one
- * handle for each partition that is being written or read right now.
+ * A handle with unsynced writes or a read in flight cannot be evicted, so the limit is soft: at worst, one handle stays
+ * open per partition that is currently being written or read.
  */
 
 /** The owner of one file handle. */
 export interface HandleOwner {
-  /** Set by the owner whenever it uses the handle, cleared by the budget when it looks for idle ones. */
+  /** Set by the owner on each use, and cleared by the eviction sweep. */
   used: boolean;
-  /** Closes the handle if nothing is in flight on it; answers whether it is closed now. */
+  /** Closes the handle if it is idle. Returns whether it is now closed. */
   evict(): boolean;
 }
 
 export class HandleBudget {
   readonly #maxOpen: number;
-  /** In order of entry; one that was used since the last look goes to the back instead of being closed. */
+  /** Second-chance queue: an owner used since the last sweep moves to the back instead of being evicted. */
   readonly #owners = new Set<HandleOwner>();
 
   /** @param maxOpen handles kept open before idle ones are closed */
@@ -29,11 +29,11 @@ export class HandleBudget {
     return this.#owners.size;
   }
 
-  /** To be called after a handle was opened. May close others. */
+  /** Registers an opened handle. May evict others. */
   opened(owner: HandleOwner): void {
     owner.used = true;
     this.#owners.add(owner);
-    // Two rounds over the owners: the first may only clear their marks.
+    // Sweep twice: the first sweep may only clear the `used` flags.
     let looks = this.#owners.size * 2;
     for (const candidate of this.#owners) {
       if (this.#owners.size <= this.#maxOpen || looks-- === 0) return;
@@ -50,7 +50,7 @@ export class HandleBudget {
     }
   }
 
-  /** To be called after a handle was closed by its owner. */
+  /** Unregisters a handle that its owner has closed. */
   closed(owner: HandleOwner): void {
     this.#owners.delete(owner);
   }

@@ -1,15 +1,15 @@
 /**
- * The newest bytes of the logs, in memory: what is still to be written, and, as far as there is room, what was written
- * last, so that consumers who follow a log never wait for the volume. One {@link TailMemory} bounds all of a process; each
- * segment that is appended to has a {@link MemoryTail} of it.
+ * In-memory log tails. They buffer unwritten data and, as memory permits, cache recently written data, so caught-up
+ * consumers never wait for the volume. Each segment that is appended to has a {@link MemoryTail}, allocated from the
+ * {@link TailMemory} of its data folder.
  *
- * Invariants: what is not written yet is never dropped; what is kept of a segment is one piece that reaches to its end.
+ * Invariants: unwritten data is never evicted; a segment's cached data is contiguous and extends to its end.
  */
 
-/** Chunks grow up to this, so that a log with one small record takes little and a busy one is written in large pieces. */
+/** Chunk sizes grow up to this, so a quiet log uses little memory and a busy one gets large writes. */
 const MAX_CHUNK_BYTES = 1 << 20;
 const MIN_CHUNK_BYTES = 1 << 10;
-/** Chunks of full size that are kept for the next one that needs some. */
+/** Maximum number of full-size chunks kept for reuse. */
 const MAX_SPARE_CHUNKS = 4;
 
 interface Chunk {
@@ -17,34 +17,34 @@ interface Chunk {
   /** Position of its first byte in the segment. */
   readonly position: number;
   readonly bytes: Uint8Array;
-  /** Bytes that are taken. */
+  /** Bytes used. */
   length: number;
 }
 
-/** The bound on what all tails keep, and on what may wait to be written. */
+/** Limits the cached and the unwritten bytes of a set of tails. */
 export class TailMemory {
-  /** In order of age, but for those that could not be dropped when it was their turn. */
+  /** Oldest first. Chunks that could not be evicted move to the back. */
   readonly #chunks = new Set<Chunk>();
   readonly #spare: Uint8Array[] = [];
   #keptBytes = 0;
   #unwrittenBytes = 0;
-  /** Resolves when there is room again; null while there is. */
+  /** Resolves when the unwritten bytes drop below their limit; null if no caller is waiting. */
   #full: PromiseWithResolvers<void> | null = null;
 
   /**
-   * @param maxKeptBytes kept for readers; what waits to be written comes on top where the volume is slow
-   * @param maxUnwrittenBytes may wait to be written before {@link whenRoom} makes callers wait
+   * @param maxKeptBytes cache size; unwritten data may exceed it if the volume is slow
+   * @param maxUnwrittenBytes unwritten bytes at which {@link whenRoom} makes callers wait
    */
   constructor(readonly maxKeptBytes: number, readonly maxUnwrittenBytes: number) {}
 
-  /** Null when more may be appended, else a promise of that. */
+  /** Returns null if appends may proceed, otherwise a promise that resolves when they may. */
   whenRoom(): Promise<void> | null {
     if (this.#unwrittenBytes < this.maxUnwrittenBytes) return null;
     this.#full ??= Promise.withResolvers();
     return this.#full.promise;
   }
 
-  /** For tails only: bytes that wait to be written were added, or taken away. */
+  /** Adjusts the count of unwritten bytes. For {@link MemoryTail} only. */
   addUnwritten(bytes: number): void {
     this.#unwrittenBytes += bytes;
     if (bytes < 0) this.#makeRoom(null);
@@ -53,7 +53,7 @@ export class TailMemory {
     this.#full = null;
   }
 
-  /** For tails only: a chunk with room for `size` bytes at least. */
+  /** Allocates a chunk of `size` bytes. For {@link MemoryTail} only. */
   take(owner: MemoryTail, position: number, size: number): Chunk {
     const bytes = size === MAX_CHUNK_BYTES ? this.#spare.pop() ?? new Uint8Array(size) : new Uint8Array(size);
     const chunk = { owner, position, bytes, length: 0 };
@@ -63,7 +63,10 @@ export class TailMemory {
     return chunk;
   }
 
-  /** For tails only: a chunk is not used any more. @param mayServeAgain no write of it can be under way */
+  /**
+   * Releases a chunk. For {@link MemoryTail} only.
+   * @param mayServeAgain whether it can be reused, because no write of it is in flight
+   */
   giveBack(chunk: Chunk, mayServeAgain: boolean): void {
     this.#chunks.delete(chunk);
     this.#keptBytes -= chunk.bytes.byteLength;
@@ -82,27 +85,27 @@ export class TailMemory {
   }
 }
 
-/** The end of one segment. */
+/** The in-memory tail of one segment. */
 export class MemoryTail {
   readonly #memory: TailMemory;
   #chunks: Chunk[] = [];
-  /** Bytes of the segment; the file holds them all when everything is written. */
+  /** Segment size, including unwritten bytes. */
   #endPosition: number;
   #writtenPosition: number;
 
-  /** @param position bytes that the segment's file holds */
+  /** @param position current size of the segment's file */
   constructor(memory: TailMemory, position: number) {
     this.#memory = memory;
     this.#endPosition = position;
     this.#writtenPosition = position;
   }
 
-  /** The file holds the segment up to here: whole batches. */
+  /** Bytes written to the file. Always on a batch boundary. */
   get writtenPosition(): number {
     return this.#writtenPosition;
   }
 
-  /** Takes a copy of `bytes` in, at the segment's end. */
+  /** Appends a copy of `bytes`. */
   append(bytes: Uint8Array): void {
     const size = bytes.byteLength;
     let chunk = this.#chunks.at(-1);
@@ -117,8 +120,8 @@ export class MemoryTail {
   }
 
   /**
-   * Hands all that is not written yet to `write`, piece after piece, in order. What is appended meanwhile is left to the next
-   * time. @throws what `write` throws; what it had not written yet still waits then
+   * Passes the unwritten data to `write`, chunk by chunk, in order. Concurrent appends are left for the next call.
+   * @throws any error from `write`; the remaining data stays unwritten
    */
   async writeOut(write: (position: number, bytes: Uint8Array) => Promise<void>): Promise<void> {
     const endPosition = this.#endPosition;
@@ -137,7 +140,7 @@ export class MemoryTail {
     }
   }
 
-  /** Fills `into` with what stands at `position`, to the segment's end at most. False when not all of it is in memory. */
+  /** Fills `into` with the bytes at `position`. Returns false unless the whole range is in memory. */
   read(position: number, into: Uint8Array): boolean {
     const chunks = this.#chunks;
     if (chunks.length === 0 || position < chunks[0].position || position + into.byteLength > this.#endPosition) {
@@ -154,7 +157,7 @@ export class MemoryTail {
     return true;
   }
 
-  /** Drops a chunk and all before it, if the file holds them. */
+  /** Evicts a chunk and all earlier ones. Returns false if they are not fully written yet. */
   dropThrough(chunk: Chunk): boolean {
     if (chunk.position + chunk.length > this.#writtenPosition) return false;
     const count = this.#chunks.indexOf(chunk) + 1;
@@ -162,7 +165,7 @@ export class MemoryTail {
     return true;
   }
 
-  /** Drops everything: nothing will be written or read any more. */
+  /** Drops all data, including unwritten data. */
   close(): void {
     const unwritten = this.#endPosition - this.#writtenPosition;
     this.#writtenPosition = this.#endPosition;
@@ -172,7 +175,7 @@ export class MemoryTail {
   }
 }
 
-/** Twice the one before, within bounds; never less than `needed`. */
+/** Returns twice the previous chunk size, within the bounds, and at least `needed`. */
 function chunkSize(before: number, needed: number): number {
   const wanted = Math.max(needed, Math.min(MAX_CHUNK_BYTES, Math.max(MIN_CHUNK_BYTES, before * 2)));
   return wanted >= MAX_CHUNK_BYTES ? wanted : 1 << (32 - Math.clz32(wanted - 1));

@@ -6,13 +6,13 @@
  *     u32 relative offset    last offset of the batch at `position`, minus the segment's base offset
  *     u32 position           where that batch begins in the .log file
  *
- * Both columns rise strictly. An index is a hint: every entry is true or absent, absence only costs reading, and
- * readers check the batch header they land on. What a file holds beyond its first implausible entry is dropped.
+ * Both columns strictly increase. An index is a hint: a missing entry only costs extra reading, and
+ * readers check the batch header they land on. Loading stops at the first implausible entry.
  */
 
 const ENTRY_BYTES = 8;
 
-/** What an entry read from disk must respect to be believed. */
+/** Bounds of a valid entry. */
 export interface IndexBounds {
   /** Entries are for positions below this. */
   readonly endPosition: number;
@@ -35,12 +35,12 @@ export class OffsetIndex {
     return this.#count * ENTRY_BYTES;
   }
 
-  /** Relative offset (last of its batch) of entry `i`. */
+  /** Returns the relative last offset of the batch of entry `i`. */
   relativeOffsetAt(i: number): number {
     return this.#offsets[i];
   }
 
-  /** Position of the batch of entry `i`. */
+  /** Returns the position of the batch of entry `i`. */
   positionAt(i: number): number {
     return this.#positions[i];
   }
@@ -50,7 +50,7 @@ export class OffsetIndex {
     return this.#count === 0 ? -1 : this.#positions[this.#count - 1];
   }
 
-  /** Adds an entry; one that does not rise in both columns is left out. */
+  /** Adds an entry. Ignores it unless both columns increase. */
   add(relativeOffset: number, position: number): void {
     const count = this.#count;
     if (count > 0 && (relativeOffset <= this.#offsets[count - 1] || position <= this.#positions[count - 1])) return;
@@ -60,24 +60,24 @@ export class OffsetIndex {
     this.#count = count + 1;
   }
 
-  /** The last entry whose batch ends at or before `relativeOffset`; -1 when there is none. */
+  /** Returns the last entry whose batch ends at or before `relativeOffset`, or -1. */
   floorByOffset(relativeOffset: number): number {
     return floor(this.#offsets, this.#count, relativeOffset);
   }
 
-  /** The last entry at or before `position`; -1 when there is none. */
+  /** Returns the last entry at or before `position`, or -1. */
   floorByPosition(position: number): number {
     return floor(this.#positions, this.#count, position);
   }
 
-  /** Drops the entries that do not respect `bounds`. */
+  /** Drops the entries outside `bounds`. */
   truncate(bounds: IndexBounds): void {
     while (this.#count > 0 && !within(bounds, this.#offsets[this.#count - 1], this.#positions[this.#count - 1])) {
       this.#count--;
     }
   }
 
-  /** The entries from `fromEntry` on as they stand in the file. */
+  /** Encodes the entries from `fromEntry` on in the file format. */
   encode(fromEntry = 0): Uint8Array {
     const bytes = new Uint8Array((this.#count - fromEntry) * ENTRY_BYTES);
     const view = new DataView(bytes.buffer);
@@ -88,7 +88,7 @@ export class OffsetIndex {
     return bytes;
   }
 
-  /** Reads a file's entries up to the first one that does not rise or is out of `bounds`. */
+  /** Decodes entries up to the first one that is out of order or out of `bounds`. */
   static decode(bytes: Uint8Array, bounds: IndexBounds): OffsetIndex {
     const index = new OffsetIndex();
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
@@ -117,7 +117,7 @@ function within(bounds: IndexBounds, relativeOffset: number, position: number): 
   return relativeOffset < bounds.endRelativeOffset && position < bounds.endPosition;
 }
 
-/** Index of the last of the first `count` values (rising) that is at most `wanted`; -1 when there is none. */
+/** Returns the index of the last value ≤ `wanted` among the first `count` ascending values, or -1. */
 function floor(values: Uint32Array, count: number, wanted: number): number {
   let low = 0;
   let high = count;

@@ -1,13 +1,13 @@
 /**
- * Sparse index of one segment, from time stamps to offsets, as two growing typed arrays.
+ * Sparse index of one segment, from timestamps to offsets, as two growing typed arrays.
  *
  * File `<stem>.timeindex`, big-endian, 12 bytes an entry, as in Apache Kafka:
  *
- *     i64 timestamp          ms since 1970, the largest in the segment up to and with the batch meant here
+ *     i64 timestamp          ms since 1970, the largest in the segment up to and including this batch
  *     u32 relative offset    last offset of the batch that holds it, minus the segment's base offset
  *
- * Both columns rise strictly: no record up to that offset is newer than the time stamp. The last entry of a sealed
- * segment holds its largest time stamp. Like the offset index, a hint that is rebuilt when it is missing or wrong.
+ * Both columns strictly increase: no record up to that offset is newer than the timestamp. The last entry of a sealed
+ * segment holds its largest timestamp. Like the offset index, it is a hint that is rebuilt when it is missing or wrong.
  */
 
 import type { IndexBounds } from "./offset_index.ts";
@@ -29,7 +29,7 @@ export class TimeIndex {
     return this.#count * ENTRY_BYTES;
   }
 
-  /** Largest time stamp indexed, in ms; -1 when there is none. */
+  /** Largest timestamp indexed, in ms; -1 when there is none. */
   get lastTimestamp(): number {
     return this.#count === 0 ? -1 : this.#timestamps[this.#count - 1];
   }
@@ -39,7 +39,7 @@ export class TimeIndex {
     return this.#count === 0 ? -1 : this.#offsets[this.#count - 1];
   }
 
-  /** Adds an entry; one that does not rise in both columns is left out. */
+  /** Adds an entry. Ignores it unless both columns increase. */
   add(timestamp: number, relativeOffset: number): void {
     const count = this.#count;
     if (count > 0 && (timestamp <= this.#timestamps[count - 1] || relativeOffset <= this.#offsets[count - 1])) return;
@@ -50,8 +50,8 @@ export class TimeIndex {
   }
 
   /**
-   * The relative offset up to which, inclusive, every record is older than `timestamp`; -1 when that is not known of
-   * any record. A search for the first record at or after `timestamp` begins behind it.
+   * Returns the relative offset up to which (inclusive) all records are known to be older than `timestamp`, or -1. A
+   * search for `timestamp` starts after that offset.
    */
   olderUpTo(timestamp: number): number {
     let low = 0;
@@ -69,7 +69,7 @@ export class TimeIndex {
     while (this.#count > 0 && this.#offsets[this.#count - 1] >= endRelativeOffset) this.#count--;
   }
 
-  /** The entries from `fromEntry` on as they stand in the file. */
+  /** Encodes the entries from `fromEntry` on in the file format. */
   encode(fromEntry = 0): Uint8Array {
     const bytes = new Uint8Array((this.#count - fromEntry) * ENTRY_BYTES);
     const view = new DataView(bytes.buffer);
@@ -80,7 +80,7 @@ export class TimeIndex {
     return bytes;
   }
 
-  /** Reads a file's entries up to the first one that does not rise or is out of bounds. */
+  /** Decodes entries up to the first one that is out of order or out of bounds. */
   static decode(bytes: Uint8Array, bounds: Pick<IndexBounds, "endRelativeOffset">): TimeIndex {
     const index = new TimeIndex();
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);

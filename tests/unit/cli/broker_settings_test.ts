@@ -116,8 +116,8 @@ Deno.test("A wrong value is named with its place, the value met and the value wa
       { flags: { advertise: ["X=h:1"] } },
       /^--advertise: advertised\.listeners: no listener is named X, expected PLAINTEXT/,
     ],
-    [{ flags: { listen: ["a:1", "b:2"] } }, /^--listen: listeners: PLAINTEXT is there twice/],
-    [{ yaml: "listeners: SSL://:9093" }, /^kaas\.yaml:1: listeners: SSL asks for SSL .* only PLAINTEXT is served/],
+    [{ flags: { listen: ["a:1", "b:2"] } }, /^--listen: listeners: PLAINTEXT is listed twice/],
+    [{ yaml: "listeners: SSL://:9093" }, /^kaas\.yaml:1: listeners: SSL asks for SSL .* only PLAINTEXT is supported/],
   ];
   for (const [given, expected] of cases) assert.match(problemsOf(given).join("\n"), expected);
 });
@@ -155,12 +155,12 @@ Deno.test("A weaker place must be right even where a stronger one hides it", () 
 Deno.test("A setting that stands twice in one place is an error that names both", () => {
   assert.match(
     problemsOf({ yaml: "log.roll.ms: 1\nlog: {roll: {ms: 2}}" })[0],
-    /^kaas\.yaml:2: log\.roll\.ms is given already by kaas\.yaml:1/,
+    /^kaas\.yaml:2: log\.roll\.ms is already set by kaas\.yaml:1/,
   );
   assert.match(problemsOf({ yaml: "log.roll.ms: 1\nlog.roll.ms: 2" })[0], /^kaas\.yaml:2: /);
   assert.match(
     problemsOf({ flags: { data: ["/a"] }, set: ["log.dirs=/b"] })[0],
-    /^--set log\.dirs: log\.dirs is given already by --data/,
+    /^--set log\.dirs: log\.dirs is already set by --data/,
   );
 });
 

@@ -68,19 +68,22 @@ Deno.test("A dump in JSON has one object a line, with bytes that are no text in 
   assert.equal((await dump(segment(), "--json")).out.includes('"records":'), false);
 });
 
-Deno.test("Bytes that are no valid batch are shown with place and reason and make the dump fail", async () => {
+Deno.test("Bytes that are not a valid batch are shown with place and reason and make the dump fail", async () => {
   const bytes = segment();
   bytes[70] ^= 1;
   const { code, out } = await dump(bytes);
   assert.equal(code, 1);
-  assert.match(out, /^position 0 {2}\d+ bytes are no valid batch \(corrupt\): checksum of the batch at offset 5 is /);
+  assert.match(
+    out,
+    /^position 0 {2}\d+ bytes are not a valid batch \(corrupt\): checksum of the batch at offset 5 is /,
+  );
   assert.match(out, /\nposition \d+ {2}offsets 7–7 /);
 });
 
 Deno.test("A batch that the file cuts short at its end does not make the dump fail", async () => {
   const { code, out } = await dump(segment().slice(0, -1));
   assert.equal(code, 0);
-  assert.match(out, /\nposition \d+ {2}\d+ bytes are no valid batch \(tail\): the batch has \d+ bytes/);
+  assert.match(out, /\nposition \d+ {2}\d+ bytes are not a valid batch \(tail\): the batch has \d+ bytes/);
 });
 
 Deno.test("Of several files each is named in front of what it holds, in JSON with each batch", async () => {

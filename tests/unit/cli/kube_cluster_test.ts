@@ -94,7 +94,7 @@ Deno.test("A cluster that is not there is said to be missing, with those that ar
       findKubeCluster(api, name),
       (error) => error instanceof CommandFailure && message.test(error.message),
     );
-  await failsWith(listing({ services: [] }), undefined, /^namespace data has no Kafka cluster of kaas; is it another/);
+  await failsWith(listing({ services: [] }), undefined, /^namespace data has no kaas cluster; check --namespace/);
   await failsWith(listing({ services: [bootstrap("kaas")] }), "other", /no Kafka cluster other; there is kaas$/);
 });
 
@@ -130,15 +130,15 @@ Deno.test("What cannot be reached is named with the reason and the remedy", asyn
     );
   await says(
     cluster,
-    /only be reached from inside of the Kubernetes cluster, at kaas-bootstrap\.data\.svc:9092 \(2 of 3 brokers ready\); give it a listener/,
+    /only be reached from inside of the Kubernetes cluster, at kaas-bootstrap\.data\.svc:9092 \(2 of 3 brokers ready\); add an external listener/,
   );
   await says({ ...cluster, external: [{ host: "a", port: 1 }] }, /cannot be reached from here, tried a:1, kaas-boot/);
-  await says({ ...cluster, brokers: { ready: 0, all: 3 } }, /has no broker that is ready \(0 of 3 brokers ready\)/);
+  await says({ ...cluster, brokers: { ready: 0, all: 3 } }, /has no ready broker \(0 of 3 brokers ready\)/);
   await says({ ...cluster, internal: [], brokers: null }, /has no address yet$/);
 });
 
 Deno.test("An address and a cluster's name together are too much", async () => {
   const { code, err } = await run(["admin", "topics", "list", "--bootstrap", "a:1", "--cluster", "kaas"]);
   assert.equal(code, 2);
-  assert.match(err, /--bootstrap: says where the brokers are already/);
+  assert.match(err, /--bootstrap: cannot be combined with --cluster/);
 });

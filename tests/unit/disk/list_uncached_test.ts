@@ -4,7 +4,7 @@ import { realDisk } from "../../../lib/disk/real_disk.ts";
 import { CachingDisk } from "../../simulation/machine/caching_disk.ts";
 import { SimulatedClock } from "../../simulation/machine/simulated_clock.ts";
 
-Deno.test("listAnew shows what a volume's cache hides, and leaves nothing behind", async () => {
+Deno.test("listUncached shows what a volume's cache hides, and leaves nothing behind", async () => {
   const folder = await Deno.makeTempDir();
   try {
     const disk = new CachingDisk(realDisk, new SimulatedClock(), 60_000);

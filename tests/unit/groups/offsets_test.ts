@@ -17,31 +17,31 @@ function expired(offsets: CommittedOffsets, rules: Partial<ExpiryRules>): number
   return offsets.expired(all).map(({ partition }) => partition);
 }
 
-Deno.test("offsets that nobody has joined for expire by their own age", () => {
+Deno.test("Offsets that nobody has joined for expire by their own age", () => {
   const offsets = offsetsOf([["t", nowMs - 8 * DAY_MS], ["t", nowMs - 7 * DAY_MS], ["t", nowMs - 7 * DAY_MS + 1]]);
   assert.deepEqual(expired(offsets, {}), [0, 1]);
 });
 
-Deno.test("once a group is empty, its offsets last as long again, and longer where they were committed later", () => {
+Deno.test("Once a group is empty, its offsets last as long again, and longer where they were committed later", () => {
   const offsets = offsetsOf([["t", nowMs - 90 * DAY_MS], ["t", nowMs - 2 * DAY_MS]]);
   assert.deepEqual(expired(offsets, { emptySinceMs: nowMs - 6 * DAY_MS }), []);
   assert.deepEqual(expired(offsets, { emptySinceMs: nowMs - 7 * DAY_MS }), [0]);
   assert.deepEqual(expired(offsets, { emptySinceMs: nowMs - 20 * DAY_MS }), [0]);
 });
 
-Deno.test("while a group has members, offsets of what they consume stay, others expire", () => {
+Deno.test("While a group has members, offsets of what they consume stay, others expire", () => {
   const offsets = offsetsOf([["used", 0], ["left", 0], ["left", nowMs]]);
   assert.deepEqual(expired(offsets, { subscribed: new Set(["used"]) }), [1]);
   assert.deepEqual(expired(offsets, { subscribed: "all" }), []);
 });
 
-Deno.test("an end that the client gave counts in place of the broker's retention", () => {
+Deno.test("An end that the client gave counts in place of the broker's retention", () => {
   const offsets = offsetsOf([["t", nowMs, nowMs], ["t", 0, nowMs + 1], ["t", nowMs, 0]]);
   assert.deepEqual(expired(offsets, { retentionMs: 1 }), [0, 2]);
   assert.deepEqual(expired(offsets, { emptySinceMs: nowMs }), [0, 2]);
 });
 
-Deno.test("a topic is there as long as one of its partitions is", () => {
+Deno.test("A topic is there as long as one of its partitions is", () => {
   const offsets = offsetsOf([["a", 0], ["b", 0], ["b", 0]]);
   offsets.delete("a", 0);
   offsets.delete("b", 1);

@@ -7,7 +7,7 @@ function at(offset: number): CommittedOffset {
   return { offset, leaderEpoch: -1, metadata: "m", committedAtMs: 1, expiresAtMs: -1 };
 }
 
-Deno.test("offsets are kept by producer, the latest of a partition only", () => {
+Deno.test("Offsets are kept by producer, the latest of a partition only", () => {
   const pending = new PendingOffsets();
   pending.set(1, "t", 0, at(5));
   pending.set(1, "t", 0, at(6));
@@ -17,7 +17,7 @@ Deno.test("offsets are kept by producer, the latest of a partition only", () => 
   assert.deepEqual([pending.has("t", 0), pending.has("t", 1), pending.has("t", 2)], [true, true, false]);
 });
 
-Deno.test("the end of a transaction leaves those of other producers", () => {
+Deno.test("The end of a transaction leaves those of other producers", () => {
   const pending = new PendingOffsets();
   pending.set(1, "t", 0, at(5));
   pending.set(2, "t", 0, at(7));
@@ -27,7 +27,7 @@ Deno.test("the end of a transaction leaves those of other producers", () => {
   assert.equal(pending.isEmpty, true);
 });
 
-Deno.test("a deleted topic takes its offsets along, and says which", () => {
+Deno.test("A deleted topic takes its offsets along, and says which", () => {
   const pending = new PendingOffsets();
   pending.set(1, "t", 0, at(5));
   pending.set(1, "u", 0, at(6));
@@ -39,7 +39,7 @@ Deno.test("a deleted topic takes its offsets along, and says which", () => {
   assert.deepEqual([...pending.all()].map(({ topic }) => topic), ["u"]);
 });
 
-Deno.test("a pending offset is read back from its entry, and its removal has the same key", () => {
+Deno.test("A pending offset is read back from its entry, and its removal has the same key", () => {
   const one = { topic: "t", partition: 3, offset: at(2 ** 40) };
   const entry = pendingOffsetEntry("g", 2 ** 41, one);
   assert.deepEqual(readEntry(entry), { kind: "pending-offset", groupId: "g", producerId: 2 ** 41, ...one });

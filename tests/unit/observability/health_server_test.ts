@@ -46,7 +46,11 @@ Deno.test("Lists get their query, HEAD has no body, and what makes no sense says
     assert.deepEqual([post.status, post.headers.get("allow")], [405, "GET, HEAD"]);
     for (const path of ["/", "/constructor", "/livez/x", "/LIVEZ"]) {
       const { status, text } = await ask(path);
-      assert.deepEqual([status, text], [404, "not found; there is /livez, /readyz, /healthz, /partitions\n"], path);
+      assert.deepEqual(
+        [status, text],
+        [404, "not found; available paths: /livez, /readyz, /healthz, /partitions\n"],
+        path,
+      );
     }
   });
 });

@@ -77,7 +77,7 @@ Deno.test("An output that takes no lines stops nothing, and the loss is reported
   broken = false;
   logger.info("c");
   assert.deepEqual(lines.map((line) => [JSON.parse(line).message, JSON.parse(line).lines]), [
-    ["log lines were dropped: the output did not take them", 2],
+    ["log lines were dropped: the output was not writable", 2],
     ["c", undefined],
   ]);
 });

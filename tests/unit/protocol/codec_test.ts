@@ -54,7 +54,7 @@ function encoded(message: schema.AnyMessage, version: number, value: unknown): U
   return Uint8Array.from(chunks.flatMap((chunk) => [...chunk]));
 }
 
-Deno.test("every message in every version is written and read as the interpreter does it", () => {
+Deno.test("Every message in every version is written and read as the interpreter does it", () => {
   versions((message, version) => {
     for (let round = 0; round < VALUES_PER_VERSION; round++) {
       const where = `${message.name} v${version}, seed ${round}`;
@@ -67,14 +67,14 @@ Deno.test("every message in every version is written and read as the interpreter
   });
 });
 
-Deno.test("reading begins at the offset, in bytes that are themselves a view", () => {
+Deno.test("Reading begins at the offset, in bytes that are themselves a view", () => {
   const value = { topics: [{ topicId: schema.ZERO_UUID, name: "orders" }] };
   const frame = new Uint8Array([9, 9, 9, ...encoded(metadataRequest, 1, value), 9]);
   const read = decode(metadataRequest, 1, frame.subarray(1, frame.length - 1), 2);
   assert.deepEqual(read.topics, [{ topicId: schema.ZERO_UUID, name: "orders" }]);
 });
 
-Deno.test("all versions of a message yield the same keys in the same order", () => {
+Deno.test("All versions of a message yield the same keys in the same order", () => {
   versions((message, version) => {
     const value = randomMessage(message, version, new Seeded(1));
     const read = decode(message, version, encoded(message, version, value)) as object;
@@ -82,7 +82,7 @@ Deno.test("all versions of a message yield the same keys in the same order", () 
   });
 });
 
-Deno.test("unknown tagged fields are skipped wherever they stand", () => {
+Deno.test("Unknown tagged fields are skipped wherever they stand", () => {
   versions((message, version) => {
     if (!message.isFlexible(version)) return;
     const random = new Seeded(version);
@@ -93,7 +93,7 @@ Deno.test("unknown tagged fields are skipped wherever they stand", () => {
   });
 });
 
-Deno.test("a message cut at any byte is malformed", () => {
+Deno.test("A message cut at any byte is malformed", () => {
   versions((message, version) => {
     const value = randomMessage(message, version, new Seeded(3));
     const bytes = encoded(message, version, value);
@@ -103,7 +103,7 @@ Deno.test("a message cut at any byte is malformed", () => {
   });
 });
 
-Deno.test("bytes behind a message are malformed, unless only its front was asked for", () => {
+Deno.test("Bytes behind a message are malformed, unless only its front was asked for", () => {
   versions((message, version) => {
     const value = randomMessage(message, version, new Seeded(4));
     const bytes = new Uint8Array([...encoded(message, version, value), 0]);
@@ -112,7 +112,7 @@ Deno.test("bytes behind a message are malformed, unless only its front was asked
   });
 });
 
-Deno.test("changed bytes give a message or MalformedFrame, as the interpreter finds them whole or not", () => {
+Deno.test("Changed bytes give a message or MalformedFrame, as the interpreter finds them whole or not", () => {
   versions((message, version) => {
     const random = new Seeded(5);
     const bytes = encoded(message, version, randomMessage(message, version, random));
@@ -135,7 +135,7 @@ Deno.test("changed bytes give a message or MalformedFrame, as the interpreter fi
   });
 });
 
-Deno.test("a count that the bytes left cannot hold is refused where it stands", () => {
+Deno.test("A count that the bytes left cannot hold is refused where it stands", () => {
   const counted = (count: number, rest: number) => {
     const bytes = new Uint8Array(4 + rest);
     new DataView(bytes.buffer).setInt32(0, count);
@@ -145,10 +145,10 @@ Deno.test("a count that the bytes left cannot hold is refused where it stands", 
   for (const count of [51, 1000, 0x7fffffff]) {
     assert.throws(
       () => decode(metadataRequest, 1, counted(count, 100)),
-      (error) => error instanceof MalformedFrame && error.position === 4 && /no room for/.test(error.message),
+      (error) => error instanceof MalformedFrame && error.position === 4 && /not enough bytes for/.test(error.message),
     );
   }
-  assert.throws(() => decode(metadataRequest, 0, counted(-1, 0)), /null where a value must be/);
+  assert.throws(() => decode(metadataRequest, 0, counted(-1, 0)), /null in a non-nullable field/);
   // A compact count of 2³²−2.
   const compact = new Uint8Array([0xff, 0xff, 0xff, 0xff, 0x0f, ...new Array(100).fill(0)]);
   assert.throws(
@@ -157,7 +157,7 @@ Deno.test("a count that the bytes left cannot hold is refused where it stands", 
   );
 });
 
-Deno.test("a request with more elements than any honest one is refused before they are read", () => {
+Deno.test("A request with more elements than any honest one is refused before they are read", () => {
   const topics = (count: number) => {
     const writer = new Writer();
     writer.varint(count + 1);
@@ -172,25 +172,25 @@ Deno.test("a request with more elements than any honest one is refused before th
   );
 });
 
-Deno.test("lengths of strings and varints have an end", () => {
+Deno.test("Lengths of strings and varints have an end", () => {
   // One topic whose name claims 32,768 bytes, which no string has.
   const long = new Uint8Array([2, 0x81, 0x80, 0x02, ...new Array(40000).fill(65)]);
-  assert.throws(() => decode(metadataRequest, 9, long), /a string of 32768 bytes/);
+  assert.throws(() => decode(metadataRequest, 9, long), /string too long: 32768 bytes/);
   assert.throws(() => decode(metadataRequest, 9, new Uint8Array([0xff, 0xff, 0xff, 0xff, 0x1f])), /varint/);
   assert.throws(() => decode(metadataRequest, 9, new Uint8Array([0xff, 0xff, 0xff, 0xff, 0xff, 1])), /varint/);
 });
 
-Deno.test("a known tagged field must be as long as it claims", () => {
+Deno.test("A known tagged field must be as long as it claims", () => {
   const tagged = schema.message({ name: "Tagged", apiKey: -1, type: "data", versions: "1", flexible: "1+" }, {
     number: schema.int32().default(7).tagged(5, 1),
   });
   assert.deepEqual(decode(tagged, 1, new Uint8Array([0])), { number: 7 });
   assert.deepEqual(decode(tagged, 1, new Uint8Array([1, 5, 4, 0, 0, 0, 9])), { number: 9 });
-  assert.throws(() => decode(tagged, 1, new Uint8Array([1, 5, 5, 0, 0, 0, 9, 0])), /not as long as it claims/);
+  assert.throws(() => decode(tagged, 1, new Uint8Array([1, 5, 5, 0, 0, 0, 9, 0])), /does not match its length/);
   assert.throws(() => decode(tagged, 1, new Uint8Array([1, 9, 5, 0])), /claims 5 bytes/);
 });
 
-Deno.test("a 64-bit number beyond 2⁵³ reads as the nearest safe one, and exactly where the schema says so", () => {
+Deno.test("A 64-bit number beyond 2⁵³ reads as the nearest safe one, and exactly where the schema says so", () => {
   const both = schema.message({ name: "Both", apiKey: -1, type: "data", versions: "0", flexible: "none" }, {
     safe: schema.int64(),
     exact: schema.int64Exact(),
@@ -206,7 +206,7 @@ Deno.test("a 64-bit number beyond 2⁵³ reads as the nearest safe one, and exac
   }
 });
 
-Deno.test("what has a default may be left out and is then written as the default", () => {
+Deno.test("What has a default may be left out and is then written as the default", () => {
   const full = decode(
     fetchRequest,
     17,
@@ -228,7 +228,7 @@ Deno.test("what has a default may be left out and is then written as the default
   });
 });
 
-Deno.test("null becomes the empty value in versions that cannot say null", () => {
+Deno.test("Null becomes the empty value in versions that cannot say null", () => {
   const topic = { errorCode: 100, name: null, topicId: schema.ZERO_UUID, partitions: [] };
   const value = { throttleTimeMs: 0, brokers: [], clusterId: null, topics: [topic], errorCode: 0 };
   assert.equal(decode(metadataResponse, 11, encoded(metadataResponse, 11, value)).topics[0].name, "");
@@ -236,7 +236,7 @@ Deno.test("null becomes the empty value in versions that cannot say null", () =>
   assert.equal(decode(metadataResponse, 12, encoded(metadataResponse, 12, value)).topics[0].name, null);
 });
 
-Deno.test("a version the message does not have is the caller's fault, not a client's", () => {
+Deno.test("A version the message does not have is the caller's fault, not a client's", () => {
   assert.throws(() => decode(metadataRequest, 14, new Uint8Array(0)), { name: "AssertionError" });
   assert.throws(
     () => encode(metadataRequest, -1, { topics: null, includeTopicAuthorizedOperations: false }, new Writer()),
@@ -246,7 +246,7 @@ Deno.test("a version the message does not have is the caller's fault, not a clie
   );
 });
 
-Deno.test("record bytes are a view into the frame, other bytes a copy", () => {
+Deno.test("Record bytes are a view into the frame, other bytes a copy", () => {
   const both = schema.message({ name: "Both", apiKey: -1, type: "data", versions: "0", flexible: "none" }, {
     records: schema.records(),
     bytes: schema.bytes(),

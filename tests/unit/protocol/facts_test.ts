@@ -174,7 +174,7 @@ for (const message of allMessages) {
   });
 }
 
-Deno.test("requests and responses come in pairs of the same API and versions", () => {
+Deno.test("Requests and responses come in pairs of the same API and versions", () => {
   const requests = allMessages.filter(({ type }) => type === "request");
   const responses = new Map(allMessages.filter(({ type }) => type === "response").map((it) => [it.apiKey, it]));
   assert.equal(requests.length, responses.size);

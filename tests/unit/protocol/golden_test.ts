@@ -41,7 +41,7 @@ Deno.test("ApiVersions from the future is answered by 16 bytes in version 0 with
   assert.deepEqual(writer.finish()[0], golden("00000010 0000002a  0023 00000001 0012 0000 0004"));
 });
 
-Deno.test("an ApiVersions request of version 3 is read from its frame", () => {
+Deno.test("An ApiVersions request of version 3 is read from its frame", () => {
   const frame = golden("0012 0003 00000001 0002 'me' 00  04'abc' 04'1.2' 00");
   const header = parseRequestHeader(frame, () => 2);
   assert.equal(header.clientId, "me");
@@ -51,7 +51,7 @@ Deno.test("an ApiVersions request of version 3 is read from its frame", () => {
   });
 });
 
-Deno.test("an ApiVersions response of version 3 has header 0 and its features as tagged fields", () => {
+Deno.test("An ApiVersions response of version 3 has header 0 and its features as tagged fields", () => {
   const writer = new Writer();
   writeResponseHeader(writer, 7, responseHeaderVersion(apiVersionsResponse, 3));
   encode(apiVersionsResponse, 3, {

@@ -8,7 +8,7 @@ function view(text: string): DataView {
   return new DataView(golden(text).buffer);
 }
 
-Deno.test("text of every length and script is read as it was written, a byte order mark included", () => {
+Deno.test("Text of every length and script is read as it was written, a byte order mark included", () => {
   for (
     const text of [
       "",
@@ -32,17 +32,17 @@ Deno.test("text of every length and script is read as it was written, a byte ord
   }
 });
 
-Deno.test("bytes that are not UTF-8 read as U+FFFD", () => {
+Deno.test("Bytes that are not UTF-8 read as U+FFFD", () => {
   assert.equal(readText(golden("61 ff 62"), 0, 3), "a\ufffdb");
   assert.equal(readText(golden("6161616161616161 c3"), 0, 9), "aaaaaaaa\ufffd");
 });
 
-Deno.test("a UUID reads as canonical text, and 16 zero bytes as the zero UUID", () => {
+Deno.test("A UUID reads as canonical text, and 16 zero bytes as the zero UUID", () => {
   assert.equal(readUuid(golden("ff 00112233445566778899aabbccddeeff"), 1), "00112233-4455-6677-8899-aabbccddeeff");
   assert.equal(readUuid(new Uint8Array(16), 0), ZERO_UUID);
 });
 
-Deno.test("varints of up to 32 bits are read, longer ones refused", () => {
+Deno.test("Varints of up to 32 bits are read, longer ones refused", () => {
   const read = (text: string) => readVarint(view(text), { position: 0 });
   assert.deepEqual(["00", "7f", "8001", "ffffffff0f", "8000"].map(read), [0, 127, 128, 0xffffffff, 0]);
   assert.throws(() => read("ffffffff10"), MalformedFrame);
@@ -50,7 +50,7 @@ Deno.test("varints of up to 32 bits are read, longer ones refused", () => {
   assert.throws(() => read("80"), RangeError);
 });
 
-Deno.test("skipping tagged fields ends behind the last one", () => {
+Deno.test("Skipping tagged fields ends behind the last one", () => {
   const cursor = { position: 1 };
   skipTaggedFields(view("ff 02 00 00 8001 02 aabb cc"), cursor);
   assert.equal(cursor.position, 9);

@@ -13,7 +13,7 @@ function written(write: (writer: Writer) => void): Uint8Array {
   return joined(writer.finish());
 }
 
-Deno.test("records from 8 KiB on are linked, smaller ones copied", () => {
+Deno.test("Records from 8 KiB on are linked, smaller ones copied", () => {
   const writer = new Writer(64);
   const small = new Uint8Array(LINKED_BYTES - 1).fill(1);
   const large = new Uint8Array(LINKED_BYTES).fill(2);
@@ -29,7 +29,7 @@ Deno.test("records from 8 KiB on are linked, smaller ones copied", () => {
   assert.equal(writer.byteLength, 3 * LINKED_BYTES + 1);
 });
 
-Deno.test("a frame's length is filled in, wherever the buffer has moved since", () => {
+Deno.test("A frame's length is filled in, wherever the buffer has moved since", () => {
   for (const before of [0, 1, 60, 64, 5000]) {
     for (const bodies of [[0], [3], [100], [9000], [10, 9000, 10], [9000, 9000, 100, 9000]]) {
       const writer = new Writer(64);
@@ -46,7 +46,7 @@ Deno.test("a frame's length is filled in, wherever the buffer has moved since", 
   }
 });
 
-Deno.test("abandoning a frame leaves what stood before it and room for the next one", () => {
+Deno.test("Abandoning a frame leaves what stood before it and room for the next one", () => {
   const random = new Seeded(7);
   for (let round = 0; round < 300; round++) {
     const writer = new Writer(64);
@@ -73,7 +73,7 @@ Deno.test("abandoning a frame leaves what stood before it and room for the next 
   }
 });
 
-Deno.test("what finish gave stays as it is while more is written, until reset", () => {
+Deno.test("What finish gave stays as it is while more is written, until reset", () => {
   const writer = new Writer(64);
   writer.int32(1);
   const first = writer.finish()[0];
@@ -86,19 +86,19 @@ Deno.test("what finish gave stays as it is while more is written, until reset", 
   assert.deepEqual(joined(writer.finish()), golden("01"));
 });
 
-Deno.test("a huge buffer is not kept after reset", () => {
+Deno.test("A huge buffer is not kept after reset", () => {
   const writer = new Writer();
   writer.raw(new Uint8Array(5 << 20));
   writer.reset();
   assert.equal(writer.bytes.length, 1 << 20);
 });
 
-Deno.test("varints take one to five bytes", () => {
+Deno.test("Varints take one to five bytes", () => {
   const bytes = written((writer) => [0, 127, 128, 16383, 16384, 0xffffffff].forEach((value) => writer.varint(value)));
   assert.deepEqual(bytes, golden("00 7f 8001 ff7f 808001 ffffffff0f"));
 });
 
-Deno.test("strings of any script and length are written behind their length in bytes", () => {
+Deno.test("Strings of any script and length are written behind their length in bytes", () => {
   for (
     const text of ["", "a", "é", "x".repeat(32), "x".repeat(33), "é".repeat(63), "é".repeat(64), "🦀".repeat(8191)]
   ) {
@@ -110,20 +110,20 @@ Deno.test("strings of any script and length are written behind their length in b
   }
 });
 
-Deno.test("a string beyond 32,767 bytes cannot be written in either form", () => {
+Deno.test("A string beyond 32,767 bytes cannot be written in either form", () => {
   const text = "é".repeat(16384);
   assert.throws(() => written((writer) => writer.string(text)), UnencodableValue);
   assert.throws(() => written((writer) => writer.compactString(text)), UnencodableValue);
   assert.equal(written((writer) => writer.string("x".repeat(32767))).length, 32769);
 });
 
-Deno.test("a UUID is written as its 16 bytes, and only in canonical form", () => {
+Deno.test("A UUID is written as its 16 bytes, and only in canonical form", () => {
   const bytes = written((writer) => writer.uuid("00112233-4455-6677-8899-AABBccddeeff"));
   assert.deepEqual(bytes, golden("00112233445566778899aabbccddeeff"));
   assert.throws(() => written((writer) => writer.uuid("00112233")), UnencodableValue);
 });
 
-Deno.test("a size is put in front of what it measures, also when the buffer grows for it", () => {
+Deno.test("A size is put in front of what it measures, also when the buffer grows for it", () => {
   for (const size of [0, 1, 60, 127, 128, 16384]) {
     const content = new Seeded(size).bytes(size);
     const bytes = written((writer) => {

@@ -3,11 +3,10 @@ import * as batch from "../../../lib/records/batch.ts";
 import { buildBatch } from "../../../lib/records/record.ts";
 import { javaBatch } from "./golden.ts";
 
-Deno.test("accessors read what Java's producer wrote", () => {
+Deno.test("Accessors read what Java's producer wrote", () => {
   const bytes = javaBatch("v2 transactional");
   assert.equal(batch.baseOffset(bytes), 0);
   assert.equal(batch.sizeInBytes(bytes), bytes.length);
-  assert.equal(batch.batchLength(bytes), bytes.length - 12);
   assert.equal(batch.leaderEpoch(bytes), -1);
   assert.equal(batch.magic(bytes), 2);
   assert.equal(batch.attributes(bytes), 0x10);
@@ -24,7 +23,7 @@ Deno.test("accessors read what Java's producer wrote", () => {
   assert.equal(batch.isControl(bytes), false);
 });
 
-Deno.test("accessors read a batch that does not lie at the start of the buffer", () => {
+Deno.test("Accessors read a batch that does not lie at the start of the buffer", () => {
   const bytes = javaBatch("v2 log append time");
   const moved = new Uint8Array(bytes.length + 7);
   moved.set(bytes, 7);
@@ -59,7 +58,7 @@ Deno.test("int16 and int32 fields keep their sign", () => {
   }
 });
 
-Deno.test("stamping base offset and leader epoch leaves the CRC right", () => {
+Deno.test("Stamping base offset and leader epoch leaves the CRC right", () => {
   const bytes = javaBatch("v2 none");
   batch.setBaseOffset(bytes, 0, 2 ** 40 + 5);
   batch.setLeaderEpoch(bytes, 0, 77);
@@ -68,7 +67,7 @@ Deno.test("stamping base offset and leader epoch leaves the CRC right", () => {
   assert.equal(batch.checkBatch(bytes, 0), "whole");
 });
 
-Deno.test("stamping append time sets the bit, the max timestamp and the CRC, and nothing else", () => {
+Deno.test("Stamping append time sets the bit, the max timestamp and the CRC, and nothing else", () => {
   const bytes = javaBatch("v2 none");
   batch.applyTimestampType(bytes, 0, "logAppendTime", 1800000000000);
   assert.equal(batch.timestampTypeOf(bytes), "logAppendTime");
@@ -77,7 +76,7 @@ Deno.test("stamping append time sets the bit, the max timestamp and the CRC, and
   assert.equal(batch.checkBatch(bytes, 0), "whole");
 });
 
-Deno.test("create time takes back a producer's claim of append time, and leaves an honest batch untouched", () => {
+Deno.test("Create time takes back a producer's claim of append time, and leaves an honest batch untouched", () => {
   const honest = javaBatch("v2 none");
   batch.applyTimestampType(honest, 0, "createTime", 5);
   assert.deepEqual(honest, javaBatch("v2 none"));
@@ -86,7 +85,7 @@ Deno.test("create time takes back a producer's claim of append time, and leaves 
   assert.deepEqual(claimed, buildBatch({ records: [{ timestamp: 9 }] }));
 });
 
-Deno.test("sequences wrap from 2^31-1 to 0", () => {
+Deno.test("Sequences wrap from 2^31-1 to 0", () => {
   assert.equal(batch.incrementSequence(2 ** 31 - 1, 1), 0);
   assert.equal(batch.incrementSequence(2 ** 31 - 2, 3), 1);
   const bytes = buildBatch({ records: [{}, {}], producerId: 1, producerEpoch: 0, baseSequence: 2 ** 31 - 1 });

@@ -107,7 +107,7 @@ Deno.test("zstd: a skippable frame is stepped over", () => {
   faultOf(decompress(Compression.zstd, skippable.subarray(0, 10), limit));
 });
 
-Deno.test("a compression kind that Kafka does not know is refused as unsupported", () => {
+Deno.test("A compression kind that Kafka does not know is refused as unsupported", () => {
   for (const kind of [5, 6, 7, -1]) {
     assert.equal(faultOf(decompress(kind, text, limit)).errorCode, ErrorCode.UNSUPPORTED_COMPRESSION_TYPE);
     assert.equal(isKnownCompression(kind), false);

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { createCRC32 } from "hash-wasm";
-import { crc32c, crc32cByTables, isFolding } from "../../../lib/records/crc32c.ts";
+import { crc32c, crc32cByTables } from "../../../lib/records/crc32c.ts";
+import { makeFoldedCrc32c } from "../../../lib/records/crc32c_fold.ts";
 import { compressible, seeded } from "./golden.ts";
 
 const ascii = (text: string) => new TextEncoder().encode(text);
@@ -32,7 +33,7 @@ for (const [name, compute] of Object.entries({ crc32c, crc32cByTables })) {
 }
 
 Deno.test("crc32c folds larger inputs on this runtime", () => {
-  assert.equal(isFolding, true);
+  assert.notEqual(makeFoldedCrc32c(() => 0), null);
 });
 
 Deno.test("crc32c of one input does not depend on the inputs before it", () => {

@@ -60,7 +60,7 @@ function sealed(message: Uint8Array): Uint8Array {
 
 for (const format of [0, 1] as const) {
   for (const name of kinds) {
-    Deno.test(`messages of magic ${format} with ${name} become one batch with the same records`, () => {
+    Deno.test(`Messages of magic ${format} with ${name} become one batch with the same records`, () => {
       const batch = converted(javaBatch(`v${format} ${name}`));
       assert.equal(magic(batch), 2);
       assert.equal(compressionOf(batch), Compression[name]);
@@ -71,7 +71,7 @@ for (const format of [0, 1] as const) {
       assert.deepEqual(found.map((record) => record.offset), [0, 1, 2, 3]);
     });
 
-    Deno.test(`down-conversion to magic ${format} with ${name} comes back with offsets, keys and values`, () => {
+    Deno.test(`Down-conversion to magic ${format} with ${name} comes back with offsets, keys and values`, () => {
       const batch = buildBatch({ records: smallRecords, compression: Compression[name], baseOffset: 5000 });
       const set = downConvert(batch, format);
       assert.ok(!(set instanceof RecordsFault));
@@ -83,7 +83,7 @@ for (const format of [0, 1] as const) {
   }
 
   for (const name of ["gzip", "snappy", "lz4"] as const) {
-    Deno.test(`a large wrapper of magic ${format} with ${name} unpacks`, () => {
+    Deno.test(`A large wrapper of magic ${format} with ${name} unpacks`, () => {
       assert.deepEqual(
         plainRecords(converted(javaBatch(`v${format} ${name} large`)))[0].value,
         readable(largeValue),
@@ -92,7 +92,7 @@ for (const format of [0, 1] as const) {
   }
 
   for (const name of ["gzip", "snappy", "lz4"] as const) {
-    Deno.test(`down-conversion to magic ${format} with ${name} wraps the very message set that Java wraps`, () => {
+    Deno.test(`Down-conversion to magic ${format} with ${name} wraps the very message set that Java wraps`, () => {
       const valueAt = format === 0 ? 26 : 34;
       const unwrap = (wrapper: Uint8Array) =>
         decompress(Compression[name], wrapper.subarray(valueAt), 10_000, { lz4BrokenHeaderChecksum: format === 0 });
@@ -107,23 +107,23 @@ for (const format of [0, 1] as const) {
     });
   }
 
-  Deno.test(`uncompressed down-conversion to magic ${format} gives Java's very bytes`, () => {
+  Deno.test(`Uncompressed down-conversion to magic ${format} gives Java's very bytes`, () => {
     assert.deepEqual(downConvert(javaBatch("v2 none"), format), javaBatch(`v${format} none`));
   });
 }
 
-Deno.test("a wrapper stamped with append time gives its time to all messages inside", () => {
+Deno.test("A wrapper stamped with append time gives its time to all messages inside", () => {
   const records = plainRecords(converted(javaBatch("v1 gzip log append time"), { timestampAfterMaxMs: 1e12 }));
   assert.deepEqual(records.map((record) => record.timestamp), Array(4).fill(1700000009999));
 });
 
-Deno.test("several wrappers of one set become one batch in their order", () => {
+Deno.test("Several wrappers of one set become one batch in their order", () => {
   const batch = converted(concatenate(javaBatch("v1 gzip"), javaBatch("v1 none"), javaBatch("v1 gzip")));
   assert.deepEqual(plainRecords(batch), [...expectedRecords(1), ...expectedRecords(1), ...expectedRecords(1)]);
   assert.equal(compressionOf(batch), Compression.gzip);
 });
 
-Deno.test("a cut last message is dropped, a set without a whole message is corrupt", () => {
+Deno.test("A cut last message is dropped, a set without a whole message is corrupt", () => {
   const whole = javaBatch("v1 none");
   const firstEnd = sizeInBytes(whole);
   assert.deepEqual(plainRecords(converted(whole.subarray(0, firstEnd + 20))), expectedRecords(1).slice(0, 1));
@@ -133,7 +133,7 @@ Deno.test("a cut last message is dropped, a set without a whole message is corru
   assert.equal(refusal(null).errorCode, ErrorCode.INVALID_RECORD);
 });
 
-Deno.test("a wrong CRC-32 is corrupt, outside and inside a wrapper", () => {
+Deno.test("A wrong CRC-32 is corrupt, outside and inside a wrapper", () => {
   for (const name of ["v0 none", "v1 none", "v0 gzip", "v1 lz4"] as JavaBatch[]) {
     const set = javaBatch(name);
     set[set.length - 1] ^= 1;
@@ -157,7 +157,7 @@ Deno.test("a wrong CRC-32 is corrupt, outside and inside a wrapper", () => {
   assert.deepEqual(plainRecords(converted(sealed(whole))), expectedRecords(1));
 });
 
-Deno.test("impossible sizes, magics and field lengths are corrupt", () => {
+Deno.test("Impossible sizes, magics and field lengths are corrupt", () => {
   const corrupt: [string, (message: Uint8Array) => void][] = [
     ["size 0", (message) => writeInt32(message, 8, 0)],
     ["size 13", (message) => writeInt32(message, 8, 13)],
@@ -177,7 +177,7 @@ Deno.test("impossible sizes, magics and field lengths are corrupt", () => {
   }
 });
 
-Deno.test("messages of different magic in one set are invalid", () => {
+Deno.test("Messages of different magic in one set are invalid", () => {
   const mixed = concatenate(javaBatch("v0 none"), javaBatch("v1 none"));
   assert.equal(refusal(mixed).errorCode, ErrorCode.INVALID_RECORD);
 });
@@ -190,7 +190,7 @@ Deno.test("zstd and unknown compression in old messages are unsupported", () => 
   }
 });
 
-Deno.test("a topic's rules hold for converted batches too", () => {
+Deno.test("A topic's rules hold for converted batches too", () => {
   const keyless = refusal(javaBatch("v1 none"), { requiresKeys: true });
   assert.equal(keyless.errorCode, ErrorCode.INVALID_RECORD);
   assert.deepEqual(keyless.recordErrors.map((error) => error.batchIndex), [1]);
@@ -200,7 +200,7 @@ Deno.test("a topic's rules hold for converted batches too", () => {
   assert.equal(refusal(javaBatch("v0 none"), { maxMessageBytes: 60 }).errorCode, ErrorCode.MESSAGE_TOO_LARGE);
 });
 
-Deno.test("a batch of magic 2 in an old request is checked as it is", () => {
+Deno.test("A batch of magic 2 in an old request is checked as it is", () => {
   assert.deepEqual(converted(javaBatch("v2 gzip")), javaBatch("v2 gzip"));
   assert.equal(refusal(javaBatch("v2 zstd")).errorCode, ErrorCode.UNSUPPORTED_COMPRESSION_TYPE);
 });
@@ -221,7 +221,7 @@ Deno.test("upConvert never throws, whatever the bytes", () => {
   }
 });
 
-Deno.test("down-conversion leaves out control batches, batches without records and what lies before the offset", () => {
+Deno.test("Down-conversion leaves out control batches, batches without records and what lies before the offset", () => {
   const first = buildBatch({ records: [{ value: "a" }, { value: "b" }, { value: "c" }] });
   const marker = buildEndTransactionMarker(
     { result: "commit", producerId: 1, producerEpoch: 0, coordinatorEpoch: 0 },
@@ -237,7 +237,7 @@ Deno.test("down-conversion leaves out control batches, batches without records a
   assert.deepEqual(downConvert(marker, 0), new Uint8Array(0));
 });
 
-Deno.test("down-conversion to magic 1 carries append time, to magic 0 no time", () => {
+Deno.test("Down-conversion to magic 1 carries append time, to magic 0 no time", () => {
   const batch = buildBatch({ records: smallRecords, compression: Compression.lz4 });
   applyTimestampType(batch, 0, "logAppendTime", 1700000001111);
   const set = downConvert(batch, 1);
@@ -269,7 +269,7 @@ Deno.test("zstd cannot be down-converted, and cut batches are a fault", () => {
   }
 });
 
-Deno.test("small records that would take too much in an old format are a fault", () => {
+Deno.test("Small records that would take too much in an old format are a fault", () => {
   const batch = buildBatch({ compression: Compression.gzip, records: Array.from({ length: 1000 }, () => ({})) });
   const limit = 9000; // they take 7 or 8 bytes each in the batch, and 26 or 34 in a set
   for (const format of [0, 1] as const) {
@@ -279,7 +279,7 @@ Deno.test("small records that would take too much in an old format are a fault",
   }
 });
 
-Deno.test("what many wrappers unpack to counts together", () => {
+Deno.test("What many wrappers unpack to counts together", () => {
   const wrapper = javaBatch("v1 gzip");
   const two = concatenate(wrapper, wrapper);
   const unpacked = javaBatch("v1 none").length;
@@ -289,7 +289,7 @@ Deno.test("what many wrappers unpack to counts together", () => {
   }
 });
 
-Deno.test("a set that makes too large a batch in any case is refused as it is", () => {
+Deno.test("A set that makes too large a batch in any case is refused as it is", () => {
   const message = javaBatch("v1 none");
   const messages = new Uint8Array(6 * rules.maxMessageBytes);
   messages.set(message);

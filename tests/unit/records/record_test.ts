@@ -65,7 +65,7 @@ Deno.test("buildBatch writes the very bytes that Java's producer writes", () => 
   assert.deepEqual(transactional, javaBatch("v2 transactional"));
 });
 
-Deno.test("records of a batch with append time all have it", () => {
+Deno.test("Records of a batch with append time all have it", () => {
   const found = readableRecords(recordsOf(javaBatch("v2 log append time")));
   assert.deepEqual(found.map((record) => record.timestamp), Array(4).fill(1700000009999));
   assert.deepEqual(found.map((record) => record.offset), [100, 101, 102, 103]);
@@ -86,7 +86,7 @@ Deno.test("buildBatch keeps gaps in the offsets and the given header fields", ()
   assert.deepEqual(found.map((record) => [record.offset, record.timestamp]), [[13, 5], [70_010, 8]]);
 });
 
-Deno.test("a batch without records keeps its range and reads as none", () => {
+Deno.test("A batch without records keeps its range and reads as none", () => {
   const batch = buildBatch({ records: [], lastOffsetDelta: 9 });
   assert.equal(checkBatch(batch, 0), "whole");
   assert.deepEqual(recordsOf(batch), []);
@@ -102,7 +102,7 @@ Deno.test("forEachRecord stops when the visitor says so", () => {
   assert.deepEqual(seen, [0, 1]);
 });
 
-Deno.test("a cursor opens one batch after the other, and none of a batch that cannot be opened", () => {
+Deno.test("A cursor opens one batch after the other, and none of a batch that cannot be opened", () => {
   const cursor = new RecordCursor(new Scratch());
   const offsets = () => {
     const found: number[] = [];
@@ -135,7 +135,7 @@ Deno.test("openRecords reads a batch in the middle of a buffer", () => {
   assert.deepEqual(keys, ["key-0", null, "gone", ""]);
 });
 
-Deno.test("a wrong records count is a fault, in both directions", () => {
+Deno.test("A wrong records count is a fault, in both directions", () => {
   for (const count of [3, 5]) {
     const batch = javaBatch("v2 none");
     writeInt32(batch, 57, count);
@@ -146,12 +146,12 @@ Deno.test("a wrong records count is a fault, in both directions", () => {
   }
 });
 
-Deno.test("records that unpack to more than the limit are a fault", () => {
+Deno.test("Records that unpack to more than the limit are a fault", () => {
   const batch = javaBatch("v2 gzip large");
   assert.ok(recordsOf(batch, 1000) instanceof RecordsFault);
 });
 
-Deno.test("wrong lengths inside a record are faults", () => {
+Deno.test("Wrong lengths inside a record are faults", () => {
   const good = buildBatch({ records: [{ key: "k", value: "v", headers: [{ key: "h", value: "x" }] }] });
   // length 24, attributes 0, time 0, offset 0, key 2 k, value 2 v, count 2, key 2 h, value 2 x (zigzag)
   assert.equal(good.length, HEADER_BYTES + 13);
@@ -175,7 +175,7 @@ Deno.test("wrong lengths inside a record are faults", () => {
   }
 });
 
-Deno.test("reading damaged records ends in records or a fault, never in an exception", () => {
+Deno.test("Reading damaged records ends in records or a fault, never in an exception", () => {
   const random = seeded(31);
   const batch = javaBatch("v2 none");
   for (const payload of damaged(batch.slice(HEADER_BYTES), random, 3000)) {
@@ -188,7 +188,7 @@ Deno.test("reading damaged records ends in records or a fault, never in an excep
   }
 });
 
-Deno.test("stamped append time is what readers see, also where records have times beyond 2^53", () => {
+Deno.test("Stamped append time is what readers see, also where records have times beyond 2^53", () => {
   const batch = buildBatch({ records: [{ timestamp: Number.MAX_SAFE_INTEGER }, { timestamp: 0 }] });
   setMaxTimestampAndType(batch, 0, 1234, "logAppendTime");
   assert.deepEqual(readableRecords(recordsOf(batch)).map((record) => record.timestamp), [1234, 1234]);

@@ -69,7 +69,7 @@ for (const name of kinds) {
   }
 }
 
-Deno.test("a batch whose records all go keeps its range", () => {
+Deno.test("A batch whose records all go keeps its range", () => {
   for (const name of kinds) {
     const after = ok(filterBatch(source(Compression[name]), 0, () => false));
     assert.equal(header.checkBatch(after, 0), "whole");
@@ -80,7 +80,7 @@ Deno.test("a batch whose records all go keeps its range", () => {
   }
 });
 
-Deno.test("append time stays when records go", () => {
+Deno.test("Append time stays when records go", () => {
   const batch = javaBatch("v2 log append time");
   const after = ok(filterBatch(batch, 0, (record) => record.offset === 103));
   assert.equal(header.maxTimestamp(after), 1700000009999);
@@ -100,7 +100,7 @@ Deno.test("filterBatch leaves the batch it reads as it was", () => {
   assert.deepEqual(batch, copy);
 });
 
-Deno.test("records that cannot be read are a fault", () => {
+Deno.test("Records that cannot be read are a fault", () => {
   const batch = source(Compression.gzip);
   batch.fill(7, 61);
   assert.ok(filterBatch(batch, 0, () => true) instanceof RecordsFault);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { Scratch } from "../../../lib/records/scratch.ts";
 
-Deno.test("scratch memory is used again after it was cleared, and not before, however much is taken", () => {
+Deno.test("Scratch memory is used again after it was cleared, and not before, however much is taken", () => {
   const scratch = new Scratch();
   const taken = [10, 100_000, 3_000_000, 5_000_000, 20].map((length, i) => scratch.take(length).fill(i + 1));
   for (const [i, bytes] of taken.entries()) assert.ok(bytes.every((byte) => byte === i + 1), `piece ${i}`);

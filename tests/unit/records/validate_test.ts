@@ -44,23 +44,23 @@ function assertValid(records: Uint8Array, overrides: Partial<ProduceRules> = {})
 }
 
 for (const name of kinds) {
-  Deno.test(`a batch of Java's producer with ${name} is valid as it is`, () => {
+  Deno.test(`A batch of Java's producer with ${name} is valid as it is`, () => {
     const batch = javaBatch(`v2 ${name}`);
     assert.deepEqual(validateProduced(batch, rules), { kind: "valid", batch });
   });
 }
 
-Deno.test("no records, or records of length 0, are invalid", () => {
+Deno.test("No records, or records of length 0, are invalid", () => {
   assertRefused(null, ErrorCode.INVALID_RECORD);
   assertRefused(new Uint8Array(0), ErrorCode.INVALID_RECORD);
 });
 
-Deno.test("two batches are invalid", () => {
+Deno.test("Two batches are invalid", () => {
   assertRefused(concatenate(javaBatch("v2 none"), javaBatch("v2 gzip")), ErrorCode.INVALID_RECORD);
   assertRefused(concatenate(javaBatch("v2 none"), javaBatch("v1 none")), ErrorCode.INVALID_RECORD);
 });
 
-Deno.test("bytes behind the batch that are no whole batch are left out", () => {
+Deno.test("Bytes behind the batch that are no whole batch are left out", () => {
   const batch = javaBatch("v2 none");
   for (const rest of [Uint8Array.of(1), new Uint8Array(16), javaBatch("v2 gzip").subarray(0, 80)]) {
     assert.deepEqual(validateProduced(concatenate(batch, rest), rules), { kind: "valid", batch });
@@ -68,18 +68,18 @@ Deno.test("bytes behind the batch that are no whole batch are left out", () => {
   assertRefused(concatenate(batch, new Uint8Array(30)), ErrorCode.CORRUPT_MESSAGE);
 });
 
-Deno.test("messages of magic 0 and 1 are invalid from Produce v3 on", () => {
+Deno.test("Messages of magic 0 and 1 are invalid from Produce v3 on", () => {
   assertRefused(javaBatch("v0 none"), ErrorCode.INVALID_RECORD);
   assertRefused(javaBatch("v1 gzip"), ErrorCode.INVALID_RECORD);
 });
 
-Deno.test("an unknown magic is corrupt", () => {
+Deno.test("An unknown magic is corrupt", () => {
   for (const magic of [3, 127, 128, 255]) {
     assertRefused(changed((batch) => batch[16] = magic), ErrorCode.CORRUPT_MESSAGE);
   }
 });
 
-Deno.test("a wrong CRC is corrupt, whichever covered byte changed", () => {
+Deno.test("A wrong CRC is corrupt, whichever covered byte changed", () => {
   const good = javaBatch("v2 none");
   for (let at = HEADER_BYTES; at < good.length; at++) {
     const batch = good.slice();
@@ -87,7 +87,7 @@ Deno.test("a wrong CRC is corrupt, whichever covered byte changed", () => {
     assertRefused(batch, ErrorCode.CORRUPT_MESSAGE);
   }
 });
-Deno.test("a count of records that the batch has no room for is invalid: it would take as many offsets", () => {
+Deno.test("A count of records that the batch has no room for is invalid: it would take as many offsets", () => {
   for (const [kind, count] of [["none", 1_000_000], ["gzip", 2 ** 31 - 1]] as const) {
     const batch = changed((batch) => {
       writeInt16(batch, 21, Compression[kind]);
@@ -98,13 +98,13 @@ Deno.test("a count of records that the batch has no room for is invalid: it woul
   }
 });
 
-Deno.test("base offset and leader epoch as sent do not matter", () => {
+Deno.test("Base offset and leader epoch as sent do not matter", () => {
   assertValid(changed((batch) => writeInt64(batch, 0, 999)));
   assertValid(changed((batch) => writeInt64(batch, 0, -5)));
   assertValid(changed((batch) => writeInt32(batch, 12, 7)));
 });
 
-Deno.test("lengths that are negative, too small or beyond the buffer are refused", () => {
+Deno.test("Lengths that are negative, too small or beyond the buffer are refused", () => {
   for (const length of [-1, -2147483648, 0, 1]) {
     assertRefused(unsealed((batch) => writeInt32(batch, 8, length)), ErrorCode.CORRUPT_MESSAGE);
   }
@@ -118,7 +118,7 @@ Deno.test("lengths that are negative, too small or beyond the buffer are refused
   }
 });
 
-Deno.test("a batch of max.message.bytes is valid, one byte more is too large", () => {
+Deno.test("A batch of max.message.bytes is valid, one byte more is too large", () => {
   const batch = javaBatch("v2 none");
   assertValid(batch, { maxMessageBytes: batch.length });
   assertRefused(batch, ErrorCode.MESSAGE_TOO_LARGE, { maxMessageBytes: batch.length - 1 });
@@ -131,13 +131,13 @@ Deno.test("zstd is unsupported before Produce v7", () => {
   assertValid(javaBatch("v2 lz4"), { apiVersion: 3 });
 });
 
-Deno.test("compression types 5 to 7 are unsupported", () => {
+Deno.test("Compression types 5 to 7 are unsupported", () => {
   for (const kind of [5, 6, 7]) {
     assertRefused(changed((batch) => batch[22] |= kind), ErrorCode.UNSUPPORTED_COMPRESSION_TYPE);
   }
 });
 
-Deno.test("a count that is not positive or does not fit the offsets is invalid", () => {
+Deno.test("A count that is not positive or does not fit the offsets is invalid", () => {
   for (const count of [0, -1, 3, 5, 2147483647]) {
     assertRefused(changed((batch) => writeInt32(batch, 57, count)), ErrorCode.INVALID_RECORD);
   }
@@ -146,12 +146,12 @@ Deno.test("a count that is not positive or does not fit the offsets is invalid",
   }
 });
 
-Deno.test("control batches from clients are invalid", () => {
+Deno.test("Control batches from clients are invalid", () => {
   assertRefused(javaBatch("v2 marker commit"), ErrorCode.INVALID_RECORD);
   assertRefused(changed((batch) => batch[22] |= 0x20), ErrorCode.INVALID_RECORD);
 });
 
-Deno.test("producer fields must make sense together", () => {
+Deno.test("Producer fields must make sense together", () => {
   assertValid(javaBatch("v2 transactional"));
   assertRefused(changed((batch) => writeInt32(batch, 53, -1)), ErrorCode.INVALID_RECORD);
   assertRefused(changed((batch) => writeInt16(batch, 51, -1)), ErrorCode.INVALID_RECORD);
@@ -163,7 +163,7 @@ const hour = 3_600_000;
 const at = (...offsetsMs: number[]): RecordInput[] => offsetsMs.map((ms) => ({ timestamp: nowMs + ms, value: "v" }));
 
 for (const name of kinds) {
-  Deno.test(`records too far in the future are named (${name})`, () => {
+  Deno.test(`Records too far in the future are named (${name})`, () => {
     const compression = Compression[name];
     assertValid(buildBatch({ records: at(0, hour, -hour), compression }));
     const outcome = refusal(buildBatch({ records: at(0, hour + 1, -5, 2 * hour), compression }));
@@ -172,7 +172,7 @@ for (const name of kinds) {
     assert.match(outcome.recordErrors[0].message, new RegExp(`Timestamp ${nowMs + hour + 1} of message with offset 1`));
   });
 
-  Deno.test(`records too far in the past are named, also behind a newer first record (${name})`, () => {
+  Deno.test(`Records too far in the past are named, also behind a newer first record (${name})`, () => {
     const limits = { timestampBeforeMaxMs: hour };
     const compression = Compression[name];
     assertValid(buildBatch({ records: at(0, -hour), compression }), limits);
@@ -182,11 +182,11 @@ for (const name of kinds) {
   });
 }
 
-Deno.test("records without timestamp pass the limits", () => {
+Deno.test("Records without timestamp pass the limits", () => {
   assertValid(buildBatch({ records: [{ value: "a" }, { value: "b" }] }), { timestampBeforeMaxMs: 1 });
 });
 
-Deno.test("limits of Long.MAX are none, and with append time there are none", () => {
+Deno.test("Limits of Long.MAX are none, and with append time there are none", () => {
   const old = buildBatch({ records: [{ timestamp: 0 }] });
   const future = buildBatch({ records: [{ timestamp: nowMs * 3 }] });
   assertValid(old, { timestampBeforeMaxMs: 2 ** 63 });
@@ -195,14 +195,14 @@ Deno.test("limits of Long.MAX are none, and with append time there are none", ()
   assertValid(future, { timestampType: "logAppendTime" });
 });
 
-Deno.test("a max timestamp out of range that no record has is refused all the same", () => {
+Deno.test("A max timestamp out of range that no record has is refused all the same", () => {
   const outcome = refusal(buildBatch({ records: at(0), maxTimestamp: nowMs * 2 }));
   assert.equal(outcome.errorCode, ErrorCode.INVALID_TIMESTAMP);
   assert.deepEqual(outcome.recordErrors, []);
 });
 
 for (const name of kinds) {
-  Deno.test(`a compacted topic refuses the whole batch and names the records without key (${name})`, () => {
+  Deno.test(`A compacted topic refuses the whole batch and names the records without key (${name})`, () => {
     const outcome = refusal(javaBatch(`v2 ${name}`), { requiresKeys: true });
     assert.equal(outcome.errorCode, ErrorCode.INVALID_RECORD);
     assert.deepEqual(outcome.recordErrors.map((error) => error.batchIndex), [1]);
@@ -212,7 +212,7 @@ for (const name of kinds) {
   });
 }
 
-Deno.test("records that cannot be read are invalid where a rule needs to read them", () => {
+Deno.test("Records that cannot be read are invalid where a rule needs to read them", () => {
   const broken = changed((batch) => batch[61] = 0xff);
   assertValid(broken);
   assertRefused(broken, ErrorCode.INVALID_RECORD, { requiresKeys: true });
@@ -220,7 +220,7 @@ Deno.test("records that cannot be read are invalid where a rule needs to read th
   assertRefused(notGzip, ErrorCode.INVALID_RECORD, { requiresKeys: true });
 });
 
-Deno.test("a bomb is invalid where a rule needs to read its records", () => {
+Deno.test("A bomb is invalid where a rule needs to read its records", () => {
   const bomb = buildBatch({ records: [{ key: "k", value: new Uint8Array(500_000) }], compression: Compression.zstd });
   assertValid(bomb, { requiresKeys: true });
   const outcome = validateProduced(bomb, { ...rules, requiresKeys: true }, 400_000);
@@ -228,7 +228,7 @@ Deno.test("a bomb is invalid where a rule needs to read its records", () => {
   assert.equal(errorName(outcome.errorCode), errorName(ErrorCode.INVALID_RECORD));
 });
 
-Deno.test("a refusal names 1000 records at most", () => {
+Deno.test("A refusal names 1000 records at most", () => {
   const records = Array.from({ length: 5000 }, () => ({ value: "" }));
   assert.equal(refusal(buildBatch({ records }), { requiresKeys: true }).recordErrors.length, 1000);
 });

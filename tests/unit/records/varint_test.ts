@@ -4,7 +4,7 @@ import { VarintReader, varintSize, varlongSize, writeVarint, writeVarlong } from
 const int32s = [0, 1, -1, 63, -64, 64, -65, 8191, 8192, 2 ** 20, -(2 ** 27), 2 ** 27, 2 ** 31 - 1, -(2 ** 31)];
 const int53s = [...int32s, 2 ** 31, 2 ** 32, -(2 ** 40), 2 ** 41 + 1, 2 ** 52 - 1, -(2 ** 52) + 1];
 
-Deno.test("varints come back as written and take the stated size", () => {
+Deno.test("Varints come back as written and take the stated size", () => {
   const bytes = new Uint8Array(16);
   for (const value of int32s) {
     const end = writeVarint(bytes, 0, value);
@@ -15,7 +15,7 @@ Deno.test("varints come back as written and take the stated size", () => {
   }
 });
 
-Deno.test("varlongs come back as written, and small ones have the bytes of varints", () => {
+Deno.test("Varlongs come back as written, and small ones have the bytes of varints", () => {
   const bytes = new Uint8Array(16);
   for (const value of int53s) {
     const end = writeVarlong(bytes, 0, value);
@@ -32,14 +32,14 @@ Deno.test("varlongs come back as written, and small ones have the bytes of varin
   }
 });
 
-Deno.test("a varlong at the ends of int64 is read as the nearest double", () => {
+Deno.test("A varlong at the ends of int64 is read as the nearest double", () => {
   const longMax = Uint8Array.of(0xfe, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01);
   const longMin = Uint8Array.of(0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01);
   assert.equal(new VarintReader(longMax).varlong(), 2 ** 63);
   assert.equal(new VarintReader(longMin).varlong(), -(2 ** 63));
 });
 
-Deno.test("a cut or endless varint marks the reader bad", () => {
+Deno.test("A cut or endless varint marks the reader bad", () => {
   const endless = new Uint8Array(20).fill(0xff);
   for (const read of [(reader: VarintReader) => reader.varint(), (reader: VarintReader) => reader.varlong()]) {
     for (const bytes of [new Uint8Array(0), Uint8Array.of(0x80), endless]) {

@@ -13,7 +13,7 @@ function example(): Transaction {
   return transaction;
 }
 
-Deno.test("a transaction is read back as it was saved, in every state", () => {
+Deno.test("A transaction is read back as it was saved, in every state", () => {
   for (const state of transactionStates) {
     const transaction = example();
     transaction.state = state;
@@ -23,20 +23,20 @@ Deno.test("a transaction is read back as it was saved, in every state", () => {
   assert.deepEqual(readTransaction(transactionEntry(empty)), empty);
 });
 
-Deno.test("a removal has the key of what it removes", () => {
+Deno.test("A removal has the key of what it removes", () => {
   const removal = transactionRemoval("id with ünïcode");
   assert.deepEqual(removal.key, transactionEntry(example()).key);
   assert.equal(removal.value, null);
 });
 
-Deno.test("entries of later layouts and kinds are passed over", () => {
+Deno.test("Entries of later layouts and kinds are passed over", () => {
   const { key, value } = transactionEntry(example());
   assert.equal(readTransaction({ key, value: Uint8Array.of(2, ...value!.slice(1)) }), null);
   assert.equal(readTransaction({ key: Uint8Array.of(2, ...key.slice(1)), value }), null);
   assert.equal(readTransaction({ key: Uint8Array.of(1, 9, ...key.slice(2)), value }), null);
 });
 
-Deno.test("a cut entry is a RangeError wherever it is cut, and so is a state that there is not", () => {
+Deno.test("A cut entry is a RangeError wherever it is cut, and so is a state that there is not", () => {
   const { key, value } = transactionEntry(example());
   for (let end = 1; end < value!.length; end++) {
     assert.throws(() => readTransaction({ key, value: value!.slice(0, end) }), RangeError);
@@ -44,7 +44,7 @@ Deno.test("a cut entry is a RangeError wherever it is cut, and so is a state tha
   assert.throws(() => readTransaction({ key, value: Uint8Array.of(1, 6, ...value!.slice(2)) }), RangeError);
 });
 
-Deno.test("an entry keeps its layout", () => {
+Deno.test("An entry keeps its layout", () => {
   const { key, value } = transactionEntry(Object.assign(new Transaction("x"), { producerId: 3, producerEpoch: 1 }));
   const hex = (bytes: Uint8Array) => Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
   assert.equal(hex(key), "01010000000178");

@@ -47,7 +47,7 @@ function code(outcome: TransitionOutcome): ErrorCode | string {
   return outcome.kind === "refused" ? outcome.errorCode : outcome.kind;
 }
 
-Deno.test("a new id asks for a producer id and begins with epoch 0, whatever the producer says it was", () => {
+Deno.test("A new id asks for a producer id and begins with epoch 0, whatever the producer says it was", () => {
   for (const expected of [null, { producerId: 5, producerEpoch: 3 }]) {
     const transaction = new Transaction("x");
     assert.equal(init(transaction, expected).kind, "needs-producer-id");
@@ -58,13 +58,13 @@ Deno.test("a new id asks for a producer id and begins with epoch 0, whatever the
   }
 });
 
-Deno.test("initialising raises the epoch of the same producer id", () => {
+Deno.test("Initialising raises the epoch of the same producer id", () => {
   const transaction = ready();
   assert.equal(init(transaction, null).kind, "changed");
   assert.deepEqual(transaction.identity, { producerId: ID, producerEpoch: 1 });
 });
 
-Deno.test("with the present epoch it is raised, with the last one it stays, with any other the producer is fenced", () => {
+Deno.test("With the present epoch it is raised, with the last one it stays, with any other the producer is fenced", () => {
   const transaction = ready(4);
   const as = (producerEpoch: number, producerId = ID) => init(transaction, { producerId, producerEpoch });
   assert.equal(code(as(4)), "changed");
@@ -78,7 +78,7 @@ Deno.test("with the present epoch it is raised, with the last one it stays, with
   assert.equal(transaction.producerEpoch, 6);
 });
 
-Deno.test("when the epochs are used up a new producer id begins at 0, and the repeated request gets it too", () => {
+Deno.test("When the epochs are used up a new producer id begins at 0, and the repeated request gets it too", () => {
   const transaction = ready(LAST_EPOCH);
   const own = { producerId: ID, producerEpoch: LAST_EPOCH };
   assert.equal(init(transaction, own).kind, "needs-producer-id");
@@ -91,7 +91,7 @@ Deno.test("when the epochs are used up a new producer id begins at 0, and the re
   assert.equal(code(init(other, own)), ErrorCode.PRODUCER_FENCED);
 });
 
-Deno.test("nobody initialises while a transaction is open or being ended", () => {
+Deno.test("Nobody initialises while a transaction is open or being ended", () => {
   const transaction = ongoing();
   assert.equal(code(init(transaction, null)), ErrorCode.CONCURRENT_TRANSACTIONS);
   assert.equal(code(init(transaction, { producerId: ID, producerEpoch: 7 })), ErrorCode.PRODUCER_FENCED);
@@ -104,7 +104,7 @@ Deno.test("nobody initialises while a transaction is open or being ended", () =>
   }
 });
 
-Deno.test("a transaction that its own producer has aborted by initialising anew gives it the raised epoch", () => {
+Deno.test("A transaction that its own producer has aborted by reinitialising gives it the raised epoch", () => {
   const transaction = ongoing();
   const own = { producerId: ID, producerEpoch: 0 };
   assert.ok(transaction.mayInit({ expected: own, timeoutMs: 1 }));
@@ -116,7 +116,7 @@ Deno.test("a transaction that its own producer has aborted by initialising anew 
   assert.deepEqual(transaction.identity, { producerId: ID, producerEpoch: 1 });
 });
 
-Deno.test("a fenced producer gets nowhere: not by ending, not by adding, not by initialising", () => {
+Deno.test("A fenced producer gets nowhere: not by ending, not by adding, not by initialising", () => {
   for (const protocol of [1, 2] as const) {
     const transaction = ongoing();
     transaction.fence(null, 1);
@@ -137,7 +137,7 @@ Deno.test("a fenced producer gets nowhere: not by ending, not by adding, not by 
   }
 });
 
-Deno.test("adding begins a transaction, adding the same again changes nothing, adding more does", () => {
+Deno.test("Adding begins a transaction, adding the same again changes nothing, adding more does", () => {
   const transaction = ready();
   const own = transaction.identity;
   assert.equal(transaction.startedAtMs, -1);
@@ -155,7 +155,7 @@ Deno.test("adding begins a transaction, adding the same again changes nothing, a
   ]);
 });
 
-Deno.test("adding is refused to other ids and epochs, and while a transaction is being ended", () => {
+Deno.test("Adding is refused to other ids and epochs, and while a transaction is being ended", () => {
   const transaction = ongoing(3);
   const as = (producerId: number, producerEpoch: number) =>
     code(transaction.add({ producerId, producerEpoch }, places, 1));
@@ -169,7 +169,7 @@ Deno.test("adding is refused to other ids and epochs, and while a transaction is
   assert.equal(as(ID, 3), "changed");
 });
 
-Deno.test("only what was added may be written to, and only until the end", () => {
+Deno.test("Only what was added may be written to, and only until the end", () => {
   const transaction = ongoing();
   const own = transaction.identity;
   assert.equal(transaction.verify(own, places), ErrorCode.NONE);
@@ -185,7 +185,7 @@ Deno.test("only what was added may be written to, and only until the end", () =>
 
 for (const commits of [true, false]) {
   const word = commits ? "commit" : "abort";
-  Deno.test(`protocol 1: a repeated ${word} is done, the other end is not, and the epoch stays`, () => {
+  Deno.test(`Protocol 1: a repeated ${word} is done, the other end is not, and the epoch stays`, () => {
     const transaction = ongoing();
     assert.equal(code(end(transaction, 0, commits, 1)), "changed");
     assert.equal(transaction.state, commits ? "PrepareCommit" : "PrepareAbort");
@@ -198,7 +198,7 @@ for (const commits of [true, false]) {
     assert.equal(transaction.producerEpoch, 0);
   });
 
-  Deno.test(`protocol 2: a ${word} raises the epoch; repeated with the old one it gives the same`, () => {
+  Deno.test(`Protocol 2: a ${word} raises the epoch; repeated with the old one it gives the same`, () => {
     const transaction = ongoing(6);
     assert.equal(code(end(transaction, 6, commits, 2)), "changed");
     assert.deepEqual(transaction.identity, { producerId: ID, producerEpoch: 7 });
@@ -212,7 +212,7 @@ for (const commits of [true, false]) {
     assert.deepEqual(transaction.identity, { producerId: ID, producerEpoch: 7 });
   });
 
-  Deno.test(`protocol 2: with the epochs used up a ${word} goes on with a new producer id`, () => {
+  Deno.test(`Protocol 2: with the epochs used up a ${word} goes on with a new producer id`, () => {
     const transaction = ongoing(LAST_EPOCH);
     assert.equal(code(end(transaction, LAST_EPOCH, commits, 2)), "needs-producer-id");
     assert.equal(transaction.state, "Ongoing");
@@ -229,7 +229,7 @@ for (const commits of [true, false]) {
   });
 }
 
-Deno.test("an end of nothing is an invalid state; under protocol 2 an abort of nothing raises the epoch all the same", () => {
+Deno.test("An end of nothing is an invalid state; under protocol 2 an abort of nothing raises the epoch all the same", () => {
   const empty = ready();
   assert.equal(code(end(empty, 0, true, 1)), ErrorCode.INVALID_TXN_STATE);
   assert.equal(code(end(empty, 0, false, 1)), ErrorCode.INVALID_TXN_STATE);
@@ -248,7 +248,7 @@ Deno.test("an end of nothing is an invalid state; under protocol 2 an abort of n
   }
 });
 
-Deno.test("aborting nothing with the last epoch goes on with a new producer id", () => {
+Deno.test("Aborting nothing with the last epoch goes on with a new producer id", () => {
   const transaction = ready(LAST_EPOCH);
   assert.equal(code(end(transaction, LAST_EPOCH, false, 2)), "needs-producer-id");
   assert.equal(code(end(transaction, LAST_EPOCH, false, 2, { freshId: 2000 })), "changed");
@@ -256,12 +256,12 @@ Deno.test("aborting nothing with the last epoch goes on with a new producer id",
   assert.equal(code(end(transaction, LAST_EPOCH, false, 2)), "unchanged");
 });
 
-Deno.test("ends of other producer ids are refused", () => {
+Deno.test("Ends of other producer ids are refused", () => {
   assert.equal(code(end(ongoing(), 0, true, 1, { producerId: 7 })), ErrorCode.INVALID_PRODUCER_ID_MAPPING);
   assert.equal(code(end(ongoing(), 0, true, 2, { producerId: 7 })), ErrorCode.INVALID_PRODUCER_ID_MAPPING);
 });
 
-Deno.test("the repeated end of one transaction does not end the next one", () => {
+Deno.test("The repeated end of one transaction does not end the next one", () => {
   const transaction = ongoing(6);
   end(transaction, 6, true, 2);
   transaction.complete(1);
@@ -270,7 +270,7 @@ Deno.test("the repeated end of one transaction does not end the next one", () =>
   assert.equal(transaction.state, "Ongoing");
 });
 
-Deno.test("an id expires when it was not used for long, but never with a transaction", () => {
+Deno.test("An id expires when it was not used for long, but never with a transaction", () => {
   const transaction = ready();
   assert.equal(transaction.isExpired(1 + 99, 100), false);
   assert.equal(transaction.isExpired(1 + 100, 100), true);

@@ -27,14 +27,14 @@ folderTest("A creation that nobody wins, or whose losers hear something else, is
   const refusing = (kind: "exists" | "permission") =>
     faultyDisk({ open: (path) => Promise.reject(new DiskError(kind, "open", path)) });
   const none = await runOne(exclusiveCheck, folder, refusing("exists"));
-  assert.deepEqual([none.verdict, none.finding], ["fail", "a new name was refused to everybody"]);
+  assert.deepEqual([none.verdict, none.finding], ["fail", "no contender could create a new file"]);
   const other = await runOne(exclusiveCheck, folder, refusing("permission"));
   assert.equal(other.verdict, "fail");
-  assert.match(other.finding, /did not hear that the name exists: open failed: permission$/);
+  assert.match(other.finding, /got an error other than EEXIST: open failed: permission$/);
 });
 
 folderTest("A file that holds another's bytes is caught", async (folder) => {
   const disk = faultyDisk({ readFile: () => Promise.resolve(new Uint8Array([9])) });
   const { verdict, finding } = await runOne(exclusiveCheck, folder, disk);
-  assert.deepEqual([verdict, finding], ["fail", "a created file does not hold what its only creator wrote"]);
+  assert.deepEqual([verdict, finding], ["fail", "a created file does not contain its creator's data"]);
 });

@@ -46,7 +46,7 @@ folderTest("A size that is not what was written is caught, and so are other byte
   await Deno.remove(`${folder}/log`);
   const changed = faultyDisk({ readFile: async (path) => (await realDisk.readFile(path)).fill(0) });
   const bytes = await runOne(appendCheck, folder, changed);
-  assert.match(bytes.finding, /holds other bytes than those written$/);
+  assert.match(bytes.finding, /content differs from the bytes written$/);
   assert.match(bytes.meaning, /^Records would be written over others/);
 });
 
@@ -66,6 +66,6 @@ folderTest("Short names, one case only and lost dots are warnings that say what 
   assert.deepEqual([verdict, counts], ["warn", { longest: 143 }]);
   assert.match(
     finding,
-    /^names can have 143 bytes only: .*; names that differ in case only are one name: .*; a dot at/,
+    /^names are limited to 143 bytes: .*; names are case-insensitive: .*; a dot at/,
   );
 });

@@ -13,7 +13,7 @@ folderTest("A real folder passes all checks and is left as it was", async (folde
   const notPassed = report.checks.filter((one) => one.verdict !== "pass" && one.name !== "free-space");
   assert.deepEqual(notPassed, []);
   assert.deepEqual([report.usable, report.twoMounts, report.leftover], [true, false, null]);
-  assert.match(report.verdict, /^this volume can be used; .*only if their mounts see what this one does/);
+  assert.match(report.verdict, /^this volume can be used; .*sharing it between machines was not tested/);
   assert.deepEqual(begun, [...report.checks.slice(1), ...report.latencies].map((one) => one.name));
   assert.deepEqual(namesIn(folder), ["mine"]);
 });

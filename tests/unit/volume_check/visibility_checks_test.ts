@@ -40,11 +40,11 @@ folderTest("Old content at the next open is a failure, however short it lasts", 
   assert.equal(late.verdict, "fail");
   assert.match(
     late.finding,
-    /^a file that was written and closed was read with other content at the next open, only \d+ ms later$/,
+    /^a file that was written and closed was stale at the next open; the new content appeared \d+ ms later$/,
   );
   await Deno.remove(`${folder}/content`);
   const never = await runOne(closeToOpenCheck, folder, realDisk, forgetful(Infinity));
-  assert.match(never.finding, /, not within 5000 ms either$/);
+  assert.match(never.finding, /; the new content did not appear within 5000 ms$/);
   assert.match(never.meaning, /could miss the last acknowledged records/);
 });
 
@@ -54,7 +54,7 @@ folderTest("Names that come late are a warning, and a failure beyond the bound",
     await Deno.mkdir(own);
     const late = await runOne(check, own, realDisk, forgetful(3));
     assert.equal(late.verdict, "warn", late.finding);
-    assert.match(late.finding, /was seen late 5 of \d+ times, up to \d+ ms: moves of partitions/);
+    assert.match(late.finding, /was seen late 5 of \d+ times, up to \d+ ms: partition moves/);
     assert.ok(late.counts.maxDelayMs > 0);
     const never = await runOne(check, own, realDisk, forgetful(Infinity));
     assert.equal(never.verdict, "fail");

@@ -1,13 +1,13 @@
 /**
- * The assignor `range`: each topic is cut into as many runs of neighbouring partitions as it has consumers, longer runs
- * first. Consumers stand in one order for all topics, static ones by their instance first, so members that consume
- * topics of equal size get equal partitions of each, and a static member keeps its place under a new member id.
+ * The `range` assignor. Each topic is split into one contiguous range per consumer, longer ranges first. Consumers have
+ * the same order for all topics: static members first, by instance id. Topics of equal size are therefore
+ * co-partitioned, and a static member keeps its range under a new member id.
  */
 
 import { PartitionsBuilder } from "../topic_partitions.ts";
 import { type Assignor, type AssignorMember, consumersByTopic } from "./assignor.ts";
 
-/** See the file's head. */
+/** Assigns each consumer one range of every topic that it subscribes to. */
 export const assignByRange: Assignor = (members, partitionCounts) => {
   const builders = new Map(members.map(({ memberId }) => [memberId, new PartitionsBuilder()]));
   for (const [topicId, consumers] of consumersByTopic([...members].sort(inOrder))) {

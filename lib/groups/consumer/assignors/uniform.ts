@@ -1,25 +1,25 @@
 /**
- * The assignor `uniform`: members get equally many partitions, as far as their subscriptions allow, and keep what they
- * have, as far as balance allows.
+ * The `uniform` assignor. Members get the same number of partitions as far as their subscriptions allow, and keep their
+ * partitions as far as balance allows.
  *
- * - Members keep their part of the last target, less what they do not consume any more and what does not exist.
- * - What nobody has goes to the consumer of its topic that has least.
- * - Then partitions move, from a member to another consumer of their topic that has at least two fewer, until none can:
- *   first those that their member has only just got. Each move makes loads more even, so there is an end to it.
+ * - Members keep their previous target, except partitions that are no longer subscribed to or no longer exist.
+ * - Each unassigned partition goes to the least loaded subscriber of its topic.
+ * - Partitions then move to subscribers that have at least two fewer than the owner, until no move is left. Newly
+ *   assigned partitions move first. Each move improves the balance, so this terminates.
  *
- * Members with equal subscriptions end with loads that differ by one at most.
+ * The loads of members with equal subscriptions differ by at most one.
  */
 
 import { PartitionsBuilder } from "../topic_partitions.ts";
 import { type Assignor, type AssignorMember, consumersByTopic } from "./assignor.ts";
 
 interface Consumer extends AssignorMember {
-  /** What it has so far, by topic; in the order in which it can be taken away again, last first. */
+  /** The partitions assigned so far, by topic. The last one is taken away first. */
   readonly has: Map<string, number[]>;
   load: number;
 }
 
-/** See the file's head. */
+/** Computes a balanced, sticky assignment. */
 export const assignUniformly: Assignor = (members, partitionCounts) => {
   const consumers = members.map((member): Consumer => ({ ...member, has: new Map(), load: 0 }));
   const byTopic = consumersByTopic(consumers);
@@ -58,7 +58,7 @@ function moveAll(byTopic: ReadonlyMap<string, readonly Consumer[]>): boolean {
   return moved;
 }
 
-/** Evens out the loads of a topic's consumers by partitions of this topic. Returns whether any moved. */
+/** Balances a topic's consumers by moving partitions of that topic. Returns whether any moved. */
 function balance(topicId: string, candidates: readonly Consumer[]): boolean {
   let [most, least] = [0, Infinity];
   for (const { load } of candidates) [most, least] = [Math.max(most, load), Math.min(least, load)];
@@ -93,8 +93,8 @@ function partitionsOf(has: ReadonlyMap<string, readonly number[]>) {
 }
 
 /**
- * Consumers with the least loaded first, or the most loaded (a binary heap). Equal loads come in the order given. The load
- * of another than the first may change while it is in here; its place then is the one it had before.
+ * A binary heap of consumers, least or most loaded first. Ties keep the input order. If the load of a consumer other
+ * than the first changes, it keeps its position.
  */
 class LoadQueue {
   readonly #heap: { readonly consumer: Consumer; readonly order: number; load: number }[];
@@ -111,12 +111,12 @@ class LoadQueue {
     return this.#heap[0]?.consumer;
   }
 
-  /** Of the first. */
+  /** The load of the first consumer. */
   get load(): number {
     return this.#heap[0].load;
   }
 
-  /** The load of the first has changed. */
+  /** Restores the heap order after the first consumer's load has changed. */
   settleFirst(): void {
     this.#heap[0].load = this.#heap[0].consumer.load;
     this.#sink(0);

@@ -1,73 +1,75 @@
 /**
- * What is to be done about a KafkaTopic: a pure function of the resource, the others of its kind and the topic on the volume.
+ * Plans the next action for a KafkaTopic: a pure function of the resource, competing resources and the topic on the
+ * volume.
  *
  * Rules:
- * - of several resources for one topic the oldest counts; the others do nothing, and touch nothing when they go;
- * - a topic is deleted only by the resource that has its id in its status, never one that was made anew under the name;
- * - a resource that people made wins over what clients change, and makes its topic anew where that is gone; one that a
- *   client's topic made (label `kaas.dev/managed-by`) follows its topic, unless somebody edited it since, and goes with it;
- * - partitions never become fewer.
+ * - if several resources name one topic, the oldest owns it; the others have no effect, even when deleted;
+ * - a resource deletes only the topic whose id it has recorded, never one recreated under the same name;
+ * - a user-created resource overrides changes by clients and recreates a missing topic;
+ * - a resource generated for a client's topic (label `kaas.dev/managed-by`) mirrors the topic unless it has an
+ *   unapplied edit, and is deleted with the topic;
+ * - the partition count never decreases.
  */
 import type { KubeObject } from "../../api.ts";
 import { type ConditionStatus, notReady, statusOf } from "../shared/conditions.ts";
 import {
   type DeletionPolicy,
+  type KafkaTopicSpec,
   MANAGED_BY_LABEL,
   parseTopic,
   settingTexts,
   TOPIC_FINALIZER,
   type TopicPolicy,
-  type TopicSpec,
 } from "../shared/kinds.ts";
 import type { ManagedTopic, Settings, TopicIdentity, TopicRefusal } from "./topic_admin.ts";
 
-/** What is to be done next. */
+/** The next reconciliation step. */
 export type TopicAction =
-  /** The resource keeps the topic until that is deleted: it gets the finalizer first. */
+  /** Add the finalizer, before any change to the topic. */
   | { readonly kind: "adopt" }
   | { readonly kind: "create"; readonly name: string; readonly partitions: number | null; readonly config: Settings }
   | { readonly kind: "grow"; readonly topic: ManagedTopic; readonly partitions: number }
   | { readonly kind: "configure"; readonly topic: ManagedTopic; readonly config: Settings }
-  /** The topic goes, and then the finalizer. `topic` is null where there is nothing of ours to delete. */
+  /** Delete the topic, then remove the finalizer. `topic` is null if there is nothing to delete. */
   | { readonly kind: "release"; readonly topic: TopicIdentity | null }
-  /** The resource goes: its topic is gone. */
+  /** Delete the resource, because its topic was deleted. */
   | { readonly kind: "forget" }
-  /** The resource's spec becomes what the topic is. */
-  | { readonly kind: "follow"; readonly spec: TopicSpec }
+  /** Update the resource's spec to match the topic. */
+  | { readonly kind: "follow"; readonly spec: KafkaTopicSpec }
   | { readonly kind: "settled" };
 
-export interface TopicPlan {
+export interface TopicChanges {
   readonly action: TopicAction;
-  /** Whether all is well; said when the action has been carried out. */
+  /** The Ready condition to report after the action. */
   readonly ready: ConditionStatus;
-  /** The topic's name; null where the resource makes no sense. */
+  /** The topic's name; null if the spec is invalid. */
   readonly topicName: string | null;
 }
 
 export interface TopicPlanInput {
   readonly resource: KubeObject;
-  /** The resources for the same topic, with this one or without. */
+  /** The resources for the same topic; may include this one. */
   readonly rivals: readonly KubeObject[];
   readonly policy: TopicPolicy;
-  /** Id of the topic that the resource is known to have; undefined where it has none yet. */
+  /** Id of the topic that the resource owns; undefined if it has none yet. */
   readonly ownId: string | undefined;
-  /** The topic of the resource's topic name, on the volume. */
+  /** The topic with that name on the volume, if any. */
   readonly topic: ManagedTopic | null;
   /** See `TopicAdmin`. */
   canonical(config: Settings): Settings | TopicRefusal;
 }
 
-/** The topic that a resource is about. */
+/** Returns the name of the resource's topic. */
 export function topicNameOf({ metadata, spec }: KubeObject): string {
   const { topicName } = (spec ?? {}) as { topicName?: unknown };
   return typeof topicName === "string" ? topicName : metadata.name;
 }
 
-export function planTopicResource(input: TopicPlanInput): TopicPlan {
+export function planTopicResource(input: TopicPlanInput): TopicChanges {
   const { resource, policy, topic, ownId } = input;
   const parsed = parseTopic(resource);
   const topicName = topicNameOf(resource);
-  const plan = (action: TopicAction, ready: ConditionStatus = isReady): TopicPlan => ({ action, ready, topicName });
+  const plan = (action: TopicAction, ready: ConditionStatus = isReady): TopicChanges => ({ action, ready, topicName });
   const hasFinalizer = (resource.metadata.finalizers ?? []).includes(TOPIC_FINALIZER);
   const elder = elderOf(input, topicName);
 
@@ -86,12 +88,12 @@ export function planTopicResource(input: TopicPlanInput): TopicPlan {
     return plan({ kind: "settled" }, notReady("NameConflict", problem));
   }
   const followsTopic = resource.metadata.labels?.[MANAGED_BY_LABEL] === "clients";
-  // Another topic of the name, with fewer partitions perhaps, is another resource's matter.
+  // A recreated topic may have fewer partitions, so it gets a new resource.
   if (followsTopic && (topic === null || (ownId !== undefined && ownId !== topic.topicId))) {
     return plan({ kind: "forget" });
   }
   if (topic?.internal === true) {
-    return plan({ kind: "settled" }, notReady("InternalTopic", `topic ${topicName} is the cluster's own`));
+    return plan({ kind: "settled" }, notReady("InternalTopic", `topic ${topicName} is an internal topic`));
   }
   if (!hasFinalizer) return plan({ kind: "adopt" });
   const texts = spec.config === undefined ? null : settingTexts(spec.config);
@@ -124,7 +126,7 @@ const isReady: ConditionStatus = {
   type: "Ready",
   status: "True",
   reason: "Ready",
-  message: "the topic is as it shall be",
+  message: "the topic matches the spec",
 };
 
 function deletionPolicyOf({ spec }: KubeObject, policy: TopicPolicy): DeletionPolicy {
@@ -132,7 +134,7 @@ function deletionPolicyOf({ spec }: KubeObject, policy: TopicPolicy): DeletionPo
   return deletionPolicy ?? policy.deletionPolicy;
 }
 
-/** The resource that has the topic instead of this one. */
+/** Returns the older resource that owns the topic, or null. */
 function elderOf({ resource, rivals }: TopicPlanInput, topicName: string): KubeObject | null {
   const elders = rivals.filter((other) =>
     other.metadata.name !== resource.metadata.name && topicNameOf(other) === topicName && isOlder(other, resource)
@@ -145,12 +147,12 @@ function isOlder(a: KubeObject, b: KubeObject): boolean {
   return atA < atB || (atA === atB && a.metadata.name < b.metadata.name);
 }
 
-/** Whether both say the same, in canonical form. */
+/** Returns whether two sets of canonical settings are equal. */
 function sameSettings(a: Settings, b: Settings): boolean {
   return a.size === b.size && [...a].every(([name, value]) => b.get(name) === value);
 }
 
-/** A resource for a topic that a client made. */
+/** Builds a resource for a topic that a client created. */
 export function resourceForTopic(topic: ManagedTopic, labels: Readonly<Record<string, string>>): KubeObject {
   const name = resourceNameFor(topic.name);
   return {
@@ -165,7 +167,7 @@ export function resourceForTopic(topic: ManagedTopic, labels: Readonly<Record<st
   };
 }
 
-/** The topic's name where that is a valid name of a resource (RFC 1123 subdomain), else one made of it that no other has. */
+/** Returns the topic name if it is a valid resource name (RFC 1123 subdomain), else a sanitized name plus a hash. */
 export function resourceNameFor(topicName: string): string {
   if (topicName.length <= 200 && /^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$/.test(topicName)) {
     return topicName;
@@ -174,7 +176,7 @@ export function resourceNameFor(topicName: string): string {
   return `${readable === "" ? "topic" : readable}-${hashOf(topicName)}`.replace(/^-/, "");
 }
 
-/** Twelve hex digits that tell topics apart whose names become the same; two FNV-1a hashes. */
+/** Returns twelve hex digits from two FNV-1a style hashes, to distinguish topics with the same sanitized name. */
 function hashOf(text: string): string {
   let [a, b] = [0x811c9dc5, 0x01000193];
   for (const byte of new TextEncoder().encode(text)) {

@@ -1,16 +1,15 @@
 /**
- * A {@link Disk} around another one that knows which paths are open through it.
+ * A {@link Disk} wrapper that tracks open paths.
  *
- * Invariant it watches over: a file is closed before its name goes (removed, or replaced by a rename). On a network
- * volume an open file whose name goes stays behind as `.nfs…`, and its folder cannot be removed. A handle counts as open
- * until its `close` has resolved: that long the system keeps the descriptor.
- * A rename takes the open paths below it along.
+ * It checks one invariant: a file is closed before it is unlinked (removed, or replaced by a rename). On a network
+ * volume, an unlinked open file remains as `.nfs…`, and its folder cannot be removed. A handle counts as open until its
+ * `close` has resolved, since the descriptor exists until then. A rename updates the open paths below it.
  */
 
-import { assert } from "../errors.ts";
-import type { Disk, Entry, FileHandle, FileStat, OpenMode } from "./disk.ts";
+import { assert } from "../../../lib/errors.ts";
+import type { Disk, Entry, FileHandle, FileStat, OpenMode } from "../../../lib/disk/disk.ts";
 
-/** A name that went while a handle was open below it. */
+/** A path that was unlinked while a handle was open at or below it. */
 export interface OpenAtUnlink {
   readonly operation: "remove" | "rename";
   readonly path: string;
@@ -51,11 +50,11 @@ class RegisteredHandle implements FileHandle {
   }
 }
 
-/** See the file's head. */
+/** Tracks open handles and detects unlinks of open files. */
 export class HandleRegistry implements Disk {
   readonly #open = new Set<RegisteredHandle>();
 
-  /** @param onOpenAtUnlink is told of a broken invariant; the default throws an AssertionError in its place */
+  /** @param onOpenAtUnlink called when the invariant is violated; the default throws an AssertionError */
   constructor(
     private readonly disk: Disk,
     private readonly onOpenAtUnlink: (found: OpenAtUnlink) => void = refuse,
@@ -65,12 +64,12 @@ export class HandleRegistry implements Disk {
     return this.disk.writerId;
   }
 
-  /** Handles open now. */
+  /** Number of open handles. */
   get openCount(): number {
     return this.#open.size;
   }
 
-  /** Paths that are open now, sorted; one that is open twice is there twice. */
+  /** Returns the open paths, sorted, one entry per handle. */
   openPaths(below = ""): string[] {
     const paths: string[] = [];
     for (const { path } of this.#open) if (isAtOrBelow(path, below)) paths.push(path);

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { subscribedTopics } from "../../../../lib/groups/classic/consumer_protocol.ts";
+import { subscribedTopics } from "../../../../lib/protocol/messages/consumer_protocol.ts";
 import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
 import { subscriptionTo } from "../../../support/groups/group_world.ts";
 
-Deno.test("the topics of a subscription are read whatever follows them", () => {
+Deno.test("The topics of a subscription are read whatever follows them", () => {
   assert.deepEqual(subscribedTopics(subscriptionTo("orders", "größe", "")), ["orders", "größe", ""]);
   assert.deepEqual(subscribedTopics(subscriptionTo()), []);
   assert.deepEqual(subscribedTopics(Uint8Array.of(0, 3, 0, 0, 0, 1, 0, 1, 0x74)), ["t"]);
@@ -13,7 +13,7 @@ Deno.test("the topics of a subscription are read whatever follows them", () => {
   assert.deepEqual(subscribedTopics(bytes), ["t"]);
 });
 
-Deno.test("a subscription that is cut short is none, at whatever byte", () => {
+Deno.test("A subscription that is cut short is none, at whatever byte", () => {
   const whole = subscriptionTo("orders", "payments");
   // The last four bytes are user data, which nobody looks at.
   for (let length = 0; length < whole.length - 4; length++) {
@@ -21,7 +21,7 @@ Deno.test("a subscription that is cut short is none, at whatever byte", () => {
   }
 });
 
-Deno.test("counts and lengths out of any proportion are no subscription", () => {
+Deno.test("Counts and lengths out of any proportion are no subscription", () => {
   const bytes = subscriptionTo("orders");
   const view = new DataView(bytes.buffer);
   for (const count of [-1, 2, 0x7fff_ffff, -0x8000_0000]) {
@@ -35,7 +35,7 @@ Deno.test("counts and lengths out of any proportion are no subscription", () => 
   }
 });
 
-Deno.test("no bytes at all make it throw", () => {
+Deno.test("No bytes at all make it throw", () => {
   const random = new SeededRandom(4);
   for (let round = 0; round < 2_000; round++) {
     const bytes = Uint8Array.from(

@@ -1,0 +1,57 @@
+/** The periodic work of a broker: retention, compaction, load reports, cleanup and external addresses. */
+import { repeat, type Timer } from "../clock.ts";
+import { removeAbandonedTemporaries } from "../cluster/abandoned_temporaries.ts";
+import { readExternalAddresses } from "../cluster/external_addresses.ts";
+import { DamagedFileError } from "../disk/atomic_replace.ts";
+import { DiskError } from "../disk/disk.ts";
+import { inOrder, type Part, polling } from "../lifecycle.ts";
+import { LogMaintenance } from "../partitions/log_maintenance.ts";
+import { PartitionLoad } from "../partitions/partition_load.ts";
+import type { LeadingPart } from "./leading_part.ts";
+import type { ClusterNodeOptions } from "./node_options.ts";
+import type { SessionPart } from "./session_part.ts";
+
+/** Interval between sweeps for the files of deleted topics and for abandoned temporary files. */
+const SWEEP_INTERVAL_MS = 300_000;
+const ADDRESS_POLL_MS = 2000;
+
+/** Creates the part. Stopping it waits for the retention or compaction step in progress. */
+export function backgroundPart(
+  { disk, clock, logger, config, dataFolder, cleaning }: ClusterNodeOptions,
+  { membership, cluster }: SessionPart,
+  { store, partitions, logSettings }: LeadingPart,
+): Part {
+  let sweeps: Timer | null = null;
+  const sweeping: Part = {
+    start() {
+      sweeps = repeat(clock, SWEEP_INTERVAL_MS, async () => {
+        await store.sweep();
+        await removeAbandonedTemporaries(disk, clock, `${dataFolder}/__cluster`);
+      });
+    },
+    stop: () => sweeps?.cancel(),
+  };
+  const readAddresses = async () => {
+    try {
+      cluster.setExternalAddresses(await readExternalAddresses(disk, dataFolder));
+    } catch (error) {
+      // The previous addresses stay in effect.
+      if (!(error instanceof DiskError || error instanceof DamagedFileError)) throw error;
+    }
+  };
+  return inOrder(
+    new LogMaintenance({
+      disk,
+      clock,
+      logger,
+      config,
+      partitions,
+      session: membership,
+      logConfigOf: logSettings,
+      cleaning,
+    }),
+    new PartitionLoad({ disk, clock, dataFolder, nodeId: membership.nodeId, partitions }),
+    sweeping,
+    polling(clock, ADDRESS_POLL_MS, readAddresses),
+  );
+}

@@ -1,0 +1,68 @@
+/** The part of a broker that follows the assignment and campaigns to be the controller. */
+import { AssignmentFollower } from "../cluster/assignment_follower.ts";
+import { LEASE_POLL_MS } from "../cluster/lease_watch.ts";
+import type { Controller } from "../controller/controller.ts";
+import { createController, watchControllers } from "../controller/create_controller.ts";
+import { ignoreDiskError } from "../disk/disk.ts";
+import { inOrder, type Part, polling } from "../lifecycle.ts";
+import { BrokerHeartbeats } from "../network/broker_heartbeats.ts";
+import { errorText } from "../observability/logger.ts";
+import type { LeadingPart } from "./leading_part.ts";
+import type { ClusterNodeOptions } from "./node_options.ts";
+import type { SessionPart } from "./session_part.ts";
+
+/** Stopping it resigns as controller. */
+export interface ControllingPart extends Part {
+  readonly controller: Controller;
+  readonly heartbeats: BrokerHeartbeats;
+}
+
+/** Creates the part. Once started, it passes every new assignment to `leadership`. */
+export function controllingPart(
+  { disk, clock, random, logger, config, dataFolder, folders, listeners }: ClusterNodeOptions,
+  { membership, volume, brokers, assignment, requests, cluster, links }: SessionPart,
+  { topics, leadership }: LeadingPart,
+): ControllingPart {
+  const follower = new AssignmentFollower({
+    disk,
+    clock,
+    folder: `${dataFolder}/__cluster`,
+    onAssignment: (assignment) => leadership.apply(assignment),
+    onProblem: (problem, error) => logger.error(problem, { error: errorText(error) }),
+  });
+  const heartbeats = new BrokerHeartbeats({ links, sender: membership });
+  const controllers = watchControllers(volume);
+  const controller = createController({
+    ...volume,
+    random,
+    logger,
+    holder: membership.name,
+    address: listeners.map(({ host, port }) => `${host}:${port}`).join(),
+    durationMs: config.get("broker.session.timeout.ms"),
+    brokers,
+    topics,
+    folders,
+    remembered: () => follower.latest,
+    // A dedicated controller takes precedence.
+    shouldYield: () => controllers.sightings().some(({ alive }) => alive),
+    onAssigned({ assignmentVersion }) {
+      void follower.lookAgain();
+      for (const id of cluster.nodeIds()) heartbeats.tell(id, assignmentVersion);
+    },
+  });
+  heartbeats.onNews = (assignmentVersion) => {
+    controller.poke();
+    if (assignmentVersion > (follower.latest?.assignmentVersion ?? 0)) void follower.lookAgain();
+  };
+  requests.onRequest = () => {
+    controller.poke();
+    heartbeats.tell(assignment.controllerId);
+  };
+  const pollLeases = async () => {
+    // An active controller polls the brokers itself.
+    await Promise.all([controller.isActive ? undefined : brokers.observe(), controllers.observe()]).catch(
+      ignoreDiskError,
+    );
+  };
+  return { controller, heartbeats, ...inOrder(polling(clock, LEASE_POLL_MS, pollLeases), controller, follower) };
+}

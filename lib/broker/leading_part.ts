@@ -1,0 +1,128 @@
+/** The part of a broker that holds data: topics, led partitions and coordinator shards. */
+import { GROUP_SHARDS, TRANSACTION_SHARDS } from "../cluster/shard_layout.ts";
+import { logConfigOf } from "../config/log_config_of_topic.ts";
+import { GroupCoordinators } from "../coordinators/group_coordinators.ts";
+import { ProducerIds } from "../coordinators/producer_ids.ts";
+import { TransactionCoordinators } from "../coordinators/transaction_coordinators.ts";
+import { TransactionGuards } from "../coordinators/transaction_guards.ts";
+import { endPlaces } from "../coordinators/transaction_markers.ts";
+import type { Part } from "../lifecycle.ts";
+import { errorText } from "../observability/logger.ts";
+import { Leadership } from "../partitions/leadership.ts";
+import { PartitionStates } from "../partitions/partition_states.ts";
+import { Partitions } from "../partitions/partitions.ts";
+import { StallBackoff } from "../partitions/stall_backoff.ts";
+import { TopicPropagation } from "../partitions/topic_propagation.ts";
+import { defaultLogConfig, type LogConfig } from "../storage/log/log_config.ts";
+import { FolderResources } from "../storage/log/resources.ts";
+import { Topics } from "../topics/topic_registry.ts";
+import { FolderTopicStore } from "../topics/topic_store.ts";
+import type { ClusterNodeOptions } from "./node_options.ts";
+import type { SessionPart } from "./session_part.ts";
+
+/** The coordinators of a broker and the state they share with handlers. */
+export interface Coordinators {
+  readonly groups: GroupCoordinators;
+  readonly transactions: TransactionCoordinators;
+  readonly producerIds: ProducerIds;
+  readonly guards: TransactionGuards;
+}
+
+/** It leads nothing until it is given an assignment. Stopping it throws if a partition cannot be closed cleanly. */
+export interface LeadingPart extends Part, Coordinators {
+  readonly store: FolderTopicStore;
+  readonly topics: Topics;
+  readonly partitions: Partitions;
+  readonly states: PartitionStates;
+  readonly leadership: Leadership;
+  logSettings(topic: string): LogConfig;
+}
+
+/**
+ * Loads the topics.
+ * @throws {DiskError}
+ */
+export async function leadingPart(options: ClusterNodeOptions, session: SessionPart): Promise<LeadingPart> {
+  const { disk, clock, random, logger, config, dataFolder, folders } = options;
+  const { membership, brokers, assignment, requests } = session;
+  const propagation = new TopicPropagation({ clock, membership, brokers, assignment, requests });
+  const stalls = new StallBackoff(clock, requests);
+  const store = new FolderTopicStore({ disk, clock, dataFolder, random, logger, folders });
+  const topics = await Topics.load({
+    store,
+    config,
+    random,
+    logger,
+    closedEverywhere: (topic) => propagation.closedEverywhere(topic),
+  });
+  const logSettings = (name: string) => {
+    const topic = topics.get(name);
+    return topic === undefined ? defaultLogConfig : logConfigOf(topic.settings, config);
+  };
+  const states = new PartitionStates(clock);
+  const partitions: Partitions = new Partitions({
+    states,
+    disk,
+    clock,
+    logger,
+    resources: new FolderResources({
+      findByTime: (batch, query) => options.batchWorker.run("findByTime", [batch, query]),
+    }),
+    logConfigOf: logSettings,
+    isPresent: (name, topicId) => store.isPresent({ name, topicId }),
+    locate: folders && (async (homePlace, topicId) => (await folders.locate(homePlace, topicId)).place),
+    mayLead: () => membership.isValid(),
+    onStalled: (partition) =>
+      stalls.stalled(
+        partition,
+        () => membership.isValid() && partitions.get(partition.topic, partition.index) === partition,
+      ),
+  });
+  const coordinators = createCoordinators(options, session, topics, partitions);
+  const shardsOf = (kind: string) => kind === TRANSACTION_SHARDS ? coordinators.transactions : coordinators.groups;
+  const leadership = new Leadership({
+    ...{ logger, membership, assignment, requests, propagation, topics, partitions, states },
+    coordinators: {
+      lead: (kind, shard, epoch) => shardsOf(kind).lead(shard, epoch),
+      resign: (kind, shard) => shardsOf(kind).resign(shard),
+    },
+    folderOf: (topic, partition) => `${dataFolder}/${topic}/${partition}`,
+  });
+  const stop = async () => {
+    propagation.stop();
+    await leadership.stop();
+    await coordinators.transactions.stop();
+    await coordinators.groups.stop();
+    const failures = await partitions.relinquishAll();
+    await store.settled();
+    if (failures.length === 0) return;
+    const list = failures.map(({ partition: { topic, index }, error }) => `${topic}/${index}: ${errorText(error)}`);
+    throw new Error(`partitions not relinquished: ${list.join("; ")}`);
+  };
+  return { ...coordinators, store, topics, partitions, states, leadership, logSettings, stop };
+}
+
+function createCoordinators(
+  { disk, clock, random, logger, config, dataFolder }: ClusterNodeOptions,
+  { membership: session, requests, cluster, links }: SessionPart,
+  topics: Topics,
+  partitions: Partitions,
+): Coordinators {
+  const { nodeId } = session;
+  const shards = (kind: string) => ({
+    ...{ disk, clock, logger, config, topics, session },
+    folderOf: (shard: number) => `${dataFolder}/${kind}/${shard}`,
+    onStalled: (shard: number, epoch: number) =>
+      void requests.release([{ topic: kind, partition: shard, epoch }], "stalled"),
+  });
+  const groups = new GroupCoordinators({ ...shards(GROUP_SHARDS), random });
+  const producerIds = new ProducerIds(disk, `${dataFolder}/__cluster/producer_ids`, nodeId);
+  const guards = new TransactionGuards();
+  const transactions = new TransactionCoordinators({
+    ...shards(TRANSACTION_SHARDS),
+    producerIds,
+    endPlaces: (places, marker) =>
+      endPlaces({ partitions, topics, groups, guards, clock, session, cluster, nodeId, links }, places, marker),
+  });
+  return { groups, transactions, producerIds, guards };
+}

@@ -1,0 +1,34 @@
+/** The inputs that all parts of a broker share. */
+import type { Clock, Random } from "../clock.ts";
+import type { BrokerFacts } from "../cluster/broker_record.ts";
+import type { BrokerConfig } from "../config/broker_config.ts";
+import type { Disk } from "../disk/disk.ts";
+import type { MachineIdentity, MachineLocks } from "../disk/machine.ts";
+import type { BrokerConnections } from "../network/broker_connections.ts";
+import type { Logger } from "../observability/logger.ts";
+import type { Cluster } from "../partitions/cluster_view.ts";
+import type { CleaningExecutor } from "../storage/compaction/cleaning_task.ts";
+import type { DataFolders } from "../topics/data_folders.ts";
+import type { BatchWorker } from "../workers/batch_worker.ts";
+
+/** The environment of a cluster node. Simulations supply their own. */
+export interface ClusterNodeOptions {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly config: BrokerConfig;
+  readonly dataFolder: string;
+  readonly machine: MachineIdentity;
+  readonly locks: MachineLocks;
+  /** The advertised addresses. */
+  readonly listeners: BrokerFacts["listeners"];
+  /** All data folders; defaults to `dataFolder`. */
+  readonly folders?: DataFolders;
+  /** URL of this broker's health checks; null if it has none. */
+  readonly health?: string | null;
+  /** Creates the connections to the other brokers. */
+  connect(cluster: Cluster): Pick<BrokerConnections, "call" | "close">;
+  readonly cleaning: CleaningExecutor;
+  readonly batchWorker: BatchWorker;
+}

@@ -1,0 +1,106 @@
+/** The last part of a broker: it connects the listeners to the request handlers. */
+import type { ConfigStore } from "../config/broker_config_store.ts";
+import type { Broker } from "../handlers/shared/served_broker.ts";
+import { handlersOf } from "../handlers/table.ts";
+import type { Part } from "../lifecycle.ts";
+import { connectionServices, type NetworkCounters } from "../network/connection.ts";
+import { connectionLimitsOf, ConnectionRegistry } from "../network/connection_registry.ts";
+import { Dispatcher } from "../network/dispatcher.ts";
+import type { BrokerListener } from "../network/listener.ts";
+import { AwaitedRetries } from "../partitions/awaited_retries.ts";
+import { FetchSessionCache } from "../partitions/fetch_sessions.ts";
+import { FolderMoves } from "../partitions/folder_moves.ts";
+import { HandoverWaits } from "../partitions/handover_waits.ts";
+import { ClientQuotas } from "../quotas/client_quotas.ts";
+import type { QuotaStore } from "../quotas/quota_store.ts";
+import type { DataFolders } from "../topics/data_folders.ts";
+import { Yielder } from "../workers/yielding.ts";
+import type { ClusterNode } from "./join_cluster.ts";
+import type { ClusterNodeOptions } from "./node_options.ts";
+
+/** How long requests in flight may take to finish when the broker stops. */
+const FINISH_MS = 5000;
+/** How long a stopping broker waits for the others to take over. */
+const DRAIN_MS = 60_000;
+
+/** What serving needs besides the cluster node. */
+export interface ServingOptions {
+  readonly clusterId: string;
+  readonly folders: DataFolders;
+  readonly configStore: ConfigStore;
+  readonly quotaStore: QuotaStore;
+  readonly listeners: readonly BrokerListener[];
+  readonly counters: NetworkCounters;
+}
+
+/** Creates the part. When stopped, it keeps serving until the handover is done, then closes the connections. */
+export function servingPart(
+  { disk, clock, random, logger, config, batchWorker }: ClusterNodeOptions,
+  node: ClusterNode,
+  { clusterId, folders, configStore, quotaStore, listeners, counters }: ServingOptions,
+): Part {
+  const { partitions, links, membership: session } = node;
+  const { nodeId } = session;
+  const quotas = new ClientQuotas({ clock, config, table: () => quotaStore.table });
+  const folderMoves = new FolderMoves({
+    ...{ disk, clock, logger, config, folders, partitions, session },
+    onLedOn: (topic, index) => node.leadership.ledOn(topic, index),
+  });
+  const broker: Broker = {
+    nodeId,
+    clusterId,
+    config,
+    configStore,
+    quotaStore,
+    quotas,
+    clock,
+    random,
+    disk,
+    dataFolders: folders.paths,
+    folderMoves,
+    logger,
+    session,
+    cluster: node.cluster,
+    topics: node.topics,
+    partitions,
+    producerIds: node.producerIds,
+    groups: node.groups,
+    transactions: node.transactions,
+    guards: node.guards,
+    links,
+    heartbeats: node.heartbeats,
+    handovers: new HandoverWaits({ nodeId, clock, session, cluster: node.cluster }),
+    awaitedRetries: new AwaitedRetries(clock),
+    batchWorker,
+    yielder: new Yielder(),
+    fetchSessions: new FetchSessionCache(config.get("max.incremental.fetch.session.cache.slots"), random.next()),
+    listeners: listeners.map(({ info }) => info),
+  };
+  const registry = new ConnectionRegistry(
+    connectionServices({
+      dispatcher: new Dispatcher(handlersOf(broker), logger, {
+        isActive: () => quotas.has("request_percentage"),
+        nowMs: () => clock.monotonicMs(),
+        spent: (context, ms) => quotas.spent(context, ms),
+      }),
+      ...{ clock, logger, counters },
+      maxRequestBytes: config.get("socket.request.max.bytes"),
+    }),
+    connectionLimitsOf(config),
+  );
+  return {
+    start() {
+      for (const listener of listeners) void listener.serve(registry, { clock, logger });
+    },
+    async stop() {
+      await folderMoves.stop();
+      if (config.get("controlled.shutdown.enable")) await node.handOver(DRAIN_MS);
+      for (const listener of listeners) listener.close();
+      // Requests that wait for a coordinator or another broker must fail before their connections can finish.
+      await node.transactions.stop();
+      await node.groups.stop();
+      links.close();
+      await registry.finish(FINISH_MS);
+    },
+  };
+}

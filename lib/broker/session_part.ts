@@ -1,0 +1,68 @@
+/** The first part of a broker: its session on the volume and its view of the cluster. */
+import { parseAssignment } from "../cluster/assignment.ts";
+import type { BrokerRecord } from "../cluster/broker_record.ts";
+import { ControllerRequests } from "../cluster/controller_requests.ts";
+import type { LeaseWatch } from "../cluster/lease_watch.ts";
+import { Membership } from "../cluster/membership.ts";
+import { type VolumeView, watchBrokers } from "../controller/create_controller.ts";
+import { readJson } from "../disk/atomic_replace.ts";
+import type { Part } from "../lifecycle.ts";
+import type { BrokerConnections } from "../network/broker_connections.ts";
+import { AssignmentView } from "../partitions/assignment_view.ts";
+import { ClusterView } from "../partitions/cluster_view.ts";
+import type { ClusterNodeOptions } from "./node_options.ts";
+
+/** Stopping it ends the session. */
+export interface SessionPart extends Part {
+  readonly membership: Membership;
+  readonly volume: VolumeView;
+  readonly brokers: LeaseWatch<BrokerRecord>;
+  readonly assignment: AssignmentView;
+  readonly requests: ControllerRequests;
+  readonly cluster: ClusterView;
+  readonly links: Pick<BrokerConnections, "call" | "close">;
+}
+
+/**
+ * Acquires a node id and a session.
+ * @throws {NodeIdInUseError} if another broker has the configured node id
+ * @throws {DiskError}
+ */
+export async function sessionPart(options: ClusterNodeOptions): Promise<SessionPart> {
+  const { disk, clock, random, logger, config, dataFolder, machine, locks, listeners } = options;
+  const membership = await Membership.join({
+    disk,
+    clock,
+    logger,
+    dataFolder,
+    machine,
+    locks,
+    nodeId: config.get("node.id"),
+    preferredNodeId: ordinalOf(machine.host),
+    rack: config.get("broker.rack"),
+    listeners,
+    health: options.health,
+    durationMs: config.get("broker.session.timeout.ms"),
+    newIncarnation: () => random.uuid(),
+  });
+  const { nodeId } = membership;
+  const volume = { disk, clock, dataFolder, machine, locks, nodeId };
+  const brokers = watchBrokers(volume);
+  // Who led which partition before. A damaged file is ignored here; the controller reports it.
+  const before = await readJson(disk, `${dataFolder}/__cluster/assignment.json`, parseAssignment).catch(() => null);
+  const assignment = new AssignmentView(membership.name, before);
+  const requests = new ControllerRequests(membership);
+  const cluster = new ClusterView(nodeId, brokers, assignment, requests, clock);
+  const links = options.connect(cluster);
+  const stop = async () => {
+    links.close();
+    await membership.leave();
+  };
+  return { membership, volume, brokers, assignment, requests, cluster, links, stop };
+}
+
+/** Returns the StatefulSet ordinal at the end of a host name (`kaas-2`), or null. */
+function ordinalOf(hostname: string): number | null {
+  const ordinal = /-(\d{1,4})$/.exec(hostname);
+  return ordinal === null ? null : Number(ordinal[1]);
+}

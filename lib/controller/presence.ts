@@ -1,0 +1,68 @@
+/** The lease by which a dedicated controller shows that it is alive. Brokers do not campaign while one exists. */
+import type { Random } from "../clock.ts";
+import { HeldLease, parseLease } from "../cluster/lease.ts";
+import { DamagedFileError, readJson } from "../disk/atomic_replace.ts";
+import type { Disk } from "../disk/disk.ts";
+import { makeDurableFolder } from "../disk/durable_folder.ts";
+import type { Part } from "../lifecycle.ts";
+import { controllersFolder, type VolumeView } from "./create_controller.ts";
+
+/** Stopping it releases the lease. */
+export interface Presence extends Part {
+  readonly lease: HeldLease;
+  /**
+   * Acquires the lease again if it has expired.
+   * @throws {DiskError}
+   */
+  restore(): Promise<void>;
+}
+
+/**
+ * Acquires the presence lease of the controller `name`.
+ * @throws {DiskError}
+ */
+export async function acquirePresence(
+  { disk, clock, dataFolder, machine }: VolumeView,
+  random: Random,
+  name: string,
+  durationMs: number,
+): Promise<Presence> {
+  const folder = controllersFolder(dataFolder);
+  const path = `${folder}/${name}.json`;
+  await makeDurableFolder(disk, folder);
+  await removeReleased(disk, folder);
+  const acquire = () =>
+    HeldLease.acquire({
+      disk,
+      clock,
+      path,
+      holder: name,
+      incarnation: random.uuid(),
+      process: { ...machine, address: "" },
+      durationMs,
+      holderIsGone: () => true,
+    });
+  let lease = await acquire();
+  return {
+    get lease() {
+      return lease;
+    },
+    async restore() {
+      if (!lease.isValid()) lease = await acquire();
+    },
+    stop: () => lease.release(),
+  };
+}
+
+/** Removes the leases of processes that stopped cleanly. */
+async function removeReleased(disk: Disk, folder: string): Promise<void> {
+  const entries = await disk.list(folder);
+  for (const { name } of entries.filter(({ name }) => name.endsWith(".json"))) {
+    const lease = await readJson(disk, `${folder}/${name}`, parseLease).catch((error) => {
+      if (error instanceof DamagedFileError) return null;
+      throw error;
+    });
+    if (lease?.released !== true) continue;
+    for (const one of entries) if (one.name.startsWith(name)) await disk.remove(`${folder}/${one.name}`);
+  }
+}

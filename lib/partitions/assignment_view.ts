@@ -1,0 +1,93 @@
+/** Lookups in the latest assignment that this broker has seen. */
+import { type Assignment, type PartitionAssignment, partitionKey } from "../cluster/assignment.ts";
+import { nodeIdOf } from "../cluster/broker_record.ts";
+
+/** The leader of a partition. */
+export interface PartitionPlace {
+  readonly nodeId: number;
+  readonly leaderEpoch: number;
+  /** The broker it is moving to, or null. */
+  readonly movesTo: number | null;
+  /** The leader that an operator chose, or null. */
+  readonly chosen: number | null;
+}
+
+/** An assignment, indexed by partition and shard. Only `Leadership` updates it. */
+export class AssignmentView {
+  #assignment: Assignment | null = null;
+  #entries = new Map<string, PartitionAssignment>();
+  #shards = new Map<string, PartitionAssignment>();
+  #change = Promise.withResolvers<void>();
+
+  /** `broker` is this broker's name; `initial` is the assignment found at start. */
+  constructor(private readonly broker: string, initial: Assignment | null) {
+    if (initial !== null) this.update(initial);
+  }
+
+  get latest(): Assignment | null {
+    return this.#assignment;
+  }
+
+  /** The partitions by {@link partitionKey}. An update replaces the map. */
+  get partitions(): ReadonlyMap<string, PartitionAssignment> {
+    return this.#entries;
+  }
+
+  update(assignment: Assignment): void {
+    this.#assignment = assignment;
+    this.#entries = new Map(assignment.partitions.map((entry) => [partitionKey(entry), entry]));
+    this.#shards = new Map(assignment.coordinators?.map((entry) => [partitionKey(entry), entry]));
+  }
+
+  /** Returns the entry of a partition or shard. */
+  entryOf(topic: string, partition: number): PartitionAssignment | undefined {
+    const key = `${topic}/${partition}`;
+    return this.#entries.get(key) ?? this.#shards.get(key);
+  }
+
+  /** Returns the leader of a partition, or null if it is unknown. */
+  placeOf(topic: string, partition: number): PartitionPlace | null {
+    const entry = this.#entries.get(`${topic}/${partition}`);
+    if (entry === undefined) return null;
+    const { broker, epoch, moveTo, preferred } = entry;
+    const isWanted = preferred !== undefined && preferred !== broker && this.#isAliveByName(preferred);
+    const target = moveTo ?? (isWanted ? preferred : undefined);
+    return {
+      nodeId: nodeIdOf(broker),
+      leaderEpoch: epoch,
+      movesTo: target === undefined ? null : nodeIdOf(target),
+      chosen: preferred === undefined ? null : nodeIdOf(preferred),
+    };
+  }
+
+  /** Returns the node id of the owner of a shard, or null if it is unknown. */
+  coordinatorOf(kind: string, shard: number): number | null {
+    const entry = this.#shards.get(`${kind}/${shard}`);
+    return entry === undefined ? null : nodeIdOf(entry.broker);
+  }
+
+  /** The node id of the controller; -1 if it is unknown or not a broker. */
+  get controllerId(): number {
+    return nodeIdOf(this.#assignment?.controller ?? "");
+  }
+
+  /** Returns the partitions and shards assigned to this broker. */
+  duties(): PartitionAssignment[] {
+    return [...this.#entries.values(), ...this.#shards.values()].filter(({ broker }) => broker === this.broker);
+  }
+
+  /** Resolves when the next assignment has been applied, the session is lost, or the broker stops. */
+  nextChange(): Promise<void> {
+    return this.#change.promise;
+  }
+
+  /** Resolves {@link nextChange}. */
+  notify(): void {
+    this.#change.resolve();
+    this.#change = Promise.withResolvers();
+  }
+
+  #isAliveByName(name: string): boolean {
+    return this.#assignment?.brokers.some(({ id, health }) => id === name && health === "alive") === true;
+  }
+}

@@ -1,0 +1,34 @@
+/**
+ * Releases stalled partitions, so that a takeover under a new epoch can recover them. A partition that stalls repeatedly
+ * is released with exponential backoff: its volume may be unavailable for a long time.
+ */
+import type { Clock } from "../clock.ts";
+import type { ControllerRequests } from "../cluster/controller_requests.ts";
+import type { Partition } from "./partitions.ts";
+
+const MIN_BACKOFF_MS = 500;
+const MAX_BACKOFF_MS = 15_000;
+/** The backoff is reset after this long without a stall. */
+const RESET_AFTER_MS = 120_000;
+
+/** The recent stalls of each partition. */
+export class StallBackoff {
+  readonly #stalls = new Map<string, { readonly count: number; readonly atMs: number }>();
+
+  constructor(private readonly clock: Clock, private readonly requests: Pick<ControllerRequests, "release">) {}
+
+  /** Releases a partition: at once the first time, otherwise after the backoff, if it is still led and stalled. */
+  stalled(partition: Partition, isStillLed: () => boolean): void {
+    const { topic, index, leaderEpoch } = partition;
+    const nowMs = this.clock.monotonicMs();
+    const before = this.#stalls.get(`${topic}/${index}`);
+    const count = before === undefined || nowMs - before.atMs > RESET_AFTER_MS ? 0 : before.count;
+    this.#stalls.set(`${topic}/${index}`, { count: count + 1, atMs: nowMs });
+    const release = () => void this.requests.release([{ topic, partition: index, epoch: leaderEpoch }], "stalled");
+    if (count === 0) return release();
+    this.clock.schedule(Math.min(MAX_BACKOFF_MS, MIN_BACKOFF_MS * 2 ** count), () => {
+      const hasRecovered = partition.openLog !== null && partition.openLog.stalled === null;
+      if (isStillLed() && !hasRecovered) release();
+    });
+  }
+}
