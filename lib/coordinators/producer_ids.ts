@@ -1,45 +1,77 @@
 /**
- * Producer ids, unique for ever on one volume.
+ * Producer ids: unique for ever on one volume, and below 2⁵³, so that they are exact as numbers.
  *
- * Each broker hands out ids with its own number in the upper bits ((node id + 1) · 2⁴⁰ + counter) and reserves them in
- * blocks: `DATA/__cluster/producer_ids/kaas-<node id>.json` holds the first counter that no block covers yet, and is durable
- * before the first id of a block is used. A crash wastes the rest of a block, never repeats an id.
+ * A broker with a node id up to 8190 owns the ids (node id + 1) · 2⁴⁰ + counter. All other brokers share the ids from
+ * 2³⁹ to 2⁴⁰ and claim a range of them at a time, by exclusively creating the file `range-<n>`.
+ *
+ * Ids are reserved in blocks. `DATA/__cluster/producer_ids/kaas-<node id>.json` holds the start of the next block, and is
+ * durable before the first id of a block is used. A crash wastes the rest of a block and never repeats an id.
  */
 import * as z from "zod";
-import type { Disk } from "../disk/disk.ts";
+import { brokerName } from "../cluster/broker_record.ts";
 import { readJson, replaceJson } from "../disk/atomic_replace.ts";
+import { type Disk, DiskError } from "../disk/disk.ts";
+import { makeDurableFolder } from "../disk/durable_folder.ts";
+import { assert } from "../errors.ts";
 
 const BLOCK_IDS = 1000;
-const NODE_FACTOR = 2 ** 40;
+const IDS_PER_NODE = 2 ** 40;
+const FIRST_SHARED_ID = 2 ** 39;
+const RANGE_IDS = 1000 * BLOCK_IDS;
 
 const fileSchema = z.looseObject({ nextBlock: z.int().nonnegative() });
 
-/** Hands out producer ids for one broker. */
+/** Allocates producer ids for one broker. */
 export class ProducerIds {
+  /** Added to the counter; 0 for a broker that uses the shared ids. */
+  readonly #base: number;
   #next = 0;
   #blockEnd = 0;
   #reserving: Promise<void> | null = null;
 
-  constructor(private readonly disk: Disk, private readonly folder: string, private readonly nodeId: number) {}
+  constructor(private readonly disk: Disk, private readonly folder: string, private readonly nodeId: number) {
+    const base = (nodeId + 1) * IDS_PER_NODE;
+    this.#base = Number.isSafeInteger(base) ? base : 0;
+  }
 
-  /** The next id. Durable: never handed out again. @throws {DiskError} when a block cannot be reserved */
+  /**
+   * Returns an id that is never returned again, by any broker.
+   * @throws {DiskError} if a block cannot be reserved
+   */
   async next(): Promise<number> {
     while (this.#next === this.#blockEnd) {
       this.#reserving ??= this.#reserve().finally(() => this.#reserving = null);
       await this.#reserving;
     }
-    return (this.nodeId + 1) * NODE_FACTOR + this.#next++;
+    return this.#base + this.#next++;
   }
 
   async #reserve(): Promise<void> {
-    const path = `${this.folder}/kaas-${this.nodeId}.json`;
-    await this.disk.makeFolder(this.folder);
-    // A file is no more durable than the name of its folder.
-    await this.disk.syncFolder(this.folder.slice(0, this.folder.lastIndexOf("/")));
+    const path = `${this.folder}/${brokerName(this.nodeId)}.json`;
+    await makeDurableFolder(this.disk, this.folder);
     const found = await readJson(this.disk, path, (json) => fileSchema.parse(json));
-    const first = Math.max(found?.nextBlock ?? 0, this.#blockEnd);
+    let first = Math.max(found?.nextBlock ?? 0, this.#blockEnd);
+    const isInsideRange = first > FIRST_SHARED_ID && (first - FIRST_SHARED_ID) % RANGE_IDS !== 0;
+    if (this.#base === 0 && !isInsideRange) first = await this.#claimRange();
     await replaceJson(this.disk, path, { ...found, nextBlock: first + BLOCK_IDS });
     this.#next = first;
     this.#blockEnd = first + BLOCK_IDS;
+  }
+
+  /** Claims a range of the shared ids and returns its first id. The claim is durable when it resolves. */
+  async #claimRange(): Promise<number> {
+    const { disk, folder } = this;
+    // A stale listing only costs more attempts.
+    for (let range = (await disk.list(folder)).filter(({ name }) => name.startsWith("range-")).length;; range++) {
+      const first = FIRST_SHARED_ID + range * RANGE_IDS;
+      assert(first + RANGE_IDS <= IDS_PER_NODE, "the shared producer ids are exhausted");
+      try {
+        await (await disk.open(`${folder}/range-${range}`, "create")).close();
+        await disk.syncFolder(folder);
+        return first;
+      } catch (error) {
+        if (!(error instanceof DiskError) || error.kind !== "exists") throw error;
+      }
+    }
   }
 }
