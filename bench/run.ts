@@ -1,7 +1,7 @@
 /**
  * `deno task bench`: kaas beside Apache Kafka, in the same run, on the same disk. See bench/README.md.
  *
- *     deno task bench [--rounds N] [--warmup N] [--only REGEX] [--relaxed | --transactions] [--write]
+ *     deno task bench [--rounds N] [--warmup N] [--only REGEX] [--baseline FILE] [--relaxed | --transactions] [--write]
  *
  * Prints Markdown; `--write` puts it into bench/results.md as well, with the machine that it was measured on. Every
  * broker, and every folder, is gone when it ends, also after Ctrl-C.
@@ -49,6 +49,8 @@ interface Options {
   readonly rounds: string;
   readonly warmup: string;
   readonly only?: string;
+  /** A kaas executable to compare with, instead of Apache Kafka. */
+  readonly baseline?: string;
 }
 
 async function main(): Promise<void> {
@@ -58,6 +60,7 @@ async function main(): Promise<void> {
       rounds: { type: "string", default: "3" },
       warmup: { type: "string", default: "1" },
       only: { type: "string" },
+      baseline: { type: "string" },
       relaxed: { type: "boolean", default: false },
       transactions: { type: "boolean", default: false },
       write: { type: "boolean", default: false },
@@ -75,9 +78,11 @@ async function main(): Promise<void> {
 /** An acknowledgement means: on the disk. */
 function measureDurable(tools: Tools, options: Options, all: readonly string[]): Promise<string> {
   return withBrokers(tools, async (brokers) => {
-    const kafka = await brokers.kafka("kafka-fsync", "fsync");
+    const other = options.baseline === undefined
+      ? await brokers.kafka("kafka-fsync", "fsync")
+      : await brokers.kaas("baseline", [options.baseline, "broker"]);
     const kaas = await brokers.kaas("kaas");
-    return await compare(tools, options, all, [kafka, kaas], brokers.folder("figures"));
+    return await compare(tools, options, all, [other, kaas], brokers.folder("figures"));
   });
 }
 

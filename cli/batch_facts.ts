@@ -1,5 +1,6 @@
 /** A batch header as a flat object, for text and JSON output. */
 
+import type { Int64 } from "../lib/int64.ts";
 import * as batch from "../lib/records/batch.ts";
 import { compressionName } from "../lib/records/compression.ts";
 import { readEndTransactionMarker } from "../lib/records/control.ts";
@@ -13,8 +14,8 @@ export interface BatchFacts {
   readonly recordsCount: number;
   readonly leaderEpoch: number;
   readonly timestampType: batch.TimestampType;
-  readonly baseTimestamp: number;
-  readonly maxTimestamp: number;
+  readonly baseTimestamp: Int64;
+  readonly maxTimestamp: Int64;
   readonly compression: string;
   readonly producerId: number;
   readonly producerEpoch: number;

@@ -6,6 +6,7 @@ import { ProducerIds } from "../coordinators/producer_ids.ts";
 import { TransactionCoordinators } from "../coordinators/transaction_coordinators.ts";
 import { TransactionGuards } from "../coordinators/transaction_guards.ts";
 import { endPlaces } from "../coordinators/transaction_markers.ts";
+import { DiskError } from "../disk/disk.ts";
 import type { Part } from "../lifecycle.ts";
 import { errorText } from "../observability/logger.ts";
 import { Leadership } from "../partitions/leadership.ts";
@@ -17,6 +18,7 @@ import { defaultLogConfig, type LogConfig } from "../storage/log/log_config.ts";
 import { FolderResources } from "../storage/log/resources.ts";
 import { Topics } from "../topics/topic_registry.ts";
 import { FolderTopicStore } from "../topics/topic_store.ts";
+import { Yielder } from "../workers/yielding.ts";
 import type { ClusterNodeOptions } from "./node_options.ts";
 import type { SessionPart } from "./session_part.ts";
 
@@ -65,9 +67,7 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
     disk,
     clock,
     logger,
-    resources: new FolderResources({
-      findByTime: (batch, query) => options.batchWorker.run("findByTime", [batch, query]),
-    }),
+    resources: storageResources(options),
     logConfigOf: logSettings,
     isPresent: (name, topicId) => store.isPresent({ name, topicId }),
     locate: folders && (async (homePlace, topicId) => (await folders.locate(homePlace, topicId)).place),
@@ -100,6 +100,26 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
     throw new Error(`partitions not relinquished: ${list.join("; ")}`);
   };
   return { ...coordinators, store, topics, partitions, states, leadership, logSettings, stop };
+}
+
+/** Returns storage resources that read records without stalling the event loop. */
+function storageResources({ batchWorker, clock }: ClusterNodeOptions): FolderResources {
+  const yielder = new Yielder();
+  const inTurn = async <T>(work: () => T | Promise<T>): Promise<T> => {
+    await yielder.beforeNext();
+    const startMs = clock.monotonicMs();
+    const outcome = work();
+    yielder.worked(clock.monotonicMs() - startMs);
+    return await outcome;
+  };
+  return new FolderResources({
+    findByTime: (batch, query) => inTurn(() => batchWorker.run("findByTime", [batch, query])),
+    summarize: (batch) =>
+      inTurn(() => batchWorker.run("summarize", [batch])).catch((cause) => {
+        // The worker is overloaded or has died. Retention retries at its next check.
+        throw new DiskError("io", "decompress", "a stored batch", { cause });
+      }),
+  });
 }
 
 function createCoordinators(

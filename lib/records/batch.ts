@@ -15,8 +15,9 @@
  * bytes from a client or a disk go through `validate.ts` or `checkBatch` first. Base offset, length and magic are at
  * the same positions in message sets of magic 0 and 1.
  *
- * An int64 is read as a `number`: exact up to 2⁵³, rounded above that, which is good enough for comparisons.
+ * Timestamps are exact. Offsets and producer ids are numbers: no append accepts one from 2⁵³ on.
  */
+import type { Int64 } from "../int64.ts";
 import { crc32c } from "./crc32c.ts";
 
 /** Bytes of a magic-2 batch header; the records follow. */
@@ -52,7 +53,7 @@ const TIMESTAMP_TYPE_BIT = 0x08;
 const TRANSACTIONAL_BIT = 0x10;
 const CONTROL_BIT = 0x20;
 /** Attribute bit: the base timestamp is a delete horizon. */
-export const DELETE_HORIZON_BIT = 0x40;
+const DELETE_HORIZON_BIT = 0x40;
 
 /** Reads a big-endian int16 at `at`. */
 export function readInt16(bytes: Uint8Array, at: number): number {
@@ -88,8 +89,16 @@ export function writeInt32(bytes: Uint8Array, at: number, value: number): void {
   bytes[at + 3] = value;
 }
 
-/** Writes an integer of at most 53 bits as a big-endian int64 at `at`. */
-export function writeInt64(bytes: Uint8Array, at: number, value: number): void {
+/** Reads a big-endian int64 at `at`, without rounding. */
+export function readExactInt64(bytes: Uint8Array, at: number): Int64 {
+  const value = readInt64(bytes, at);
+  if (Number.isSafeInteger(value)) return value;
+  return (BigInt(readInt32(bytes, at)) << 32n) | BigInt(readUint32(bytes, at + 4));
+}
+
+/** Writes a big-endian int64 at `at`. */
+export function writeInt64(bytes: Uint8Array, at: number, value: Int64): void {
+  if (typeof value === "bigint") return new DataView(bytes.buffer, bytes.byteOffset).setBigInt64(at, value);
   writeInt32(bytes, at, Math.floor(value / 0x1_0000_0000));
   writeInt32(bytes, at + 4, value >>> 0);
 }
@@ -130,13 +139,23 @@ export function lastOffsetDelta(bytes: Uint8Array, start = 0): number {
 }
 
 /** Returns the timestamp (ms) that record timestamps are relative to. */
-export function baseTimestamp(bytes: Uint8Array, start = 0): number {
-  return readInt64(bytes, start + 27);
+export function baseTimestamp(bytes: Uint8Array, start = 0): Int64 {
+  return readExactInt64(bytes, start + 27);
 }
 
 /** Returns the largest record timestamp (ms), or the log append time if the broker set it. */
-export function maxTimestamp(bytes: Uint8Array, start = 0): number {
+export function maxTimestamp(bytes: Uint8Array, start = 0): Int64 {
+  return readExactInt64(bytes, start + 35);
+}
+
+/** Returns {@link maxTimestamp} as the nearest double, for ages and indexes. Rounding never reverses an order. */
+export function roundedMaxTimestamp(bytes: Uint8Array, start = 0): number {
   return readInt64(bytes, start + 35);
+}
+
+/** Whether the records have timestamps but the header has no max timestamp, as sent by Sarama before 1.45.1. */
+export function lacksMaxTimestamp(bytes: Uint8Array, start = 0): boolean {
+  return maxTimestamp(bytes, start) < 0 && baseTimestamp(bytes, start) >= 0;
 }
 
 /** Returns the producer id, or {@link NO_PRODUCER_ID}. */
@@ -240,6 +259,12 @@ export function setDeleteHorizon(bytes: Uint8Array, start: number, horizonMs: nu
   sealCrc(bytes, start);
 }
 
+/** Marks the base timestamp as an ordinary timestamp and updates the CRC. */
+export function clearDeleteHorizon(batch: Uint8Array): void {
+  batch[22] &= ~DELETE_HORIZON_BIT;
+  sealCrc(batch);
+}
+
 /** Computes the CRC-32C of the batch at `start`. Its length must have been checked. */
 export function computeCrc(bytes: Uint8Array, start = 0): number {
   return crc32c(bytes, start + CRC_COVERS_FROM, start + sizeInBytes(bytes, start));
@@ -257,7 +282,7 @@ export function sealCrc(bytes: Uint8Array, start = 0): void {
 export function setMaxTimestampAndType(
   bytes: Uint8Array,
   start: number,
-  timestampMs: number,
+  timestampMs: Int64,
   type: TimestampType,
 ): void {
   if (timestampTypeOf(bytes, start) === type && maxTimestamp(bytes, start) === timestampMs) return;

@@ -11,6 +11,7 @@
  */
 import { crc32 } from "node:zlib";
 import { ErrorCode } from "../errors.ts";
+import type { Int64 } from "../int64.ts";
 import {
   Compression,
   compressionOf,
@@ -20,8 +21,8 @@ import {
   MAGIC,
   magic,
   NO_TIMESTAMP,
+  readExactInt64,
   readInt32,
-  readInt64,
   readUint32,
   sizeInBytes,
   writeInt32,
@@ -79,10 +80,15 @@ function corrupt(what: string): RecordsFault {
   return new RecordsFault(ErrorCode.CORRUPT_MESSAGE, `Message is corrupt: ${what}`);
 }
 
+/** The fault of a message with a valid CRC. Unlike CORRUPT_MESSAGE, clients do not retry it. */
+function invalid(what: string): RecordsFault {
+  return new RecordsFault(ErrorCode.INVALID_RECORD, `Malformed message: ${what}`);
+}
+
 interface Wrapper {
   magic: LegacyMagic;
   /** Timestamp of all inner messages if the wrapper uses log append time, otherwise null. */
-  logAppendTime: number | null;
+  logAppendTime: Int64 | null;
 }
 
 /** Collects the records of a message set, those inside wrappers included. */
@@ -101,7 +107,7 @@ class MessageSetReader {
     while (at < set.length) {
       const isCut = set.length - at < LOG_OVERHEAD_BYTES ||
         (sizeInBytes(set, at) > set.length - at && readInt32(set, at + 8) >= MIN_SIZE);
-      if (isCut) return wrapper === null ? null : corrupt("a compressed message set is truncated");
+      if (isCut) return wrapper === null ? null : invalid("a compressed message set is truncated");
       const size = readInt32(set, at + 8);
       if (size < MIN_SIZE) return corrupt(`size ${size} is smaller than a message`);
       const end = at + LOG_OVERHEAD_BYTES + size;
@@ -123,17 +129,17 @@ class MessageSetReader {
     const fieldsAt = at + PREFIX_BYTES[format];
     const key = readField(set, fieldsAt, end);
     const value = key === undefined ? undefined : readField(set, fieldsAt + 4 + (key?.length ?? 0), end);
-    if (key === undefined || value === undefined) return corrupt("a field exceeds its message");
-    if (fieldsAt + 8 + (key?.length ?? 0) + (value?.length ?? 0) !== end) return corrupt("bytes left in a message");
+    if (key === undefined || value === undefined) return invalid("a field exceeds its message");
+    if (fieldsAt + 8 + (key?.length ?? 0) + (value?.length ?? 0) !== end) return invalid("bytes left in a message");
 
     const attributes = set[at + 17];
-    const timestamp = format === 0 ? NO_TIMESTAMP : readInt64(set, at + 18);
+    const timestamp = format === 0 ? NO_TIMESTAMP : readExactInt64(set, at + 18);
     if ((attributes & COMPRESSION_MASK) === Compression.none) {
       this.records.add({ key, value }, wrapper?.logAppendTime ?? timestamp);
       return null;
     }
     if (wrapper !== null) return new RecordsFault(ErrorCode.INVALID_RECORD, "Compressed messages cannot be nested");
-    if (value === null) return corrupt("a compressed message without value");
+    if (value === null) return invalid("a compressed message without value");
     const isStamped = format === 1 && (attributes & LOG_APPEND_TIME_BIT) !== 0;
     return this.#readWrapped(value, attributes & COMPRESSION_MASK, {
       magic: format,
@@ -224,12 +230,12 @@ function downConvertBatch(
   let end = 0;
   let first = -1;
   let last = -1;
-  let newest = NO_TIMESTAMP;
+  let newest: Int64 = NO_TIMESTAMP;
   while (cursor.next()) {
     if (cursor.offset < fromOffset) continue;
     if (first < 0) first = cursor.offset;
     last = cursor.offset;
-    newest = Math.max(newest, cursor.timestamp);
+    if (cursor.timestamp > newest) newest = cursor.timestamp;
     const offset = compression !== Compression.none && to === 1 ? last - first : last;
     const { timestamp } = cursor;
     const prefix = { magic: to, offset, timestamp, attributes: timeBit };
@@ -246,7 +252,7 @@ function downConvertBatch(
 interface MessagePrefix {
   magic: LegacyMagic;
   offset: number;
-  timestamp: number;
+  timestamp: Int64;
   attributes: number;
 }
 

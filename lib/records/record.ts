@@ -1,6 +1,6 @@
 /**
  * The records inside one batch (magic 2): reading them lazily, and building whole batches for kaas's own logs, for
- * compaction and for tests. The common produce and fetch paths treat batches as opaque bytes and do not use this.
+ * compaction and for tests. Fetch treats batches as opaque bytes and does not use this.
  *
  *     length varint, attributes int8, timestamp delta varlong, offset delta varint,
  *     key length varint (−1 null), key, value length varint (−1 null), value,
@@ -9,6 +9,7 @@
  * Malformed records result in a {@link RecordsFault}, never in an exception.
  */
 import { ErrorCode } from "../errors.ts";
+import { addInt64, type Int64 } from "../int64.ts";
 import {
   attributesOf,
   baseOffset,
@@ -46,7 +47,7 @@ export interface BatchRecord {
   /** Absolute offset. */
   offset: number;
   /** Milliseconds since 1970, or −1. The log append time if the batch uses it. */
-  timestamp: number;
+  timestamp: Int64;
   key: Uint8Array | null;
   value: Uint8Array | null;
   headers: RecordHeader[];
@@ -66,13 +67,13 @@ export class RecordCursor {
   /** Base offset of the batch. */
   baseOffset = 0;
   /** Base timestamp of the batch, in ms. */
-  baseTimestamp = 0;
+  baseTimestamp: Int64 = 0;
   /** Timestamp of all records if the batch uses log append time, otherwise null. */
-  logAppendTime: number | null = null;
+  logAppendTime: Int64 | null = null;
   /** Offset relative to the batch's base offset. */
   offsetDelta = 0;
   /** Milliseconds relative to the batch's base timestamp. */
-  timestampDelta = 0;
+  timestampDelta: Int64 = 0;
   /** Length of the key, −1 for null; it starts at {@link keyStart} of {@link bytes}. */
   keyLength = -1;
   keyStart = 0;
@@ -82,8 +83,8 @@ export class RecordCursor {
   /** The whole record is `bytes[start, end)`, its length field included. */
   start = 0;
   end = 0;
-  /** Position after the timestamp delta. The bytes from here to {@link end} do not depend on the base timestamp. */
-  afterTimestamp = 0;
+  /** Position after the offset delta. */
+  afterOffset = 0;
   /** Why iteration ended early, or null. */
   fault: RecordsFault | null = null;
 
@@ -103,9 +104,7 @@ export class RecordCursor {
     const { scratch } = this;
     scratch?.clear();
     // Release the previous batch before allocating more memory.
-    this.bytes = NO_BYTES;
-    this.#count = 0;
-    this.rewind();
+    this.close();
     const packed = bytes.subarray(start + HEADER_BYTES, start + sizeInBytes(bytes, start));
     const unpacked = decompress(compressionOf(bytes, start), packed, maxBytes, { scratch });
     if (unpacked instanceof RecordsFault) return unpacked;
@@ -116,6 +115,13 @@ export class RecordCursor {
     this.#count = Math.max(0, recordsCount(bytes, start));
     this.rewind();
     return null;
+  }
+
+  /** Releases the batch and leaves the cursor empty. */
+  close(): void {
+    this.bytes = NO_BYTES;
+    this.#count = 0;
+    this.rewind();
   }
 
   /** Moves back to before the first record. */
@@ -131,8 +137,13 @@ export class RecordCursor {
   }
 
   /** Timestamp (ms) of the record as readers see it. */
-  get timestamp(): number {
-    return this.logAppendTime ?? this.baseTimestamp + this.timestampDelta;
+  get timestamp(): Int64 {
+    return this.logAppendTime ?? this.createTime;
+  }
+
+  /** Timestamp (ms) that the producer gave the record. */
+  get createTime(): Int64 {
+    return addInt64(this.baseTimestamp, this.timestampDelta);
   }
 
   /** Moves to the next record; false at the end or at a fault. */
@@ -150,8 +161,8 @@ export class RecordCursor {
     this.end = reader.at + length;
     reader.byte();
     this.timestampDelta = reader.varlong();
-    this.afterTimestamp = reader.at;
     this.offsetDelta = reader.varint();
+    this.afterOffset = reader.at;
     this.keyLength = reader.varint();
     this.keyStart = reader.at;
     reader.skip(this.keyLength);
@@ -161,8 +172,21 @@ export class RecordCursor {
     this.#headersStart = reader.at;
     if (reader.bad || reader.at >= this.end) return this.#fail("a field exceeds its record");
     if (this.keyLength < -1 || this.valueLength < -1) return this.#fail("a field has a negative length");
-    reader.at = this.end;
-    return true;
+    return this.#skipHeaders() || this.#fail("a record has malformed headers");
+  }
+
+  /** Returns whether the headers are well-formed and end where the record does. */
+  #skipHeaders(): boolean {
+    const reader = this.#reader;
+    let left = reader.varint();
+    for (; left > 0 && reader.at < this.end; left--) {
+      const keyLength = reader.varint();
+      reader.skip(keyLength);
+      const valueLength = reader.varint();
+      reader.skip(valueLength);
+      if (keyLength < 0 || valueLength < -1) return false;
+    }
+    return left === 0 && !reader.bad && reader.at === this.end;
   }
 
   /** Returns the record's key. */
@@ -175,27 +199,24 @@ export class RecordCursor {
     return this.valueLength < 0 ? null : this.bytes.subarray(this.valueStart, this.valueStart + this.valueLength);
   }
 
-  /** Returns the record's headers, or a fault if they are malformed or do not end where the record does. */
-  headers(): RecordHeader[] | RecordsFault {
+  /** Returns the record's headers. */
+  headers(): RecordHeader[] {
     const reader = new VarintReader(this.bytes, this.#headersStart, this.end);
     const count = reader.varint();
-    if (reader.bad || count < 0 || count > this.end - reader.at) return corrupt("a record has a wrong headers count");
     const headers: RecordHeader[] = [];
-    for (let index = 0; index < count && !reader.bad; index++) {
+    for (let index = 0; index < count; index++) {
       const keyLength = reader.varint();
       const keyStart = reader.at;
       reader.skip(keyLength);
       const valueLength = reader.varint();
       const valueStart = reader.at;
       reader.skip(valueLength);
-      if (keyLength < 0 || valueLength < -1) reader.bad = true;
-      if (reader.bad) break;
       headers.push({
         key: utf8.decode(this.bytes.subarray(keyStart, keyStart + keyLength)),
         value: valueLength < 0 ? null : this.bytes.subarray(valueStart, valueStart + valueLength),
       });
     }
-    return reader.bad || reader.at !== this.end ? corrupt("a record has malformed headers") : headers;
+    return headers;
   }
 
   #fail(what: string): false {
@@ -231,7 +252,6 @@ export function forEachRecord(
   if (cursor instanceof RecordsFault) return cursor;
   while (cursor.next()) {
     const headers = cursor.headers();
-    if (headers instanceof RecordsFault) return headers;
     const { offset, timestamp } = cursor;
     if (visit({ offset, timestamp, key: cursor.key(), value: cursor.value(), headers }) === false) return null;
   }
@@ -247,7 +267,7 @@ export function recordsOf(batch: Uint8Array, maxBytes: number = MAX_UNPACKED_BYT
 /** A record to be written. */
 export interface RecordInput {
   /** Milliseconds since 1970; {@link BatchInput.timestamp} when absent. */
-  timestamp?: number;
+  timestamp?: Int64;
   key?: Uint8Array | string | null;
   value?: Uint8Array | string | null;
   headers?: readonly { key: string; value: Uint8Array | string | null }[];
@@ -262,12 +282,12 @@ export interface BatchInput {
   leaderEpoch?: number;
   compression?: Compression;
   /** Default timestamp (ms) of the records. */
-  timestamp?: number;
+  timestamp?: Int64;
   timestampType?: TimestampType;
   /** The header's max timestamp; the largest of the records' when absent. */
-  maxTimestamp?: number;
+  maxTimestamp?: Int64;
   /** The header's base timestamp; the first record's when absent. */
-  baseTimestamp?: number;
+  baseTimestamp?: Int64;
   /** The header's last offset delta; the last record's when absent. */
   lastOffsetDelta?: number;
   producerId?: number;
@@ -319,16 +339,16 @@ export class RecordsWriter {
   /** Offset delta of the last record. */
   lastOffsetDelta = 0;
   /** Largest record timestamp, in ms. */
-  maxTimestamp = NO_TIMESTAMP;
+  maxTimestamp: Int64 = NO_TIMESTAMP;
   #bytes = new Uint8Array(256);
   #length = 0;
 
   /** @param baseTimestamp ms; the first record's when absent */
-  constructor(public baseTimestamp: number | null = null) {}
+  constructor(public baseTimestamp: Int64 | null = null) {}
 
   /** Adds a record with `timestamp` (ms). `record.timestamp` is ignored. */
-  add(record: RecordInput, timestamp: number): void {
-    const timestampDelta = timestamp - (this.baseTimestamp ??= timestamp);
+  add(record: RecordInput, timestamp: Int64): void {
+    const timestampDelta = addInt64(timestamp, -(this.baseTimestamp ??= timestamp));
     const offsetDelta = record.offsetDelta ?? this.count;
     const key = toBytes(record.key);
     const value = toBytes(record.value);
@@ -351,7 +371,7 @@ export class RecordsWriter {
     this.#length = at;
     this.count++;
     this.lastOffsetDelta = offsetDelta;
-    this.maxTimestamp = Math.max(this.maxTimestamp, timestamp);
+    if (timestamp > this.maxTimestamp) this.maxTimestamp = timestamp;
   }
 
   /** Returns the encoded records. Valid until the next {@link add}. */

@@ -1,19 +1,21 @@
 /**
- * Rewrites batches with fewer records (compaction) or another codec (`compression.type`).
+ * Rewrites batches with fewer records (compaction), another codec (`compression.type`) or corrected offset deltas.
  *
  * Invariant: a rewritten batch keeps its base offset, last offset delta, leader epoch, and producer id, epoch and
  * sequence. Retained records keep their offset, timestamp and content. Record count, max timestamp, length and CRC are
  * updated. Offsets therefore never change, and producer state can be rebuilt from a compacted log.
  */
+import { addInt64, type Int64 } from "../int64.ts";
 import {
   baseTimestamp,
+  clearDeleteHorizon,
   Compression,
   compressionOf,
-  DELETE_HORIZON_BIT,
   hasDeleteHorizon,
   HEADER_BYTES,
   LOG_OVERHEAD_BYTES,
   NO_TIMESTAMP,
+  recordsCount,
   sealCrc,
   setDeleteHorizon,
   sizeInBytes,
@@ -25,11 +27,11 @@ import { compress, decompress, isKnownCompression, MAX_UNPACKED_BYTES } from "./
 import { RecordsFault } from "./fault.ts";
 import { openRecords, type RecordCursor } from "./record.ts";
 import { bytesFrom } from "./scratch.ts";
-import { varlongSize, writeVarint, writeVarlong } from "./varint.ts";
+import { varintSize, varlongSize, writeVarint, writeVarlong } from "./varint.ts";
 
 /** Returns the time (ms) from which compaction may drop the batch's tombstones (KIP-534), or null if not set. */
 export function deleteHorizonOf(bytes: Uint8Array, start = 0): number | null {
-  return hasDeleteHorizon(bytes, start) ? baseTimestamp(bytes, start) : null;
+  return hasDeleteHorizon(bytes, start) ? Number(baseTimestamp(bytes, start)) : null;
 }
 
 /** Target codec of {@link recompressBatch}. Without `level`, the codec's default applies. */
@@ -55,6 +57,22 @@ export function recompressBatch(
   const batch = withPayload(bytes, start, compress(codec, unpacked, { level }), codec);
   sealCrc(batch);
   return batch;
+}
+
+/** Returns a copy of a producer's well-formed batch in which the offset deltas are 0, 1, 2, … */
+export function renumberBatch(batch: Uint8Array, maxUnpackedBytes: number): Uint8Array | RecordsFault {
+  const cursor = openRecords(batch, 0, maxUnpackedBytes);
+  if (cursor instanceof RecordsFault) return cursor;
+  // A record gains at most four bytes of offset delta and one of length.
+  const records = new Uint8Array(cursor.bytes.length + 5 * recordsCount(batch));
+  let length = 0;
+  for (let index = 0; cursor.next(); index++) {
+    length = writeWithDeltas(cursor, cursor.timestampDelta, index, records, length);
+  }
+  const codec = compressionOf(batch) as Compression;
+  const renumbered = withPayload(batch, 0, compress(codec, records.subarray(0, length)), codec);
+  sealCrc(renumbered);
+  return renumbered;
 }
 
 /** Options of {@link filterBatch}. */
@@ -84,14 +102,14 @@ export function filterBatch(
   let length = 0;
   // Pending run of adjacent unchanged records, copied in one step.
   let [from, to] = [0, 0];
-  let newest = NO_TIMESTAMP;
+  let newest: Int64 = NO_TIMESTAMP;
   let count = 0;
   while (cursor.next()) {
     if (!keep(cursor)) continue;
-    newest = Math.max(newest, cursor.timestamp);
+    if (cursor.timestamp > newest) newest = cursor.timestamp;
     count++;
     if (isMoved) {
-      length = writeMoved(cursor, deleteHorizonMs, kept, length);
+      length = writeWithDeltas(cursor, addInt64(cursor.createTime, -deleteHorizonMs), cursor.offsetDelta, kept, length);
       continue;
     }
     if (cursor.start !== to) {
@@ -121,23 +139,28 @@ export function filterBatch(
  */
 export function emptyBatch(bytes: Uint8Array, start = 0): Uint8Array {
   const batch = withPayload(bytes, start, new Uint8Array(0), Compression.none);
-  batch[22] &= ~DELETE_HORIZON_BIT;
   writeInt64(batch, 27, NO_TIMESTAMP);
   writeInt32(batch, 57, 0);
-  sealCrc(batch);
+  clearDeleteHorizon(batch);
   return batch;
 }
 
 /** Largest factor by which a new timestamp delta grows a record: it has at least 7 bytes and gains at most 13. */
 const MOST_GROWTH = 3;
 
-/** Writes the record at `at` with its timestamp relative to `base`. Returns the position after it. */
-function writeMoved(cursor: RecordCursor, base: number, into: Uint8Array, at: number): number {
-  const delta = cursor.baseTimestamp + cursor.timestampDelta - base;
-  const rest = cursor.bytes.subarray(cursor.afterTimestamp, cursor.end);
-  at = writeVarint(into, at, 1 + varlongSize(delta) + rest.length);
+/** Writes the cursor's record at `at` with new deltas. Returns the position after it. */
+function writeWithDeltas(
+  cursor: RecordCursor,
+  timestampDelta: Int64,
+  offsetDelta: number,
+  into: Uint8Array,
+  at: number,
+): number {
+  const rest = cursor.bytes.subarray(cursor.afterOffset, cursor.end);
+  at = writeVarint(into, at, 1 + varlongSize(timestampDelta) + varintSize(offsetDelta) + rest.length);
   into[at++] = 0; // the attributes of a record are unused
-  at = writeVarlong(into, at, delta);
+  at = writeVarlong(into, at, timestampDelta);
+  at = writeVarint(into, at, offsetDelta);
   into.set(rest, at);
   return at + rest.length;
 }

@@ -2,6 +2,7 @@
  * Finds a record by timestamp within one batch, for ListOffsets. The time index only leads to the batch, but the
  * response needs the record's own offset and timestamp.
  */
+import type { Int64 } from "../int64.ts";
 import { MAX_UNPACKED_BYTES } from "./compression.ts";
 import { RecordsFault } from "./fault.ts";
 import { openRecords } from "./record.ts";
@@ -10,13 +11,13 @@ import { openRecords } from "./record.ts";
 export interface TimedOffset {
   offset: number;
   /** Milliseconds since 1970. */
-  timestamp: number;
+  timestamp: Int64;
 }
 
 /** A timestamp search within one batch. */
 export interface TimeQuery {
   /** Finds the first record at or after this timestamp (ms). Null finds the first with the largest timestamp. */
-  readonly timestampMs: number | null;
+  readonly timestampMs: Int64 | null;
   /** Records before this offset are ignored: the log start offset may fall inside a batch. */
   readonly fromOffset: number;
 }

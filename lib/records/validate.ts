@@ -1,22 +1,23 @@
 /**
- * Validates produced records (Produce v3 and later). They must be exactly one complete, consistent magic-2 batch with a
- * valid CRC that satisfies the topic's rules.
+ * Validates the records of a Produce request (v3 and later): exactly one complete batch of magic 2, with a valid CRC
+ * and well-formed records that satisfy the topic's rules.
  *
- * Normally only the header and CRC are checked. Kafka also decompresses batches and checks each record; here, a batch
- * whose contents contradict its header affects only its consumers. Records are read in two cases:
- * - The topic is compacted, so each record needs a key.
- * - A timestamp limit is violated or cannot be checked from the header (`message.timestamp.before.max.ms`: the header
- *   lacks the smallest timestamp).
+ * Every record is read, because one malformed record would stop all consumers of the partition. Header fields that
+ * follow from the records are corrected: the max timestamp is computed, and the records are numbered 0, 1,
+ * 2, …
  *
- * Kafka rejects a base offset other than 0; here the append overwrites it.
+ * Kafka rejects a base offset other than 0. Here the append overwrites it.
  */
 import { ErrorCode } from "../errors.ts";
+import { addInt64, type Int64 } from "../int64.ts";
 import {
   baseSequence,
+  clearDeleteHorizon,
   Compression,
   compressionOf,
   computeCrc,
   crc,
+  hasDeleteHorizon,
   HEADER_BYTES,
   HEADER_BYTES_UP_TO_MAGIC,
   isControl,
@@ -24,18 +25,19 @@ import {
   lastOffsetDelta,
   MAGIC,
   magic,
-  maxTimestamp,
   NO_PRODUCER_ID,
   NO_TIMESTAMP,
   producerEpoch,
   producerId,
   recordsCount,
+  setMaxTimestampAndType,
   sizeInBytes,
   type TimestampType,
 } from "./batch.ts";
 import { isKnownCompression, MAX_UNPACKED_BYTES } from "./compression.ts";
-import { RecordsFault } from "./fault.ts";
-import { openRecords, type RecordCursor } from "./record.ts";
+import { RecordsFault, tooLarge } from "./fault.ts";
+import { renumberBatch } from "./rewrite.ts";
+import { type RecordsSummary, summarizeRecords } from "./summary.ts";
 
 /** First Produce version that may carry zstd (KIP-110). */
 const ZSTD_SINCE_PRODUCE_VERSION = 7;
@@ -61,9 +63,9 @@ export interface ProduceRules {
   /** `message.timestamp.type`. Log append time ignores the producer's timestamps. */
   timestampType: TimestampType;
   /** `message.timestamp.before.max.ms`; Infinity (or Long.MAX) for no limit. */
-  timestampBeforeMaxMs: number;
+  timestampBeforeMaxMs: Int64;
   /** `message.timestamp.after.max.ms`; Infinity (or Long.MAX) for no limit. */
-  timestampAfterMaxMs: number;
+  timestampAfterMaxMs: Int64;
   /** Whether each record needs a key (`cleanup.policy` includes compact). */
   requiresKeys: boolean;
 }
@@ -88,8 +90,8 @@ export interface RefusedRecords {
 export type ProducedOutcome = { kind: "valid"; batch: Uint8Array } | RefusedRecords;
 
 /**
- * Validates one partition's records from a Produce request. Never throws. `maxUnpackedBytes` applies if records must be
- * decompressed.
+ * Validates one partition's records and returns the batch to append. May correct the header in place. Never throws. The
+ * records may decompress to at most `maxUnpackedBytes`.
  */
 export function validateProduced(
   records: Uint8Array | null,
@@ -99,7 +101,7 @@ export function validateProduced(
   if (records === null || records.length < HEADER_BYTES_UP_TO_MAGIC) {
     return refused(ErrorCode.INVALID_RECORD, `${request(rules)} must have at least one record batch per partition`);
   }
-  const refusal = checkEnvelope(records, rules) ?? checkHeader(records, rules) ?? checkProducer(records);
+  const refusal = checkEnvelope(records, rules) ?? checkCodec(records, rules);
   if (refusal !== null) return refusal;
   const batch = records.subarray(0, sizeInBytes(records));
   if (computeCrc(batch) !== crc(batch)) {
@@ -108,7 +110,7 @@ export function validateProduced(
       `Record is corrupt (stored crc = ${crc(batch)}, computed crc = ${computeCrc(batch)}) in ${rules.partition}`,
     );
   }
-  return checkRecords(batch, rules, maxUnpackedBytes) ?? { kind: "valid", batch };
+  return checkHeader(batch) ?? checkProducer(batch) ?? acceptRecords(batch, rules, maxUnpackedBytes);
 }
 
 /** Returns a refusal without record errors. */
@@ -166,7 +168,7 @@ function checkEnvelope(records: Uint8Array, rules: ProduceRules): RefusedRecords
   return null;
 }
 
-function checkHeader(batch: Uint8Array, rules: ProduceRules): RefusedRecords | null {
+function checkCodec(batch: Uint8Array, rules: ProduceRules): RefusedRecords | null {
   const compression = compressionOf(batch);
   if (!isKnownCompression(compression)) {
     return refused(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, `Unknown compression type ${compression}`);
@@ -177,6 +179,11 @@ function checkHeader(batch: Uint8Array, rules: ProduceRules): RefusedRecords | n
       `${request(rules)} are not allowed to use ZStandard compression`,
     );
   }
+  return null;
+}
+
+function checkHeader(batch: Uint8Array): RefusedRecords | null {
+  const compression = compressionOf(batch);
   const count = recordsCount(batch);
   if (count <= 0) {
     return refused(ErrorCode.INVALID_RECORD, `Invalid reported count for record batch: ${count}`);
@@ -207,7 +214,8 @@ function checkProducer(batch: Uint8Array): RefusedRecords | null {
       ? refused(ErrorCode.INVALID_RECORD, "A transactional record batch needs a producer id")
       : null;
   }
-  if (id < 0 || producerEpoch(batch) < 0) {
+  // No broker allocates an id from 2⁵³ on. Rounding one would confuse two producers.
+  if (id < 0 || !Number.isSafeInteger(id) || producerEpoch(batch) < 0) {
     return refused(ErrorCode.INVALID_RECORD, `Invalid producer id ${id} or epoch ${producerEpoch(batch)}`);
   }
   if (baseSequence(batch) < 0) {
@@ -219,78 +227,62 @@ function checkProducer(batch: Uint8Array): RefusedRecords | null {
   return null;
 }
 
-/** Checks the per-record rules: keys in compacted topics, and timestamps. */
-function checkRecords(batch: Uint8Array, rules: ProduceRules, maxUnpackedBytes: number): RefusedRecords | null {
-  const limits = timestampLimits(rules);
-  const newest = maxTimestamp(batch);
-  const isTooNew = newest > limits.latest;
-  if (!isTooNew && !rules.requiresKeys && limits.earliest === -Infinity) return null;
-
-  const cursor = openRecords(batch, 0, maxUnpackedBytes);
-  if (cursor instanceof RecordsFault) return refusedBy(cursor);
-  const found = findRecordErrors(cursor, rules, limits);
-  if (cursor.fault !== null) return refusedBy(cursor.fault);
-  if (found.errors.length > 0) {
-    return found.hasTimestampError
-      ? refusedFor(
-        ErrorCode.INVALID_TIMESTAMP,
-        "One or more records have been rejected due to invalid timestamp",
-        found,
-      )
-      : refusedFor(
-        ErrorCode.INVALID_RECORD,
-        `One or more records have been rejected due to ${found.errors.length} record errors in total`,
-        found,
-      );
+/** Checks every record, and corrects the batch if they are all valid. */
+function acceptRecords(batch: Uint8Array, rules: ProduceRules, maxUnpackedBytes: number): ProducedOutcome {
+  // This also bounds the work for an uncompressed batch.
+  if (recordsCount(batch) * MIN_RECORD_BYTES > maxUnpackedBytes) return refusedBy(tooLarge(maxUnpackedBytes));
+  const { earliest, latest } = timestampLimits(rules);
+  const recordErrors: RecordError[] = [];
+  let hasTimestampError = false;
+  let wellFormed = 0;
+  const summary = summarizeRecords(batch, maxUnpackedBytes, ({ keyLength, createTime }, batchIndex) => {
+    wellFormed++;
+    if (recordErrors.length === MAX_RECORD_ERRORS) return;
+    if (rules.requiresKeys && keyLength < 0) {
+      const message = `Compacted topic cannot accept message without key in topic partition ${rules.partition}.`;
+      recordErrors.push({ batchIndex, message });
+    } else if ((createTime < earliest || createTime > latest) && createTime !== NO_TIMESTAMP) {
+      hasTimestampError = true;
+      const message = `Timestamp ${createTime} of message with offset ${batchIndex} is out of range. ` +
+        `The timestamp should be within [${earliest}, ${latest}]`;
+      recordErrors.push({ batchIndex, message });
+    }
+  });
+  if (summary instanceof RecordsFault) {
+    const batchIndex = Math.min(wellFormed, recordsCount(batch) - 1);
+    return {
+      ...refusedBy(summary),
+      recordErrors: summary.isTooLarge ? [] : [{ batchIndex, message: summary.message }],
+    };
   }
-  return isTooNew
-    ? refused(ErrorCode.INVALID_TIMESTAMP, `Max timestamp ${newest} of the record batch is out of range`)
-    : null;
+  if (recordErrors.length === 0) return corrected(batch, summary, rules, maxUnpackedBytes);
+  const errorCode = hasTimestampError ? ErrorCode.INVALID_TIMESTAMP : ErrorCode.INVALID_RECORD;
+  const reason = hasTimestampError ? "invalid timestamp" : `${recordErrors.length} record errors in total`;
+  return { ...refused(errorCode, `One or more records have been rejected due to ${reason}`), recordErrors };
 }
 
-interface TimestampLimits {
-  earliest: number;
-  latest: number;
+function corrected(
+  batch: Uint8Array,
+  summary: RecordsSummary,
+  rules: ProduceRules,
+  maxUnpackedBytes: number,
+): ProducedOutcome {
+  // Only compaction may set a delete horizon. A producer's would remove its tombstones early.
+  if (hasDeleteHorizon(batch)) clearDeleteHorizon(batch);
+  setMaxTimestampAndType(batch, 0, summary.maxCreateTime, "createTime");
+  if (summary.hasOrderedOffsets) return { kind: "valid", batch };
+  const renumbered = renumberBatch(batch, maxUnpackedBytes);
+  if (renumbered instanceof RecordsFault) return refusedBy(renumbered);
+  return checkEnvelope(renumbered, rules) ?? { kind: "valid", batch: renumbered };
 }
 
-interface FoundErrors {
-  errors: RecordError[];
-  hasTimestampError: boolean;
-}
-
-/** Returns the allowed timestamp range. Settings of 2⁵³−1 or more (such as Kafka's Long.MAX) mean no limit. */
-function timestampLimits(rules: ProduceRules): TimestampLimits {
+/** Returns the inclusive range of accepted timestamps. */
+function timestampLimits(rules: ProduceRules): { earliest: Int64; latest: Int64 } {
   if (rules.timestampType === "logAppendTime") return { earliest: -Infinity, latest: Infinity };
   const { nowMs, timestampBeforeMaxMs: before, timestampAfterMaxMs: after } = rules;
+  // A limit that reaches the end of the int64 range, such as Long.MAX, is no limit.
   return {
-    earliest: before >= Number.MAX_SAFE_INTEGER ? -Infinity : nowMs - before,
-    latest: after >= Number.MAX_SAFE_INTEGER ? Infinity : nowMs + after,
+    earliest: Number(before) >= 2 ** 63 ? -Infinity : addInt64(nowMs, -before),
+    latest: Number(after) + nowMs >= 2 ** 63 ? Infinity : addInt64(nowMs, after),
   };
-}
-
-function findRecordErrors(cursor: RecordCursor, rules: ProduceRules, limits: TimestampLimits): FoundErrors {
-  const errors: RecordError[] = [];
-  let hasTimestampError = false;
-  for (let batchIndex = 0; errors.length < MAX_RECORD_ERRORS && cursor.next(); batchIndex++) {
-    if (rules.requiresKeys && cursor.keyLength < 0) {
-      errors.push({
-        batchIndex,
-        message: `Compacted topic cannot accept message without key in topic partition ${rules.partition}.`,
-      });
-      continue;
-    }
-    const timestamp = cursor.baseTimestamp + cursor.timestampDelta;
-    if (timestamp === NO_TIMESTAMP || (timestamp >= limits.earliest && timestamp <= limits.latest)) continue;
-    hasTimestampError = true;
-    errors.push({
-      batchIndex,
-      message: `Timestamp ${timestamp} of message with offset ${cursor.offset} is out of range. ` +
-        `The timestamp should be within [${limits.earliest}, ${limits.latest}]`,
-    });
-  }
-  return { errors, hasTimestampError };
-}
-
-function refusedFor(errorCode: ErrorCode, message: string, found: FoundErrors): RefusedRecords {
-  return { kind: "refused", errorCode, message, recordErrors: found.errors };
 }

@@ -1,6 +1,7 @@
 /**
  * Zigzag varints as records use them (Protocol Buffers' sint32/sint64): little-endian groups of 7 bits.
  */
+import { type Int64, toInt64 } from "../int64.ts";
 
 /** Returns the size of `value` (int32) as a varint. */
 export function varintSize(value: number): number {
@@ -8,8 +9,16 @@ export function varintSize(value: number): number {
   return zigzag < 0x80 ? 1 : zigzag < 0x4000 ? 2 : zigzag < 0x20_0000 ? 3 : zigzag < 0x1000_0000 ? 4 : 5;
 }
 
-/** Returns the size of `value` (an integer of at most 53 bits) as a varlong. */
-export function varlongSize(value: number): number {
+/** Zigzag encoding doubles a value, so from this magnitude on it needs a bigint. */
+const BIG = 2 ** 52;
+
+function bigZigzag(value: Int64): bigint {
+  return (BigInt(value) << 1n) ^ (BigInt(value) >> 63n);
+}
+
+/** Returns the size of `value` as a varlong. */
+export function varlongSize(value: Int64): number {
+  if (typeof value === "bigint" || Math.abs(value) >= BIG) return Math.ceil(bigZigzag(value).toString(2).length / 7);
   let zigzag = value < 0 ? -2 * value - 1 : 2 * value;
   let size = 1;
   for (; zigzag >= 0x80; zigzag = Math.floor(zigzag / 0x80)) size++;
@@ -24,8 +33,14 @@ export function writeVarint(bytes: Uint8Array, at: number, value: number): numbe
   return at;
 }
 
-/** Writes `value` (an integer of at most 53 bits) at `at`; returns the position after it. */
-export function writeVarlong(bytes: Uint8Array, at: number, value: number): number {
+/** Writes `value` at `at`; returns the position after it. */
+export function writeVarlong(bytes: Uint8Array, at: number, value: Int64): number {
+  if (typeof value === "bigint" || Math.abs(value) >= BIG) {
+    let zigzag = bigZigzag(value);
+    for (; zigzag >= 0x80n; zigzag >>= 7n) bytes[at++] = Number(zigzag & 0x7fn) | 0x80;
+    bytes[at++] = Number(zigzag);
+    return at;
+  }
   let zigzag = value < 0 ? -2 * value - 1 : 2 * value;
   for (; zigzag >= 0x80; zigzag = Math.floor(zigzag / 0x80)) bytes[at++] = (zigzag % 0x80) | 0x80;
   bytes[at++] = zigzag;
@@ -52,22 +67,31 @@ export class VarintReader {
     for (let shift = 0; shift < 35 && this.at < this.end; shift += 7) {
       const byte = this.bytes[this.at++];
       value |= (byte & 0x7f) << shift;
+      if (shift === 28 && byte > 0x0f) break; // more than 32 bits: clients disagree on the value
       if (byte < 0x80) return (value >>> 1) ^ -(value & 1);
     }
     this.bad = true;
     return 0;
   }
 
-  /** Reads an int64 as a double: exact up to 2⁵², the nearest double beyond. */
-  varlong(): number {
-    let value = 0;
-    let scale = 1;
-    let odd = false;
-    for (let group = 0; group < 10 && this.at < this.end; group++, scale *= 0x80) {
+  /** Reads an int64. */
+  varlong(): Int64 {
+    const isNegative = (this.bytes[this.at] & 1) === 1;
+    let zigzag = 0;
+    for (let scale = 1; scale < 2 ** 49 && this.at < this.end; scale *= 0x80) {
       const byte = this.bytes[this.at++];
-      if (group === 0) odd = (byte & 1) === 1;
-      value += (group === 0 ? byte & 0x7e : byte & 0x7f) * scale;
-      if (byte < 0x80) return odd ? -value / 2 - 1 : value / 2;
+      zigzag += (byte & 0x7f) * scale;
+      if (byte < 0x80) return isNegative ? -(zigzag + 1) / 2 : zigzag / 2;
+    }
+    return this.#restOfVarlong(BigInt(zigzag));
+  }
+
+  /** Continues a varlong after its first 49 bits. */
+  #restOfVarlong(zigzag: bigint): Int64 {
+    for (let shift = 49n; shift < 64n && this.at < this.end; shift += 7n) {
+      const byte = this.bytes[this.at++];
+      zigzag = BigInt.asUintN(64, zigzag | BigInt(byte & 0x7f) << shift);
+      if (byte < 0x80) return toInt64((zigzag >> 1n) ^ -(zigzag & 1n));
     }
     this.bad = true;
     return 0;

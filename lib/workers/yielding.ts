@@ -5,13 +5,13 @@
  */
 import { othersTurn } from "../clock.ts";
 
-/** Shorter steps do not cause a yield, in ms. */
+/** Longest run without yielding, in ms. */
 const LONG_MS = 5;
 
-/** Yields to the event loop after each long step. */
+/** Yields to the event loop whenever its steps add up to a long run. Many small requests can stall it, too. */
 export class Yielder {
   readonly #othersTurn: () => Promise<void>;
-  #isOwed = false;
+  #workedMs = 0;
   #last: Promise<void> = Promise.resolve();
 
   constructor(yieldToOthers: () => Promise<void> = othersTurn) {
@@ -20,15 +20,15 @@ export class Yielder {
 
   /** Returns null if the next step may start now, or else a promise that resolves when it may. */
   beforeNext(): Promise<void> | null {
-    if (!this.#isOwed) return null;
+    if (this.#workedMs < LONG_MS) return null;
     return this.#last = this.#last.then(this.#othersTurn).then(() => {
-      this.#isOwed = false;
+      this.#workedMs = 0;
     });
   }
 
   /** Records a step that took `ms`. */
   worked(ms: number): void {
-    if (ms >= LONG_MS) this.#isOwed = true;
+    this.#workedMs += Math.max(0, ms);
   }
 }
 

@@ -65,11 +65,6 @@ export class OffsetIndex {
     return floor(this.#offsets, this.#count, relativeOffset);
   }
 
-  /** Returns the last entry at or before `position`, or -1. */
-  floorByPosition(position: number): number {
-    return floor(this.#positions, this.#count, position);
-  }
-
   /** Drops the entries outside `bounds`. */
   truncate(bounds: IndexBounds): void {
     while (this.#count > 0 && !within(bounds, this.#offsets[this.#count - 1], this.#positions[this.#count - 1])) {

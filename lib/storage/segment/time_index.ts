@@ -6,6 +6,8 @@
  *     i64 timestamp          ms since 1970, the largest in the segment up to and including this batch
  *     u32 relative offset    last offset of the batch that holds it, minus the segment's base offset
  *
+ * A timestamp above 2⁵³ is rounded, so a lookup compares the records themselves.
+ *
  * Both columns strictly increase: no record up to that offset is newer than the timestamp. The last entry of a sealed
  * segment holds its largest timestamp. Like the offset index, it is a hint that is rebuilt when it is missing or wrong.
  */
@@ -87,7 +89,7 @@ export class TimeIndex {
     for (let at = 0; at + ENTRY_BYTES <= bytes.byteLength; at += ENTRY_BYTES) {
       const timestamp = Number(view.getBigInt64(at));
       const relativeOffset = view.getUint32(at + 8);
-      if (relativeOffset >= bounds.endRelativeOffset || timestamp < 0 || !Number.isSafeInteger(timestamp)) break;
+      if (relativeOffset >= bounds.endRelativeOffset || timestamp < 0) break;
       const before = index.count;
       index.add(timestamp, relativeOffset);
       if (index.count === before) break;

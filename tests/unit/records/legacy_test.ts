@@ -157,7 +157,7 @@ Deno.test("A wrong CRC-32 is corrupt, outside and inside a wrapper", () => {
   assert.deepEqual(plainRecords(converted(sealed(whole))), expectedRecords(1));
 });
 
-Deno.test("Impossible sizes, magics and field lengths are corrupt", () => {
+Deno.test("Impossible sizes and magics are corrupt; impossible field lengths under a valid CRC are invalid", () => {
   const corrupt: [string, (message: Uint8Array) => void][] = [
     ["size 0", (message) => writeInt32(message, 8, 0)],
     ["size 13", (message) => writeInt32(message, 8, 13)],
@@ -173,7 +173,11 @@ Deno.test("Impossible sizes, magics and field lengths are corrupt", () => {
     const set = javaBatch("v1 none");
     change(set);
     if (sizeInBytes(set) > 16) sealed(set);
-    assert.equal(errorName(refusal(set).errorCode), "CORRUPT_MESSAGE", name);
+    assert.equal(
+      errorName(refusal(set).errorCode),
+      /^(key|value)/.test(name) ? "INVALID_RECORD" : "CORRUPT_MESSAGE",
+      name,
+    );
   }
 });
 

@@ -3,6 +3,8 @@ import { ErrorCode, errorName } from "../../../lib/errors.ts";
 import { Compression, HEADER_BYTES, sealCrc, writeInt16, writeInt32, writeInt64 } from "../../../lib/records/batch.ts";
 import { buildBatch, type RecordInput } from "../../../lib/records/record.ts";
 import { type ProduceRules, validateProduced } from "../../../lib/records/validate.ts";
+import { SeededRandom } from "../../simulation/machine/seeded_random.ts";
+import { generateBatch, recordFlaws } from "../../support/clients/batch_generator.ts";
 import { damaged, javaBatch, produceRules as rules, seeded } from "./golden.ts";
 
 const { nowMs } = rules;
@@ -195,10 +197,42 @@ Deno.test("Limits of Long.MAX are none, and with append time there are none", ()
   assertValid(future, { timestampType: "logAppendTime" });
 });
 
-Deno.test("A max timestamp out of range that no record has is refused all the same", () => {
-  const outcome = refusal(buildBatch({ records: at(0), maxTimestamp: nowMs * 2 }));
-  assert.equal(outcome.errorCode, ErrorCode.INVALID_TIMESTAMP);
-  assert.deepEqual(outcome.recordErrors, []);
+for (const name of kinds) {
+  const compression = Compression[name];
+  const records = at(-5, 7, 2);
+  const right = { kind: "valid", batch: buildBatch({ records, compression }) };
+
+  Deno.test(`The max timestamp is computed from the records, and limits apply to them (${name})`, () => {
+    for (const maxTimestamp of [-1, 0, nowMs, nowMs * 2]) {
+      assert.deepEqual(validateProduced(buildBatch({ records, compression, maxTimestamp }), rules), right);
+      assertRefused(buildBatch({ records: at(0, 7_200_000), compression, maxTimestamp }), ErrorCode.INVALID_TIMESTAMP);
+    }
+  });
+
+  Deno.test(`Records are renumbered, and flags that only a broker may set are cleared (${name})`, () => {
+    for (const deltas of [[0, 0, 0], [2, 1, 0], [0, 1, 300], [-1, 0, 1]]) {
+      const wrong = records.map((record, index) => ({ ...record, offsetDelta: deltas[index] }));
+      assert.deepEqual(validateProduced(buildBatch({ records: wrong, compression, lastOffsetDelta: 2 }), rules), right);
+    }
+    const flagged = buildBatch({ records, compression, hasDeleteHorizon: true, timestampType: "logAppendTime" });
+    assert.deepEqual(validateProduced(flagged, rules), right);
+  });
+
+  Deno.test(`A malformed record is invalid, and is named by its index (${name})`, () => {
+    const random = new SeededRandom(compression);
+    for (const flaw of recordFlaws) {
+      const { batch, flawedIndex } = generateBatch(random, { flaw, compression, timestamp: nowMs });
+      const { errorCode, recordErrors } = refusal(batch);
+      assert.deepEqual([errorCode, recordErrors[0].batchIndex], [ErrorCode.INVALID_RECORD, flawedIndex], flaw);
+    }
+  });
+}
+
+Deno.test("A producer id that cannot be represented exactly is invalid", () => {
+  assertRefused(
+    buildBatch({ records: at(0), producerId: 2 ** 53, producerEpoch: 0, baseSequence: 0 }),
+    ErrorCode.INVALID_RECORD,
+  );
 });
 
 for (const name of kinds) {
@@ -212,15 +246,14 @@ for (const name of kinds) {
   });
 }
 
-Deno.test("Records that cannot be read are invalid where a rule needs to read them", () => {
+Deno.test("Records that cannot be read are invalid", () => {
   const broken = changed((batch) => batch[61] = 0xff);
-  assertValid(broken);
-  assertRefused(broken, ErrorCode.INVALID_RECORD, { requiresKeys: true });
+  assertRefused(broken, ErrorCode.INVALID_RECORD);
   const notGzip = changed((batch) => batch[22] |= Compression.gzip);
-  assertRefused(notGzip, ErrorCode.INVALID_RECORD, { requiresKeys: true });
+  assertRefused(notGzip, ErrorCode.INVALID_RECORD);
 });
 
-Deno.test("A bomb is invalid where a rule needs to read its records", () => {
+Deno.test("A bomb is invalid", () => {
   const bomb = buildBatch({ records: [{ key: "k", value: new Uint8Array(500_000) }], compression: Compression.zstd });
   assertValid(bomb, { requiresKeys: true });
   const outcome = validateProduced(bomb, { ...rules, requiresKeys: true }, 400_000);

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { toInt64 } from "../../../lib/int64.ts";
 import { VarintReader, varintSize, varlongSize, writeVarint, writeVarlong } from "../../../lib/records/varint.ts";
 
 const int32s = [0, 1, -1, 63, -64, 64, -65, 8191, 8192, 2 ** 20, -(2 ** 27), 2 ** 27, 2 ** 31 - 1, -(2 ** 31)];
@@ -32,11 +33,18 @@ Deno.test("Varlongs come back as written, and small ones have the bytes of varin
   }
 });
 
-Deno.test("A varlong at the ends of int64 is read as the nearest double", () => {
+Deno.test("A varlong is exact over the whole range of int64", () => {
   const longMax = Uint8Array.of(0xfe, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01);
   const longMin = Uint8Array.of(0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01);
-  assert.equal(new VarintReader(longMax).varlong(), 2 ** 63);
-  assert.equal(new VarintReader(longMin).varlong(), -(2 ** 63));
+  assert.equal(new VarintReader(longMax).varlong(), 2n ** 63n - 1n);
+  assert.equal(new VarintReader(longMin).varlong(), -(2n ** 63n));
+  for (let power = 1n; power <= 2n ** 63n; power *= 2n) {
+    for (const value of [power - 1n, power + 1n, -power, -power - 1n].map(toInt64)) {
+      const bytes = new Uint8Array(varlongSize(value));
+      assert.equal(writeVarlong(bytes, 0, value), bytes.length);
+      assert.equal(new VarintReader(bytes).varlong(), value);
+    }
+  }
 });
 
 Deno.test("A cut or endless varint marks the reader bad", () => {

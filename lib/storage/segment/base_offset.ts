@@ -1,0 +1,48 @@
+/**
+ * Checks a stored batch's base offset against its neighbors. The CRC does not cover it, so a flipped bit would otherwise
+ * move the batch, and lead readers and recovery past the batches after it.
+ *
+ * Appends leave no gaps. Compaction does, but never in the last segment and never at the end of a segment.
+ */
+import type { Int64 } from "../../int64.ts";
+import { baseOffset, lastOffsetDelta, readExactInt64 } from "../../records/batch.ts";
+
+/** The offsets around a batch. */
+export interface Neighbors {
+  /** The offset after the previous batch, or the segment's base offset. */
+  readonly previousEnd: number;
+  /** Base offset of the next batch in the file; null if there is none. */
+  readonly nextBase: number | null;
+  /** The segment's end offset; Infinity for the last segment of a log whose end is not known yet. */
+  readonly endOffset: number;
+}
+
+/**
+ * Returns the base offset of the batch at `start`: the stored one if it fits between its neighbors, or the one that they
+ * determine. Returns null if they disprove the stored one and leave several possibilities.
+ */
+export function verifiedBaseOffset(
+  bytes: Uint8Array,
+  start: number,
+  { previousEnd, nextBase, endOffset }: Neighbors,
+): number | null {
+  const stored = baseOffset(bytes, start);
+  if (stored === previousEnd) return stored;
+  const span = lastOffsetDelta(bytes, start) + 1;
+  const isInOrder = stored > previousEnd && Number.isSafeInteger(stored);
+  if (nextBase !== null) {
+    if (nextBase === previousEnd + span) return previousEnd;
+    const isNextWrong = nextBase < previousEnd + span;
+    return isInOrder && (stored + span <= nextBase || isNextWrong) ? stored : null;
+  }
+  if (endOffset === Infinity && stored > previousEnd) return previousEnd;
+  if (isInOrder && stored + span <= endOffset) return stored;
+  // Without a next batch, only a single flipped bit is corrected. Anything else may be a stray batch.
+  const expected = endOffset === Infinity ? previousEnd : endOffset - span;
+  return expected >= previousEnd && differInOneBit(readExactInt64(bytes, start), expected) ? expected : null;
+}
+
+function differInOneBit(a: Int64, b: Int64): boolean {
+  const difference = BigInt.asUintN(64, BigInt(a) ^ BigInt(b));
+  return (difference & (difference - 1n)) === 0n;
+}
