@@ -4,6 +4,8 @@
  * folders are also rejected.
  */
 
+import { ErrorCode, type Refusal, refuse } from "../errors.ts";
+
 /** Longest topic name, in ASCII characters. */
 export const MAX_TOPIC_NAME_LENGTH = 249;
 
@@ -30,7 +32,15 @@ export function collisionKey(name: string): string {
   return name.replaceAll(".", "_");
 }
 
-/** Returns whether Kafka hides this topic from pattern subscriptions. */
+/** Returns whether this is one of Kafka's internal topics. kaas has none, and no other topic may take their names. */
 export function isInternalTopic(name: string): boolean {
   return INTERNAL.has(name);
+}
+
+/** Returns the refusal for a change to an internal topic, or `null` for any other name. */
+export function internalTopicRefusal(
+  name: string,
+  errorCode: ErrorCode = ErrorCode.INVALID_TOPIC_EXCEPTION,
+): Refusal | null {
+  return isInternalTopic(name) ? refuse(errorCode, `the name ${name} is reserved for an internal topic`) : null;
 }

@@ -22,6 +22,7 @@ import {
   type TopicPolicy,
 } from "../shared/kinds.ts";
 import type { ManagedTopic, Settings, TopicIdentity, TopicRefusal } from "./topic_admin.ts";
+import { isInternalTopic } from "../../../topics/topic_name.ts";
 
 /** The next reconciliation step. */
 export type TopicAction =
@@ -92,7 +93,7 @@ export function planTopicResource(input: TopicPlanInput): TopicChanges {
   if (followsTopic && (topic === null || (ownId !== undefined && ownId !== topic.topicId))) {
     return plan({ kind: "forget" });
   }
-  if (topic?.internal === true) {
+  if (isInternalTopic(topicName)) {
     return plan({ kind: "settled" }, notReady("InternalTopic", `topic ${topicName} is an internal topic`));
   }
   if (!hasFinalizer) return plan({ kind: "adopt" });

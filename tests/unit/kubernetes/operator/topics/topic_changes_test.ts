@@ -43,7 +43,7 @@ function resource(facts: Facts = {}): KubeObject {
 }
 
 function topic(facts: Partial<ManagedTopic> = {}): ManagedTopic {
-  return { name: "orders", topicId: "ID-1", partitionCount: 3, config: new Map(), internal: false, ...facts };
+  return { name: "orders", topicId: "ID-1", partitionCount: 3, config: new Map(), ...facts };
 }
 
 function plan(one: KubeObject, present: ManagedTopic | null, facts: Partial<TopicPlanInput> = {}) {
@@ -167,7 +167,8 @@ Deno.test("A resource made by clients follows its topic until somebody edits it,
 });
 
 Deno.test("The cluster's own topics are nobody's", () => {
-  assert.equal(plan(resource(), topic({ internal: true })).ready.reason, "InternalTopic");
+  const internal = plan({ ...resource(), spec: { topicName: "__consumer_offsets" } }, null);
+  assert.deepEqual([internal.action.kind, internal.ready.reason], ["settled", "InternalTopic"]);
 });
 
 Deno.test("Settings are compared as the cluster writes them, and what it does not accept is not tried", () => {
