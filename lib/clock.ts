@@ -82,11 +82,20 @@ export async function othersTurn(): Promise<void> {
   for (let turn = 0; turn < TURNS_A_LOOK; turn++) await new Promise<void>((resolve) => setImmediate(resolve));
 }
 
+/** With a longer delay, `setTimeout` fires at once. */
+const MAX_TIMEOUT_MS = 2 ** 31 - 1;
+
 /** The machine's own clock. */
 export const systemClock: Clock = {
   wallMs: () => Date.now(),
   monotonicMs: () => performance.now(),
   schedule(delayMs, fire) {
+    if (delayMs > MAX_TIMEOUT_MS) {
+      let timer: Timer = systemClock.schedule(MAX_TIMEOUT_MS, () => {
+        timer = systemClock.schedule(delayMs - MAX_TIMEOUT_MS, fire);
+      });
+      return { cancel: () => timer.cancel() };
+    }
     const id = setTimeout(fire, delayMs);
     Deno.unrefTimer(id as unknown as number);
     return { cancel: () => clearTimeout(id) };

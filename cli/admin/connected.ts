@@ -6,6 +6,7 @@ import type { CommandContext } from "../command_context.ts";
 import { UsageError } from "../exit.ts";
 import { type Column, textTable } from "../text_table.ts";
 import type { KubePlace } from "./kube_bootstrap.ts";
+import { exactJson, type Int64 } from "../../lib/int64.ts";
 
 /** Options of every command that connects to brokers. */
 export interface ConnectedOptions extends KubePlace {
@@ -80,11 +81,11 @@ export function say<T>(
   result: T,
   text: (result: T) => string,
 ) {
-  terminal.out(options.json === true ? `${JSON.stringify(result, null, 2)}\n` : text(result));
+  terminal.out(options.json === true ? `${exactJson(result, 2)}\n` : text(result));
 }
 
 /** Formats a table. A title that starts with `#` marks a numeric, right-aligned column. */
-export function table(titles: readonly string[], rows: readonly (readonly (string | number | null)[])[]): string {
+export function table(titles: readonly string[], rows: readonly (readonly (string | Int64 | null)[])[]): string {
   const columns: Column[] = titles.map((title) =>
     title.startsWith("#") ? { title: title.slice(1), align: "right" } : { title, align: "left" }
   );

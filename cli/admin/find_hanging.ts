@@ -38,7 +38,7 @@ export async function findHanging(
     }
     const found = hanging.map(({ topic, partition, transactionStart, producerId, producerEpoch, lastTimestamp }) => ({
       ...{ topic, partition, startOffset: transactionStart, producerId, producerEpoch },
-      lastRecordAt: new Date(lastTimestamp).toISOString(),
+      lastRecordAt: new Date(Number(lastTimestamp)).toJSON() ?? String(lastTimestamp),
     }));
     say(context, options, found, (found) =>
       found.length === 0 ? "no hanging transactions\n" : table(

@@ -10,10 +10,11 @@ import type { CommandContext } from "../command_context.ts";
 import { CommandFailure, UsageError } from "../exit.ts";
 import { type ConnectedOptions, counted, say, table, withCluster } from "./connected.ts";
 import { topicsAndPartitions } from "./topic_arguments.ts";
+import type { Int64 } from "../../lib/int64.ts";
 
 /** A group's committed offset and lag in one partition. Unknown values are null. */
 interface PartitionLag extends PartitionKey {
-  readonly currentOffset: number | null;
+  readonly currentOffset: Int64 | null;
   readonly logEndOffset: number | null;
   readonly lag: number | null;
   readonly memberId: string | null;
@@ -68,7 +69,9 @@ async function report(client: ClusterClient, groupId: string): Promise<GroupRepo
   const offsets = keys.map((key) => {
     const currentOffset = committed.get(keyOf(key))?.offset ?? null;
     const logEndOffset = ends.get(keyOf(key)) ?? null;
-    const lag = currentOffset === null || logEndOffset === null ? null : Math.max(0, logEndOffset - currentOffset);
+    const lag = currentOffset === null || logEndOffset === null
+      ? null
+      : Math.max(0, logEndOffset - Number(currentOffset));
     return { ...key, currentOffset, logEndOffset, lag, memberId: owners.get(keyOf(key)) ?? null };
   });
   return { ...group, offsets, totalLag: offsets.reduce((sum, { lag }) => sum + (lag ?? 0), 0) };

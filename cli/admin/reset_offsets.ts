@@ -12,6 +12,7 @@ import type { CommandContext } from "../command_context.ts";
 import { CommandFailure, UsageError } from "../exit.ts";
 import { type ConnectedOptions, counted, say, table, withCluster } from "./connected.ts";
 import { topicsAndPartitions } from "./topic_arguments.ts";
+import type { Int64 } from "../../lib/int64.ts";
 
 export interface ResetOptions extends ConnectedOptions {
   readonly topic?: string[] | undefined;
@@ -30,7 +31,7 @@ export interface ResetOptions extends ConnectedOptions {
 
 /** A partition's current offset (null if none) and new offset. */
 interface Reset extends PartitionKey {
-  readonly currentOffset: number | null;
+  readonly currentOffset: Int64 | null;
   readonly newOffset: number;
 }
 
@@ -80,7 +81,7 @@ async function refuseActive(client: ClusterClient, groupId: string): Promise<voi
   }
 }
 
-async function committedOf(client: ClusterClient, groupId: string): Promise<Map<string, number>> {
+async function committedOf(client: ClusterClient, groupId: string): Promise<Map<string, Int64>> {
   const offsets = await committedOffsets(client, groupId).catch((error) => {
     if (error instanceof Refused && error.errorCode === ErrorCode.GROUP_ID_NOT_FOUND) return [];
     throw error;
@@ -91,7 +92,7 @@ async function committedOf(client: ClusterClient, groupId: string): Promise<Map<
 async function chosen(
   client: ClusterClient,
   options: ResetOptions,
-  committed: ReadonlyMap<string, number>,
+  committed: ReadonlyMap<string, Int64>,
 ): Promise<PartitionKey[]> {
   if (options.allTopics !== true) return await topicsAndPartitions(client, options.topic ?? [], "--topic");
   const keys = [...committed.keys()].map((key) => {
@@ -105,7 +106,7 @@ async function chosen(
 async function plan(
   client: ClusterClient,
   keys: readonly PartitionKey[],
-  committed: ReadonlyMap<string, number>,
+  committed: ReadonlyMap<string, Int64>,
   target: Target,
 ): Promise<Reset[]> {
   const at = async (timestamp: number) => {
@@ -122,7 +123,7 @@ async function plan(
       topic,
       partition,
       currentOffset,
-      newOffset: Math.min(Math.max(wanted, starts[index]), ends[index]),
+      newOffset: Math.min(Math.max(Number(wanted), starts[index]), ends[index]),
     };
   });
 }
@@ -131,12 +132,12 @@ function wantedOffset(
   target: Target,
   { index, currentOffset, start, end, times }: {
     readonly index: number;
-    readonly currentOffset: number | null;
+    readonly currentOffset: Int64 | null;
     readonly start: number;
     readonly end: number;
     readonly times: readonly number[];
   },
-): number {
+): number | bigint {
   switch (target.kind) {
     case "earliest":
       return start;
@@ -147,7 +148,7 @@ function wantedOffset(
     case "offset":
       return target.offset;
     case "shift":
-      return (currentOffset ?? end) + target.by;
+      return BigInt(currentOffset ?? end) + BigInt(target.by);
     case "time":
       return times[index] < 0 ? end : times[index];
     case "file":

@@ -10,6 +10,7 @@ import { listTransactionsRequest, listTransactionsResponse } from "../../lib/pro
 import { CommandFailure } from "../exit.ts";
 import { type ClusterClient, Refused } from "./cluster_client.ts";
 import type { PartitionKey } from "./partitions.ts";
+import type { Int64 } from "../../lib/int64.ts";
 
 export interface ListedTransaction {
   readonly transactionalId: string;
@@ -41,7 +42,7 @@ export interface DescribedTransaction {
 export interface ActiveProducer extends PartitionKey {
   readonly producerId: number;
   readonly producerEpoch: number;
-  readonly lastTimestamp: number;
+  readonly lastTimestamp: Int64;
   readonly coordinatorEpoch: number;
   /** First offset of its open transaction; -1 if there is none. */
   readonly transactionStart: number;

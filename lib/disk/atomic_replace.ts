@@ -97,7 +97,11 @@ export function replaceJson(disk: Disk, path: string, value: unknown): Promise<v
  * @throws {DamagedFileError} if it is not JSON, or `parse` throws
  * @throws {DiskError}
  */
-export async function readJson<T>(disk: Disk, path: string, parse: (json: unknown) => T): Promise<T | null> {
+export async function readJson<T>(
+  disk: Disk,
+  path: string,
+  parse: (json: unknown, text: string) => T,
+): Promise<T | null> {
   return await new JsonFile(disk, path, parse).read();
 }
 
@@ -108,7 +112,7 @@ export class JsonFile<T> {
   constructor(
     private readonly disk: Disk,
     private readonly path: string,
-    private readonly parse: (json: unknown) => T,
+    private readonly parse: (json: unknown, text: string) => T,
   ) {}
 
   /** Reads the current content. Returns the same object as long as the text is unchanged. */
@@ -117,7 +121,7 @@ export class JsonFile<T> {
     if (bytes === null) return null;
     try {
       const text = new TextDecoder("utf-8", { fatal: true }).decode(bytes);
-      if (this.#last?.text !== text) this.#last = { text, value: this.parse(JSON.parse(text)) };
+      if (this.#last?.text !== text) this.#last = { text, value: this.parse(JSON.parse(text), text) };
       return this.#last.value;
     } catch (error) {
       throw new DamagedFileError(this.path, { cause: error });

@@ -4,9 +4,11 @@
  * had members. A later commit restarts it. OffsetCommit v2 to v4 can set an explicit retention time.
  */
 
+import type { Int64 } from "../int64.ts";
+
 /** One committed offset. Times are wall-clock ms. */
 export interface CommittedOffset {
-  readonly offset: number;
+  readonly offset: Int64;
   /** -1 if the client sent none. */
   readonly leaderEpoch: number;
   readonly metadata: string;

@@ -1,5 +1,7 @@
 /** Field encoding for journal keys and values. Big-endian; a string is its byte length followed by UTF-8. */
 
+import { type Int64, toInt64 } from "../int64.ts";
+
 const utf8 = new TextEncoder();
 const text = new TextDecoder("utf-8", { ignoreBOM: true });
 
@@ -22,8 +24,7 @@ export class FieldWriter {
     return this;
   }
 
-  /** Writes an integer that a double represents exactly. */
-  int64(value: number): this {
+  int64(value: Int64): this {
     this.#room(8);
     this.#view.setBigInt64(this.#at, BigInt(value));
     this.#at += 8;
@@ -98,6 +99,11 @@ export class FieldReader {
     return count;
   }
 
+  int64Exact(): Int64 {
+    return toInt64(this.#view.getBigInt64(this.#advance(8)));
+  }
+
+  /** Reads an integer that was written from a number. */
   int64(): number {
     return Number(this.#view.getBigInt64(this.#advance(8)));
   }

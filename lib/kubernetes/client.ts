@@ -16,6 +16,7 @@ import {
   type WatchOptions,
 } from "./api.ts";
 import type { ApiServer, ApiServerOptions } from "./api_server.ts";
+import { exactJson, parseExactJson } from "../int64.ts";
 
 export interface KubeClientOptions extends ApiServerOptions {
   /** The request timeout. */
@@ -140,8 +141,8 @@ class KubeClient implements KubeApi {
         if (signal?.aborted) return;
         clearTimeout(silence);
         silence = setTimeout(end, WATCH_SILENCE_MS);
-        const { type, object } = JSON.parse(line) as { type: string; object: KubeObject };
-        if (type === "ERROR") throw errorOf(Number(object.code) || 500, JSON.stringify(object));
+        const { type, object } = parseExactJson(line) as { type: string; object: KubeObject };
+        if (type === "ERROR") throw errorOf(Number(object.code) || 500, exactJson(object));
         if (type === "BOOKMARK") onEvent({ type, resourceVersion: object.metadata.resourceVersion! });
         else if (type === "ADDED" || type === "MODIFIED" || type === "DELETED") onEvent({ type, object });
       }
@@ -169,7 +170,7 @@ class KubeClient implements KubeApi {
       const answer = await this.#send(call, signal);
       const text = await textOf(answer);
       if (!answer.ok) throw errorOf(answer.status, text);
-      return JSON.parse(text);
+      return parseExactJson(text);
     } catch (error) {
       if (error instanceof KubeError) throw error;
       const why = signal.aborted ? `no response within ${this.timeoutMs} ms` : messageOf(error);
@@ -193,7 +194,7 @@ class KubeClient implements KubeApi {
         accept: "application/json",
         ...(body === undefined ? {} : { "content-type": contentType ?? "application/json" }),
       },
-      body: body === undefined ? undefined : JSON.stringify(body),
+      body: body === undefined ? undefined : exactJson(body),
       signal,
       redirect: "error",
       client: this.#http,

@@ -14,6 +14,7 @@
 import { defaultLiteral, type FieldSpec, isPresent, type MemberSpec, type ScalarKind } from "./schema.ts";
 import { MalformedFrame } from "./malformed_frame.ts";
 import { type Cursor, readText, readUuid, readVarintRest } from "./primitives.ts";
+import type { Int64 } from "../int64.ts";
 
 /** Decodes one message at `cursor.position` and advances the cursor past it. */
 export type Decoder<Value> = (bytes: Uint8Array, view: DataView, cursor: Cursor) => Value;
@@ -43,7 +44,7 @@ const FIXED: Partial<Record<FieldSpec["kind"], { readonly bytes: number; readonl
   int32: { bytes: 4, read: (at) => `view.getInt32(${at})` },
   uint32: { bytes: 4, read: (at) => `view.getUint32(${at})` },
   int64: { bytes: 8, read: (at) => `int64(view, ${at})` },
-  int64Exact: { bytes: 8, read: (at) => `view.getBigInt64(${at})` },
+  int64Exact: { bytes: 8, read: (at) => `int64Exact(view, ${at})` },
   float64: { bytes: 8, read: (at) => `view.getFloat64(${at})` },
 };
 
@@ -53,8 +54,8 @@ export function compileDecoder<Value>(message: DecodableMessage, version: number
   const fail = (position: number, path: string, problem: string) => {
     throw new MalformedFrame(`${message.name} v${version}${path === "" ? "" : `, ${path}`}: ${problem}`, position);
   };
-  const create = new Function("fail", "readText", "readUuid", "readVarintRest", "int64", source);
-  return create(fail, readText, readUuid, readVarintRest, readInt64);
+  const create = new Function("fail", "readText", "readUuid", "readVarintRest", "int64", "int64Exact", source);
+  return create(fail, readText, readUuid, readVarintRest, readInt64, readInt64Exact);
 }
 
 /** Returns the source that {@link compileDecoder} compiles. Exported for tests and debugging. */
@@ -64,8 +65,13 @@ function decoderSource(message: DecodableMessage, version: number): string {
 
 function readInt64(view: DataView, at: number): number {
   const value = view.getInt32(at) * 0x100000000 + view.getUint32(at + 4);
-  if (value > Number.MAX_SAFE_INTEGER) return Number.MAX_SAFE_INTEGER;
-  return value < -Number.MAX_SAFE_INTEGER ? -Number.MAX_SAFE_INTEGER : value;
+  if (value > Number.MAX_SAFE_INTEGER) return 2 ** 53;
+  return value < -Number.MAX_SAFE_INTEGER ? -(2 ** 53) : value;
+}
+
+function readInt64Exact(view: DataView, at: number): Int64 {
+  const value = view.getInt32(at) * 0x100000000 + view.getUint32(at + 4);
+  return Number.isSafeInteger(value) ? value : view.getBigInt64(at);
 }
 
 /** Returns the field's minimum encoded size. It is at least 1, so that the remaining bytes always bound a count. */

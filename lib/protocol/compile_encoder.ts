@@ -9,6 +9,7 @@
 import { defaultLiteral, type FieldSpec, isPresent, type MemberSpec } from "./schema.ts";
 import type { DecodableMessage } from "./compile_decoder.ts";
 import type { Writer } from "./writer.ts";
+import type { Int64 } from "../int64.ts";
 
 /** Appends one message to the writer. */
 export type Encoder<Input> = (value: Input, writer: Writer) => void;
@@ -23,13 +24,13 @@ const FIXED: Partial<
   int32: { bytes: 4, write: (at, value) => `view.setInt32(${at}, ${value});` },
   uint32: { bytes: 4, write: (at, value) => `view.setUint32(${at}, ${value});` },
   int64: { bytes: 8, write: (at, value) => `setInt64(view, ${at}, ${value});` },
-  int64Exact: { bytes: 8, write: (at, value) => `view.setBigInt64(${at}, ${value});` },
+  int64Exact: { bytes: 8, write: (at, value) => `setInt64Exact(view, ${at}, ${value});` },
   float64: { bytes: 8, write: (at, value) => `view.setFloat64(${at}, ${value});` },
 };
 
 /** Compiles the encoder for `version` of `message`. */
 export function compileEncoder<Input>(message: DecodableMessage, version: number): Encoder<Input> {
-  return new Function("setInt64", encoderSource(message, version))(setInt64);
+  return new Function("setInt64", "setInt64Exact", encoderSource(message, version))(setInt64, setInt64Exact);
 }
 
 /** Returns the source that {@link compileEncoder} compiles. Exported for tests and debugging. */
@@ -40,6 +41,11 @@ function encoderSource(message: DecodableMessage, version: number): string {
 function setInt64(view: DataView, at: number, value: number): void {
   view.setInt32(at, Math.floor(value / 0x100000000));
   view.setUint32(at + 4, value);
+}
+
+function setInt64Exact(view: DataView, at: number, value: Int64): void {
+  if (typeof value === "bigint") view.setBigInt64(at, value);
+  else setInt64(view, at, value);
 }
 
 class EncoderWriter {

@@ -11,6 +11,8 @@
  *   defaults. This includes nullable fields: null is a default only if declared.
  */
 
+import type { Int64 } from "../int64.ts";
+
 /** The all-zero UUID, which means "no id" in Kafka. */
 export const ZERO_UUID = "00000000-0000-0000-0000-000000000000";
 
@@ -129,10 +131,13 @@ export const int16 = () => scalar<number>("int16");
 export const uint16 = () => scalar<number>("uint16");
 export const int32 = () => scalar<number>("int32");
 export const uint32 = () => scalar<number>("uint32");
-/** A 64-bit integer decoded as a number, clamped to ±(2⁵³−1). */
+/**
+ * A 64-bit integer that kaas assigns, such as a log offset or a producer id, or that is only compared with one. Those
+ * are safe integers. Any other value decodes to ±2⁵³, so it equals none of them and is ordered correctly.
+ */
 export const int64 = () => scalar<number>("int64");
-/** A 64-bit integer decoded exactly, as a bigint. A third slower than {@link int64}. */
-export const int64Exact = () => scalar<bigint>("int64Exact");
+/** A 64-bit integer that a client chooses, and that is stored or sent back. */
+export const int64Exact = () => scalar<Int64>("int64Exact");
 export const float64 = () => scalar<number>("float64");
 /** 16 bytes, as lower-case text with hyphens. */
 export const uuid = () => scalar<string>("uuid");
@@ -251,8 +256,6 @@ export function defaultOf(spec: FieldSpec): unknown {
   switch (spec.kind) {
     case "bool":
       return false;
-    case "int64Exact":
-      return 0n;
     case "uuid":
       return ZERO_UUID;
     case "string":

@@ -4,7 +4,7 @@
  * v2 flexible · v3 top-level error (KIP-784) · v4 sizes of the volume (KIP-827) · v5 cordoned folders (KIP-1066).
  */
 
-import { array, bool, int16, int32, int64, message, string, struct } from "../schema.ts";
+import { array, bool, int16, int32, int64, int64Exact, message, string, struct } from "../schema.ts";
 
 export const describeLogDirsRequest = message(
   { name: "DescribeLogDirsRequest", apiKey: 35, type: "request", versions: "0-5", flexible: "2+" },
@@ -30,8 +30,8 @@ export const describeLogDirsResponse = message(
           isFutureKey: bool(),
         })),
       })),
-      totalBytes: int64().since(4).default(-1),
-      usableBytes: int64().since(4).default(-1),
+      totalBytes: int64Exact().since(4).default(-1),
+      usableBytes: int64Exact().since(4).default(-1),
       isCordoned: bool().since(5).default(false),
     })),
   },

@@ -1,6 +1,6 @@
 /** DescribeProducers (KIP-664): the active producers of a partition. */
 
-import { array, int16, int32, int64, message, string, struct } from "../schema.ts";
+import { array, int16, int32, int64, int64Exact, message, string, struct } from "../schema.ts";
 
 export const describeProducersRequest = message(
   { name: "DescribeProducersRequest", apiKey: 61, type: "request", versions: "0", flexible: "0+" },
@@ -23,7 +23,7 @@ export const describeProducersResponse = message(
           producerId: int64(),
           producerEpoch: int32(),
           lastSequence: int32().default(-1),
-          lastTimestamp: int64().default(-1),
+          lastTimestamp: int64Exact().default(-1),
           coordinatorEpoch: int32(),
           currentTxnStartOffset: int64().default(-1),
         })),

@@ -9,7 +9,8 @@
  * zstd (KIP-110) · v12 diverging epoch, current leader (KIP-595) · v16 addresses of current leaders (KIP-951).
  */
 
-import { array, int16, int32, int64, int8, message, records, string, struct, uuid } from "../schema.ts";
+import { array, int16, int32, int64, int64Exact, int8, message, records, string, struct, uuid } from "../schema.ts";
+import { MAX_INT64 } from "../../int64.ts";
 
 export const fetchRequest = message(
   { name: "FetchRequest", apiKey: 1, type: "request", versions: "0-18", flexible: "12+" },
@@ -34,7 +35,7 @@ export const fetchRequest = message(
         logStartOffset: int64().since(5).default(-1),
         partitionMaxBytes: int32(),
         replicaDirectoryId: uuid().tagged(0, 17),
-        highWatermark: int64().default(Number.MAX_SAFE_INTEGER).tagged(1, 18),
+        highWatermark: int64Exact().default(MAX_INT64).tagged(1, 18),
       })),
     })),
     forgottenTopicsData: array(struct({

@@ -8,7 +8,7 @@
  * throttle time · v4 leader epoch (KIP-320) · v6 flexible · v10 time limit for remote lookups (KIP-1075).
  */
 
-import { array, int16, int32, int64, int8, message, string, struct } from "../schema.ts";
+import { array, int16, int32, int64, int64Exact, int8, message, string, struct } from "../schema.ts";
 
 export const listOffsetsRequest = message(
   { name: "ListOffsetsRequest", apiKey: 2, type: "request", versions: "0-11", flexible: "6+" },
@@ -20,7 +20,7 @@ export const listOffsetsRequest = message(
       partitions: array(struct({
         partitionIndex: int32(),
         currentLeaderEpoch: int32().since(4).default(-1),
-        timestamp: int64(),
+        timestamp: int64Exact(),
         maxNumOffsets: int32().until(0).default(1),
       })),
     })),
@@ -38,7 +38,7 @@ export const listOffsetsResponse = message(
         partitionIndex: int32(),
         errorCode: int16(),
         oldStyleOffsets: array(int64()).until(0),
-        timestamp: int64().since(1).default(-1),
+        timestamp: int64Exact().since(1).default(-1),
         offset: int64().since(1).default(-1),
         leaderEpoch: int32().since(4).default(-1),
       })),

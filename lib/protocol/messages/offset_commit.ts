@@ -6,7 +6,7 @@
  * member epochs (KIP-848) · v10 topic ids instead of names.
  */
 
-import { array, int16, int32, int64, message, string, struct, uuid } from "../schema.ts";
+import { array, int16, int32, int64, int64Exact, message, string, struct, uuid } from "../schema.ts";
 
 export const offsetCommitRequest = message(
   { name: "OffsetCommitRequest", apiKey: 8, type: "request", versions: "0-10", flexible: "8+" },
@@ -21,7 +21,7 @@ export const offsetCommitRequest = message(
       topicId: uuid().since(10),
       partitions: array(struct({
         partitionIndex: int32(),
-        committedOffset: int64(),
+        committedOffset: int64Exact(),
         committedLeaderEpoch: int32().since(6).default(-1),
         commitTimestamp: int64().since(1).until(1).default(-1),
         committedMetadata: string().nullable(),

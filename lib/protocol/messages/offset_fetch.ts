@@ -6,7 +6,7 @@
  * member epochs (KIP-848) · v10 topic ids instead of names.
  */
 
-import { array, bool, int16, int32, int64, message, string, struct, uuid } from "../schema.ts";
+import { array, bool, int16, int32, int64Exact, message, string, struct, uuid } from "../schema.ts";
 
 export const offsetFetchRequest = message(
   { name: "OffsetFetchRequest", apiKey: 9, type: "request", versions: "0-10", flexible: "6+" },
@@ -35,7 +35,7 @@ export const offsetFetchResponse = message(
       name: string(),
       partitions: array(struct({
         partitionIndex: int32(),
-        committedOffset: int64(),
+        committedOffset: int64Exact(),
         committedLeaderEpoch: int32().since(5).default(-1),
         metadata: string().nullable(),
         errorCode: int16(),
@@ -49,7 +49,7 @@ export const offsetFetchResponse = message(
         topicId: uuid().since(10),
         partitions: array(struct({
           partitionIndex: int32(),
-          committedOffset: int64(),
+          committedOffset: int64Exact(),
           committedLeaderEpoch: int32().default(-1),
           metadata: string().nullable(8),
           errorCode: int16(),

@@ -5,7 +5,7 @@
  * group joins the transaction by this request.
  */
 
-import { array, int16, int32, int64, message, string, struct } from "../schema.ts";
+import { array, int16, int32, int64, int64Exact, message, string, struct } from "../schema.ts";
 
 export const txnOffsetCommitRequest = message(
   { name: "TxnOffsetCommitRequest", apiKey: 28, type: "request", versions: "0-5", flexible: "3+" },
@@ -21,7 +21,7 @@ export const txnOffsetCommitRequest = message(
       name: string(),
       partitions: array(struct({
         partitionIndex: int32(),
-        committedOffset: int64(),
+        committedOffset: int64Exact(),
         committedLeaderEpoch: int32().since(2).default(-1),
         committedMetadata: string().nullable(),
       })),

@@ -4,13 +4,13 @@
  * v1 flexible · v2 transaction version (KIP-1228).
  */
 
-import { array, bool, int16, int32, int64, int8, message, string, struct } from "../schema.ts";
+import { array, bool, int16, int32, int64Exact, int8, message, string, struct } from "../schema.ts";
 
 export const writeTxnMarkersRequest = message(
   { name: "WriteTxnMarkersRequest", apiKey: 27, type: "request", versions: "0-2", flexible: "1+" },
   {
     markers: array(struct({
-      producerId: int64(),
+      producerId: int64Exact(),
       producerEpoch: int16(),
       transactionResult: bool(),
       topics: array(struct({ name: string(), partitionIndexes: array(int32()) })),
@@ -24,7 +24,7 @@ export const writeTxnMarkersResponse = message(
   { name: "WriteTxnMarkersResponse", apiKey: 27, type: "response", versions: "0-2", flexible: "1+" },
   {
     markers: array(struct({
-      producerId: int64(),
+      producerId: int64Exact(),
       topics: array(struct({
         name: string(),
         partitions: array(struct({ partitionIndex: int32(), errorCode: int16() })),

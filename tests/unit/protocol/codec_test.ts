@@ -14,6 +14,7 @@ import { forEachVersion } from "./support/all_messages.ts";
 import { interpretDecode, interpretEncode, type UnknownTag } from "./support/interpreter.ts";
 import { randomMessage } from "./support/random_message.ts";
 import { Seeded } from "./support/seeded.ts";
+import { toInt64 } from "../../../lib/int64.ts";
 
 const VALUES_PER_VERSION = 8;
 
@@ -37,7 +38,7 @@ const everything = schema.message(
     taggedBytes: schema.bytes().tagged(3, 2),
     taggedMaybe: schema.struct({ number: schema.int8() }).nullable(2).default(null).tagged(4, 2),
     taggedStruct: schema.struct({ number: schema.int8(), list: schema.array(schema.int16()) }).tagged(6, 2),
-    taggedExact: schema.int64Exact().default(-1n).tagged(7, 2),
+    taggedExact: schema.int64Exact().default(-1).tagged(7, 2),
   },
 );
 
@@ -190,7 +191,7 @@ Deno.test("A known tagged field must be as long as it claims", () => {
   assert.throws(() => decode(tagged, 1, new Uint8Array([1, 9, 5, 0])), /claims 5 bytes/);
 });
 
-Deno.test("A 64-bit number beyond 2⁵³ reads as the nearest safe one, and exactly where the schema says so", () => {
+Deno.test("A 64-bit number beyond 2⁵³ reads as ±2⁵³, and exactly where the schema says so", () => {
   const both = schema.message({ name: "Both", apiKey: -1, type: "data", versions: "0", flexible: "none" }, {
     safe: schema.int64(),
     exact: schema.int64Exact(),
@@ -200,9 +201,9 @@ Deno.test("A 64-bit number beyond 2⁵³ reads as the nearest safe one, and exac
   for (const value of [2n ** 63n - 1n, -(2n ** 63n), 2n ** 53n, 2n ** 53n - 1n, -(2n ** 53n), 1n - 2n ** 53n, -1n]) {
     view.setBigInt64(0, value);
     view.setBigInt64(8, value);
-    const bound = BigInt(Number.MAX_SAFE_INTEGER);
+    const bound = 2n ** 53n;
     const nearest = value > bound ? bound : value < -bound ? -bound : value;
-    assert.deepEqual(decode(both, 0, bytes), { safe: Number(nearest), exact: value });
+    assert.deepEqual(decode(both, 0, bytes), { safe: Number(nearest), exact: toInt64(value) });
   }
 });
 

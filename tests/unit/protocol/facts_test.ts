@@ -117,7 +117,7 @@ function factDefault(field: FactField, isArray: boolean, members: readonly Layou
       return new Uint8Array(0);
     default: {
       const number = Number(given ?? 0);
-      return Math.min(Number.MAX_SAFE_INTEGER, Math.max(-Number.MAX_SAFE_INTEGER, number));
+      return Math.abs(number) > Number.MAX_SAFE_INTEGER ? BigInt(String(given)) : number;
     }
   }
 }

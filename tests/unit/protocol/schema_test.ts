@@ -46,7 +46,7 @@ Deno.test("Defaults are Kafka's own where none is declared, and new objects each
     nothing: null,
     list: [],
     id: ZERO_UUID,
-    exact: 0n,
+    exact: 0,
     raw: new Uint8Array(0),
   });
   assert.notEqual(defaultOf(spec), defaultOf(spec));

@@ -122,8 +122,8 @@ export function interpretDecode(message: AnyMessage, version: number, bytes: Uin
     const width = WIDTHS[spec.kind];
     if (width !== undefined) {
       const number = numberIn(width.bytes, width.signed);
-      if (spec.kind === "int64Exact") return number;
-      const bound = BigInt(Number.MAX_SAFE_INTEGER);
+      if (spec.kind === "int64Exact" && !Number.isSafeInteger(Number(number))) return number;
+      const bound = 2n ** 53n;
       return Number(number > bound ? bound : number < -bound ? -bound : number);
     }
     switch (spec.kind) {

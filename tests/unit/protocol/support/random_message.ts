@@ -50,7 +50,7 @@ export function randomMessage(message: AnyMessage, version: number, random: Seed
         return random.pick([0, -1, any, -any, Number.MAX_SAFE_INTEGER, -Number.MAX_SAFE_INTEGER, 0xffffffff]);
       }
       case "int64Exact":
-        return random.pick([0n, -1n, 2n ** 63n - 1n, -(2n ** 63n), BigInt(random.below(0x100000000))]);
+        return random.pick([0, -1, 2n ** 53n + 1n, 2n ** 63n - 1n, -(2n ** 63n), random.below(0x100000000)]);
       case "float64":
         return random.pick([0, -1.5, Infinity, Number.MIN_VALUE, random.below(1000) / 7]);
       case "uuid": {
