@@ -63,11 +63,41 @@ export function repeat(clock: Clock, intervalMs: number | (() => number), run: (
   };
 }
 
+/** The callbacks that wait for each pending promise. */
+const watchers = new WeakMap<Promise<unknown>, Set<() => void>>();
+
+/**
+ * Calls `fire` when `work` settles. Unlike `then`, it can be cancelled, so a promise that never settles does not keep
+ * all its former waiters in memory.
+ */
+export function whenSettled(work: Promise<unknown>, fire: () => void): Timer {
+  const waiting = watchers.get(work) ?? watch(work);
+  waiting.add(fire);
+  return { cancel: () => waiting.delete(fire) };
+}
+
+function watch(work: Promise<unknown>): Set<() => void> {
+  const waiting = new Set<() => void>();
+  const fireAll = () => {
+    watchers.delete(work);
+    for (const fire of waiting) fire();
+  };
+  watchers.set(work, waiting);
+  work.then(fireAll, fireAll);
+  return waiting;
+}
+
 /** Resolves to whether `work` finishes within `timeoutMs`; rejects if it fails in that time. The work is not stopped. */
 export function finishesWithin(clock: Clock, timeoutMs: number, work: Promise<unknown>): Promise<boolean> {
   return new Promise((resolve, reject) => {
-    const timer = clock.schedule(Math.max(timeoutMs, 0), () => resolve(false));
-    work.finally(() => timer.cancel()).then(() => resolve(true), reject);
+    const timer = clock.schedule(Math.max(timeoutMs, 0), () => {
+      watcher.cancel();
+      resolve(false);
+    });
+    const watcher = whenSettled(work, () => {
+      timer.cancel();
+      work.then(() => resolve(true), reject);
+    });
   });
 }
 

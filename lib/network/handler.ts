@@ -12,6 +12,7 @@
 
 import { type ErrorCode, errorName } from "../errors.ts";
 import type { Message } from "../protocol/schema.ts";
+import type { ConnectionWaits } from "./connection_waits.ts";
 
 /** A listener as advertised to clients. */
 export interface ListenerInfo {
@@ -25,6 +26,7 @@ export interface ConnectionState {
   /** From ApiVersions v3+ (KIP-511); null until the client sends it. */
   softwareName: string | null;
   softwareVersion: string | null;
+  readonly waits: ConnectionWaits;
 }
 
 /** A request's header and connection. */
