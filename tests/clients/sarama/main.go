@@ -59,7 +59,11 @@ func run(request *driver.Request, events driver.Events) (any, error) {
 
 func config() *sarama.Config {
 	config := sarama.NewConfig()
-	config.Version = sarama.V4_1_0_0
+	// Old releases, which are built from this source too, do not know this version.
+	config.Version, _ = sarama.ParseKafkaVersion("4.1.0")
+	if !sarama.MaxVersion.IsAtLeast(config.Version) {
+		config.Version = sarama.MaxVersion
+	}
 	config.Metadata.Retry.Max = 60
 	config.Metadata.Retry.Backoff = 250 * time.Millisecond
 	config.Net.ReadTimeout = 90 * time.Second

@@ -41,7 +41,7 @@ const clients: readonly (readonly [name: string, language: string, ...manifests:
   ["kafka-tools", "Java", "java/pom-tools.xml"],
   ["confluent-kafka", "Python", "confluent/requirements.txt"],
   ["franz-go", "Go", "franz_go/go.mod"],
-  ["sarama", "Go", "sarama/go.mod"],
+  ["sarama", "Go", "sarama/go-1.43.3.mod", "sarama/go-1.45.0.mod", "sarama/go.mod"],
   ["kafkajs", "JavaScript", "kafkajs/package.json"],
   ["@platformatic/kafka", "JavaScript", "platformatic/package.json"],
 ];
