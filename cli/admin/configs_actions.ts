@@ -4,6 +4,8 @@ import { alterConfigs, describeConfigs, type Resource, resourceText, ResourceTyp
 import type { CommandContext } from "../command_context.ts";
 import { UsageError } from "../exit.ts";
 import { type ConnectedOptions, say, table, withCluster } from "./connected.ts";
+import { brokerSetting } from "../../lib/config/settings.ts";
+import { topicSetting } from "../../lib/config/topic_settings.ts";
 
 interface ResourceOptions extends ConnectedOptions {
   readonly topic?: string[] | undefined;
@@ -55,6 +57,11 @@ export async function alter(
     note(text.slice(0, equals), text.slice(equals + 1), "--set");
   }
   for (const name of options.delete ?? []) note(name, null, "--delete");
+  const settingOf = options.topic === undefined ? brokerSetting : topicSetting;
+  for (const name of options.delete ?? []) {
+    // The broker accepts this silently, which would hide a typing error.
+    if (settingOf(name) === undefined) context.terminal.err(`warning: --delete ${name}: unknown setting\n`);
+  }
   if (changes.size === 0) throw new UsageError(["no change specified: use --set NAME=VALUE or --delete NAME"]);
   await withCluster(context, options, async (client) => {
     for (const resource of resources) await alterConfigs(client, resource, changes, options.dryRun === true);
