@@ -114,6 +114,9 @@ priorityClassName: {{ . }}
 {{/* A setting's value as text. Whole numbers come as floats, and would be written with an exponent. */}}
 {{- define "kaas.settingText" -}}
 {{- if and (kindIs "float64" .) (eq (floor .) .) -}}
+{{- if or (ge . 9007199254740992.0) (le . -9007199254740992.0) -}}
+{{- fail "broker.settings: Helm rounds numbers from 2^53 on; put the value in quotes" -}}
+{{- end -}}
 {{ printf "%.0f" . }}
 {{- else -}}
 {{ toString . }}
