@@ -9,7 +9,7 @@ export interface TopicFacts {
 export interface TopicView {
   byName(name: string): TopicFacts | undefined;
   byId(topicId: string): TopicFacts | undefined;
-  /** Returns the names that regexes are matched against: all topics except internal ones. */
+  /** Returns the names that regexes are matched against. */
   names(): Iterable<string>;
   /** Changes whenever a topic is created, deleted or expanded. */
   readonly version: number;
