@@ -1,0 +1,47 @@
+/** The names of Kafka's internal topics are reserved. */
+
+import assert from "node:assert/strict";
+import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
+import { ErrorCode } from "../../lib/errors.ts";
+import { admin } from "../support/brokers/wire_admin.ts";
+import { batchOf, fetchedValues, WireBroker } from "../support/brokers/wire_broker.ts";
+import { ZERO_UUID } from "../../lib/protocol/schema.ts";
+
+for (const name of ["__consumer_offsets", "__transaction_state"]) {
+  Deno.test(`${name} cannot be created, written, grown or deleted`, async () => {
+    await using wire = await WireBroker.start({ "auto.create.topics.enable": true });
+    const { topics } = await wire.client.call(metadataRequest, metadataResponse, 12, {
+      topics: [{ name, topicId: ZERO_UUID }],
+      allowAutoTopicCreation: true,
+      includeClusterAuthorizedOperations: false,
+      includeTopicAuthorizedOperations: false,
+    });
+    assert.equal(topics[0].errorCode, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
+    assert.equal((await wire.produce(name, batchOf(["a"]))).errorCode, ErrorCode.INVALID_TOPIC_EXCEPTION);
+    await assert.rejects(wire.createTopic(name), { actual: ErrorCode.TOPIC_ALREADY_EXISTS });
+    await assert.rejects(wire.deleteRecords(name, 0), { actual: ErrorCode.INVALID_TOPIC_EXCEPTION });
+    await assert.rejects(wire.deleteTopic(name), { actual: ErrorCode.INVALID_TOPIC_EXCEPTION });
+    for (const command of ["create", "alter --partitions 99", "delete --yes"]) {
+      assert.match((await admin(wire, `topics ${command} ${name}`)).err, /reserved for an internal topic/);
+    }
+    await assert.rejects(Deno.stat(`${wire.folder}/${name}`), Deno.errors.NotFound);
+  });
+}
+
+Deno.test("A topic that was set aside is served again after its folder is renamed", async () => {
+  await using wire = await WireBroker.start();
+  await wire.createTopic("t");
+  await wire.append("t", batchOf(["kept"]));
+  await wire.restart(async () => {
+    await Deno.rename(`${wire.folder}/t`, `${wire.folder}/__consumer_offsets`);
+    const assignment = `${wire.folder}/__cluster/assignment.json`;
+    await Deno.writeTextFile(
+      assignment,
+      (await Deno.readTextFile(assignment)).replaceAll('"t"', '"__consumer_offsets"'),
+    );
+  });
+  assert.equal((await wire.fetch("__consumer_offsets", 0)).errorCode, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
+  const aside = [...Deno.readDirSync(wire.folder)].find(({ name }) => name.startsWith("__consumer_offsets@"))!;
+  await wire.restart(() => Deno.rename(`${wire.folder}/${aside.name}`, `${wire.folder}/rescued`));
+  assert.deepEqual(fetchedValues((await wire.fetch("rescued", 0)).records), ["kept"]);
+});
