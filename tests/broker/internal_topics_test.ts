@@ -6,6 +6,7 @@ import { ErrorCode } from "../../lib/errors.ts";
 import { admin } from "../support/brokers/wire_admin.ts";
 import { batchOf, fetchedValues, WireBroker } from "../support/brokers/wire_broker.ts";
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";
+import { until } from "../support/processes/broker_process.ts";
 
 for (const name of ["__consumer_offsets", "__transaction_state"]) {
   Deno.test(`${name} cannot be created, written, grown or deleted`, async () => {
@@ -43,5 +44,6 @@ Deno.test("A topic that was set aside is served again after its folder is rename
   assert.equal((await wire.fetch("__consumer_offsets", 0)).errorCode, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
   const aside = [...Deno.readDirSync(wire.folder)].find(({ name }) => name.startsWith("__consumer_offsets@"))!;
   await wire.restart(() => Deno.rename(`${wire.folder}/${aside.name}`, `${wire.folder}/rescued`));
+  await until(async () => (await wire.fetch("rescued", 0)).errorCode === ErrorCode.NONE, "a leader");
   assert.deepEqual(fetchedValues((await wire.fetch("rescued", 0)).records), ["kept"]);
 });
