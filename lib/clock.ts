@@ -63,11 +63,41 @@ export function repeat(clock: Clock, intervalMs: number | (() => number), run: (
   };
 }
 
+/** The callbacks that wait for each pending promise. */
+const watchers = new WeakMap<Promise<unknown>, Set<() => void>>();
+
+/**
+ * Calls `fire` when `work` settles. Unlike `then`, it can be cancelled, so a promise that never settles does not keep
+ * all its former waiters in memory.
+ */
+export function whenSettled(work: Promise<unknown>, fire: () => void): Timer {
+  const waiting = watchers.get(work) ?? watch(work);
+  waiting.add(fire);
+  return { cancel: () => waiting.delete(fire) };
+}
+
+function watch(work: Promise<unknown>): Set<() => void> {
+  const waiting = new Set<() => void>();
+  const fireAll = () => {
+    watchers.delete(work);
+    for (const fire of waiting) fire();
+  };
+  watchers.set(work, waiting);
+  work.then(fireAll, fireAll);
+  return waiting;
+}
+
 /** Resolves to whether `work` finishes within `timeoutMs`; rejects if it fails in that time. The work is not stopped. */
 export function finishesWithin(clock: Clock, timeoutMs: number, work: Promise<unknown>): Promise<boolean> {
   return new Promise((resolve, reject) => {
-    const timer = clock.schedule(Math.max(timeoutMs, 0), () => resolve(false));
-    work.finally(() => timer.cancel()).then(() => resolve(true), reject);
+    const timer = clock.schedule(Math.max(timeoutMs, 0), () => {
+      watcher.cancel();
+      resolve(false);
+    });
+    const watcher = whenSettled(work, () => {
+      timer.cancel();
+      work.then(() => resolve(true), reject);
+    });
   });
 }
 
@@ -82,11 +112,20 @@ export async function othersTurn(): Promise<void> {
   for (let turn = 0; turn < TURNS_A_LOOK; turn++) await new Promise<void>((resolve) => setImmediate(resolve));
 }
 
+/** With a longer delay, `setTimeout` fires at once. */
+const MAX_TIMEOUT_MS = 2 ** 31 - 1;
+
 /** The machine's own clock. */
 export const systemClock: Clock = {
   wallMs: () => Date.now(),
   monotonicMs: () => performance.now(),
   schedule(delayMs, fire) {
+    if (delayMs > MAX_TIMEOUT_MS) {
+      let timer: Timer = systemClock.schedule(MAX_TIMEOUT_MS, () => {
+        timer = systemClock.schedule(delayMs - MAX_TIMEOUT_MS, fire);
+      });
+      return { cancel: () => timer.cancel() };
+    }
     const id = setTimeout(fire, delayMs);
     Deno.unrefTimer(id as unknown as number);
     return { cancel: () => clearTimeout(id) };
