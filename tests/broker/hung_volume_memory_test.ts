@@ -31,7 +31,9 @@ for (
     await using wire = await WireBroker.start({}, { disk, clock });
     await wire.createTopic("hangs");
     await wire.append("hangs", batchOf(["before"]));
-    const input = wire.produceInput("hangs", { 0: batchOf(["x".repeat(1_000_000)], producer) }, { timeoutMs: 600_000 });
+    // Unknown partitions make the decoded request as large as its frame.
+    const batches = [batchOf(["x".repeat(1_000_000)], producer), ...new Array(3000).fill(null)];
+    const input = wire.produceInput("hangs", batches, { timeoutMs: 600_000 });
     const bytesAfterRetries = async () => {
       for (let i = 0; i < 100; i++) {
         using client = await RawClient.connect(wire.port);
@@ -42,7 +44,8 @@ for (
         await new Promise((resolve) => setTimeout(resolve, 100));
         collectGarbage();
       }
-      return Deno.memoryUsage().external;
+      const { external, heapUsed } = Deno.memoryUsage();
+      return external + heapUsed;
     };
     const letGo = Promise.withResolvers<void>();
     disk.hook = (_, path) => path.includes("/hangs/0/") ? letGo.promise : undefined;
