@@ -117,3 +117,13 @@ Deno.test("An interval beyond 32 bits does not end at once", async () => {
   const soon = new Promise((resolve) => setTimeout(resolve, 30));
   assert.ok(await finishesWithin(systemClock, Number.MAX_SAFE_INTEGER, soon));
 });
+
+Deno.test("Times in nanoseconds are limited and looked up exactly", async () => {
+  await using wire = await WireBroker.start();
+  await wire.createTopic("t", { "message.timestamp.after.max.ms": `${LARGE}` });
+  for (const timestamp of [LARGE, LARGE + 1n]) await wire.append("t", batchOf(["v"], { timestamp }));
+  const { offset, timestamp } = await wire.listOffset("t", LARGE + 1n);
+  assert.deepEqual([offset, timestamp], [1, LARGE + 1n]);
+  const { errorCode } = await wire.produce("t", batchOf(["v"], { timestamp: 2n * LARGE }));
+  assert.equal(errorCode, ErrorCode.INVALID_TIMESTAMP);
+});
