@@ -5,7 +5,7 @@ WORKDIR /build
 COPY deno.json deno.lock main.ts ./
 COPY cli cli
 COPY lib lib
-COPY deploy/notices.ts deploy/notices.ts
+COPY deploy/notices.ts deploy/trim_source_maps.ts deploy/
 RUN deno task compile && mkdir data
 
 FROM gcr.io/distroless/cc-debian12:nonroot

@@ -1,6 +1,6 @@
 /**
  * Sends generated batches, valid and flawed, to kaas and to Apache Kafka, with every codec and Produce version. Both must
- * give the same verdict, and store the same offsets and timestamps. `KAAS_SEED` selects other batches.
+ * give the same verdict, and store the same offsets and timestamps. `KAAS_TEST_SEED` selects other batches.
  */
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../lib/errors.ts";
@@ -29,8 +29,18 @@ async function outcomeOf(wire: WireClient, topic: string, batch: Uint8Array, ver
   return { errorCode, baseOffset, maxTimestamp: maxTimestamp(stored), records: fetchedRecords(stored) };
 }
 
+/** Returns the flaw and codec to send to Kafka. They differ from kaas's where Kafka itself is wrong. */
+function referenceFor(flaw: string, compression: Compression, version: number): [string, Compression] {
+  // Kafka stores wrong offset deltas if they are uncompressed, and fails internally otherwise. kaas renumbers them.
+  if (flaw.startsWith("offset delta")) return ["none", compression];
+  // Kafka ignores where a compressed record claims to end, and stores batches that its own consumer cannot read.
+  const endsElsewhere = /^record |record length|header count too low/.test(flaw);
+  const isCodecAllowed = compression !== Compression.zstd || version >= 7;
+  return [flaw, endsElsewhere && isCodecAllowed ? Compression.none : compression];
+}
+
 async function compare(kaas: WireClient, kafka: WireClient, topic: string, compression: Compression, start: Int64) {
-  const random = new SeededRandom(Number(Deno.env.get("KAAS_SEED") ?? 0) + compression);
+  const random = new SeededRandom(Number(Deno.env.get("KAAS_TEST_SEED") ?? 0) + compression);
   const limitMs = typeof start === "bigint" ? "9223372036854775807" : "3600000";
   for (const wire of [kaas, kafka]) {
     await wire.createTopic(topic, { "message.timestamp.after.max.ms": limitMs, "retention.ms": "-1" });
@@ -42,11 +52,10 @@ async function compare(kaas: WireClient, kafka: WireClient, topic: string, compr
     for (const flaw of batchFlaws) {
       timestamp = addInt64(timestamp, 1000);
       const seed = random.below(2 ** 31);
-      const batchWith = (flaw: string) => generateBatch(new SeededRandom(seed), { flaw, compression, timestamp }).batch;
-      const batch = batchWith(flaw);
-      // Kafka stores wrong offset deltas if they are uncompressed, and fails internally otherwise. kaas renumbers the
-      // records, so it must store what Kafka stores for the batch without the flaw.
-      const reference = flaw.startsWith("offset delta") ? batchWith("none") : batch;
+      const batchWith = (flaw: string, compression: Compression) =>
+        generateBatch(new SeededRandom(seed), { flaw, compression, timestamp }).batch;
+      const batch = batchWith(flaw, compression);
+      const reference = batchWith(...referenceFor(flaw, compression, version));
       const expected = await outcomeOf(kafka, topic, reference, Math.max(version, KAFKA_MIN_VERSION));
       // Kafka has no error code for a payload that its decoders fail on.
       if (expected.errorCode === ErrorCode.UNKNOWN_SERVER_ERROR) expected.errorCode = ErrorCode.INVALID_RECORD;
