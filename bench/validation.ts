@@ -11,11 +11,12 @@ import { ZERO_UUID } from "../lib/protocol/schema.ts";
 import { Compression } from "../lib/records/batch.ts";
 import { buildBatch } from "../lib/records/record.ts";
 import { SeededRandom } from "../tests/simulation/machine/seeded_random.ts";
+import { WireClient } from "../tests/support/brokers/wire_broker.ts";
 import { RawClient } from "../tests/support/clients/raw_client.ts";
 import { Brokers, type MeasuredBroker } from "./brokers.ts";
 import { createTopic } from "./create_topic.ts";
 import { putResults } from "./results.ts";
-import { cpuSeconds, findTools, median, pause } from "./tools.ts";
+import { cpuSeconds, findTools, median, pause, touchMemory } from "./tools.ts";
 
 const PARTITIONS = 6;
 const BATCH_BYTES = 128 * 1024;
@@ -58,13 +59,18 @@ async function measure({ port, pid }: MeasuredBroker, name: string, records: Uin
 /** Returns the cells of one row. The first round is a warm-up. */
 async function compare(all: readonly MeasuredBroker[], topic: string, batch: Uint8Array, rounds: number) {
   for (const broker of all) await createTopic(broker, topic, PARTITIONS);
-  await pause(1000);
+  await pause(2000);
   const runs: Awaited<ReturnType<typeof measure>>[][] = all.map(() => []);
   for (let round = 0; round <= rounds; round++) {
     for (const [index, broker] of all.entries()) {
       const run = await measure(broker, topic, batch);
       if (round > 0) runs[index].push(run);
     }
+  }
+  // Frees the page cache for the next row.
+  for (const { port } of all) {
+    using client = await RawClient.connect(port);
+    await new WireClient(client).deleteTopic(topic);
   }
   const [kafka, kaas] = runs;
   return [
@@ -86,8 +92,12 @@ const { values } = parseArgs({
 });
 const brokers = await Brokers.open(await findTools());
 try {
-  const all = [await brokers.kafka("kafka-fsync", "fsync"), await brokers.kaas("kaas")];
+  const all = [
+    await brokers.kafka("kafka-fsync", "fsync", ["log.segment.delete.delay.ms=0", "log.initial.task.delay.ms=0"]),
+    await brokers.kaas("kaas"),
+  ];
   if (values.baseline !== undefined) all.push(await brokers.kaas("baseline", [values.baseline, "broker"]));
+  await touchMemory(brokers.folder("memory"));
   const heading = ["MB/s (CPU s per GB)", ...all.map(({ name }) => name), "kaas / kafka"];
   const rows = [heading, heading.map(() => "---")];
   for (const [codec, compression] of Object.entries(Compression)) {

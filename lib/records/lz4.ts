@@ -14,6 +14,7 @@
  */
 import { malformed, RecordsFault, tooLarge } from "./fault.ts";
 import { bytesFrom, type Scratch } from "./scratch.ts";
+import { COPY_SLACK, shortCopy, viewOf } from "./short_copy.ts";
 import { xxhash32 } from "./xxhash32.ts";
 
 const FRAME_MAGIC = 0x184d2204;
@@ -202,6 +203,7 @@ function unpackBlock(
   const blockLimit = blockStart + header.blockMaxBytes;
   const floor = (header.flags & INDEPENDENT_BLOCKS) === 0 ? frameStart : blockStart;
   let to = output.bytes;
+  const input = viewOf(bytes);
   let view = viewOf(to);
   let position = blockStart;
   let at = start;
@@ -220,12 +222,11 @@ function unpackBlock(
       if (!output.ensure(literals)) return tooLarge(output.maxBytes);
       view = viewOf(to = output.bytes);
     }
-    if (literals < 32) { for (const stop = at + literals; at < stop;) to[position++] = bytes[at++]; }
-    else {
-      to.set(bytes.subarray(at, at + literals), position);
-      position += literals;
-      at += literals;
-    }
+    if (literals < 128 && at + literals + COPY_SLACK <= end && position + literals + COPY_SLACK <= to.length) {
+      shortCopy(input, at, view, position, literals);
+    } else to.set(bytes.subarray(at, at + literals), position);
+    position += literals;
+    at += literals;
     if (at === end) {
       output.length = position;
       return null;
@@ -250,17 +251,12 @@ function unpackBlock(
     }
     let from = position - distance;
     const stop = position + matched;
-    if (distance >= 4 && stop + 3 <= to.length) {
-      // Copy by words. This may overshoot by up to three bytes, which later output overwrites.
-      for (; position < stop; position += 4, from += 4) view.setUint32(position, view.getUint32(from));
+    if (distance >= 4 && stop + COPY_SLACK <= to.length) {
+      shortCopy(view, from, view, position, matched);
       position = stop;
     } else while (position < stop) to[position++] = to[from++];
   }
   return malformed("lz4", "block ends without literals");
-}
-
-function viewOf(bytes: Uint8Array): DataView {
-  return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
 /** Compresses `bytes` into one frame of independent blocks. `isMagic0` writes the old clients' header checksum. */

@@ -14,6 +14,7 @@ import { compress as compressBlock } from "snappyjs";
 import { readInt32, writeInt32 } from "./batch.ts";
 import { malformed, RecordsFault, tooLarge } from "./fault.ts";
 import { bytesFrom, type Scratch } from "./scratch.ts";
+import { COPY_SLACK, shortCopy, viewOf } from "./short_copy.ts";
 
 const MAGIC_HEADER = Uint8Array.of(0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0x00);
 const FRAMING_HEADER_BYTES = 16;
@@ -100,6 +101,8 @@ function claimedBytes(block: Uint8Array): number {
 /** Decompresses one raw block into exactly `output[start, end)`. Returns false if it is malformed. */
 function decompressBlock(block: Uint8Array, output: Uint8Array, start: number, end: number): boolean {
   const inputEnd = block.length;
+  const input = viewOf(block);
+  const view = viewOf(output);
   let at = 0;
   while (block[at] >= 0x80) at++;
   at++;
@@ -115,22 +118,26 @@ function decompressBlock(block: Uint8Array, output: Uint8Array, start: number, e
         at += width;
       }
       if (length > inputEnd - at || length > end - to) return false;
-      if (length < 16) { for (let n = 0; n < length; n++) output[to + n] = block[at + n]; }
-      else output.set(block.subarray(at, at + length), to);
+      if (length < 128 && at + length + COPY_SLACK <= inputEnd && to + length + COPY_SLACK <= end) {
+        shortCopy(input, at, view, to, length);
+      } else output.set(block.subarray(at, at + length), to);
       at += length;
       to += length;
       continue;
     }
     const width = (tag & 3) === 3 ? 4 : tag & 3;
     if (width > inputEnd - at) return false;
-    let distance = littleEndian(block, at, width);
+    let distance = width === 1 ? block[at] : width === 2 ? input.getUint16(at, true) : input.getInt32(at, true);
     at += width;
     if (width === 1) {
       distance |= (tag >>> 5) << 8;
       length = ((tag >>> 2) & 7) + 4;
     }
-    if (distance === 0 || distance > to - start || length > end - to) return false;
-    for (let from = to - distance, stop = to + length; to < stop;) output[to++] = output[from++];
+    if (distance <= 0 || distance > to - start || length > end - to) return false;
+    if (distance >= 4 && to + length + COPY_SLACK <= end) {
+      shortCopy(view, to - distance, view, to, length);
+      to += length;
+    } else for (let from = to - distance, stop = to + length; to < stop;) output[to++] = output[from++];
   }
   return to === end;
 }

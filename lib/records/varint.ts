@@ -63,6 +63,19 @@ export class VarintReader {
 
   /** Reads an int32. */
   varint(): number {
+    // Most varints have one or two bytes. This part is small enough to be inlined.
+    const { bytes, at } = this;
+    if (at + 2 > this.end) return this.#anyVarint();
+    let value = bytes[at];
+    if (value < 0x80) this.at = at + 1;
+    else if (bytes[at + 1] < 0x80) {
+      value = (value & 0x7f) | (bytes[at + 1] << 7);
+      this.at = at + 2;
+    } else return this.#anyVarint();
+    return (value >> 1) ^ -(value & 1);
+  }
+
+  #anyVarint(): number {
     let value = 0;
     for (let shift = 0; shift < 35 && this.at < this.end; shift += 7) {
       const byte = this.bytes[this.at++];
@@ -76,6 +89,7 @@ export class VarintReader {
 
   /** Reads an int64. */
   varlong(): Int64 {
+    if (this.bytes[this.at] < 0x80) return this.varint();
     const isNegative = (this.bytes[this.at] & 1) === 1;
     let zigzag = 0;
     for (let scale = 1; scale < 2 ** 49 && this.at < this.end; scale *= 0x80) {
