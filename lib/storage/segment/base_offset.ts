@@ -31,7 +31,12 @@ export function verifiedBaseOffset(
   const span = lastOffsetDelta(bytes, start) + 1;
   const isInOrder = stored > previousEnd && Number.isSafeInteger(stored);
   if (nextBase !== null) {
-    if (nextBase === previousEnd + span) return previousEnd;
+    if (nextBase === previousEnd + span) {
+      // After a gap, a flipped bit in the next batch can give the same picture.
+      const isNextFlipped = isInOrder && !differInOneBit(stored, previousEnd) &&
+        differInOneBit(nextBase, stored + span);
+      return isNextFlipped ? stored : previousEnd;
+    }
     const isNextWrong = nextBase < previousEnd + span;
     return isInOrder && (stored + span <= nextBase || isNextWrong) ? stored : null;
   }
@@ -39,7 +44,9 @@ export function verifiedBaseOffset(
   if (isInOrder && stored + span <= endOffset) return stored;
   // Without a next batch, only a single flipped bit is corrected. Anything else may be a stray batch.
   const expected = endOffset === Infinity ? previousEnd : endOffset - span;
-  return expected >= previousEnd && differInOneBit(readExactInt64(bytes, start), expected) ? expected : null;
+  if (expected >= previousEnd && differInOneBit(readExactInt64(bytes, start), expected)) return expected;
+  // A merge that an older version did not finish leaves batches past the end offset, after a gap.
+  return isInOrder && stored >= endOffset ? stored : null;
 }
 
 function differInOneBit(a: Int64, b: Int64): boolean {
