@@ -11,9 +11,9 @@
  * bound before allocating.
  */
 import { compress as compressBlock } from "snappyjs";
-import { readInt32, writeInt32 } from "./batch.ts";
-import { malformed, RecordsFault, tooLarge } from "./fault.ts";
-import { bytesFrom, type Scratch } from "./scratch.ts";
+import { readInt32, writeInt32 } from "../batch.ts";
+import { malformed, RecordsFault, tooLarge } from "../fault.ts";
+import { bytesFrom, type Scratch } from "../scratch.ts";
 import { COPY_SLACK, shortCopy, viewOf } from "./short_copy.ts";
 
 const MAGIC_HEADER = Uint8Array.of(0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0x00);

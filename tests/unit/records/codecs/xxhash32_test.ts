@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { createXXHash32 } from "hash-wasm";
-import { xxhash32 } from "../../../lib/records/xxhash32.ts";
-import { compressible, seeded } from "./golden.ts";
+import { xxhash32 } from "../../../../lib/records/codecs/xxhash32.ts";
+import { compressible, seeded } from "../golden.ts";
 
 Deno.test("xxhash32 gives the known values of the empty input and of abc", () => {
   assert.equal(xxhash32(new Uint8Array(0)), 0x02cc5d05);

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { zstdCompressSync } from "node:zlib";
-import { RecordsFault } from "../../../lib/records/fault.ts";
-import { zstdFrames } from "../../../lib/records/zstd_frames.ts";
-import { compressible, damaged, framesOf, seeded, text } from "./golden.ts";
+import { RecordsFault } from "../../../../lib/records/fault.ts";
+import { zstdFrames } from "../../../../lib/records/codecs/zstd_frames.ts";
+import { compressible, damaged, framesOf, seeded, text } from "../golden.ts";
 
 const frame = (name: string) => framesOf("zstd").find(([found]) => found === name)![1];
 

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { compress as rawCompress } from "snappyjs";
-import { RecordsFault } from "../../../lib/records/fault.ts";
-import { snappyCompress, snappyDecompress } from "../../../lib/records/snappy.ts";
-import { compressible, damaged, seeded, text } from "./golden.ts";
+import { RecordsFault } from "../../../../lib/records/fault.ts";
+import { snappyCompress, snappyDecompress } from "../../../../lib/records/codecs/snappy.ts";
+import { compressible, damaged, seeded, text } from "../golden.ts";
 
 const limit = 10_000_000;
 const isFault = (result: unknown) => result instanceof RecordsFault;

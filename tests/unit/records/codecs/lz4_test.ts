@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { RecordsFault } from "../../../lib/records/fault.ts";
-import { lz4Compress, lz4Decompress } from "../../../lib/records/lz4.ts";
-import { compressible, damaged, framesOf, seeded, text } from "./golden.ts";
+import { RecordsFault } from "../../../../lib/records/fault.ts";
+import { lz4Compress, lz4Decompress } from "../../../../lib/records/codecs/lz4.ts";
+import { compressible, damaged, framesOf, seeded, text } from "../golden.ts";
 
 const limit = 10_000_000;
 const isFault = (result: unknown) => result instanceof RecordsFault;

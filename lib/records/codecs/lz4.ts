@@ -12,8 +12,8 @@
  * present. The encoder writes independent 64 KiB blocks without checksums, like the Java producer. Magic-0 clients
  * include the magic number in the header checksum (KIP-57); for them both forms are accepted and theirs is written.
  */
-import { malformed, RecordsFault, tooLarge } from "./fault.ts";
-import { bytesFrom, type Scratch } from "./scratch.ts";
+import { malformed, RecordsFault, tooLarge } from "../fault.ts";
+import { bytesFrom, type Scratch } from "../scratch.ts";
 import { COPY_SLACK, shortCopy, viewOf } from "./short_copy.ts";
 import { xxhash32 } from "./xxhash32.ts";
 

@@ -6,7 +6,7 @@
  * The runtime's decoder stops after the first frame and reports no error for a truncated frame; Kafka's clients may
  * flush several frames into one batch. All numbers are little-endian.
  */
-import { malformed, type RecordsFault } from "./fault.ts";
+import { malformed, type RecordsFault } from "../fault.ts";
 
 /** One frame and its declared decompressed size (null if not declared). */
 export interface ZstdFrame {
