@@ -104,10 +104,12 @@ function zstdDecompress(bytes: Uint8Array, maxBytes: number): Uint8Array | Recor
   let total = 0;
   for (const frame of frames) {
     const maxOutputLength = Math.max(1, maxBytes - total);
+    // One chunk for all of the content saves a copy. The declared size is not trusted beyond a typical batch.
+    const chunkSize = frame.contentBytes === null ? CHUNK_BYTES : Math.min(frame.contentBytes + 64, 32 * CHUNK_BYTES);
     const part = catching("zstd", maxBytes, () =>
       zstdDecompressSync(frame.bytes, {
         maxOutputLength,
-        chunkSize: CHUNK_BYTES,
+        chunkSize,
         params: { [constants.ZSTD_d_windowLogMax]: MAX_ZSTD_WINDOW_LOG },
       }));
     if (part instanceof RecordsFault) return part;

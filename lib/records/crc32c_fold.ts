@@ -19,6 +19,7 @@
  * - Long inputs are split into chunks. Each chunk but the last is folded completely, and its tail then replaces the
  *   zeros before the area.
  */
+import { type Code, instantiate, instructions, type WasmFunction } from "./wasm.ts";
 
 /** XOR distances for G(y). The largest is also the number of bytes left after folding. */
 const STEPS = [65, 155, 170, 195, 209];
@@ -31,7 +32,7 @@ const CHUNK_BYTES = 64 * 1024;
 const LAST_CHUNK_BYTES = 4096;
 /** A stage is skipped unless it shrinks the input by more than this. */
 const DETOUR_BYTES = 1024;
-const MEMORY_PAGES = 2;
+const MEMORY_BYTES = 2 * CHUNK_BYTES;
 
 /** Smallest input that can be folded. */
 export const MIN_FOLDED_BYTES = 512;
@@ -58,9 +59,9 @@ const roundUp = (bytes: number) => (bytes + VECTOR_BYTES - 1) & ~(VECTOR_BYTES -
  * whose register starts at zero instead of all ones. Returns null if the runtime lacks wasm SIMD.
  */
 export function makeFoldedCrc32c(finish: Crc32c): Crc32c | null {
-  let exports: WebAssembly.Exports;
+  let wasm: ReturnType<typeof instantiate>;
   try {
-    exports = new WebAssembly.Instance(new WebAssembly.Module(assembleModule())).exports;
+    wasm = instantiate(MEMORY_BYTES, SCALES.map(foldFunction));
   } catch {
     return null;
   }
@@ -70,10 +71,9 @@ export function makeFoldedCrc32c(finish: Crc32c): Crc32c | null {
     const at = next + roundUp(leaves);
     const capacity = index === 0 ? CHUNK_BYTES : roundUp(STEPS.at(-1)! * SCALES[index - 1]) + DETOUR_BYTES;
     next = at + capacity + VECTOR_BYTES;
-    return { leaves, at, run: exports[`fold${index}`] as Stage["run"] };
+    return { leaves, at, run: wasm.exports[`fold${scale}`] };
   });
-  const memory = new Uint8Array((exports.memory as WebAssembly.Memory).buffer);
-  const folder = new Folder(memory, stages, next, finish);
+  const folder = new Folder(wasm.memory, stages, next, finish);
   return (bytes, start, end) => folder.crc32c(bytes, start, end);
 }
 
@@ -130,28 +130,11 @@ function chunkOf(left: number): number {
   return left - CHUNK_BYTES >= LAST_CHUNK_BYTES ? CHUNK_BYTES : CHUNK_BYTES - LAST_CHUNK_BYTES;
 }
 
-// The hand-assembled wasm module. It exports its memory and one function `fold<n>` per entry of SCALES.
-
-const I32 = 0x7f;
-const END = 0x0b;
-const NO_RESULT = 0x40;
 /** Parameters of a fold, by local index. */
 const FROM = 0;
 const FOLD_END = 1;
 const INPUT_END = 2;
 const TARGET = 3;
-
-function assembleModule(): Uint8Array<ArrayBuffer> {
-  const functionType = [0x60, ...list([[I32], [I32], [I32], [I32]]), 0];
-  return Uint8Array.from([
-    ...[0x00, 0x61, 0x73, 0x6d, 1, 0, 0, 0],
-    ...section(1, list([functionType])),
-    ...section(3, list(SCALES.map(() => [0]))),
-    ...section(5, list([[0, MEMORY_PAGES]])),
-    ...section(7, list([[...name("memory"), 2, 0], ...SCALES.map((_, index) => [...name(`fold${index}`), 0, index])])),
-    ...section(10, list(SCALES.map((scale) => foldFunction(STEPS.map((step) => step * scale))))),
-  ]);
-}
 
 /**
  *     for (; from < foldEnd; from += 16) input[from] = gather
@@ -159,39 +142,21 @@ function assembleModule(): Uint8Array<ArrayBuffer> {
  *
  * where gather = input[from] ^ input[from − step] ^ …; zeroing keeps the remaining bytes from being folded.
  */
-function foldFunction(steps: number[]): number[] {
-  const leaves = steps.at(-1)!;
-  const gather = [...load(leaves), ...steps.flatMap((step) => [...load(leaves - step), ...XOR])];
+function foldFunction(scale: number): WasmFunction {
+  const { below, constant, doWhile, get, increase, loadVector, storeVector, when, xorVectors, zeroVector } =
+    instructions;
+  const leaves = STEPS.at(-1)! * scale;
+  const gather = [0, ...STEPS].map((step) => loadVector(get(FROM), leaves - step * scale)).reduce((a, b) =>
+    xorVectors(a, b)
+  );
+  const advance = (local: number) => increase(local, constant(VECTOR_BYTES));
+  const upTo = (limit: number, ...body: Code[]) => {
+    const hasMore = below(get(FROM), get(limit));
+    return when(hasMore, [doWhile([...body, advance(FROM)], hasMore)]);
+  };
   const body = [
-    0, // no locals
-    ...loopWhileBelow(FOLD_END, [...get(FROM), ...gather, ...store(leaves), ...advance(FROM)]),
-    ...loopWhileBelow(INPUT_END, [
-      ...[...get(TARGET), ...gather, ...store(0)],
-      ...[...get(FROM), ...ZERO, ...store(leaves)],
-      ...[...advance(FROM), ...advance(TARGET)],
-    ]),
-    END,
+    upTo(FOLD_END, storeVector(get(FROM), gather, leaves)),
+    upTo(INPUT_END, storeVector(get(TARGET), gather), storeVector(get(FROM), zeroVector, leaves), advance(TARGET)),
   ];
-  return [...unsigned(body.length), ...body];
-}
-
-/** `block { loop { if (from >= limit) break; body; continue } }` */
-function loopWhileBelow(limit: number, body: number[]): number[] {
-  const breakIfDone = [...get(FROM), ...get(limit), 0x4f, 0x0d, 1];
-  return [0x02, NO_RESULT, 0x03, NO_RESULT, ...breakIfDone, ...body, 0x0c, 0, END, END];
-}
-
-const XOR = [0xfd, 0x51];
-const ZERO = [0xfd, 0x0c, ...new Array<number>(VECTOR_BYTES).fill(0)];
-const get = (local: number) => [0x20, local];
-const load = (offset: number) => [...get(FROM), 0xfd, 0x00, 0, ...unsigned(offset)];
-const store = (offset: number) => [0xfd, 0x0b, 0, ...unsigned(offset)];
-const advance = (local: number) => [...get(local), 0x41, VECTOR_BYTES, 0x6a, 0x21, local];
-const section = (id: number, content: number[]) => [id, ...unsigned(content.length), ...content];
-const list = (items: number[][]) => [...unsigned(items.length), ...items.flat()];
-const name = (text: string) => list([...text].map((letter) => [letter.charCodeAt(0)]));
-
-/** Encodes an unsigned LEB128 number, as used by wasm. */
-function unsigned(value: number): number[] {
-  return value < 0x80 ? [value] : [(value & 0x7f) | 0x80, ...unsigned(value >>> 7)];
+  return { name: `fold${scale}`, parameters: 4, locals: 0, results: 0, body };
 }

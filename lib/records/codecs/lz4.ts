@@ -14,7 +14,7 @@
  */
 import { malformed, RecordsFault, tooLarge } from "../fault.ts";
 import { bytesFrom, type Scratch } from "../scratch.ts";
-import { COPY_SLACK, shortCopy, viewOf } from "./short_copy.ts";
+import { Lz4BlockDecoder } from "./lz4_block.ts";
 import { xxhash32 } from "./xxhash32.ts";
 
 const FRAME_MAGIC = 0x184d2204;
@@ -85,6 +85,8 @@ class Output {
 
 /** Shared by all calls: decompression is synchronous, and a long-lived object lets V8 keep its optimized code. */
 const output = new Output();
+/** Created on first use. */
+let blocks: Lz4BlockDecoder | undefined;
 
 interface FrameHeader {
   flags: number;
@@ -171,8 +173,13 @@ function readBlocks(bytes: Uint8Array, header: FrameHeader): number | RecordsFau
     if (checksumBytes > 0 && xxhash32(bytes, at, at + length) !== readUint32(bytes, at + length)) {
       return malformed("lz4", "wrong block checksum");
     }
-    const fault = field >= STORED ? store(bytes, at, length) : unpackBlock(bytes, at, length, header, frameStart);
-    if (fault !== null) return fault;
+    blocks ??= new Lz4BlockDecoder();
+    if (output.length === frameStart || (header.flags & INDEPENDENT_BLOCKS) !== 0) blocks.reset();
+    const content = blocks.decode(bytes.subarray(at, at + length), field < STORED, header.blockMaxBytes);
+    if (content === null) return malformed("lz4", "broken block");
+    if (!output.ensure(content.length)) return tooLarge(output.maxBytes);
+    output.bytes.set(content, output.length);
+    output.length += content.length;
     at += length + checksumBytes;
   }
   if (header.contentBytes !== null && header.contentBytes !== output.length - frameStart) {
@@ -182,81 +189,6 @@ function readBlocks(bytes: Uint8Array, header: FrameHeader): number | RecordsFau
   if (bytes.length - at < 4) return malformed("lz4", "truncated content checksum");
   const isRight = xxhash32(output.bytes, frameStart, output.length) === readUint32(bytes, at);
   return isRight ? at + 4 : malformed("lz4", "wrong content checksum");
-}
-
-function store(bytes: Uint8Array, at: number, length: number): RecordsFault | null {
-  if (!output.ensure(length)) return tooLarge(output.maxBytes);
-  output.bytes.set(bytes.subarray(at, at + length), output.length);
-  output.length += length;
-  return null;
-}
-
-function unpackBlock(
-  bytes: Uint8Array,
-  start: number,
-  length: number,
-  header: FrameHeader,
-  frameStart: number,
-): RecordsFault | null {
-  const end = start + length;
-  const blockStart = output.length;
-  const blockLimit = blockStart + header.blockMaxBytes;
-  const floor = (header.flags & INDEPENDENT_BLOCKS) === 0 ? frameStart : blockStart;
-  let to = output.bytes;
-  const input = viewOf(bytes);
-  let view = viewOf(to);
-  let position = blockStart;
-  let at = start;
-  while (at < end) {
-    const token = bytes[at++];
-    let literals = token >>> 4;
-    if (literals === 15) {
-      for (let more = 255; more === 255; literals += more) {
-        if (at >= end) return malformed("lz4", "truncated literal length");
-        more = bytes[at++];
-      }
-    }
-    if (literals > end - at || position + literals > blockLimit) return malformed("lz4", "too many literals");
-    if (position + literals > to.length) {
-      output.length = position;
-      if (!output.ensure(literals)) return tooLarge(output.maxBytes);
-      view = viewOf(to = output.bytes);
-    }
-    if (literals < 128 && at + literals + COPY_SLACK <= end && position + literals + COPY_SLACK <= to.length) {
-      shortCopy(input, at, view, position, literals);
-    } else to.set(bytes.subarray(at, at + literals), position);
-    position += literals;
-    at += literals;
-    if (at === end) {
-      output.length = position;
-      return null;
-    }
-
-    if (end - at < 2) return malformed("lz4", "truncated match");
-    const distance = bytes[at] | (bytes[at + 1] << 8);
-    at += 2;
-    let matched = (token & 15) + MIN_MATCH;
-    if (matched === 15 + MIN_MATCH) {
-      for (let more = 255; more === 255; matched += more) {
-        if (at >= end) return malformed("lz4", "truncated match length");
-        more = bytes[at++];
-      }
-    }
-    if (distance === 0 || distance > position - floor) return malformed("lz4", "match before the start");
-    if (position + matched > blockLimit) return malformed("lz4", "block decompresses to more than its size");
-    if (position + matched > to.length) {
-      output.length = position;
-      if (!output.ensure(matched)) return tooLarge(output.maxBytes);
-      view = viewOf(to = output.bytes);
-    }
-    let from = position - distance;
-    const stop = position + matched;
-    if (distance >= 4 && stop + COPY_SLACK <= to.length) {
-      shortCopy(view, from, view, position, matched);
-      position = stop;
-    } else while (position < stop) to[position++] = to[from++];
-  }
-  return malformed("lz4", "block ends without literals");
 }
 
 /** Compresses `bytes` into one frame of independent blocks. `isMagic0` writes the old clients' header checksum. */

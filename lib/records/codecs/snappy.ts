@@ -14,7 +14,6 @@ import { compress as compressBlock } from "snappyjs";
 import { readInt32, writeInt32 } from "../batch.ts";
 import { malformed, RecordsFault, tooLarge } from "../fault.ts";
 import { bytesFrom, type Scratch } from "../scratch.ts";
-import { COPY_SLACK, shortCopy, viewOf } from "./short_copy.ts";
 
 const MAGIC_HEADER = Uint8Array.of(0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0x00);
 const FRAMING_HEADER_BYTES = 16;
@@ -146,4 +145,25 @@ function littleEndian(bytes: Uint8Array, at: number, width: number): number {
   let value = 0;
   for (let index = width - 1; index >= 0; index--) value = value * 0x100 + bytes[at + index];
   return value;
+}
+
+/** {@link shortCopy} may read and write this many bytes past the end of its ranges. */
+const COPY_SLACK = 16;
+
+/** Copies at least `length` bytes, by words. If the ranges overlap, `from` must be at least four bytes before `to`. */
+function shortCopy(source: DataView, from: number, target: DataView, to: number, length: number): void {
+  const end = to + length;
+  do {
+    target.setInt32(to, source.getInt32(from, true), true);
+    target.setInt32(to + 4, source.getInt32(from + 4, true), true);
+    target.setInt32(to + 8, source.getInt32(from + 8, true), true);
+    target.setInt32(to + 12, source.getInt32(from + 12, true), true);
+    from += 16;
+    to += 16;
+  } while (to < end);
+}
+
+/** Returns a view of the same bytes. */
+function viewOf(bytes: Uint8Array): DataView {
+  return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }

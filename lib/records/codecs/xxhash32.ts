@@ -16,12 +16,9 @@ function round(lane: number, word: number): number {
   return Math.imul(rotate((lane + Math.imul(word, PRIME_2)) | 0, 13), PRIME_1);
 }
 
-function word(bytes: Uint8Array, at: number): number {
-  return bytes[at] | (bytes[at + 1] << 8) | (bytes[at + 2] << 16) | (bytes[at + 3] << 24);
-}
-
 /** Returns the xxHash32 of `bytes[start, end)` as a uint32. */
 export function xxhash32(bytes: Uint8Array, start = 0, end = bytes.length): number {
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   let at = start;
   let hash = PRIME_5;
   if (end - start >= 16) {
@@ -30,16 +27,16 @@ export function xxhash32(bytes: Uint8Array, start = 0, end = bytes.length): numb
     let lane3 = 0;
     let lane4 = -PRIME_1 | 0;
     for (const last = end - 16; at <= last; at += 16) {
-      lane1 = round(lane1, word(bytes, at));
-      lane2 = round(lane2, word(bytes, at + 4));
-      lane3 = round(lane3, word(bytes, at + 8));
-      lane4 = round(lane4, word(bytes, at + 12));
+      lane1 = round(lane1, view.getInt32(at, true));
+      lane2 = round(lane2, view.getInt32(at + 4, true));
+      lane3 = round(lane3, view.getInt32(at + 8, true));
+      lane4 = round(lane4, view.getInt32(at + 12, true));
     }
     hash = (rotate(lane1, 1) + rotate(lane2, 7) + rotate(lane3, 12) + rotate(lane4, 18)) | 0;
   }
   hash = (hash + (end - start)) | 0;
   for (; at + 4 <= end; at += 4) {
-    hash = Math.imul(rotate((hash + Math.imul(word(bytes, at), PRIME_3)) | 0, 17), PRIME_4);
+    hash = Math.imul(rotate((hash + Math.imul(view.getInt32(at, true), PRIME_3)) | 0, 17), PRIME_4);
   }
   for (; at < end; at++) hash = Math.imul(rotate((hash + Math.imul(bytes[at], PRIME_5)) | 0, 11), PRIME_1);
   hash = Math.imul(hash ^ (hash >>> 15), PRIME_2);

@@ -83,7 +83,7 @@ Deno.test("lz4Decompress refuses a match that reaches out of an independent bloc
     match[0] = match.length - 4;
     return Uint8Array.of(...header, ...stored, ...match, 0, 0, 0, 0);
   };
-  assert.match((lz4Decompress(twoBlocks(0x60), limit) as RecordsFault).message, /match before the start/);
+  assert.match((lz4Decompress(twoBlocks(0x60), limit) as RecordsFault).message, /broken block/);
   // The same blocks linked: only the header checksum differs, which depends on the flags.
   const linked = twoBlocks(0x40);
   for (let checksum = 0; checksum < 256; checksum++) {
