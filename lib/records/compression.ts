@@ -7,7 +7,8 @@
  * gzip and zstd come from the runtime. zstd is decoded frame by frame, because the runtime decodes only the first frame
  * and does not detect truncation. `snappy.ts` and `lz4.ts` explain why those codecs are implemented here.
  */
-import { constants, gunzipSync, gzipSync, zstdCompressSync, zstdDecompressSync } from "node:zlib";
+import { Buffer } from "node:buffer";
+import { constants, createGunzip, createZstdDecompress, gzipSync, zstdCompressSync } from "node:zlib";
 import { ErrorCode, unreachable } from "../errors.ts";
 import { Compression } from "./batch.ts";
 import { concatenate } from "./concatenate.ts";
@@ -77,13 +78,17 @@ export function decompress(
     case Compression.none:
       return bytes;
     case Compression.gzip:
-      return catching("gzip", maxBytes, () => gunzipSync(bytes, { maxOutputLength: maxBytes, chunkSize: CHUNK_BYTES }));
+      return catching(
+        "gzip",
+        maxBytes,
+        () => decodeAll(createGunzip, bytes, { maxOutputLength: maxBytes }, options.scratch),
+      );
     case Compression.snappy:
       return snappyDecompress(bytes, maxBytes, options.scratch);
     case Compression.lz4:
       return lz4Decompress(bytes, maxBytes, options.lz4BrokenHeaderChecksum ?? false, options.scratch);
     case Compression.zstd:
-      return zstdDecompress(bytes, maxBytes);
+      return zstdDecompress(bytes, maxBytes, options.scratch);
     default:
       return unreachable(kind);
   }
@@ -95,8 +100,37 @@ function zstdOptions(level: number | undefined): { params?: Record<number, numbe
 
 /** Bytes by which the runtime's decoders grow their output. */
 const CHUNK_BYTES = 64 * 1024;
+/** Scratch memory that a decoder starts with: enough for a typical batch. */
+const SCRATCH_CHUNK_BYTES = 1152 * 1024;
 
-function zstdDecompress(bytes: Uint8Array, maxBytes: number): Uint8Array | RecordsFault {
+/** The undocumented members of a zlib stream that `gunzipSync` and its siblings are built on. */
+interface ZlibEngine {
+  _outBuffer: Uint8Array;
+  _chunkSize: number;
+  readonly _finishFlushFlag: number;
+  _processChunk(input: Uint8Array, flushFlag: number): Uint8Array;
+}
+
+/**
+ * Like `gunzipSync`, but decodes into scratch memory, which the documented functions cannot. Allocating the output of
+ * every produced batch makes V8 collect the whole heap many times a second.
+ */
+function decodeAll(
+  create: (options: object) => unknown,
+  bytes: Uint8Array,
+  limits: object,
+  scratch?: Scratch,
+): Uint8Array {
+  const engine = create({ ...limits, chunkSize: scratch ? constants.Z_MIN_CHUNK : CHUNK_BYTES }) as ZlibEngine;
+  if (scratch !== undefined) {
+    const { buffer, byteOffset, length } = scratch.take(SCRATCH_CHUNK_BYTES);
+    engine._outBuffer = Buffer.from(buffer, byteOffset, length);
+    engine._chunkSize = length;
+  }
+  return engine._processChunk(bytes, engine._finishFlushFlag);
+}
+
+function zstdDecompress(bytes: Uint8Array, maxBytes: number, scratch?: Scratch): Uint8Array | RecordsFault {
   const frames = zstdFrames(bytes);
   if (frames instanceof RecordsFault) return frames;
   if (frames.length > MAX_ZSTD_FRAMES) return malformed("zstd", `more than ${MAX_ZSTD_FRAMES} frames`);
@@ -104,14 +138,12 @@ function zstdDecompress(bytes: Uint8Array, maxBytes: number): Uint8Array | Recor
   let total = 0;
   for (const frame of frames) {
     const maxOutputLength = Math.max(1, maxBytes - total);
-    // One chunk for all of the content saves a copy. The declared size is not trusted beyond a typical batch.
-    const chunkSize = frame.contentBytes === null ? CHUNK_BYTES : Math.min(frame.contentBytes + 64, 32 * CHUNK_BYTES);
-    const part = catching("zstd", maxBytes, () =>
-      zstdDecompressSync(frame.bytes, {
-        maxOutputLength,
-        chunkSize,
-        params: { [constants.ZSTD_d_windowLogMax]: MAX_ZSTD_WINDOW_LOG },
-      }));
+    const limits = { maxOutputLength, params: { [constants.ZSTD_d_windowLogMax]: MAX_ZSTD_WINDOW_LOG } };
+    const part = catching(
+      "zstd",
+      maxBytes,
+      () => decodeAll(createZstdDecompress, frame.bytes, limits, frames.length === 1 ? scratch : undefined),
+    );
     if (part instanceof RecordsFault) return part;
     if (frame.contentBytes !== null && frame.contentBytes !== part.length) return malformed("zstd", "short content");
     total += part.length;

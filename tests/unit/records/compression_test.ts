@@ -5,6 +5,7 @@ import { Compression, compressionOf } from "../../../lib/records/batch.ts";
 import { compress, compressionName, decompress, isKnownCompression } from "../../../lib/records/compression.ts";
 import { RecordsFault } from "../../../lib/records/fault.ts";
 import { recordsOf } from "../../../lib/records/record.ts";
+import { Scratch } from "../../../lib/records/scratch.ts";
 import { compressible, damaged, framesOf, javaBatch, largeValue, noise, seeded, text } from "./golden.ts";
 
 const kinds = Object.entries(Compression) as [keyof typeof Compression, Compression][];
@@ -125,4 +126,19 @@ Deno.test("zstd: a batch of very many frames is refused, one of some is taken", 
   };
   assert.equal((decompress(Compression.zstd, frames(1024), 1_000_000) as Uint8Array).length, 1024);
   assert.match(faultOf(decompress(Compression.zstd, frames(1025), 1_000_000)).message, /more than 1024 frames/);
+});
+
+Deno.test("Every codec decodes into scratch memory, continues beyond it, and keeps to the limit", () => {
+  const scratch = new Scratch();
+  for (const codec of [Compression.gzip, Compression.snappy, Compression.lz4, Compression.zstd]) {
+    for (const size of [2_000_000, 1152 * 1024, 1000]) {
+      const content = compressible(seeded(size), size);
+      const packed = compress(codec, content);
+      scratch.clear();
+      const unpacked = decompress(codec, packed, size, { scratch }) as Uint8Array;
+      assert.deepEqual(unpacked, content);
+      if (size === 1000) assert.ok(unpacked.buffer === scratch.take(0).buffer);
+      assert.ok((decompress(codec, packed, size - 1, { scratch }) as RecordsFault).isTooLarge);
+    }
+  }
 });
