@@ -1,0 +1,96 @@
+// Names what a script needs to show a difference. This is the part of a headline after the bar.
+
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"strings"
+)
+
+// cause names the fields that a small script needs to show its difference.
+func cause(script []Step) string {
+	var out []string
+	for _, s := range script {
+		parts := map[string]bool{}
+		causes(reflect.ValueOf(s.Req).Elem(), parts)
+		if s.After != "" {
+			out = append(out, s.After)
+		}
+		if s.Astray > 0 {
+			parts["astray"] = true
+		}
+		out = append(out, s.api()+"("+strings.Join(sorted(parts), " ")+")")
+	}
+	return strings.Join(out, " ")
+}
+
+// special names those of a step that are not in most of its kind.
+func special(s Step) []string {
+	parts := map[string]bool{}
+	causes(reflect.ValueOf(s.Req).Elem(), parts)
+	for k := range parts {
+		if !strings.ContainsAny(k, "=.") || common[k] {
+			delete(parts, k)
+		}
+	}
+	return sorted(parts)
+}
+
+var common = map[string]bool{"record.K": true, "record.V": true, "record.T": true, "record.H": true, "batch.Codec": true, "batch.Producer": true,
+	"batch.Seq": true, "batch.Epoch": true, "batch.Attrs": true}
+
+// telling are fields whose values say more than that they were set.
+var telling = map[string]bool{"Name": true, "ResourceType": true, "Type": true, "EntityType": true, "Key": true, "Op": true}
+
+func causes(v reflect.Value, out map[string]bool) {
+	usual := fresh(v.Type())
+	for f := range v.NumField() {
+		x, t := v.Field(f), v.Type().Field(f)
+		if t.Type == tags || t.Name == "Version" || reflect.DeepEqual(x.Interface(), usual.Field(f).Interface()) {
+			continue
+		}
+		switch {
+		case t.Name == "Records" && x.Kind() == reflect.Slice:
+			var all []map[string]any
+			json.Unmarshal(x.Bytes(), &all)
+			for _, b := range all {
+				recs, _ := b["Recs"].([]any)
+				if len(recs) == 0 {
+					out["norecords"] = true
+				}
+				for _, r := range recs {
+					for k := range r.(map[string]any) {
+						out["record."+k] = true
+					}
+				}
+				for k, v := range b {
+					if n, ok := v.(float64); ok && k == "Codec" && n > 4 {
+						k = "NoCodec"
+					}
+					if k != "Recs" {
+						out["batch."+k] = true
+					}
+				}
+			}
+			if len(all) != 1 {
+				out[fmt.Sprintf("batches=%d", len(all))] = true
+			}
+		case x.Kind() == reflect.Slice && x.Type().Elem().Kind() == reflect.Struct:
+			for e := range x.Len() {
+				causes(x.Index(e), out)
+			}
+		default:
+			text := show(x)
+			if name, ok := x.Interface().(fmt.Stringer); ok {
+				text = name.String()
+			}
+			if strings.HasPrefix(text, "-") || telling[t.Name] && !strings.ContainsAny(text, "$@") {
+				out[t.Name+"="+text] = true
+			} else {
+				out[t.Name] = true
+			}
+		}
+	}
+}

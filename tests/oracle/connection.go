@@ -1,0 +1,74 @@
+// One connection to a broker.
+
+package main
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+type conn struct {
+	net.Conn
+	corr int32
+	dead atomic.Bool
+}
+
+var client = kmsg.NewRequestFormatter(kmsg.FormatterClientID("oracle"))
+
+func dial(addr string) (*conn, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	c, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	if err != nil {
+		return nil, fmt.Errorf("no connection to %s: %w", addr, err)
+	}
+	return &conn{Conn: c}, nil
+}
+
+var errLayout = errors.New("the answer does not have the layout of its version")
+
+func (c *conn) do(req kmsg.Request, version int16) (kmsg.Response, error) {
+	req.SetVersion(version)
+	c.corr++
+	if _, err := c.Write(client.AppendRequest(nil, req, c.corr)); err != nil {
+		return nil, err
+	}
+	if p, ok := req.(*kmsg.ProduceRequest); ok && p.Acks == 0 {
+		// There is no answer. The next request shows whether the broker has closed the connection.
+		_, err := c.do(kmsg.NewPtrApiVersionsRequest(), 0)
+		return p.ResponseKind(), err
+	}
+	c.SetReadDeadline(time.Now().Add(20 * time.Second))
+	var size [4]byte
+	if _, err := io.ReadFull(c, size[:]); err != nil {
+		return nil, err
+	}
+	body := make([]byte, binary.BigEndian.Uint32(size[:]))
+	if _, err := io.ReadFull(c, body); err != nil {
+		return nil, err
+	}
+	if len(body) < 4 || binary.BigEndian.Uint32(body) != uint32(c.corr) {
+		return nil, errLayout
+	}
+	body = body[4:]
+	if req.IsFlexible() && req.Key() != 18 {
+		if len(body) == 0 {
+			return nil, errLayout
+		}
+		body = body[1:]
+	}
+	r := req.ResponseKind()
+	r.SetVersion(version)
+	if err := r.ReadFrom(body); err != nil {
+		return nil, errLayout
+	}
+	return r, nil
+}

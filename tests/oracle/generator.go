@@ -1,0 +1,54 @@
+// What the generators of all areas share.
+
+package main
+
+import (
+	"math/rand"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// A gen makes scripts from a seed. What it makes must not depend on answers.
+type gen struct {
+	*rand.Rand
+	servers [2]*server
+	steps   int
+	labels  int
+}
+
+func (g *gen) label() int { g.labels++; return g.labels }
+
+// one is true once in n times.
+func (g *gen) one(n int) bool { return g.Intn(n) == 0 }
+
+func pick[T any](g *gen, of ...T) T { return of[g.Intn(len(of))] }
+
+// version draws one that both servers and this tool speak, the newest more often.
+func (g *gen) version(r kmsg.Request, least int16) int16 {
+	a, b := g.servers[0].versions[r.Key()], g.servers[1].versions[r.Key()]
+	lo, hi := max(a[0], b[0], least), min(a[1], b[1], r.MaxVersion())
+	if hi <= lo || g.one(4) {
+		return max(lo, hi)
+	}
+	return lo + int16(g.Intn(int(hi-lo)+1))
+}
+
+func (g *gen) step(r kmsg.Request, least int16) Step {
+	return Step{Version: g.version(r, least), Req: r}
+}
+
+func ptr[T any](v T) *T { return &v }
+
+// create makes a topic.
+func create(name string, partitions int32, configs ...string) Step {
+	r := kmsg.NewPtrCreateTopicsRequest()
+	t := kmsg.NewCreateTopicsRequestTopic()
+	t.Topic, t.NumPartitions, t.ReplicationFactor = name, partitions, 1
+	for i := 0; i < len(configs); i += 2 {
+		c := kmsg.NewCreateTopicsRequestTopicConfig()
+		c.Name, c.Value = configs[i], &configs[i+1]
+		t.Configs = append(t.Configs, c)
+	}
+	r.Topics, r.TimeoutMillis = append(r.Topics, t), 10000
+	return Step{Version: 4, Req: r} // later versions list every setting in the answer
+}

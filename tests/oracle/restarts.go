@@ -1,0 +1,108 @@
+// Restarts between steps. Starting Kafka takes as long as hundreds of scripts, so many scripts share one restart:
+// it happens when every worker waits for it or has finished.
+
+package main
+
+import (
+	"net/http"
+	"strings"
+	"sync"
+)
+
+// restarts is the barrier at which the workers meet.
+var restarts barrier
+
+type barrier struct {
+	sync.Mutex
+	restart func(signal string)
+	running int // workers that neither wait nor have finished
+	waiting []chan struct{}
+	signal  string // the same in all scripts of a setup
+}
+
+// inParallel calls work on n workers, and returns when all have finished.
+func inParallel(n int, work func()) {
+	restarts.running = n
+	var all sync.WaitGroup
+	for range n {
+		all.Go(func() {
+			work()
+			restarts.Lock()
+			defer restarts.Unlock()
+			restarts.leave()
+		})
+	}
+	all.Wait()
+}
+
+// await returns after the next restart.
+func (b *barrier) await(signal string) {
+	done := make(chan struct{})
+	b.Lock()
+	b.signal, b.waiting = signal, append(b.waiting, done)
+	b.leave()
+	b.Unlock()
+	<-done
+}
+
+// leave restarts the brokers if the caller was the last running worker. The caller holds the lock.
+func (b *barrier) leave() {
+	if b.running--; b.running > 0 || len(b.waiting) == 0 {
+		return
+	}
+	b.restart(b.signal)
+	for _, done := range b.waiting {
+		close(done)
+	}
+	b.running, b.waiting = len(b.waiting), nil
+}
+
+// restartBy returns a function that has the owner of the brokers restart them, by a POST of the signal to url.
+func restartBy(url string, servers []*server) func(string) {
+	return func(signal string) {
+		for _, s := range servers {
+			s.swept.Wait()
+		}
+		r := must(http.Post(url, "text/plain", strings.NewReader(signal)))
+		r.Body.Close()
+		if r.StatusCode != http.StatusOK {
+			fail("the brokers did not restart: %s", r.Status)
+		}
+		for _, s := range servers {
+			x := newSession(s, "", 0)
+			x.wake()
+			x.close()
+		}
+	}
+}
+
+func (p *pair) restart(signal string) {
+	restarts.await(signal)
+	p.waiting = nil
+	for _, s := range p.live() {
+		s.disconnect()
+		for _, topic := range p.topics {
+			if len(s.partitions(0, s.in(topic))) > 0 {
+				s.noteEpoch(s.in(topic))
+			}
+		}
+	}
+}
+
+// interrupted returns an adaptation that puts a restart into the middle third of a script.
+func interrupted(signal string) func(*gen, []Step) []Step {
+	return func(g *gen, script []Step) []Step {
+		third := len(script) / 3
+		script[third+g.Intn(third+1)].After = signal
+		return script
+	}
+}
+
+func withoutRestart(script []Step) (out []Step, changed bool) {
+	for _, s := range script {
+		changed = changed || s.After != ""
+		s.After = ""
+		out = append(out, s)
+	}
+	return out, changed
+}

@@ -1,0 +1,93 @@
+/** Starts the brokers of a setup, runs the oracle against them, and restarts them when it asks. */
+import { clientCommand, installedFolder } from "../support/clients/toolchain.ts";
+import { type BrokerOptions, type BrokerProcess, freePort, startBroker } from "../support/processes/broker_process.ts";
+
+/** For each setup: its brokers, its share of the time of a run, and how many of its scripts are recorded. */
+export const setups = {
+  single: { brokers: 1, share: 0.55, recorded: 200 },
+  cluster: { brokers: 3, share: 0.15, recorded: 24 },
+  restart: { brokers: 1, share: 0.1, recorded: 16 },
+  kill: { brokers: 1, share: 0.1, recorded: 24 },
+  legacy: { brokers: 1, share: 0.1, recorded: 24 },
+};
+
+export type Setup = keyof typeof setups;
+export const setupNames = Object.keys(setups) as Setup[];
+
+/** No retention, because many records have old timestamps, and no waiting for further members of a group. */
+const commonSettings = {
+  "log.retention.ms": "-1",
+  "group.initial.rebalance.delay.ms": "0",
+  "group.consumer.assignment.interval.ms": "0",
+};
+
+const kafkaSettings = {
+  ...commonSettings,
+  "group.consumer.assignor.offload.enable": "false",
+  // The rest only saves time.
+  "offsets.topic.num.partitions": "3",
+  "transaction.state.log.num.partitions": "3",
+  "replica.fetch.backoff.ms": "50",
+  "replica.fetch.wait.max.ms": "50",
+};
+
+/** The launcher puts Kafka's controller this far above the broker's port. */
+const CONTROLLER_PORT_DISTANCE = 10_000;
+
+/** Returns the folder of a setup's recordings. */
+export function recordingsOf(setup: Setup): string {
+  return `${import.meta.dirname}/recorded/${setup}`;
+}
+
+/** Runs the oracle and returns its exit code. Kafka is not started if `flags` has `-replay`. `signal` ends the run. */
+export async function runOracle(setup: Setup, flags: readonly string[], signal?: AbortSignal): Promise<number> {
+  const command = clientCommand("oracle");
+  if (command === null) throw new Error("the oracle needs Go");
+  await using cleanup = new AsyncDisposableStack();
+  const start = async (options: BrokerOptions) => cleanup.adopt(await startBroker(options), (broker) => broker.stop());
+  const dataFolder = await Deno.makeTempDir({ prefix: "kaas-test-" });
+  cleanup.defer(() => Deno.remove(dataFolder, { recursive: true }));
+  const kafka: BrokerProcess[] = [];
+  const kaas: BrokerProcess[] = [];
+  for (let id = 1; id <= setups[setup].brokers; id++) {
+    if (!flags.includes("-replay")) kafka.push(await start(kafkaOptions(setup, id, kafka.at(0))));
+    kaas.push(await start({ dataFolder, settings: commonSettings, flags: ["--node-id", String(id)] }));
+  }
+  const control = cleanup.use(Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, async (request) => {
+    // Kafka is slower and starts first, so that the timers of both begin at about the same time.
+    await restart([...kafka, ...kaas], await request.text());
+    return new Response();
+  }));
+  const servers = [kafka, kaas].map((side) => side.map(({ bootstrap }) => bootstrap).join(",")).filter(Boolean);
+  const { code } = await new Deno.Command(command[0], {
+    args: [...servers, "-setup", setup, "-restart", `http://127.0.0.1:${control.addr.port}`, ...flags],
+    cwd: import.meta.dirname,
+    stdin: "null",
+    signal,
+  }).spawn().status;
+  if (code === 2) console.error(kaas.map((broker) => broker.logs().slice(-2000)).join("\n"));
+  return code;
+}
+
+async function restart(brokers: readonly BrokerProcess[], signal: string): Promise<void> {
+  await Promise.all(brokers.map((broker) => signal === "SIGKILL" ? broker.kill() : broker.terminate()));
+  for (const broker of brokers) await broker.restart();
+}
+
+/** The first broker of a cluster is its controller. */
+function kafkaOptions(setup: Setup, id: number, first: BrokerProcess | undefined): BrokerOptions {
+  const port = freePort();
+  const environment: Record<string, string> = { JAVA_TOOL_OPTIONS: "-XX:TieredStopAtLevel=1" };
+  if (setup === "legacy") {
+    const folder = installedFolder("kafka-3.9");
+    if (folder === null) throw new Error("the setup legacy needs Kafka 3.9");
+    environment.KAFKA_LIBS = `${folder}/libs`;
+  }
+  const joining = first && {
+    "process.roles": "broker",
+    "node.id": String(id),
+    "listeners": `PLAINTEXT://127.0.0.1:${port}`,
+    "controller.quorum.voters": `1@127.0.0.1:${first.port + CONTROLLER_PORT_DISTANCE}`,
+  };
+  return { apacheKafka: true, port, environment, settings: { ...kafkaSettings, ...joining } };
+}
