@@ -1,12 +1,8 @@
-/**
- * Committed offsets of one group, and their expiry (KIP-211). While a group has members, offsets of subscribed topics
- * never expire. Without members, retention runs from when the group became empty, or from the commit if the group never
- * had members. A later commit restarts it. OffsetCommit v2 to v4 can set an explicit retention time.
- */
+/** Committed offsets of one group. */
 
 import type { Int64 } from "../int64.ts";
 
-/** One committed offset. Times are wall-clock ms. */
+/** One committed offset as it is stored. Times are wall-clock ms. */
 export interface CommittedOffset {
   readonly offset: Int64;
   /** -1 if the client sent none. */
@@ -15,61 +11,64 @@ export interface CommittedOffset {
   readonly committedAtMs: number;
   /** -1 if the broker's retention applies. */
   readonly expiresAtMs: number;
+  /** Orders the commits of a shard. 0 in entries of versions that did not store it. */
+  readonly sequence: number;
 }
 
-export interface ExpiryRules {
-  readonly nowMs: number;
-  readonly retentionMs: number;
-  /** When the group lost its last member; null if it has members or never had any. */
-  readonly emptySinceMs: number | null;
-  /** Topics whose offsets do not expire; "all" if the subscriptions are unknown. */
-  readonly subscribed: ReadonlySet<string> | "all";
+/** A partition, by topic name. */
+export interface TopicPartition {
+  readonly topic: string;
+  readonly partition: number;
 }
 
-/** One group's offsets, by topic and partition. */
+/** A committed offset in memory. */
+export interface PartitionOffset extends CommittedOffset, TopicPartition {
+  /** The time of the commit in monotonic ms, from which retention is counted. */
+  readonly sinceMs: number;
+}
+
+/** Whether `a` was committed before `b`. */
+export function isOlder(a: CommittedOffset, b: CommittedOffset): boolean {
+  return (a.sequence - b.sequence || a.committedAtMs - b.committedAtMs) < 0;
+}
+
+/** Offsets by topic and partition. */
 export class CommittedOffsets {
-  readonly #topics = new Map<string, Map<number, CommittedOffset>>();
+  readonly #topics = new Map<string, Map<number, PartitionOffset>>();
 
   get isEmpty(): boolean {
     return this.#topics.size === 0;
   }
 
-  get(topic: string, partition: number): CommittedOffset | undefined {
+  get(topic: string, partition: number): PartitionOffset | undefined {
     return this.#topics.get(topic)?.get(partition);
   }
 
-  set(topic: string, partition: number, offset: CommittedOffset): void {
-    const partitions = this.#topics.get(topic);
-    if (partitions === undefined) this.#topics.set(topic, new Map([[partition, offset]]));
-    else partitions.set(partition, offset);
+  set(offset: PartitionOffset): void {
+    let partitions = this.#topics.get(offset.topic);
+    if (partitions === undefined) this.#topics.set(offset.topic, partitions = new Map());
+    partitions.set(offset.partition, offset);
   }
 
-  delete(topic: string, partition: number): void {
-    const partitions = this.#topics.get(topic);
-    partitions?.delete(partition);
-    if (partitions?.size === 0) this.#topics.delete(topic);
-  }
-
-  clear(): void {
-    this.#topics.clear();
+  /** Removes the offset, unless another has replaced it. */
+  delete(offset: PartitionOffset): void {
+    const partitions = this.#topics.get(offset.topic);
+    if (partitions?.get(offset.partition) !== offset) return;
+    partitions.delete(offset.partition);
+    if (partitions.size === 0) this.#topics.delete(offset.topic);
   }
 
   /** Returns the topics with their offsets by partition, in order of first commit. */
-  topics(): Iterable<[topic: string, partitions: ReadonlyMap<number, CommittedOffset>]> {
+  topics(): Iterable<[topic: string, partitions: ReadonlyMap<number, PartitionOffset>]> {
     return this.#topics;
   }
 
-  /** Returns the partitions whose offsets have expired. */
-  expired({ nowMs, retentionMs, emptySinceMs, subscribed }: ExpiryRules): { topic: string; partition: number }[] {
-    if (subscribed === "all") return [];
-    const over: { topic: string; partition: number }[] = [];
-    for (const [topic, partitions] of this.#topics) {
-      if (subscribed.has(topic)) continue;
-      for (const [partition, { committedAtMs, expiresAtMs }] of partitions) {
-        const endMs = expiresAtMs >= 0 ? expiresAtMs : Math.max(emptySinceMs ?? 0, committedAtMs) + retentionMs;
-        if (endMs <= nowMs) over.push({ topic, partition });
-      }
-    }
-    return over;
+  /** Returns the offsets of one topic. */
+  ofTopic(topic: string): PartitionOffset[] {
+    return [...this.#topics.get(topic)?.values() ?? []];
+  }
+
+  all(): PartitionOffset[] {
+    return [...this.#topics.keys()].flatMap((topic) => this.ofTopic(topic));
   }
 }

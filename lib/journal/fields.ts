@@ -5,10 +5,21 @@ import { type Int64, toInt64 } from "../int64.ts";
 const utf8 = new TextEncoder();
 const text = new TextDecoder("utf-8", { ignoreBOM: true });
 
+const SCRATCH_BYTES = 1024;
+
+/** The memory of the writer that finished last. Allocating it costs more than writing a small entry. */
+let spareBytes: Uint8Array | null = null;
+let spareView: DataView | null = null;
+
+/** Builds one key or value. */
 export class FieldWriter {
-  #bytes = new Uint8Array(128);
-  #view = new DataView(this.#bytes.buffer);
+  #bytes = spareBytes ?? new Uint8Array(SCRATCH_BYTES);
+  #view = spareView ?? new DataView(this.#bytes.buffer);
   #at = 0;
+
+  constructor() {
+    spareBytes = spareView = null;
+  }
 
   int8(value: number): this {
     this.#room(1);
@@ -57,10 +68,25 @@ export class FieldWriter {
   }
 
   string(value: string | null): this {
-    return this.bytes(value === null ? null : utf8.encode(value));
+    if (value === null) return this.bytes(null);
+    this.#room(4 + value.length);
+    // Most strings are short and ASCII, for which the encoder is slow.
+    for (let index = 0; index < value.length; index++) {
+      const code = value.charCodeAt(index);
+      if (code > 0x7f) return this.bytes(utf8.encode(value));
+      this.#bytes[this.#at + 4 + index] = code;
+    }
+    this.int32(value.length);
+    this.#at += value.length;
+    return this;
   }
 
+  /** Returns the bytes. The writer must not be used afterwards. */
   finish(): Uint8Array {
+    if (this.#bytes.length === SCRATCH_BYTES) {
+      spareBytes = this.#bytes;
+      spareView = this.#view;
+    }
     return this.#bytes.slice(0, this.#at);
   }
 
@@ -82,6 +108,11 @@ export class FieldReader {
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  }
+
+  /** Whether all fields were read. An entry of an earlier version ends before the fields that were added since. */
+  get isAtEnd(): boolean {
+    return this.#at === this.#bytes.length;
   }
 
   int8(): number {

@@ -52,8 +52,11 @@ const MAX_BATCH_BYTES = 512 * 1024;
 /** Approximate on-disk size of an entry, excluding key and value. */
 const ENTRY_OVERHEAD_BYTES = 12;
 
+/** A longer append is written in several rounds, so that the event loop runs in between. */
+const ROUND_ENTRIES = 4096;
+
 interface Queued {
-  readonly entries: readonly JournalEntry[];
+  readonly entries: Iterator<JournalEntry>;
   resolve(): void;
   reject(error: KafkaError): void;
 }
@@ -112,12 +115,15 @@ export class Journal {
     return this.#failure;
   }
 
-  /** Resolves when all entries are durable. The bytes must not be modified after the call. @throws {KafkaError} */
-  append(entries: readonly JournalEntry[]): Promise<void> {
+  /**
+   * Resolves when these entries, if any, and all earlier ones are durable. They are iterated when their turn comes, and
+   * must not be modified after the call. A crash may keep only the first entries of a long append.
+   * @throws {KafkaError}
+   */
+  append(entries: Iterable<JournalEntry>): Promise<void> {
     if (this.#failure !== null) return Promise.reject(this.#failure);
-    if (entries.length === 0) return Promise.resolve();
     return new Promise((resolve, reject) => {
-      this.#queue.push({ entries, resolve, reject });
+      this.#queue.push({ entries: entries[Symbol.iterator](), resolve, reject });
       this.#loop ??= this.#run();
     });
   }
@@ -133,28 +139,40 @@ export class Journal {
     // Yield, so that appends made synchronously after this one share the first write.
     await null;
     while (this.#queue.length > 0) {
-      const round = this.#queue;
-      this.#queue = [];
       try {
-        const batches = concatenate([...batchesOf(round.flatMap(({ entries }) => entries), this.#options.epoch)]);
-        await this.#log.write(this.#logBytes, batches);
-        this.#logBytes += batches.length;
-        await this.#log.sync();
-        if (this.#options.mayAcknowledge?.() === false) throw new Error("journal ownership may have been lost");
-        for (const { entries, resolve } of round) {
-          for (const entry of entries) this.#apply(entry);
-          resolve();
+        const { entries, finished } = this.#nextRound();
+        if (entries.length > 0) {
+          const batches = concatenate([...batchesOf(entries, this.#options.epoch)]);
+          await this.#log.write(this.#logBytes, batches);
+          this.#logBytes += batches.length;
+          await this.#log.sync();
         }
+        if (this.#options.mayAcknowledge?.() === false) throw new Error("journal ownership may have been lost");
+        for (const entry of entries) this.#apply(entry);
+        for (const { resolve } of this.#queue.splice(0, finished)) resolve();
         if (this.#isSnapshotDue()) await this.#compact();
       } catch (error) {
         this.#fail(
           new KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, `${this.#options.folder} cannot be written`, { cause: error }),
         );
-        for (const { reject } of round) reject(this.#failure!);
         this.#options.onFailure?.();
       }
     }
     this.#loop = null;
+  }
+
+  /** Takes the entries of the next write, and counts the queued appends that end with it. */
+  #nextRound(): { entries: JournalEntry[]; finished: number } {
+    const entries: JournalEntry[] = [];
+    let finished = 0;
+    for (; finished < this.#queue.length && entries.length < ROUND_ENTRIES; finished++) {
+      const source = this.#queue[finished].entries;
+      const limit = entries.length + ROUND_ENTRIES;
+      for (let next = source.next(); !next.done; next = source.next()) {
+        if (entries.push(next.value) === limit) return { entries, finished };
+      }
+    }
+    return { entries, finished };
   }
 
   #apply(entry: JournalEntry): void {
@@ -339,5 +357,6 @@ const latin1 = new TextDecoder("latin1");
 
 /** Converts a key to a string. Distinct keys give distinct strings. */
 function mapKey(key: Uint8Array): string {
-  return latin1.decode(key);
+  // The decoder is slow for short input, and the number of arguments is limited.
+  return key.length <= 1024 ? Reflect.apply(String.fromCharCode, null, key) : latin1.decode(key);
 }

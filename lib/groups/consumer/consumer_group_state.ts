@@ -45,6 +45,8 @@ export interface ConsumerGroupChanges {
   readonly currents: Set<ConsumerMember>;
   /** Ids of removed members. */
   readonly removed: Set<string>;
+  /** The former topics of members that left or changed their subscription. */
+  readonly unsubscribed: (readonly string[])[];
 }
 
 export interface AssignmentRules {
@@ -108,12 +110,16 @@ export class ConsumerGroupState {
     this.raiseEpoch();
   }
 
-  /** Restores a member after a restart or upgrade. Skips it and returns false if another owns one of its partitions. */
+  /** Restores a member after a restart or upgrade. Drops it and returns false if another owns one of its partitions. */
   restore(member: ConsumerMember): boolean {
     for (const partitions of [member.current.assigned, member.current.revoking]) {
       for (const [topicId, indexes] of partitions) {
         const owners = this.#owners.get(topicId);
-        if (owners !== undefined && [...indexes].some((index) => owners.has(index))) return false;
+        if (owners !== undefined && [...indexes].some((index) => owners.has(index))) {
+          this.#changes.removed.add(member.memberId);
+          this.#changes.unsubscribed.push(this.#subscribed.of(member.facts));
+          return false;
+        }
       }
     }
     this.#put(member);
@@ -123,8 +129,9 @@ export class ConsumerGroupState {
     return true;
   }
 
-  /** Finishes restoring. Overlapping targets were only partly saved, and are recomputed. */
+  /** Finishes restoring. Targets are recomputed if a member was dropped, or if they overlap after a partial save. */
   restored(): void {
+    if (this.#changes.removed.size > 0) return this.raiseEpoch();
     const wanted = new Map<string, Set<number>>();
     for (const { target } of this.members.values()) {
       if (overlap(target, wanted)) return this.raiseEpoch();
@@ -155,8 +162,8 @@ export class ConsumerGroupState {
 
   /** Resets a member that has given up all its partitions. Those still assigned to it are sent again. */
   startAgain(member: ConsumerMember): void {
-    const { assigned } = member.current;
-    this.setCurrent(member, { ...NOTHING_YET, assigned });
+    const { assigned, assignedAt } = member.current;
+    this.setCurrent(member, { ...NOTHING_YET, assigned, assignedAt });
     member.answerDueMs = Infinity;
   }
 
@@ -171,6 +178,7 @@ export class ConsumerGroupState {
     member.facts = facts;
     this.#changes.facts.add(member);
     if (sameSubscription(before, facts)) return;
+    this.#changes.unsubscribed.push(member.topics);
     member.topics = this.#subscribed.of(facts);
     this.#lists = null;
     this.#isUrgent = true;
@@ -335,6 +343,7 @@ export class ConsumerGroupState {
     const { facts: changed, targets, currents, removed } = this.#changes;
     for (const set of [changed, targets, currents]) set.delete(member);
     removed.add(memberId);
+    this.#changes.unsubscribed.push(member.topics);
   }
 
   #nameInstance(memberId: string, before: string | null, now: string | null): void {
@@ -365,5 +374,12 @@ export class ConsumerGroupState {
 }
 
 function noChanges(): ConsumerGroupChanges {
-  return { group: false, facts: new Set(), targets: new Set(), currents: new Set(), removed: new Set() };
+  return {
+    group: false,
+    facts: new Set(),
+    targets: new Set(),
+    currents: new Set(),
+    removed: new Set(),
+    unsubscribed: [],
+  };
 }

@@ -76,3 +76,17 @@ export function without(a: TopicPartitions, b: TopicPartitions): TopicPartitions
   }
   return rest.build();
 }
+
+/** An epoch for each partition, by topic id. */
+export type PartitionEpochs = ReadonlyMap<string, ReadonlyMap<number, number>>;
+
+/** Gives each partition an epoch. */
+export function withEpochs(
+  partitions: TopicPartitions,
+  epochOf: (topicId: string, partition: number) => number,
+): PartitionEpochs {
+  return new Map(Array.from(partitions, ([topicId, indexes]) => [
+    topicId,
+    new Map(Array.from(indexes, (index) => [index, epochOf(topicId, index)])),
+  ]));
+}

@@ -1,7 +1,8 @@
 /**
- * A group whose members come, go, freeze, lose answers, and speak either protocol, while topics change and the broker
- * crashes. What must hold: no partition is read by two members of the group at any time, nobody who behaves is thrown
- * out, and when all is quiet every partition is read by one.
+ * A group whose members come, go, freeze, lose answers, and speak either protocol, while topics change, the wall clock
+ * jumps and the broker crashes, most often while the group changes its protocol. What must hold: no partition is read
+ * by two members of the group at any time, nobody who behaves is thrown out or has a commit refused, and when all is
+ * quiet every partition is read by one.
  */
 
 import assert from "node:assert/strict";
@@ -20,6 +21,7 @@ export class ConsumerGroupModel {
   #clients: ModelClient[] = [];
   #made = 0;
   #topicsMade = 0;
+  #isCalm = false;
   readonly #isCooperative: boolean;
   readonly #mixes: boolean;
 
@@ -35,7 +37,7 @@ export class ConsumerGroupModel {
   }
 
   /** Something happens, everybody who runs does something, and a second or three go by. */
-  async tick(): Promise<void> {
+  async step(): Promise<void> {
     await this.#happen();
     await this.#everybodyActs();
     await this.#pass(this.random.between(500, 3000));
@@ -43,6 +45,7 @@ export class ConsumerGroupModel {
 
   /** Nothing happens any more: all partitions find their readers. */
   async end(): Promise<void> {
+    this.#isCalm = true;
     for (const client of this.#clients) {
       client.isFrozen = false;
       if (client instanceof ClassicClient) client.mustJoin = true;
@@ -80,7 +83,7 @@ export class ConsumerGroupModel {
         if (this.#clients.length < MAX_CLIENTS) this.#startClient();
         return;
       case 3:
-        if (client !== null && !client.isFrozen) await client.leave();
+        if (client !== null && !client.isFrozen) await this.#atRisk(() => client.leave());
         return;
       case 4:
         if (client !== null) this.#freeze(client, !client.isFrozen);
@@ -153,6 +156,17 @@ export class ConsumerGroupModel {
     this.#disconnect();
   }
 
+  /** Runs a client's action. The machine may stop while it writes what follows from that, or just after. */
+  async #atRisk(action: () => Promise<void>): Promise<void> {
+    const { world: { groups, disk }, random } = this;
+    const typeBefore = groups.list()[0]?.type;
+    const acting = action();
+    const crashes = !this.#isCalm && random.chance(groups.list()[0]?.type === typeBefore ? 0.005 : 0.5);
+    if (crashes) disk.crashAfter(disk.operations + random.between(1, 3));
+    await acting;
+    if (crashes) await this.#crash();
+  }
+
   #disconnect(): void {
     for (const client of this.#clients) if (client instanceof ClassicClient) client.disconnected();
   }
@@ -161,7 +175,7 @@ export class ConsumerGroupModel {
     const before = this.world.groups;
     for (const client of this.#shuffled()) {
       if (client.isFrozen || client.isOver) continue;
-      await client.act();
+      await this.#atRisk(() => client.act());
       if (this.world.groups !== before) this.#disconnect();
       this.#check();
     }
@@ -180,6 +194,7 @@ export class ConsumerGroupModel {
   async #pass(ms: number): Promise<void> {
     // Long times go by in pieces, in which everybody who runs is heard of.
     for (let left = ms; left > 0; left -= 3000) {
+      this.world.jumpWall();
       await this.world.pass(Math.min(left, 3000));
       if (left > 3000) await this.#everybodyActs();
     }
@@ -187,7 +202,7 @@ export class ConsumerGroupModel {
 
   /** Nothing is read by two members. */
   #check(): void {
-    const members = this.#memberIds();
+    const members = new Set(this.world.membersOf(GROUP).map(({ memberId }) => memberId));
     const readers = new Map<string, ModelClient>();
     for (const client of this.#clients) {
       if (client.isOver || !members.has(client.id)) continue;
@@ -198,12 +213,6 @@ export class ConsumerGroupModel {
         readers.set(place, client);
       }
     }
-  }
-
-  #memberIds(): Set<string> {
-    const consumers = this.world.groups.describeConsumer(GROUP);
-    const members = "errorCode" in consumers ? this.world.groups.describe(GROUP)?.members ?? [] : consumers.members;
-    return new Set(members.map(({ memberId }) => memberId));
   }
 
   #phase(): string | undefined {

@@ -214,6 +214,7 @@ export class GroupModel {
   async #pass(ms: number): Promise<void> {
     this.#note(null, `${ms} ms pass`);
     const fromMs = this.#nowMs;
+    this.world.jumpWall();
     await this.world.pass(ms);
     this.#settleAll(fromMs);
   }
