@@ -63,6 +63,19 @@ export function repeat(clock: Clock, intervalMs: number | (() => number), run: (
   };
 }
 
+/** How far past its limit a stored time is believed. */
+const CREDIBLE_OVERRUN_MS = 15 * 60_000;
+
+/**
+ * Returns the ms since a wall-clock time that another process stored, for a timeout of `limitMs`. Processes share no
+ * monotonic time, and the wall clock may have been set. So a time in the future counts as now, and a timeout that seems
+ * to have run out long ago has up to 15 minutes left.
+ */
+export function inheritedAgeMs(clock: Clock, storedWallMs: number, limitMs: number): number {
+  const ageMs = clock.wallMs() - storedWallMs;
+  return Math.max(0, ageMs > limitMs + CREDIBLE_OVERRUN_MS ? limitMs - CREDIBLE_OVERRUN_MS : ageMs);
+}
+
 /** The callbacks that wait for each pending promise. */
 const watchers = new WeakMap<Promise<unknown>, Set<() => void>>();
 

@@ -110,6 +110,11 @@ export class Journal {
     return this.#live.values();
   }
 
+  /** Whether another process may own the journal by now. */
+  get isDeposed(): boolean {
+    return this.#options.mayAcknowledge?.() === false;
+  }
+
   /** The error that prevents further appends, or null. */
   get failure(): KafkaError | null {
     return this.#failure;

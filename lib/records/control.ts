@@ -4,6 +4,7 @@
  * A control batch holds one record: key = version int16, type int16 (0 abort, 1 commit); value = version int16,
  * coordinator epoch int32. Readers accept later versions, which only append fields.
  */
+import { ErrorCode } from "../errors.ts";
 import {
   HEADER_BYTES,
   isControl,
@@ -27,6 +28,34 @@ export interface EndTransactionMarker {
   producerEpoch: number;
   /** Epoch of the transaction coordinator that ended the transaction. */
   coordinatorEpoch: number;
+}
+
+/** A marker as a coordinator sends it. */
+export interface SentMarker extends EndTransactionMarker {
+  /** Whether `producerEpoch` is above the epoch of the transaction that the marker ends (KIP-1228). */
+  bumpsEpoch: boolean;
+}
+
+/** Producer epochs are int16. */
+export const MAX_PRODUCER_EPOCH = 32767;
+
+/** What a partition or group shard knows about a producer. */
+export interface ProducerStanding {
+  readonly producerEpoch: number;
+  /** Of the last marker; −1 if there was none. */
+  readonly coordinatorEpoch: number;
+  /** Whether a transaction is open here. */
+  readonly isOpen: boolean;
+}
+
+/** Returns the error for a marker that comes too late, and could end a later transaction than its own; else NONE. */
+export function markerRefusal(marker: Omit<SentMarker, "result">, known: ProducerStanding | undefined): ErrorCode {
+  if (known === undefined) return ErrorCode.NONE;
+  const { producerEpoch, coordinatorEpoch, bumpsEpoch } = marker;
+  const nextHasBegun = bumpsEpoch && known.isOpen && producerEpoch === known.producerEpoch &&
+    producerEpoch < MAX_PRODUCER_EPOCH;
+  if (producerEpoch < known.producerEpoch || nextHasBegun) return ErrorCode.INVALID_PRODUCER_EPOCH;
+  return coordinatorEpoch < known.coordinatorEpoch ? ErrorCode.TRANSACTION_COORDINATOR_FENCED : ErrorCode.NONE;
 }
 
 const ABORT = 0;

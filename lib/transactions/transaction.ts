@@ -16,6 +16,7 @@
  */
 
 import { ErrorCode, unreachable } from "../errors.ts";
+import { MAX_PRODUCER_EPOCH } from "../records/control.ts";
 
 export const transactionStates = [
   "Empty",
@@ -66,8 +67,8 @@ const UNCHANGED: TransitionOutcome = { kind: "unchanged" };
 const CHANGED: TransitionOutcome = { kind: "changed" };
 const NEEDS_PRODUCER_ID: TransitionOutcome = { kind: "needs-producer-id" };
 
-/** Epochs are int16. The maximum is never given to a producer, so that its last transaction can still be ended. */
-export const LAST_EPOCH = 32766;
+/** The maximum epoch is never given to a producer, so that its last transaction can still be ended. */
+export const LAST_EPOCH = MAX_PRODUCER_EPOCH - 1;
 
 /** The state machine of one transactional id. */
 export class Transaction {
@@ -85,6 +86,10 @@ export class Transaction {
   startedAtMs = -1;
   /** Wall-clock ms of the last change. */
   updatedAtMs = 0;
+  /** Whether the last commit or abort bumped the epoch. */
+  endBumpedEpoch = false;
+  /** How often markers of this id had to be sent again. Never decreases. */
+  markerRetries = 0;
   readonly partitions = new Map<string, Set<number>>();
 
   constructor(readonly transactionalId: string) {}
@@ -92,6 +97,11 @@ export class Transaction {
   /** Whether the outcome is decided but the transaction is not yet complete. */
   get isPrepared(): boolean {
     return this.state === "PrepareCommit" || this.state === "PrepareAbort";
+  }
+
+  /** Whether no transaction is ongoing or prepared. */
+  get isIdle(): boolean {
+    return this.state !== "Ongoing" && !this.isPrepared;
   }
 
   /** The producer id and epoch that apply once any prepared transaction completes. */
@@ -116,46 +126,26 @@ export class Transaction {
    */
   init(request: InitRequest, freshId: number | null, nowMs: number): TransitionOutcome {
     if (!this.mayInit(request)) return refused(ErrorCode.PRODUCER_FENCED);
-    switch (this.state) {
-      case "Ongoing":
-      case "PrepareCommit":
-      case "PrepareAbort":
-        return refused(ErrorCode.CONCURRENT_TRANSACTIONS);
-      case "Empty":
-      case "CompleteCommit":
-      case "CompleteAbort":
-        return this.#init(request, freshId, nowMs);
-      default:
-        return unreachable(this.state);
-    }
+    if (!this.isIdle) return refused(ErrorCode.CONCURRENT_TRANSACTIONS);
+    const { expected, timeoutMs } = request;
+    // After a lost response or an abort by the coordinator, the epoch has already been bumped.
+    const outcome = expected !== null && this.#isLast(expected) ? this.#leaveMaxEpoch(freshId) : this.#bump(freshId);
+    if (outcome === NEEDS_PRODUCER_ID) return outcome;
+    if (expected === null) this.lastProducerEpoch = -1;
+    this.state = "Empty";
+    this.timeoutMs = timeoutMs;
+    this.startedAtMs = -1;
+    this.updatedAtMs = nowMs;
+    return CHANGED;
   }
 
   /** Whether the producer may initialise: a new one always, an existing one unless it has been superseded. */
   mayInit({ expected }: InitRequest): boolean {
     if (expected === null || this.producerId < 0) return true;
     if (this.#isPresent(expected)) return true;
+    // The epoch is judged once the transaction is complete.
+    if (this.isPrepared) return expected.producerId === this.producerId || expected.producerId === this.nextProducerId;
     return this.state !== "Ongoing" && this.#isLast(expected);
-  }
-
-  #init({ expected, timeoutMs }: InitRequest, freshId: number | null, nowMs: number): TransitionOutcome {
-    const isPresent = expected !== null && this.#isPresent(expected);
-    // A retry after a lost response: the epoch has already been bumped.
-    if (expected !== null && !isPresent && this.#isLast(expected)) return UNCHANGED;
-    if (this.producerId < 0 || this.producerEpoch >= LAST_EPOCH) {
-      if (freshId === null) return NEEDS_PRODUCER_ID;
-      this.previousProducerId = this.producerId;
-      this.lastProducerEpoch = isPresent ? this.producerEpoch : -1;
-      this.producerId = freshId;
-      this.producerEpoch = 0;
-    } else {
-      this.lastProducerEpoch = isPresent ? this.producerEpoch : -1;
-      this.producerEpoch++;
-    }
-    this.state = "Empty";
-    this.timeoutMs = timeoutMs;
-    this.startedAtMs = -1;
-    this.updatedAtMs = nowMs;
-    return CHANGED;
   }
 
   /**
@@ -195,7 +185,7 @@ export class Transaction {
    */
   end(request: EndRequest, freshId: number | null, nowMs: number): TransitionOutcome {
     const { commits, protocol } = request;
-    const isRepeat = protocol === 2 && this.#isRepeatedEnd(request);
+    const isRepeat = protocol === 2 && this.#isLast(request);
     if (!isRepeat) {
       const refusal = this.#refusalFor(request);
       if (refusal !== ErrorCode.NONE) return refused(refusal);
@@ -213,7 +203,9 @@ export class Transaction {
       case "CompleteCommit":
       case "CompleteAbort": {
         const isSame = commits === (this.state === "CompleteCommit");
-        if (protocol === 1 || isRepeat) return isSame ? UNCHANGED : refused(ErrorCode.INVALID_TXN_STATE);
+        if (protocol === 1 || isRepeat) {
+          return isSame ? this.#leaveMaxEpoch(freshId) : refused(ErrorCode.INVALID_TXN_STATE);
+        }
         return commits ? refused(ErrorCode.INVALID_TXN_STATE) : this.#abortNothing(freshId, nowMs);
       }
       case "Empty":
@@ -226,12 +218,14 @@ export class Transaction {
   }
 
   /**
-   * Aborts the ongoing transaction and fences its producer by bumping the epoch.
-   * @param successor the requesting producer; if it is the current one, its old epoch stays recognised
+   * Aborts the ongoing transaction and fences its producer by bumping the epoch. Until another producer initialises, it
+   * may recover with InitProducerId or, in protocol 2, with an abort (KIP-588).
    */
-  fence(successor: ProducerIdentity | null, nowMs: number): void {
-    this.lastProducerEpoch = successor !== null && this.#isPresent(successor) ? this.producerEpoch : -1;
-    this.producerEpoch++;
+  fence(nowMs: number): void {
+    this.lastProducerEpoch = this.producerEpoch;
+    // Earlier versions gave the maximum to producers.
+    this.producerEpoch = Math.min(this.producerEpoch + 1, MAX_PRODUCER_EPOCH);
+    this.endBumpedEpoch = true;
     this.state = "PrepareAbort";
     this.updatedAtMs = nowMs;
   }
@@ -239,19 +233,9 @@ export class Transaction {
   /** Completes the prepared transaction after all markers are written. */
   complete(nowMs: number): void {
     this.state = this.state === "PrepareCommit" ? "CompleteCommit" : "CompleteAbort";
-    if (this.nextProducerId >= 0) {
-      this.previousProducerId = this.producerId;
-      this.producerId = this.nextProducerId;
-      this.producerEpoch = 0;
-      this.nextProducerId = -1;
-    }
+    if (this.nextProducerId >= 0) this.#changeId(this.nextProducerId);
     this.partitions.clear();
     this.updatedAtMs = nowMs;
-  }
-
-  /** Whether the transactional id has been idle long enough to expire. */
-  isExpired(nowMs: number, expirationMs: number): boolean {
-    return this.state !== "Ongoing" && !this.isPrepared && nowMs - this.updatedAtMs >= expirationMs;
   }
 
   #prepare({ commits, protocol }: EndRequest, freshId: number | null, nowMs: number): TransitionOutcome {
@@ -263,29 +247,43 @@ export class Transaction {
       this.lastProducerEpoch = this.producerEpoch;
       this.producerEpoch++;
     }
+    this.endBumpedEpoch = protocol === 2;
     this.state = commits ? "PrepareCommit" : "PrepareAbort";
     this.updatedAtMs = nowMs;
     return CHANGED;
   }
 
   #abortNothing(freshId: number | null, nowMs: number): TransitionOutcome {
-    const isUsedUp = this.producerEpoch >= LAST_EPOCH;
-    if (isUsedUp && freshId === null) return NEEDS_PRODUCER_ID;
-    this.lastProducerEpoch = this.producerEpoch;
-    if (isUsedUp && freshId !== null) {
-      this.previousProducerId = this.producerId;
-      this.producerId = freshId;
-      this.producerEpoch = 0;
-    } else this.producerEpoch++;
+    if (this.#bump(freshId) === NEEDS_PRODUCER_ID) return NEEDS_PRODUCER_ID;
     this.state = "CompleteAbort";
     this.startedAtMs = nowMs;
     this.updatedAtMs = nowMs;
     return CHANGED;
   }
 
-  /** Whether this EndTxn is a retry of the one that bumped the epoch. */
-  #isRepeatedEnd(producer: ProducerIdentity): boolean {
-    return !this.#isPresent(producer) && this.#isLast(producer);
+  /** Moves to the next epoch that a producer may use, under a new id if there is none. */
+  #bump(freshId: number | null): TransitionOutcome {
+    const { producerId, producerEpoch } = this;
+    if (producerId >= 0 && producerEpoch < LAST_EPOCH) this.producerEpoch++;
+    else if (freshId === null) return NEEDS_PRODUCER_ID;
+    else this.#changeId(freshId);
+    this.lastProducerEpoch = producerEpoch;
+    return CHANGED;
+  }
+
+  /** Changes the id if {@link fence} has reached the epoch that only markers may have. */
+  #leaveMaxEpoch(freshId: number | null): TransitionOutcome {
+    if (this.producerEpoch <= LAST_EPOCH) return UNCHANGED;
+    if (freshId === null) return NEEDS_PRODUCER_ID;
+    this.#changeId(freshId);
+    return CHANGED;
+  }
+
+  #changeId(producerId: number): void {
+    this.previousProducerId = this.producerId;
+    this.producerId = producerId;
+    this.producerEpoch = 0;
+    this.nextProducerId = -1;
   }
 
   #refusalFor({ producerId, producerEpoch }: ProducerIdentity): ErrorCode {
@@ -294,7 +292,9 @@ export class Transaction {
       const isNext = producerId === this.nextProducerId && producerId >= 0 && producerEpoch === 0;
       return isNext ? ErrorCode.CONCURRENT_TRANSACTIONS : ErrorCode.INVALID_PRODUCER_ID_MAPPING;
     }
-    return producerEpoch === this.producerEpoch ? ErrorCode.NONE : ErrorCode.PRODUCER_FENCED;
+    return producerEpoch === this.producerEpoch && producerEpoch <= LAST_EPOCH
+      ? ErrorCode.NONE
+      : ErrorCode.PRODUCER_FENCED;
   }
 
   #isPresent({ producerId, producerEpoch }: ProducerIdentity): boolean {

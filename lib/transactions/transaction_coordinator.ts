@@ -6,18 +6,20 @@
  * - no change is acknowledged before it is durable; the journal has changes in the order they were applied in memory;
  * - a transaction may write to a partition only once the partition's addition is durable;
  * - markers are written only once the decision is durable. The transaction completes only when they are durable in
- *   every partition. After a crash they are sent again, which has no effect on partitions that already have one;
+ *   every partition. After a crash they are sent again; a second marker ends nothing;
+ * - each attempt to send markers has a higher coordinator epoch than all earlier ones: the shard's epoch plus the id's
+ *   retries. So a marker that was given up on is refused if it arrives during the producer's next transaction;
  * - requests fail with COORDINATOR_LOAD_IN_PROGRESS during loading, and with COORDINATOR_NOT_AVAILABLE once the journal
  *   has failed.
  *
- * The completed state need not be durable before the response: a coordinator that loads the prepared state finds the
- * markers already written, and the producer's next transaction follows the completion in the journal.
+ * The completed state need not be durable before the response: a coordinator that loads the prepared state writes the
+ * markers again, and the producer's next transaction follows the completion in the journal.
  */
 
-import { type Clock, sleep, type Timer } from "../clock.ts";
+import { type Clock, finishesWithin, inheritedAgeMs, sleep, type Timer } from "../clock.ts";
 import { ErrorCode } from "../errors.ts";
 import { Journal, type JournalEntry, type JournalOptions } from "../journal/journal.ts";
-import type { EndTransactionMarker } from "../records/control.ts";
+import type { SentMarker } from "../records/control.ts";
 import {
   type EndRequest,
   type InitRequest,
@@ -43,10 +45,10 @@ export interface TransactionEnvironment {
   /** Returns a producer id that was never used, or null if none is available now. */
   newProducerId(): Promise<number | null>;
   /**
-   * Writes the end marker to these partitions. Idempotent. Resolves with one code per partition: NONE if the marker is
+   * Writes the end marker to these partitions. Resolves with one code per partition: NONE if the marker is
    * durable or the partition no longer exists. The coordinator retries on any other code.
    */
-  endPlaces(places: readonly TopicPartition[], marker: EndTransactionMarker): Promise<ErrorCode[]>;
+  endPlaces(places: readonly TopicPartition[], marker: SentMarker): Promise<ErrorCode[]>;
 }
 
 export interface TransactionCoordinatorOptions {
@@ -75,6 +77,8 @@ interface TransactionEntry {
   finishing: Promise<void> | null;
   /** When the ongoing transaction times out, in monotonic ms. */
   deadlineMs: number;
+  /** The time of the last change, in monotonic ms. */
+  changedAtMs: number;
 }
 
 /** How long EndTxn waits for the markers. It then succeeds anyway, because the outcome is final. */
@@ -137,28 +141,16 @@ export class TransactionCoordinator {
     const isInvalid = request.timeoutMs <= 0 || request.timeoutMs > maxTimeoutMs;
     const refusal = this.availability || (isInvalid ? ErrorCode.INVALID_TRANSACTION_TIMEOUT : ErrorCode.NONE);
     if (refusal !== ErrorCode.NONE) return refusedIdentity(refusal);
-    const outcome = await this.#withProducerId((freshId) => {
+    return await this.#withProducerId((freshId) => {
       let kept = this.#kept.get(transactionalId);
       if (kept === undefined) {
-        if (freshId === null) return { kind: "needs-producer-id" };
+        if (freshId === null) return null;
         kept = this.#keep(new Transaction(transactionalId));
       }
       const { transaction } = kept;
-      if (transaction.state === "Ongoing" && transaction.mayInit(request)) {
-        this.#fence(kept, request.expected);
-        return CONCURRENT;
-      }
-      return transaction.init(request, freshId, this.#options.clock.wallMs());
+      if (transaction.state === "Ongoing" && transaction.mayInit(request)) this.#fence(kept);
+      return this.#reply(kept, transaction.init(request, freshId, this.#options.clock.wallMs()));
     });
-    const kept = this.#kept.get(transactionalId);
-    if (typeof outcome === "number") return refusedIdentity(outcome);
-    if (outcome.kind === "refused" || kept === undefined) {
-      // An abort started here must be durable before the response is sent.
-      const saved = await kept?.saving ?? ErrorCode.NONE;
-      return refusedIdentity(outcome.kind === "refused" ? saved || outcome.errorCode : saved);
-    }
-    if (outcome.kind === "changed") this.#save(kept);
-    return await this.#identityReply(kept);
   }
 
   /**
@@ -197,34 +189,21 @@ export class TransactionCoordinator {
    * Handles EndTxn. Resolves with the producer's next id and epoch once all markers are written, or at the latest
    * {@link END_TIMEOUT_MS} after the decision is durable.
    */
-  async end(transactionalId: string, request: EndRequest): Promise<IdentityReply> {
-    const known = this.#refusalFor(transactionalId, this.#kept.get(transactionalId));
-    if (known !== ErrorCode.NONE) return refusedIdentity(known);
-    const { clock } = this.#options;
-    const outcome = await this.#withProducerId((freshId) => {
+  end(transactionalId: string, request: EndRequest): Promise<IdentityReply> {
+    return this.#withProducerId((freshId) => {
       const kept = this.#kept.get(transactionalId);
-      if (kept === undefined) return { kind: "refused", errorCode: ErrorCode.INVALID_PRODUCER_ID_MAPPING };
-      return kept.transaction.end(request, freshId, clock.wallMs());
+      const refusal = this.#refusalFor(transactionalId, kept);
+      if (refusal !== ErrorCode.NONE || kept === undefined) return Promise.resolve(refusedIdentity(refusal));
+      const { clock } = this.#options;
+      const outcome = kept.transaction.end(request, freshId, clock.wallMs());
+      const replying = this.#reply(kept, outcome);
+      if (replying === null || outcome.kind !== "changed" || !kept.transaction.isPrepared) return replying;
+      const finishing = this.#finish(kept);
+      return replying.then(async (reply) => {
+        await finishesWithin(clock, END_TIMEOUT_MS, finishing);
+        return reply;
+      });
     });
-    const kept = this.#kept.get(transactionalId);
-    if (typeof outcome === "number") return refusedIdentity(outcome);
-    if (outcome.kind === "refused" || kept === undefined) {
-      return refusedIdentity(outcome.kind === "refused" ? outcome.errorCode : ErrorCode.INVALID_PRODUCER_ID_MAPPING);
-    }
-    if (outcome.kind === "changed") {
-      kept.deadlineMs = Infinity;
-      this.#save(kept);
-      if (kept.transaction.isPrepared) {
-        const identity = kept.transaction.identity;
-        const saving = kept.saving;
-        this.#finish(kept);
-        const errorCode = await saving ?? ErrorCode.NONE;
-        if (errorCode !== ErrorCode.NONE) return refusedIdentity(errorCode);
-        await this.#patiently(kept.finishing);
-        return { errorCode, ...identity };
-      }
-    }
-    return await this.#identityReply(kept);
   }
 
   /** Yields the state of every transactional id. Call only while {@link availability} is NONE. */
@@ -237,21 +216,26 @@ export class TransactionCoordinator {
     return this.#kept.get(transactionalId)?.transaction;
   }
 
-  /** Removes a deleted topic from all transactions, so that they cannot affect a new topic of the same name. */
+  /**
+   * Removes a deleted topic from all transactions, so that they cannot affect a new topic of the same name. Resolves
+   * when that is durable or has failed.
+   */
   async topicDeleted(topic: string): Promise<void> {
     await this.loaded;
-    for (const { transaction } of this.#kept.values()) transaction.partitions.delete(topic);
+    const changed = [...this.#kept.values()].filter(({ transaction }) => transaction.partitions.delete(topic));
+    for (const kept of changed) this.#save(kept);
+    await Promise.all(changed.map(({ saving }) => saving));
   }
 
   /** Removes expired transactional ids. Resolves when that is durable or has failed. */
   async expire(): Promise<void> {
     if (this.availability !== ErrorCode.NONE || this.#journal === null) return;
-    const nowMs = this.#options.clock.wallMs();
+    const nowMs = this.#options.clock.monotonicMs();
     const { idExpirationMs } = this.#options.settings();
     const removals: JournalEntry[] = [];
     for (const [id, kept] of this.#kept) {
       if (kept.saving !== null || kept.finishing !== null) continue;
-      if (!kept.transaction.isExpired(nowMs, idExpirationMs)) continue;
+      if (!kept.transaction.isIdle || nowMs - kept.changedAtMs < idExpirationMs) continue;
       this.#kept.delete(id);
       removals.push(transactionRemoval(id));
     }
@@ -265,21 +249,27 @@ export class TransactionCoordinator {
     return kept === undefined ? ErrorCode.INVALID_PRODUCER_ID_MAPPING : ErrorCode.NONE;
   }
 
-  /** Runs `attempt`, and retries with a new producer id if it needs one. */
-  async #withProducerId(
-    attempt: (freshId: number | null) => TransitionOutcome,
-  ): Promise<TransitionOutcome | ErrorCode> {
-    const outcome = attempt(null);
-    if (outcome.kind !== "needs-producer-id") return outcome;
-    const freshId = await this.#options.environment.newProducerId();
-    if (freshId === null) return ErrorCode.COORDINATOR_NOT_AVAILABLE;
-    return this.availability || attempt(freshId);
+  /** Runs `attempt`. If it returns null, runs it again with a new producer id. */
+  async #withProducerId(attempt: (freshId: number | null) => Promise<IdentityReply> | null): Promise<IdentityReply> {
+    let replying = attempt(null);
+    if (replying === null) {
+      const freshId = await this.#options.environment.newProducerId();
+      if (this.availability === ErrorCode.NONE) replying = attempt(freshId);
+    }
+    return await replying ?? refusedIdentity(this.availability || ErrorCode.COORDINATOR_NOT_AVAILABLE);
   }
 
-  async #identityReply(kept: TransactionEntry): Promise<IdentityReply> {
-    const identity = kept.transaction.identity;
-    const errorCode = await kept.saving ?? ErrorCode.NONE;
-    return errorCode === ErrorCode.NONE ? { errorCode, ...identity } : refusedIdentity(errorCode);
+  /**
+   * Saves a change, and replies once the state that the reply rests on is durable. Returns null if the transition needs
+   * a producer id.
+   */
+  #reply(kept: TransactionEntry, outcome: TransitionOutcome): Promise<IdentityReply> | null {
+    if (outcome.kind === "needs-producer-id") return null;
+    if (outcome.kind === "changed") this.#save(kept);
+    const reply = outcome.kind === "refused"
+      ? refusedIdentity(outcome.errorCode)
+      : { errorCode: ErrorCode.NONE, ...kept.transaction.identity };
+    return Promise.resolve(kept.saving).then((failure) => failure ? refusedIdentity(failure) : reply);
   }
 
   #keep(transaction: Transaction): TransactionEntry {
@@ -289,6 +279,7 @@ export class TransactionCoordinator {
       unsaved: new Set(),
       finishing: null,
       deadlineMs: Infinity,
+      changedAtMs: 0,
     };
     this.#kept.set(transaction.transactionalId, kept);
     return kept;
@@ -301,6 +292,7 @@ export class TransactionCoordinator {
       () => ErrorCode.COORDINATOR_NOT_AVAILABLE,
     );
     kept.saving = saving;
+    kept.changedAtMs = this.#options.clock.monotonicMs();
     void saving.then(() => {
       if (kept.saving === saving) kept.saving = null;
     });
@@ -315,36 +307,33 @@ export class TransactionCoordinator {
     return errorCode;
   }
 
-  #fence(kept: TransactionEntry, successor: ProducerIdentity | null): void {
-    kept.transaction.fence(successor, this.#options.clock.wallMs());
-    kept.deadlineMs = Infinity;
+  #fence(kept: TransactionEntry): void {
+    kept.transaction.fence(this.#options.clock.wallMs());
     this.#save(kept);
-    this.#finish(kept);
+    void this.#finish(kept);
   }
 
-  #finish(kept: TransactionEntry): void {
+  #finish(kept: TransactionEntry): Promise<void> {
+    kept.deadlineMs = Infinity;
     const finishing = this.#carryOut(kept).finally(() => {
       if (kept.finishing === finishing) kept.finishing = null;
     });
-    kept.finishing = finishing;
+    return kept.finishing = finishing;
   }
 
   /** Writes the markers once the decision is durable, retrying until all succeed, and completes the transaction. */
   async #carryOut(kept: TransactionEntry): Promise<void> {
-    if ((await kept.saving ?? ErrorCode.NONE) !== ErrorCode.NONE) return;
     const { clock, environment, onProblem } = this.#options;
     const { transaction } = kept;
-    const { producerId, producerEpoch, transactionalId } = transaction;
-    const commits = transaction.state === "PrepareCommit";
-    const marker: EndTransactionMarker = {
-      result: commits ? "commit" : "abort",
-      producerId,
-      producerEpoch,
-      coordinatorEpoch: this.#coordinatorEpoch,
-    };
+    const { producerId, producerEpoch, transactionalId, endBumpedEpoch: bumpsEpoch } = transaction;
+    const result = transaction.state === "PrepareCommit" ? "commit" : "abort";
     let places = transaction.participants();
     let delayMs = RETRY_MS;
     for (;;) {
+      if ((await kept.saving ?? ErrorCode.NONE) !== ErrorCode.NONE) return;
+      const coordinatorEpoch = this.#coordinatorEpoch + transaction.markerRetries;
+      const marker: SentMarker = { result, producerId, producerEpoch, coordinatorEpoch, bumpsEpoch };
+      places = places.filter(({ topic }) => transaction.partitions.has(topic));
       const codes = places.length === 0 ? [] : await environment.endPlaces(places, marker);
       const problem = codes.find((code) => code !== ErrorCode.NONE);
       if (problem === undefined) break;
@@ -358,22 +347,12 @@ export class TransactionCoordinator {
         return;
       }
       delayMs = Math.min(2 * delayMs, MAX_RETRY_MS);
+      transaction.markerRetries++;
+      this.#save(kept);
     }
     if (this.#journal?.failure != null) return;
     transaction.complete(clock.wallMs());
     this.#save(kept);
-  }
-
-  /** Waits for `finishing`, for at most {@link END_TIMEOUT_MS}. */
-  #patiently(finishing: Promise<void> | null): Promise<void> {
-    if (finishing === null) return Promise.resolve();
-    return new Promise((resolve) => {
-      const timer = this.#options.clock.schedule(END_TIMEOUT_MS, resolve);
-      void finishing.finally(() => {
-        timer.cancel();
-        resolve();
-      });
-    });
   }
 
   async #load(options: JournalOptions): Promise<void> {
@@ -406,14 +385,15 @@ export class TransactionCoordinator {
     }
   }
 
-  /** Resumes a transaction that the previous owner left unfinished. */
+  /** Resumes the timeouts and markers of the previous owner. */
   #resume(kept: TransactionEntry): void {
     const { transaction } = kept;
-    if (transaction.isPrepared) return this.#finish(kept);
-    if (transaction.state !== "Ongoing") return;
-    const { clock } = this.#options;
-    const elapsedMs = Math.max(0, clock.wallMs() - transaction.startedAtMs);
-    kept.deadlineMs = clock.monotonicMs() + Math.max(0, transaction.timeoutMs - elapsedMs);
+    const { clock, settings } = this.#options;
+    const { updatedAtMs, startedAtMs, timeoutMs } = transaction;
+    const nowMs = clock.monotonicMs();
+    kept.changedAtMs = nowMs - inheritedAgeMs(clock, updatedAtMs, settings().idExpirationMs);
+    if (transaction.isPrepared) void this.#finish(kept);
+    else if (!transaction.isIdle) kept.deadlineMs = nowMs + timeoutMs - inheritedAgeMs(clock, startedAtMs, timeoutMs);
   }
 
   /** Sets the transaction's deadline and ensures that a timeout check runs then. */
@@ -439,7 +419,7 @@ export class TransactionCoordinator {
     if (this.availability !== ErrorCode.NONE) return;
     const nowMs = this.#options.clock.monotonicMs();
     for (const kept of this.#kept.values()) {
-      if (kept.deadlineMs <= nowMs && kept.transaction.state === "Ongoing") this.#fence(kept, null);
+      if (kept.deadlineMs <= nowMs && kept.transaction.state === "Ongoing") this.#fence(kept);
     }
   }
 
@@ -452,8 +432,6 @@ export class TransactionCoordinator {
     });
   }
 }
-
-const CONCURRENT: TransitionOutcome = { kind: "refused", errorCode: ErrorCode.CONCURRENT_TRANSACTIONS };
 
 function refusedIdentity(errorCode: ErrorCode): IdentityReply {
   return { errorCode, ...NO_PRODUCER };

@@ -5,6 +5,7 @@
 
 import { FieldReader, FieldWriter } from "../journal/fields.ts";
 import type { JournalEntry } from "../journal/journal.ts";
+import { MAX_PRODUCER_EPOCH } from "../records/control.ts";
 import { Transaction, type TransactionState, transactionStates } from "./transaction.ts";
 
 const LAYOUT = 1;
@@ -31,6 +32,7 @@ export function transactionEntry(transaction: Transaction): JournalEntry {
     value.string(topic).int32(partitions.size);
     for (const partition of partitions) value.int32(partition);
   }
+  value.int8(transaction.endBumpedEpoch ? 1 : 0).int32(transaction.markerRetries);
   return { key: keyOf(transaction.transactionalId), value: value.finish() };
 }
 
@@ -52,7 +54,8 @@ export function readTransaction({ key, value }: JournalEntry): Transaction | nul
   if (state === undefined) throw new RangeError(`unknown transaction state ${number}`);
   transaction.state = state;
   transaction.producerId = values.int64();
-  transaction.producerEpoch = values.int32();
+  // Earlier versions let the epoch overflow.
+  transaction.producerEpoch = Math.min(values.int32(), MAX_PRODUCER_EPOCH);
   transaction.previousProducerId = values.int64();
   transaction.nextProducerId = values.int64();
   transaction.lastProducerEpoch = values.int32();
@@ -65,6 +68,10 @@ export function readTransaction({ key, value }: JournalEntry): Transaction | nul
     for (let count = values.int32(); count > 0; count--) partitions.add(values.int32());
     transaction.partitions.set(topic, partitions);
   }
+  // Entries of earlier versions end here.
+  if (values.isAtEnd) return transaction;
+  transaction.endBumpedEpoch = values.int8() !== 0;
+  transaction.markerRetries = values.int32();
   return transaction;
 }
 

@@ -6,7 +6,7 @@
 
 import assert from "node:assert/strict";
 import { join } from "../../support/groups/consumer_group_world.ts";
-import { GroupWorld, membershipOf, subscriptionTo } from "../../support/groups/group_world.ts";
+import { GroupWorld, markerOf, membershipOf, subscriptionTo } from "../../support/groups/group_world.ts";
 import type { SeededRandom } from "../machine/seeded_random.ts";
 import { type Model, runModel } from "./model_seeds.ts";
 
@@ -105,7 +105,7 @@ class ExpiryModel implements Model {
   /** Uses a transaction, which needs no membership. */
   async #commit(topic: string): Promise<void> {
     await this.world.commit(GROUP, { 0: 1 }, { topic, producerId: 1 });
-    await this.world.groups.endTransaction(1, true);
+    await this.world.groups.applyMarker(markerOf(1, true));
     const nowMs = this.world.clock.monotonicMs();
     this.#starts.set(topic, { earliestMs: nowMs, latestMs: nowMs });
   }

@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../lib/errors.ts";
-import { GroupWorld } from "../../support/groups/group_world.ts";
+import { GroupWorld, markerOf } from "../../support/groups/group_world.ts";
 import type { SeededRandom } from "../machine/seeded_random.ts";
 import { type Model, runModel } from "./model_seeds.ts";
 
@@ -78,7 +78,7 @@ class OrderModel implements Model {
 
   #send({ kind, place, producerId, offset }: Change): Promise<unknown> {
     const { world, world: { groups } } = this;
-    if (kind === "publish" || kind === "abort") return groups.endTransaction(producerId, kind === "publish");
+    if (kind === "publish" || kind === "abort") return groups.applyMarker(markerOf(producerId, kind === "publish"));
     if (kind === "delete offset") return groups.deleteOffsets(GROUP, [place]);
     if (kind === "delete topic") return groups.topicDeleted(place.topic);
     if (kind === "delete group") return groups.deleteGroup(GROUP);

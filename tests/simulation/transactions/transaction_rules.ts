@@ -6,8 +6,7 @@
  * - a commit that was acknowledged is there, whatever was not asked to be committed is not;
  * - no record is there twice among what is committed;
  * - nothing stays open: the last stable offset is the high watermark, and no group's offsets are unstable;
- * - each marker ends a transaction, if only one that wrote nothing here; under the second protocol no partition has two
- *   of one epoch.
+ * - under the second protocol, only the first marker of an epoch ends anything.
  */
 
 import type { ErrorCode } from "../../../lib/errors.ts";
@@ -107,8 +106,6 @@ async function checkPartition(
     const values = open.get(id) ?? [];
     const epoch = `${id}/${producerEpoch(batch)}`;
     const isSecond = values.some((value) => clients.find((one) => value.startsWith(`${one.id}#`))?.protocol === 2);
-    // A partition may have joined a transaction and then got nothing of it.
-    demand(values.length > 0 || !ends.has(epoch), `a marker of ${epoch} in partition ${partition} ends nothing`);
     demand(!isSecond || !ends.has(epoch), `two markers of ${epoch} in partition ${partition}`);
     ends.add(epoch);
     open.delete(id);

@@ -7,6 +7,7 @@ function example(): Transaction {
   Object.assign(transaction, {
     ...{ state: "PrepareCommit", producerId: 2 ** 40 + 5, producerEpoch: 32767, previousProducerId: 2 ** 41 },
     ...{ nextProducerId: 2 ** 42, lastProducerEpoch: 32766, timeoutMs: 900_000, startedAtMs: 1e12, updatedAtMs: 2e12 },
+    ...{ endBumpedEpoch: true, markerRetries: 3 },
   });
   transaction.partitions.set("a", new Set([0, 7]));
   transaction.partitions.set("b", new Set([2 ** 31 - 1]));
@@ -38,7 +39,7 @@ Deno.test("Entries of later layouts and kinds are passed over", () => {
 
 Deno.test("A cut entry is a RangeError wherever it is cut, and so is a state that there is not", () => {
   const { key, value } = transactionEntry(example());
-  for (let end = 1; end < value!.length; end++) {
+  for (let end = 1; end < value!.length - 5; end++) {
     assert.throws(() => readTransaction({ key, value: value!.slice(0, end) }), RangeError);
   }
   assert.throws(() => readTransaction({ key, value: Uint8Array.of(1, 6, ...value!.slice(2)) }), RangeError);
@@ -51,6 +52,12 @@ Deno.test("An entry keeps its layout", () => {
   assert.equal(
     hex(value!),
     "01" + "00" + "0000000000000003" + "00000001" + "ffffffffffffffff" + "ffffffffffffffff" + "ffffffff" +
-      "00000000" + "ffffffffffffffff" + "0000000000000000" + "00000000",
+      "00000000" + "ffffffffffffffff" + "0000000000000000" + "00000000" + "00" + "00000000",
   );
+});
+
+Deno.test("An entry of the previous version is read, with an overflowed epoch as the maximum", () => {
+  const { key, value } = transactionEntry(Object.assign(example(), { producerEpoch: 32768 }));
+  const expected = Object.assign(example(), { endBumpedEpoch: false, markerRetries: 0 });
+  assert.deepEqual(readTransaction({ key, value: value!.slice(0, -5) }), expected);
 });

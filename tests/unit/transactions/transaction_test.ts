@@ -69,7 +69,7 @@ Deno.test("With the present epoch it is raised, with the last one it stays, with
   const as = (producerEpoch: number, producerId = ID) => init(transaction, { producerId, producerEpoch });
   assert.equal(code(as(4)), "changed");
   assert.equal(transaction.producerEpoch, 5);
-  assert.equal(code(as(4)), "unchanged");
+  assert.equal(code(as(4)), "changed");
   assert.equal(transaction.producerEpoch, 5);
   for (const epoch of [3, 6]) assert.equal(code(as(epoch)), ErrorCode.PRODUCER_FENCED);
   assert.equal(code(as(5, ID + 1)), ErrorCode.PRODUCER_FENCED);
@@ -84,7 +84,7 @@ Deno.test("When the epochs are used up a new producer id begins at 0, and the re
   assert.equal(init(transaction, own).kind, "needs-producer-id");
   assert.equal(init(transaction, own, 2000).kind, "changed");
   assert.deepEqual(transaction.identity, { producerId: 2000, producerEpoch: 0 });
-  assert.equal(init(transaction, own).kind, "unchanged");
+  assert.equal(init(transaction, own).kind, "changed");
   assert.equal(code(init(transaction, { producerId: ID, producerEpoch: 5 })), ErrorCode.PRODUCER_FENCED);
   const other = ready(LAST_EPOCH);
   init(other, null, 2000);
@@ -108,33 +108,46 @@ Deno.test("A transaction that its own producer has aborted by reinitialising giv
   const transaction = ongoing();
   const own = { producerId: ID, producerEpoch: 0 };
   assert.ok(transaction.mayInit({ expected: own, timeoutMs: 1 }));
-  transaction.fence(own, 1);
+  transaction.fence(1);
   assert.equal(transaction.state, "PrepareAbort");
   assert.equal(code(init(transaction, own)), ErrorCode.CONCURRENT_TRANSACTIONS);
   transaction.complete(2);
-  assert.equal(code(init(transaction, own)), "unchanged");
+  assert.equal(code(init(transaction, own)), "changed");
   assert.deepEqual(transaction.identity, { producerId: ID, producerEpoch: 1 });
 });
 
-Deno.test("A fenced producer gets nowhere: not by ending, not by adding, not by initialising", () => {
-  for (const protocol of [1, 2] as const) {
-    const transaction = ongoing();
-    transaction.fence(null, 1);
-    const own = { producerId: ID, producerEpoch: 0 };
-    const refusedEverywhere = () => {
-      for (const commits of [true, false]) {
-        assert.equal(code(end(transaction, 0, commits, protocol)), ErrorCode.PRODUCER_FENCED);
-      }
-      assert.equal(code(transaction.add(own, places, 1)), ErrorCode.PRODUCER_FENCED);
-      assert.equal(transaction.verify(own, places), ErrorCode.PRODUCER_FENCED);
-      assert.equal(code(init(transaction, own)), ErrorCode.PRODUCER_FENCED);
-    };
-    refusedEverywhere();
-    transaction.complete(2);
-    assert.equal(transaction.state, "CompleteAbort");
-    assert.equal(transaction.producerEpoch, 1);
-    refusedEverywhere();
+Deno.test("A fenced producer can neither write nor commit, and cannot recover once it has a successor", () => {
+  const transaction = ongoing();
+  const own = transaction.identity;
+  transaction.fence(1);
+  for (const step of [() => {}, () => transaction.complete(2), () => init(transaction, null)]) {
+    step();
+    for (const protocol of [1, 2] as const) assert.equal(end(transaction, 0, true, protocol).kind, "refused");
+    assert.equal(code(transaction.add(own, places, 1)), ErrorCode.PRODUCER_FENCED);
+    assert.equal(transaction.verify(own, places), ErrorCode.PRODUCER_FENCED);
   }
+  assert.equal(code(end(transaction, 0, false, 2)), ErrorCode.PRODUCER_FENCED);
+  assert.equal(code(init(transaction, own)), ErrorCode.PRODUCER_FENCED);
+});
+
+Deno.test("A producer that is fenced at its last epoch recovers under a new id, also on a retry", () => {
+  const own = { producerId: ID, producerEpoch: LAST_EPOCH };
+  for (const aborts of [true, false]) {
+    const transaction = ongoing(LAST_EPOCH);
+    const recover = (freshId: number | null) =>
+      code(aborts ? end(transaction, LAST_EPOCH, false, 2, { freshId }) : init(transaction, own, freshId));
+    transaction.fence(1);
+    transaction.complete(2);
+    assert.equal(code(transaction.add(transaction.identity, places, 3)), ErrorCode.PRODUCER_FENCED);
+    assert.deepEqual([null, 7, null].map(recover), ["needs-producer-id", "changed", aborts ? "unchanged" : "changed"]);
+    assert.deepEqual(transaction.identity, { producerId: 7, producerEpoch: 0 });
+  }
+});
+
+Deno.test("A producer that an earlier version gave the maximum epoch is fenced without an overflow", () => {
+  const transaction = Object.assign(ongoing(), { producerEpoch: 32767 });
+  transaction.fence(1);
+  assert.equal(transaction.producerEpoch, 32767);
 });
 
 Deno.test("Adding begins a transaction, adding the same again changes nothing, adding more does", () => {
@@ -268,14 +281,4 @@ Deno.test("The repeated end of one transaction does not end the next one", () =>
   transaction.add({ producerId: ID, producerEpoch: 7 }, places, 1);
   assert.equal(code(end(transaction, 6, true, 2)), ErrorCode.PRODUCER_FENCED);
   assert.equal(transaction.state, "Ongoing");
-});
-
-Deno.test("An id expires when it was not used for long, but never with a transaction", () => {
-  const transaction = ready();
-  assert.equal(transaction.isExpired(1 + 99, 100), false);
-  assert.equal(transaction.isExpired(1 + 100, 100), true);
-  assert.equal(ongoing().isExpired(1e9, 100), false);
-  const prepared = ongoing();
-  end(prepared, 0, true, 1);
-  assert.equal(prepared.isExpired(1e9, 100), false);
 });

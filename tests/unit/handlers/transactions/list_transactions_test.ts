@@ -43,7 +43,7 @@ Deno.test("ListTransactions lists all, or those of the states, producers and dur
     assert.deepEqual((await list(broker, { producerIdFilters: [open.identity.producerId] })).ids, ["open"]);
     await pass(1_000);
     assert.deepEqual((await list(broker, { durationFilter: 900, stateFilters: ["Ongoing"] })).ids, ["open"]);
-    assert.deepEqual((await list(broker, { durationFilter: 60_000 })).ids, []);
+    assert.deepEqual((await list(broker, { durationFilter: 60_000 })).ids, ["fresh"]);
   });
 });
 
