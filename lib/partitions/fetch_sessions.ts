@@ -15,6 +15,8 @@ export interface FetchPartition {
   readonly topic: string;
   readonly topicId: string;
   readonly partition: number;
+  /** The name that the topic had when it was last read. */
+  resolvedName?: string;
   fetchOffset: number;
   maxBytes: number;
   currentLeaderEpoch: number;
@@ -113,7 +115,6 @@ export class FetchSessionCache {
     }
     this.#touch(session, nowMs);
     const before = session.partitions.size;
-    for (const key of forgotten) session.partitions.delete(key);
     for (const wanted of requested) {
       const key = sessionKey(wanted);
       const held = session.partitions.get(key);
@@ -127,6 +128,7 @@ export class FetchSessionCache {
         held.logStartOffset = wanted.logStartOffset;
       }
     }
+    for (const key of forgotten) session.partitions.delete(key);
     session.epoch = epoch === MAX_EPOCH ? 1 : epoch + 1;
     this.#heldPartitions += session.partitions.size - before;
     if (session.partitions.size === 0) {
@@ -146,7 +148,7 @@ export class FetchSessionCache {
   }
 
   #create(requested: readonly FetchPartition[], nowMs: number, usesTopicIds: boolean): FetchSession | null {
-    if (requested.length === 0 || this.maxSessions === 0) return null;
+    if (this.maxSessions === 0) return null;
     if (this.#heldPartitions + requested.length > MAX_HELD_PARTITIONS) return null;
     if (this.#sessions.size >= this.maxSessions && !this.#evict(requested.length, nowMs)) return null;
     const session = new FetchSession(this.#nextId, nowMs, usesTopicIds);

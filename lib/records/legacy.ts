@@ -160,6 +160,7 @@ class MessageSetReader {
     const room = this.maxUnpackedBytes - this.#unpackedBytes;
     const unpacked = room > 0 ? decompress(compression, packed, room, options) : tooLarge(this.maxUnpackedBytes);
     if (unpacked instanceof RecordsFault) return unpacked;
+    if (unpacked.length === 0) return invalid("a compressed message set is empty");
     this.#unpackedBytes += unpacked.length;
     return this.read(unpacked, wrapper);
   }

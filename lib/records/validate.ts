@@ -23,8 +23,11 @@ import {
   isControl,
   isTransactional,
   lastOffsetDelta,
+  LOG_OVERHEAD_BYTES,
   MAGIC,
   magic,
+  maxTimestamp,
+  NO_PRODUCER_EPOCH,
   NO_PRODUCER_ID,
   NO_TIMESTAMP,
   producerEpoch,
@@ -33,6 +36,7 @@ import {
   setMaxTimestampAndType,
   sizeInBytes,
   type TimestampType,
+  timestampTypeOf,
 } from "./batch.ts";
 import { isKnownCompression, MAX_UNPACKED_BYTES } from "./compression.ts";
 import { RecordsFault, tooLarge } from "./fault.ts";
@@ -42,7 +46,7 @@ import { type RecordsSummary, summarizeRecords } from "./summary.ts";
 /** First Produce version that may carry zstd (KIP-110). */
 const ZSTD_SINCE_PRODUCE_VERSION = 7;
 /** Minimum entry size in any message format. Kafka treats smaller entries as corrupt. */
-const MIN_ENTRY_BYTES = 14;
+const MIN_ENTRY_BYTES = LOG_OVERHEAD_BYTES + 14;
 
 /** A record without key, value and headers: seven fields of a byte each. */
 const MIN_RECORD_BYTES = 7;
@@ -98,10 +102,8 @@ export function validateProduced(
   rules: ProduceRules,
   maxUnpackedBytes: number = MAX_UNPACKED_BYTES,
 ): ProducedOutcome {
-  if (records === null || records.length < HEADER_BYTES_UP_TO_MAGIC) {
-    return refused(ErrorCode.INVALID_RECORD, `${request(rules)} must have at least one record batch per partition`);
-  }
-  const refusal = checkEnvelope(records, rules) ?? checkCodec(records, rules);
+  if (records === null) return noBatch(rules.apiVersion);
+  const refusal = checkEnvelope(records, rules.apiVersion) ?? checkSize(records, rules);
   if (refusal !== null) return refusal;
   const batch = records.subarray(0, sizeInBytes(records));
   if (computeCrc(batch) !== crc(batch)) {
@@ -123,40 +125,57 @@ export function refusedBy({ errorCode, message, isTooLarge }: RecordsFault): Ref
   return { ...refused(errorCode, message), isTooLarge };
 }
 
-function request(rules: ProduceRules): string {
-  return `Produce requests with version ${rules.apiVersion}`;
+function request(apiVersion: number): string {
+  return `Produce requests with version ${apiVersion}`;
 }
 
-/** Checks the magic, the lengths, and that no second batch follows. */
-function checkEnvelope(records: Uint8Array, rules: ProduceRules): RefusedRecords | null {
-  const size = sizeInBytes(records);
-  if (size < MIN_ENTRY_BYTES || magic(records) < 0 || magic(records) > MAGIC) {
-    return refused(ErrorCode.CORRUPT_MESSAGE, `Record size or magic is out of bounds in ${rules.partition}`);
-  }
+function noBatch(apiVersion: number): RefusedRecords {
+  return refused(ErrorCode.INVALID_RECORD, `${request(apiVersion)} must have at least one record batch per partition`);
+}
+
+/** Classifies the entry at `at`, of any message format, by its length and magic. */
+export function framingOf(records: Uint8Array, at = 0): "complete" | "truncated" | "corrupt" {
+  const rest = records.length - at;
+  if (rest < LOG_OVERHEAD_BYTES) return "truncated";
+  const size = sizeInBytes(records, at);
+  if (size < MIN_ENTRY_BYTES) return "corrupt";
+  if (rest >= HEADER_BYTES_UP_TO_MAGIC && (magic(records, at) < 0 || magic(records, at) > MAGIC)) return "corrupt";
+  return size > rest ? "truncated" : "complete";
+}
+
+/** Checks what does not depend on the topic: that there is exactly one batch, in a format that the version allows. */
+export function checkEnvelope(records: Uint8Array | null, apiVersion: number): RefusedRecords | null {
+  if (records === null) return noBatch(apiVersion);
+  const first = framingOf(records);
+  if (first !== "complete") return first === "corrupt" ? corruptFraming() : noBatch(apiVersion);
   if (magic(records) !== MAGIC) {
     return refused(
       ErrorCode.INVALID_RECORD,
-      `${request(rules)} are only allowed to contain record batches with magic version ${MAGIC}`,
+      `${request(apiVersion)} are only allowed to contain record batches with magic version ${MAGIC}`,
     );
   }
-  if (size > records.length) {
-    return refused(ErrorCode.INVALID_RECORD, `${request(rules)} must have at least one record batch per partition`);
+  if (compressionOf(records) === Compression.zstd && apiVersion < ZSTD_SINCE_PRODUCE_VERSION) {
+    return refused(
+      ErrorCode.UNSUPPORTED_COMPRESSION_TYPE,
+      `${request(apiVersion)} are not allowed to use ZStandard compression`,
+    );
   }
+  const second = framingOf(records, sizeInBytes(records));
+  if (second !== "complete") return second === "corrupt" ? corruptFraming() : null;
+  return refused(
+    ErrorCode.INVALID_RECORD,
+    `${request(apiVersion)} are only allowed to contain exactly one record batch per partition`,
+  );
+}
+
+function corruptFraming(): RefusedRecords {
+  return refused(ErrorCode.CORRUPT_MESSAGE, "Record size or magic is out of bounds");
+}
+
+function checkSize(batch: Uint8Array, rules: ProduceRules): RefusedRecords | null {
+  const size = sizeInBytes(batch);
   if (size < HEADER_BYTES) {
     return refused(ErrorCode.CORRUPT_MESSAGE, `Record batch of ${size} bytes is smaller than its header`);
-  }
-  const rest = records.length - size;
-  if (rest >= HEADER_BYTES_UP_TO_MAGIC) {
-    const next = sizeInBytes(records, size);
-    if (next < MIN_ENTRY_BYTES) {
-      return refused(ErrorCode.CORRUPT_MESSAGE, `Record size ${next} is out of bounds in ${rules.partition}`);
-    }
-    if (next <= rest) {
-      return refused(
-        ErrorCode.INVALID_RECORD,
-        `${request(rules)} are only allowed to contain exactly one record batch per partition`,
-      );
-    }
   }
   if (size > rules.maxMessageBytes) {
     return refused(
@@ -168,22 +187,11 @@ function checkEnvelope(records: Uint8Array, rules: ProduceRules): RefusedRecords
   return null;
 }
 
-function checkCodec(batch: Uint8Array, rules: ProduceRules): RefusedRecords | null {
+function checkHeader(batch: Uint8Array): RefusedRecords | null {
   const compression = compressionOf(batch);
   if (!isKnownCompression(compression)) {
     return refused(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, `Unknown compression type ${compression}`);
   }
-  if (compression === Compression.zstd && rules.apiVersion < ZSTD_SINCE_PRODUCE_VERSION) {
-    return refused(
-      ErrorCode.UNSUPPORTED_COMPRESSION_TYPE,
-      `${request(rules)} are not allowed to use ZStandard compression`,
-    );
-  }
-  return null;
-}
-
-function checkHeader(batch: Uint8Array): RefusedRecords | null {
-  const compression = compressionOf(batch);
   const count = recordsCount(batch);
   if (count <= 0) {
     return refused(ErrorCode.INVALID_RECORD, `Invalid reported count for record batch: ${count}`);
@@ -215,7 +223,7 @@ function checkProducer(batch: Uint8Array): RefusedRecords | null {
       : null;
   }
   // No broker allocates an id from 2⁵³ on. Rounding one would confuse two producers.
-  if (id < 0 || !Number.isSafeInteger(id) || producerEpoch(batch) < 0) {
+  if (id < 0 || !Number.isSafeInteger(id) || producerEpoch(batch) < NO_PRODUCER_EPOCH) {
     return refused(ErrorCode.INVALID_RECORD, `Invalid producer id ${id} or epoch ${producerEpoch(batch)}`);
   }
   if (baseSequence(batch) < 0) {
@@ -233,6 +241,7 @@ function acceptRecords(batch: Uint8Array, rules: ProduceRules, maxUnpackedBytes:
   if (recordsCount(batch) * MIN_RECORD_BYTES > maxUnpackedBytes) return refusedBy(tooLarge(maxUnpackedBytes));
   const { earliest, latest } = timestampLimits(rules);
   const recordErrors: RecordError[] = [];
+  const hasBadAppendTime = claimsBadAppendTime(batch, rules);
   let hasTimestampError = false;
   let wellFormed = 0;
   const summary = summarizeRecords(batch, maxUnpackedBytes, ({ keyLength, createTime }, batchIndex) => {
@@ -241,6 +250,9 @@ function acceptRecords(batch: Uint8Array, rules: ProduceRules, maxUnpackedBytes:
     if (rules.requiresKeys && keyLength < 0) {
       const message = `Compacted topic cannot accept message without key in topic partition ${rules.partition}.`;
       recordErrors.push({ batchIndex, message });
+    } else if (hasBadAppendTime) {
+      hasTimestampError = true;
+      recordErrors.push({ batchIndex, message: "A producer must not set the timestamp type to LogAppendTime" });
     } else if ((createTime < earliest || createTime > latest) && createTime !== NO_TIMESTAMP) {
       hasTimestampError = true;
       const message = `Timestamp ${createTime} of message with offset ${batchIndex} is out of range. ` +
@@ -261,6 +273,14 @@ function acceptRecords(batch: Uint8Array, rules: ProduceRules, maxUnpackedBytes:
   return { ...refused(errorCode, `One or more records have been rejected due to ${reason}`), recordErrors };
 }
 
+/** As in Kafka, a producer's log append time is tolerated only where it would be a valid create time. */
+function claimsBadAppendTime(batch: Uint8Array, rules: ProduceRules): boolean {
+  if (timestampTypeOf(batch) !== "logAppendTime") return false;
+  const { earliest, latest } = timestampLimits(rules);
+  const claimed = maxTimestamp(batch);
+  return rules.timestampType === "logAppendTime" || claimed === NO_TIMESTAMP || claimed < earliest || claimed > latest;
+}
+
 function corrected(
   batch: Uint8Array,
   summary: RecordsSummary,
@@ -273,7 +293,7 @@ function corrected(
   if (summary.hasOrderedOffsets) return { kind: "valid", batch };
   const renumbered = renumberBatch(batch, maxUnpackedBytes);
   if (renumbered instanceof RecordsFault) return refusedBy(renumbered);
-  return checkEnvelope(renumbered, rules) ?? { kind: "valid", batch: renumbered };
+  return checkSize(renumbered, rules) ?? { kind: "valid", batch: renumbered };
 }
 
 /** Returns the inclusive range of accepted timestamps. */
