@@ -64,10 +64,10 @@ Deno.test("Two batches are invalid", () => {
 
 Deno.test("Bytes behind the batch that are no whole batch are left out", () => {
   const batch = javaBatch("v2 none");
-  for (const rest of [Uint8Array.of(1), new Uint8Array(16), javaBatch("v2 gzip").subarray(0, 80)]) {
+  for (const rest of [Uint8Array.of(1), new Uint8Array(11), javaBatch("v2 gzip").subarray(0, 80)]) {
     assert.deepEqual(validateProduced(concatenate(batch, rest), rules), { kind: "valid", batch });
   }
-  assertRefused(concatenate(batch, new Uint8Array(30)), ErrorCode.CORRUPT_MESSAGE);
+  assertRefused(concatenate(batch, new Uint8Array(12)), ErrorCode.CORRUPT_MESSAGE);
 });
 
 Deno.test("Messages of magic 0 and 1 are invalid from Produce v3 on", () => {
@@ -156,7 +156,7 @@ Deno.test("Control batches from clients are invalid", () => {
 Deno.test("Producer fields must make sense together", () => {
   assertValid(javaBatch("v2 transactional"));
   assertRefused(changed((batch) => writeInt32(batch, 53, -1)), ErrorCode.INVALID_RECORD);
-  assertRefused(changed((batch) => writeInt16(batch, 51, -1)), ErrorCode.INVALID_RECORD);
+  assertRefused(changed((batch) => writeInt16(batch, 51, -2)), ErrorCode.INVALID_RECORD);
   assertRefused(changed((batch) => writeInt64(batch, 43, -2)), ErrorCode.INVALID_RECORD);
   assertRefused(changed((batch) => writeInt64(batch, 43, -1)), ErrorCode.INVALID_RECORD);
 });
