@@ -3,7 +3,7 @@ import { repeat, type Timer } from "../clock.ts";
 import { removeAbandonedTemporaries } from "../cluster/abandoned_temporaries.ts";
 import { readExternalAddresses } from "../cluster/external_addresses.ts";
 import { DamagedFileError } from "../disk/atomic_replace.ts";
-import { DiskError } from "../disk/disk.ts";
+import { DiskError, ignoreDiskError } from "../disk/disk.ts";
 import { inOrder, type Part, polling } from "../lifecycle.ts";
 import { LogMaintenance } from "../partitions/log_maintenance.ts";
 import { PartitionLoad } from "../partitions/partition_load.ts";
@@ -11,7 +11,7 @@ import type { LeadingPart } from "./leading_part.ts";
 import type { ClusterNodeOptions } from "./node_options.ts";
 import type { SessionPart } from "./session_part.ts";
 
-/** Interval between sweeps for the files of deleted topics and for abandoned temporary files. */
+/** Interval between sweeps for the files of deleted topics, abandoned temporary files and damaged topic files. */
 const SWEEP_INTERVAL_MS = 300_000;
 const ADDRESS_POLL_MS = 2000;
 
@@ -19,17 +19,27 @@ const ADDRESS_POLL_MS = 2000;
 export function backgroundPart(
   { disk, clock, logger, config, dataFolder, cleaning }: ClusterNodeOptions,
   { membership, cluster }: SessionPart,
-  { store, partitions, logSettings }: LeadingPart,
+  { store, topics, partitions, logSettings }: LeadingPart,
 ): Part {
   let sweeps: Timer | null = null;
+  let hasSwept = false;
+  const stopping = new AbortController();
   const sweeping: Part = {
     start() {
-      sweeps = repeat(clock, SWEEP_INTERVAL_MS, async () => {
+      // The first sweep is not put off, since a broker may restart more often than the interval.
+      sweeps = repeat(clock, () => hasSwept ? SWEEP_INTERVAL_MS : 0, async () => {
+        hasSwept = true;
         await store.sweep();
         await removeAbandonedTemporaries(disk, clock, `${dataFolder}/__cluster`);
+        for (const { name } of [...topics.all()]) {
+          if (!stopping.signal.aborted) await store.repair(name).catch(ignoreDiskError);
+        }
       });
     },
-    stop: () => sweeps?.cancel(),
+    stop() {
+      sweeps?.cancel();
+      stopping.abort();
+    },
   };
   const readAddresses = async () => {
     try {

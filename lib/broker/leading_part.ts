@@ -14,6 +14,7 @@ import { PartitionStates } from "../partitions/partition_states.ts";
 import { Partitions } from "../partitions/partitions.ts";
 import { StallBackoff } from "../partitions/stall_backoff.ts";
 import { TopicPropagation } from "../partitions/topic_propagation.ts";
+import { ChangeLock } from "../state/change_lock.ts";
 import { defaultLogConfig, type LogConfig } from "../storage/log/log_config.ts";
 import { FolderResources } from "../storage/log/resources.ts";
 import { Topics } from "../topics/topic_registry.ts";
@@ -32,6 +33,7 @@ export interface Coordinators {
 
 /** It leads nothing until it is given an assignment. Stopping it throws if a partition cannot be closed cleanly. */
 export interface LeadingPart extends Part, Coordinators {
+  readonly lock: ChangeLock;
   readonly store: FolderTopicStore;
   readonly topics: Topics;
   readonly partitions: Partitions;
@@ -49,9 +51,12 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
   const { membership, brokers, assignment, requests } = session;
   const propagation = new TopicPropagation({ clock, membership, brokers, assignment, requests });
   const stalls = new StallBackoff(clock, requests);
-  const store = new FolderTopicStore({ disk, clock, dataFolder, random, logger, folders });
+  const expiryMs = config.get("broker.session.timeout.ms");
+  const lock = new ChangeLock({ disk, clock, random, logger, dataFolder, holder: membership.name, expiryMs });
+  const store = new FolderTopicStore({ disk, clock, dataFolder, random, logger, folders, lock });
   const topics = await Topics.load({
     store,
+    clock,
     config,
     random,
     logger,
@@ -94,12 +99,13 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
     await coordinators.transactions.stop();
     await coordinators.groups.stop();
     const failures = await partitions.relinquishAll();
+    await lock.stop();
     await store.settled();
     if (failures.length === 0) return;
     const list = failures.map(({ partition: { topic, index }, error }) => `${topic}/${index}: ${errorText(error)}`);
     throw new Error(`partitions not relinquished: ${list.join("; ")}`);
   };
-  return { ...coordinators, store, topics, partitions, states, leadership, logSettings, stop };
+  return { ...coordinators, lock, store, topics, partitions, states, leadership, logSettings, stop };
 }
 
 /** Returns storage resources that read records without stalling the event loop. */

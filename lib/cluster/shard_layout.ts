@@ -34,7 +34,7 @@ export function groupShardOf(groupId: string): number {
 }
 
 /** Computes FNV-1a over the UTF-16 code units, two bytes each. */
-function hash(text: string): number {
+export function hash(text: string): number {
   let value = 0x811c9dc5;
   for (let at = 0; at < text.length; at++) {
     const unit = text.charCodeAt(at);

@@ -23,6 +23,12 @@ export class DamagedFileError extends Error {
   }
 }
 
+/** A `catch` handler for files whose content can be found elsewhere. Rethrows all but a {@link DamagedFileError}. */
+export function nullIfDamaged(error: unknown): null {
+  if (error instanceof DamagedFileError) return null;
+  throw error;
+}
+
 let replacements = 0;
 
 /** A file and its new content. */
@@ -43,13 +49,14 @@ export function replaceFile(disk: Disk, path: string, bytes: Uint8Array): Promis
  * 2. Rename them over the targets, in order. A crash leaves each file with either its old or its new content.
  * 3. Sync the folder. The new contents are now durable.
  *
- * `meanwhile` runs concurrently with step 1. If it fails, nothing is replaced.
+ * `meanwhile` runs concurrently with step 1. If it fails, nothing is replaced. `renamer` performs step 2.
  * @throws {DiskError} after a failure in step 2 or 3, a crash may leave each file with either content
  */
 export async function replaceFiles(
   disk: Disk,
   files: readonly Replacement[],
   meanwhile: () => Promise<void> = () => Promise.resolve(),
+  renamer: Pick<Disk, "rename"> = disk,
 ): Promise<void> {
   if (files.length === 0) return await meanwhile();
   const folder = folderOf(files[0].path);
@@ -57,7 +64,7 @@ export async function replaceFiles(
   const replacements = files.map(({ path, bytes }) => ({ path, bytes, temporary: temporaryPath(disk, path) }));
   try {
     await settleAll([meanwhile(), ...replacements.map(({ temporary, bytes }) => writeSynced(disk, temporary, bytes))]);
-    for (const { temporary, path } of replacements) await disk.rename(temporary, path);
+    for (const { temporary, path } of replacements) await renamer.rename(temporary, path);
   } catch (error) {
     for (const { temporary } of replacements) await disk.remove(temporary).catch(() => {});
     throw error;

@@ -1,5 +1,5 @@
 /** Lookups in the latest assignment that this broker has seen. */
-import { type Assignment, type PartitionAssignment, partitionKey } from "../cluster/assignment.ts";
+import { type AssignedTopic, type Assignment, type PartitionAssignment, partitionKey } from "../cluster/assignment.ts";
 import { nodeIdOf } from "../cluster/broker_record.ts";
 
 /** The leader of a partition. */
@@ -17,6 +17,7 @@ export class AssignmentView {
   #assignment: Assignment | null = null;
   #entries = new Map<string, PartitionAssignment>();
   #shards = new Map<string, PartitionAssignment>();
+  #topics = new Map<string, AssignedTopic>();
   #change = Promise.withResolvers<void>();
 
   /** `broker` is this broker's name; `initial` is the assignment found at start. */
@@ -35,8 +36,14 @@ export class AssignmentView {
 
   update(assignment: Assignment): void {
     this.#assignment = assignment;
+    this.#topics = new Map(assignment.topics?.map((topic) => [topic.name, topic]));
     this.#entries = new Map(assignment.partitions.map((entry) => [partitionKey(entry), entry]));
     this.#shards = new Map(assignment.coordinators?.map((entry) => [partitionKey(entry), entry]));
+  }
+
+  /** Returns the entry of a topic. */
+  topicOf(name: string): AssignedTopic | undefined {
+    return this.#topics.get(name);
   }
 
   /** Returns the entry of a partition or shard. */

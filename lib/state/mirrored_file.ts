@@ -1,0 +1,69 @@
+/**
+ * A small JSON file with a copy, `<name>.copy`, for state that cannot be derived from anything else on the volume.
+ *
+ * The file is replaced first, and is authoritative while it is valid. The copy is read if the file is missing or
+ * damaged. Both are durable before a change is answered, so the copy never lacks an answered change.
+ */
+
+import { DamagedFileError, readJson, replaceFiles } from "../disk/atomic_replace.ts";
+import { type Disk, DiskError } from "../disk/disk.ts";
+import type { Logger } from "../observability/logger.ts";
+import type { ChangeLock, Fence } from "./change_lock.ts";
+
+/** The content of a file. `"damaged"` means that it exists, but is invalid and has no valid copy. */
+export type Content<T> = { readonly value: T; readonly text: string } | "missing" | "damaged";
+
+/** A file and its copy. Every method throws {@link DiskError}. */
+export class MirroredFile<T> {
+  readonly #copy: string;
+
+  /** @param parse validates the content, and throws if it is invalid */
+  constructor(
+    private readonly disk: Disk,
+    readonly path: string,
+    private readonly parse: (json: unknown, text: string) => T,
+  ) {
+    this.#copy = `${path}.copy`;
+  }
+
+  /** Reads the file, or else its copy. */
+  async read(): Promise<Content<T>> {
+    const content = await this.#read(this.path);
+    if (typeof content === "object") return content;
+    const copy = await this.#read(this.#copy);
+    return copy === "missing" ? content : copy;
+  }
+
+  /** Replaces both; durable when it resolves. A file that is not shared yet can pass its disk as the fence. */
+  write(fence: Pick<Fence, "rename">, text: string): Promise<void> {
+    const bytes = new TextEncoder().encode(text);
+    return replaceFiles(this.disk, [{ path: this.path, bytes }, { path: this.#copy, bytes }], undefined, fence);
+  }
+
+  /** Restores either one from the other if they differ. `key` is the one that changes of this file use. */
+  async repair(lock: ChangeLock, key: string, logger: Pick<Logger, "warn">): Promise<void> {
+    const [file, copy] = [textOf(await this.#read(this.path)), textOf(await this.#read(this.#copy))];
+    if (file === copy) return;
+    await lock.run(key, async (fence) => {
+      const text = textOf(await this.read());
+      if (text === null) return;
+      if (textOf(await this.#read(this.path)) === null) {
+        logger.warn("restoring a file from its copy", { file: this.path });
+      }
+      await this.write(fence, text);
+    });
+  }
+
+  async #read(path: string): Promise<Content<T>> {
+    try {
+      return await readJson(this.disk, path, (json, text) => ({ value: this.parse(json, text), text })) ?? "missing";
+    } catch (error) {
+      if (error instanceof DamagedFileError) return "damaged";
+      throw error;
+    }
+  }
+}
+
+function textOf(content: Content<unknown>): string | null {
+  return typeof content === "object" ? content.text : null;
+}

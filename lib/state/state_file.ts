@@ -1,0 +1,126 @@
+/**
+ * A JSON file of cluster state in `DATA/__cluster/configs/` that any process may change and all processes follow.
+ * Changes hold the {@link ChangeLock}, and the file has a copy ({@link MirroredFile}).
+ *
+ * If both are damaged, a running process keeps its values, and a starting one uses the format's fallback. The next
+ * change rewrites the file.
+ */
+
+import { type Clock, repeat, type Timer } from "../clock.ts";
+import { type Disk, DiskError, ignoreDiskError } from "../disk/disk.ts";
+import { makeDurableFolder } from "../disk/durable_folder.ts";
+import { isRefusal, type Refusal } from "../errors.ts";
+import { errorText, type Logger } from "../observability/logger.ts";
+import { type ChangeLock, refusalOfChange } from "./change_lock.ts";
+import { KeyedQueue } from "./keyed_queue.ts";
+import { MirroredFile } from "./mirrored_file.ts";
+
+/** A change must be in effect everywhere within a second. The file is opened each time, since its attributes may be cached. */
+const POLL_INTERVAL_MS = 500;
+const REPAIR_INTERVAL_MS = 5000;
+
+/** What all state files of a process share. */
+export interface StateOptions {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly lock: ChangeLock;
+  /** Its `__cluster` folder must exist and be durable. */
+  readonly dataFolder: string;
+}
+
+/** Describes one file. `T` is its JSON content. */
+export interface StateFormat<T> {
+  readonly name: string;
+  /** The content while there is no file. */
+  readonly initial: T;
+  /** The content to assume if the real one is lost. It must be safe whatever that was. */
+  readonly fallback: T;
+  /** Throws if the content is invalid. */
+  parse(json: unknown): T;
+  /** Puts new content into effect. */
+  apply(content: T): void;
+}
+
+/** Keeps a process in sync with one file. */
+export class StateFile<T extends object> {
+  readonly #folder: string;
+  readonly #file: MirroredFile<T>;
+  /** Keeps a slow read from undoing a later write in memory. */
+  readonly #access = new KeyedQueue();
+  /** `text` is null unless the value is from the file. */
+  #current: { readonly value: T; readonly text: string | null } | null = null;
+  #problem = "";
+  #timers: Timer[] = [];
+
+  constructor(private readonly options: StateOptions, private readonly format: StateFormat<T>) {
+    this.#folder = `${options.dataFolder}/__cluster/configs`;
+    const parse = (json: unknown, text: string) =>
+      text === this.#current?.text ? this.#current.value : format.parse(json);
+    this.#file = new MirroredFile(options.disk, `${this.#folder}/${format.name}`, parse);
+  }
+
+  /** Reads the file and puts it into effect. @throws {DiskError} */
+  async load(): Promise<void> {
+    await this.#access.run(this.#file.path, () => this.#read());
+  }
+
+  /** Starts to follow changes by other processes, and to repair the file. */
+  start(): void {
+    const { clock, lock, logger } = this.options;
+    const unreadable = (error: unknown) => {
+      if (!(error instanceof DiskError)) throw error;
+      this.#report("state file cannot be read; keeping the current values", { error: errorText(error) });
+    };
+    this.#timers = [
+      repeat(clock, POLL_INTERVAL_MS, () => this.load().catch(unreadable)),
+      repeat(clock, REPAIR_INTERVAL_MS, () => this.#file.repair(lock, this.#file.path, logger).catch(ignoreDiskError)),
+    ];
+  }
+
+  stop(): void {
+    for (const timer of this.#timers) timer.cancel();
+  }
+
+  /**
+   * Replaces the content by the result of `alter`, which is called when the latest content is in effect. Resolves to
+   * null when the change is durable and in effect in this process.
+   */
+  alter(alter: (present: T) => T | Refusal): Promise<Refusal | null> {
+    const { disk, lock } = this.options;
+    const { path } = this.#file;
+    return lock.run(path, (fence) =>
+      this.#access.run(path, async () => {
+        const value = alter(await this.#read());
+        if (isRefusal(value)) return value;
+        const text = `${JSON.stringify(value, null, 2)}\n`;
+        await makeDurableFolder(disk, this.#folder);
+        await this.#file.write(fence, text);
+        this.#use(value, text);
+        return null;
+      })).catch(refusalOfChange);
+  }
+
+  async #read(): Promise<T> {
+    const content = await this.#file.read();
+    if (content === "damaged") {
+      this.#report("state file and its copy are damaged; alter its settings to rewrite it");
+      return this.#current?.value ?? this.#use(this.format.fallback, null);
+    }
+    this.#problem = "";
+    // kaas never removes the file, so its disappearance does not mean that the defaults are wanted.
+    if (content === "missing") return this.#current?.value ?? this.#use(this.format.initial, null);
+    return content.text === this.#current?.text ? content.value : this.#use(content.value, content.text);
+  }
+
+  #use(value: T, text: string | null): T {
+    this.#current = { value, text };
+    this.format.apply(value);
+    return value;
+  }
+
+  #report(problem: string, fields: Record<string, string> = {}): void {
+    if (problem !== this.#problem) this.options.logger.error(problem, { file: this.#file.path, ...fields });
+    this.#problem = problem;
+  }
+}

@@ -1,0 +1,112 @@
+/**
+ * Three whole brokers change the same topics at once, and are killed and paused in the middle of that. Each change of
+ * a topic's settings increments a counter, so a lost update shows as a value that is answered twice.
+ */
+
+import assert from "node:assert/strict";
+import type { ClusterNode } from "../../../lib/broker/join_cluster.ts";
+import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../lib/errors.ts";
+import { stateOf, type Topic, type Topics } from "../../../lib/topics/topic_registry.ts";
+import { loadState } from "../../support/brokers/cluster_state.ts";
+import { ClusterWorld } from "./cluster_world.ts";
+
+const SESSION_MS = 1000;
+const NODES = [0, 1, 2];
+const only = Deno.env.get("KAAS_SEED");
+const seeds = only === undefined ? Array(Number(Deno.env.get("KAAS_SEEDS") ?? 12)).keys() : [Number(only)];
+
+const counterOf = ({ overrides }: Topic) => Number(overrides.get("flush.ms") ?? 0);
+
+async function play(world: ClusterWorld): Promise<number> {
+  const { random } = world;
+  const answered: Topic[] = [];
+  const counted: string[] = [];
+  /** Whether the deletion was answered, by topic id. */
+  const deletions = new Map<string, boolean>();
+
+  const change = async ({ topics }: ClusterNode, name: string) => {
+    const topic = topics.get(name);
+    const leaders = new Map();
+    let outcome: Topic | Refusal;
+    if (topic === undefined) {
+      outcome = await topics.create(
+        name,
+        () => ({ name, partitionCount: 2, replicationFactor: 1, overrides: new Map(), leaders }),
+      );
+    } else if (random.chance(0.1)) {
+      if (!deletions.has(topic.topicId)) deletions.set(topic.topicId, false);
+      if (await topics.delete(topic) === null) deletions.set(topic.topicId, true);
+      return;
+    } else if (random.chance(0.2)) {
+      const count = topic.partitionCount + 2;
+      outcome = await topics.addPartitions(
+        topic,
+        count,
+        ({ partitionCount }) => partitionCount < count ? { leaders } : refuse(ErrorCode.INVALID_PARTITIONS, ""),
+      );
+    } else {
+      outcome = await topics.configure(topic, (present) => new Map([["flush.ms", counterOf(present) + 1]]));
+      if (!isRefusal(outcome)) counted.push(`${outcome.topicId} ${counterOf(outcome)}`);
+    }
+    if (!isRefusal(outcome)) answered.push(outcome);
+  };
+  const startMissing = () =>
+    NODES.filter((nodeId) => !world.processes.has(nodeId)).forEach((nodeId) => world.start(nodeId));
+
+  await world.prepare();
+  for (let round = 0; round < 20; round++) {
+    startMissing();
+    await world.pass(random.below(SESSION_MS));
+    const name = random.pick(["t", "a.b", "a_b"]);
+    const running = [...world.processes.values()].filter(({ gate, leads }) => leads && gate.isRunning);
+    for (const { node } of running) void change(node!, name);
+    if (running.length === 0 || random.chance(0.5)) continue;
+    await world.pass(random.below(6));
+    const victim = random.pick(running);
+    world.clock.advance(3);
+    await world.pause(victim, random.below(800));
+    if (random.chance(0.5)) world.kill(victim);
+    else world.clock.schedule(random.below(3 * SESSION_MS), () => victim.gate.resume());
+  }
+  for (let second = 0; second < 10; second++) {
+    startMissing();
+    await world.pass(SESSION_MS);
+  }
+
+  const { topics: stored } = await loadState({ disk: world.disk, clock: world.clock, dataFolder: "/data", nodeId: 9 });
+  assert.equal(new Set(counted).size, counted.length, "an update was lost");
+  assert.ok(stored.namesLike("a_b").length <= 1, "names collide");
+  for (const topic of answered) {
+    const found = stored.getById(topic.topicId);
+    if (found === undefined) assert.ok(deletions.has(topic.topicId), `${topic.name} was lost`);
+    else {assert.ok(
+        !deletions.get(topic.topicId) && found.partitionCount >= topic.partitionCount &&
+          counterOf(found) >= counterOf(topic),
+        `a change of ${topic.name} was undone`,
+      );}
+  }
+  const picture = (topics: Topics) => Array.from(topics.all(), (topic) => `${topic.topicId} ${stateOf(topic)}`).sort();
+  for (const { node, nodeId } of world.processes.values()) {
+    assert.deepEqual(picture(node!.topics), picture(stored), `broker ${nodeId} is out of date`);
+  }
+  for (const { name, partitionCount } of stored.all()) {
+    for (let index = 0; index < partitionCount; index++) {
+      assert.equal(world.leaders(name, index).length, 1, `leaders of ${name}/${index}`);
+    }
+  }
+  return answered.length;
+}
+
+Deno.test("Brokers that die or pause while they change topics lose no answered change, and end up agreeing", async () => {
+  let answered = 0;
+  for (const seed of seeds) {
+    const world = new ClusterWorld(seed, SESSION_MS);
+    try {
+      answered += await play(world);
+    } catch (cause) {
+      if (only !== undefined) console.log(world.log.join("\n"));
+      throw new Error(`KAAS_SEED=${seed}: ${cause}`, { cause });
+    }
+  }
+  assert.ok(answered > 0);
+});

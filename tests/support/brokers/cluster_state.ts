@@ -1,0 +1,87 @@
+/** Topics, settings and quotas of one process, put together as a broker does. */
+
+import { type Clock, type Random, systemRandom } from "../../../lib/clock.ts";
+import { BrokerConfig } from "../../../lib/config/broker_config.ts";
+import { ConfigStore } from "../../../lib/config/broker_config_store.ts";
+import type { Disk } from "../../../lib/disk/disk.ts";
+import { type Logger, silentLogger } from "../../../lib/observability/logger.ts";
+import { QuotaStore } from "../../../lib/quotas/quota_store.ts";
+import { ChangeLock, type Fence } from "../../../lib/state/change_lock.ts";
+import type { DataFolders } from "../../../lib/topics/data_folders.ts";
+import { Topics } from "../../../lib/topics/topic_registry.ts";
+import {
+  FolderTopicStore,
+  type StoredConfig,
+  type StoredTopic,
+  type TopicIdentity,
+} from "../../../lib/topics/topic_store.ts";
+
+/** The process and its volume. */
+export interface StatePlace {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly dataFolder: string;
+  readonly random?: Random;
+  readonly logger?: Logger;
+  readonly folders?: DataFolders;
+  readonly nodeId?: number;
+}
+
+/** How long a claim on the change lock lasts without progress. */
+export const LOCK_EXPIRY_MS = 10_000;
+
+/** Returns the options of the stores, with a change lock of their own. */
+export function stateOptions({ random = systemRandom, logger = silentLogger, nodeId = 0, ...place }: StatePlace) {
+  const options = { ...place, random, logger, nodeId };
+  return { ...options, lock: new ChangeLock({ ...options, holder: `kaas-${nodeId}`, expiryMs: LOCK_EXPIRY_MS }) };
+}
+
+/** Loads all stores. They do not poll. */
+export async function loadState(place: StatePlace, config = BrokerConfig.of()) {
+  const options = { ...stateOptions(place), config };
+  const configStore = await ConfigStore.load(options);
+  const quotaStore = await QuotaStore.load(options);
+  const store = new FolderTopicStore(options);
+  return {
+    config,
+    lock: options.lock,
+    configStore,
+    quotaStore,
+    store,
+    topics: await Topics.load({ ...options, store }),
+  };
+}
+
+/** What {@link loadState} returns. */
+export type ClusterState = Awaited<ReturnType<typeof loadState>>;
+
+/** A topic store whose changes take the lock themselves, and resolve when it is released. */
+export class LockingTopicStore extends FolderTopicStore {
+  readonly #lock: ChangeLock;
+
+  constructor(place: StatePlace) {
+    const options = stateOptions(place);
+    super(options);
+    this.#lock = options.lock;
+  }
+
+  override locked<T>(name: string, change: (fence: Fence) => Promise<T>): Promise<T> {
+    return super.locked(name, change).finally(() => this.#lock.stop());
+  }
+
+  createTopic(topic: StoredTopic): Promise<void> {
+    return this.stageTopic(topic, (publish) => this.locked(topic.name, publish));
+  }
+
+  addPartitions(topic: TopicIdentity, partitions: readonly number[]): Promise<void> {
+    return this.stagePartitions(topic, partitions, (publish) => this.locked(topic.name, publish));
+  }
+
+  configure(topic: TopicIdentity, config: StoredConfig): Promise<void> {
+    return this.locked(topic.name, (fence) => this.writeConfig(fence, topic, config));
+  }
+
+  delete(topic: TopicIdentity): Promise<void> {
+    return this.locked(topic.name, (fence) => this.deleteTopic(fence, topic));
+  }
+}
