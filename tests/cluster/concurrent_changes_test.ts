@@ -21,6 +21,7 @@ import {
 import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { clusterTest } from "../support/brokers/cluster_case.ts";
+import { askAny } from "../support/brokers/cluster_load.ts";
 import { RawClient } from "../support/clients/raw_client.ts";
 import { until } from "../support/processes/broker_process.ts";
 
