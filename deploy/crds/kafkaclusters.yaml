@@ -12,7 +12,7 @@ spec:
     listKind: KafkaClusterList
     plural: kafkaclusters
     singular: kafkacluster
-    shortNames: [kc]
+    shortNames: [kaasc]
     categories: [kaas]
   versions:
     - name: v1alpha1
@@ -316,6 +316,15 @@ spec:
             status:
               type: object
               description: What the controller last saw.
+              default:
+                conditions:
+                  - type: Ready
+                    status: Unknown
+                    reason: NoController
+                    message: >-
+                      no controller has seen this resource; its name must match the cluster of
+                      a running controller in this namespace; if it does, see /healthz of that controller
+                    lastTransitionTime: "1970-01-01T00:00:00Z"
               properties:
                 replicas:
                   type: integer

@@ -12,7 +12,7 @@ spec:
     listKind: KafkaTopicList
     plural: kafkatopics
     singular: kafkatopic
-    shortNames: [kt]
+    shortNames: [kaast]
     categories: [kaas]
   versions:
     - name: v1alpha1
@@ -30,6 +30,9 @@ spec:
         - name: Partitions
           type: integer
           jsonPath: .status.partitions
+        - name: Deletion
+          type: string
+          jsonPath: .status.deletionPolicy
         - name: Ready
           type: string
           jsonPath: .status.conditions[?(@.type=="Ready")].status
@@ -94,10 +97,19 @@ spec:
                   enum: [Delete, Retain]
                   description: >-
                     What becomes of the topic, with all its records, when this resource is deleted. Without it, what the
-                    KafkaCluster says in topicOperator.deletionPolicy.
+                    KafkaCluster says in topicOperator.deletionPolicy. status.deletionPolicy shows the result.
             status:
               type: object
               description: What the controller last saw and did.
+              default:
+                conditions:
+                  - type: Ready
+                    status: Unknown
+                    reason: NoController
+                    message: >-
+                      no controller has seen this resource; its label kaas.dev/cluster must match the cluster of
+                      a running controller in this namespace; if it does, see /healthz of that controller
+                    lastTransitionTime: "1970-01-01T00:00:00Z"
               properties:
                 topicName:
                   type: string
@@ -109,6 +121,10 @@ spec:
                   type: integer
                   format: int32
                   description: How many partitions the topic has.
+                deletionPolicy:
+                  type: string
+                  enum: [Delete, Retain]
+                  description: What becomes of the topic if this resource is deleted while a controller runs.
                 observedGeneration:
                   type: integer
                   format: int64

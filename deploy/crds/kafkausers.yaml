@@ -12,7 +12,7 @@ spec:
     listKind: KafkaUserList
     plural: kafkausers
     singular: kafkauser
-    shortNames: [ku]
+    shortNames: [kaasu]
     categories: [kaas]
   versions:
     - name: v1alpha1
@@ -172,6 +172,15 @@ spec:
             status:
               type: object
               description: What the controller last saw.
+              default:
+                conditions:
+                  - type: Ready
+                    status: Unknown
+                    reason: NoController
+                    message: >-
+                      no controller has seen this resource; its label kaas.dev/cluster must match the cluster of
+                      a running controller in this namespace; if it does, see /healthz of that controller
+                    lastTransitionTime: "1970-01-01T00:00:00Z"
               properties:
                 username:
                   type: string

@@ -31,7 +31,17 @@ export interface ObjectMeta {
   readonly labels?: Readonly<Record<string, string>>;
   readonly annotations?: Readonly<Record<string, string>>;
   readonly ownerReferences?: readonly OwnerReference[];
+  readonly managedFields?: readonly ManagedFields[];
   readonly [key: string]: unknown;
+}
+
+/** The fields of an object that one client has set. */
+export interface ManagedFields {
+  readonly manager?: string;
+  /** `Apply` for a server-side apply, otherwise `Update`. */
+  readonly operation?: string;
+  /** A tree of field names, each with the prefix `f:`. */
+  readonly fieldsV1?: unknown;
 }
 
 /** Identifies an object's owner, for garbage collection. */
@@ -82,12 +92,21 @@ export interface DeletePreconditions {
   readonly resourceVersion?: string;
 }
 
+/** A change of one field. */
+export interface FieldChange {
+  /** A JSON pointer, such as `/spec/replicas`. */
+  readonly path: string;
+  readonly value: unknown;
+  readonly fieldManager: string;
+  readonly subresource?: "scale";
+}
+
 /** A request that the API server rejected or that got no response. */
 export class KubeError extends Error {
   override readonly name = "KubeError";
 
   constructor(
-    /** The HTTP status; 0 if there was no response. */
+    /** The HTTP status; 0 if there was no valid response. */
     readonly status: number,
     /** The API server's status reason, such as `Conflict` or `Expired`. */
     readonly reason: string,
@@ -100,6 +119,13 @@ export class KubeError extends Error {
   /** Whether the object was modified concurrently or already exists. */
   get isConflict(): boolean {
     return this.status === 409;
+  }
+
+  /** Whether the same request may succeed later. */
+  get isTransient(): boolean {
+    // Server-side apply reports an unknown field or a wrong type with status 500.
+    if (this.status === 500 && /failed to (create typed patch object|convert)/.test(this.message)) return false;
+    return this.status === 0 || this.status === 429 || this.status >= 500;
   }
 
   /** Whether the requested resource version is too old. The caller must relist. */
@@ -121,6 +147,14 @@ export interface KubeApi {
   replaceStatus(kind: ResourceKind, object: KubeObject): Promise<KubeObject>;
   /** Performs a forced server-side apply: `fieldManager` takes ownership of the fields in `object`. */
   apply(kind: ResourceKind, object: KubeObject, fieldManager: string): Promise<KubeObject>;
+  /** Replaces a field as a whole, including what other clients have added to it. */
+  setField(kind: ResourceKind, name: string, change: FieldChange): Promise<void>;
+  /** Writes that the API server validates but does not store. */
+  readonly dryRun: {
+    create(kind: ResourceKind, object: KubeObject): Promise<void>;
+    apply(kind: ResourceKind, object: KubeObject, fieldManager: string): Promise<void>;
+    setField(kind: ResourceKind, name: string, change: FieldChange): Promise<void>;
+  };
   /** Deletes an object. Resolves to whether it existed. */
   delete(kind: ResourceKind, name: string, preconditions?: DeletePreconditions): Promise<boolean>;
   /**

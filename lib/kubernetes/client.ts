@@ -4,8 +4,8 @@
  */
 import process from "node:process";
 import {
-  apiVersionOf,
   type DeletePreconditions,
+  type FieldChange,
   type KubeApi,
   KubeError,
   type KubeList,
@@ -16,6 +16,7 @@ import {
   type WatchOptions,
 } from "./api.ts";
 import type { ApiServer, ApiServerOptions } from "./api_server.ts";
+import { dryRunResult, errorOf, eventOf, listOf, objectOf, shaped } from "./responses.ts";
 import { exactJson, parseExactJson } from "../int64.ts";
 
 export interface KubeClientOptions extends ApiServerOptions {
@@ -71,7 +72,7 @@ class KubeClient implements KubeApi {
 
   async get(kind: ResourceKind, name: string): Promise<KubeObject | null> {
     try {
-      return await this.#ask({ method: "GET", path: this.#path(kind, name) }) as KubeObject;
+      return objectOf(kind, name, await this.#ask({ method: "GET", path: this.#path(kind, name) }));
     } catch (error) {
       if (error instanceof KubeError && error.status === 404) return null;
       throw error;
@@ -80,38 +81,34 @@ class KubeClient implements KubeApi {
 
   async list(kind: ResourceKind, { labelSelector, fieldSelector }: ListOptions = {}): Promise<KubeList> {
     const call = { method: "GET", path: this.#path(kind), query: { labelSelector, fieldSelector } };
-    const { items, metadata } = await this.#ask(call) as {
-      readonly items: readonly KubeObject[];
-      readonly metadata: { readonly resourceVersion: string };
-    };
-    // List items lack `apiVersion` and `kind`.
-    const [apiVersion, resourceVersion] = [apiVersionOf(kind), metadata.resourceVersion];
-    return { items: items.map((item) => ({ ...item, apiVersion, kind: kind.kind })), resourceVersion };
+    return listOf(kind, await this.#ask(call));
   }
 
   async create(kind: ResourceKind, object: KubeObject): Promise<KubeObject> {
-    return await this.#ask({ method: "POST", path: this.#path(kind), body: object }) as KubeObject;
+    return objectOf(kind, object.metadata.name, await this.#ask(this.#createCall(kind, object)));
   }
 
-  async replace(kind: ResourceKind, object: KubeObject): Promise<KubeObject> {
-    const path = this.#path(kind, object.metadata.name);
-    return await this.#ask({ method: "PUT", path, body: object }) as KubeObject;
+  replace(kind: ResourceKind, object: KubeObject): Promise<KubeObject> {
+    return this.#put(kind, object, "");
   }
 
-  async replaceStatus(kind: ResourceKind, object: KubeObject): Promise<KubeObject> {
-    const path = `${this.#path(kind, object.metadata.name)}/status`;
-    return await this.#ask({ method: "PUT", path, body: object }) as KubeObject;
+  replaceStatus(kind: ResourceKind, object: KubeObject): Promise<KubeObject> {
+    return this.#put(kind, object, "/status");
   }
 
   async apply(kind: ResourceKind, object: KubeObject, fieldManager: string): Promise<KubeObject> {
-    return await this.#ask({
-      method: "PATCH",
-      path: this.#path(kind, object.metadata.name),
-      query: { fieldManager, force: "true" },
-      body: object,
-      contentType: "application/apply-patch+yaml",
-    }) as KubeObject;
+    return objectOf(kind, object.metadata.name, await this.#ask(this.#applyCall(kind, object, fieldManager)));
   }
+
+  async setField(kind: ResourceKind, name: string, change: FieldChange): Promise<void> {
+    objectOf(kind, name, await this.#ask(this.#setFieldCall(kind, name, change)));
+  }
+
+  readonly dryRun: KubeApi["dryRun"] = {
+    create: (...args) => this.#dryRun(this.#createCall(...args)),
+    apply: (...args) => this.#dryRun(this.#applyCall(...args)),
+    setField: (...args) => this.#dryRun(this.#setFieldCall(...args)),
+  };
 
   async delete(kind: ResourceKind, name: string, preconditions?: DeletePreconditions): Promise<boolean> {
     const body = { apiVersion: "v1", kind: "DeleteOptions", propagationPolicy: "Background", preconditions };
@@ -141,10 +138,7 @@ class KubeClient implements KubeApi {
         if (signal?.aborted) return;
         clearTimeout(silence);
         silence = setTimeout(end, WATCH_SILENCE_MS);
-        const { type, object } = parseExactJson(line) as { type: string; object: KubeObject };
-        if (type === "ERROR") throw errorOf(Number(object.code) || 500, exactJson(object));
-        if (type === "BOOKMARK") onEvent({ type, resourceVersion: object.metadata.resourceVersion! });
-        else if (type === "ADDED" || type === "MODIFIED" || type === "DELETED") onEvent({ type, object });
+        onEvent(eventOf(kind, parseExactJson(line)));
       }
     } catch (error) {
       if (error instanceof KubeError) throw error;
@@ -156,6 +150,39 @@ class KubeClient implements KubeApi {
       signal?.removeEventListener("abort", end);
       giveUp.abort();
     }
+  }
+
+  async #put(kind: ResourceKind, body: KubeObject, suffix: string): Promise<KubeObject> {
+    const { name } = body.metadata;
+    return objectOf(kind, name, await this.#ask({ method: "PUT", path: this.#path(kind, name) + suffix, body }));
+  }
+
+  async #dryRun(call: Call): Promise<void> {
+    shaped(dryRunResult, await this.#ask({ ...call, query: { ...call.query, dryRun: "All" } }));
+  }
+
+  #createCall(kind: ResourceKind, body: KubeObject): Call {
+    return { method: "POST", path: this.#path(kind), body };
+  }
+
+  #applyCall(kind: ResourceKind, body: KubeObject, fieldManager: string): Call {
+    return {
+      method: "PATCH",
+      path: this.#path(kind, body.metadata.name),
+      query: { fieldManager, force: "true" },
+      body,
+      contentType: "application/apply-patch+yaml",
+    };
+  }
+
+  #setFieldCall(kind: ResourceKind, name: string, { path, value, fieldManager, subresource }: FieldChange): Call {
+    return {
+      method: "PATCH",
+      path: this.#path(kind, name) + (subresource === undefined ? "" : `/${subresource}`),
+      query: { fieldManager, fieldValidation: "Strict" },
+      body: [{ op: "add", path, value }],
+      contentType: "application/json-patch+json",
+    };
   }
 
   #path({ group, version, plural, namespaced }: ResourceKind, name?: string): string {
@@ -225,16 +252,6 @@ async function* linesOf(answer: Response): AsyncGenerator<string> {
     rest = lines.pop()!;
     if (rest.length > MAX_ANSWER_BYTES) throw new Error(`watch event exceeds ${MAX_ANSWER_BYTES} bytes`);
     yield* lines.filter((line) => line !== "");
-  }
-}
-
-/** Converts an error response, usually a Status object, to a KubeError. */
-function errorOf(status: number, text: string): KubeError {
-  try {
-    const { reason, message, code } = JSON.parse(text) as { reason?: string; message?: string; code?: number };
-    return new KubeError(code ?? status, reason ?? "Unknown", message ?? `HTTP status ${status}`);
-  } catch {
-    return new KubeError(status, "Unknown", `HTTP status ${status}: ${text.slice(0, 200)}`);
   }
 }
 

@@ -5,15 +5,21 @@
  * - another holder's lease expires only after it has been unchanged for the duration *recorded in it*, measured on the
  *   local monotonic clock from the last observed change; its timestamps are informational and never compared;
  * - the holder gives up earlier, regardless of the API server: after {@link RENEW_SHARE} of the duration, measured from
- *   the *start* of the last renewal by the larger of monotonic and wall time;
+ *   the *start* of the last renewal on the monotonic clock;
+ * - a jump of the wall clock ends no term, but the machine may have slept: see {@link LeaseElection.isCertain};
+ * - no error ends the campaign;
  * - every update carries the resource version that was read, so only one candidate wins;
  * - `leaseTransitions` never decreases, even on release or deletion of the object, and respects `atLeast`.
  *
  * A holder that missed its deadline but is still named in the lease resumes. This counts as a new term, because {@link
  * LeaseElection.isHeld} was false in between.
  */
+import * as z from "zod";
 import { type Clock, type Random, sleep } from "../clock.ts";
+import { errorText } from "../observability/logger.ts";
 import { apiVersionOf, type KubeApi, KubeError, type KubeObject, leases } from "./api.ts";
+import { malformed, shaped } from "./responses.ts";
+import { Retries } from "./retries.ts";
 
 export interface LeaseElectionOptions {
   readonly api: KubeApi;
@@ -27,22 +33,25 @@ export interface LeaseElectionOptions {
   readonly durationMs: number;
   readonly labels?: Readonly<Record<string, string>>;
   /** Called when lease requests start failing, and again when the error changes. */
-  onProblem(problem: string, error: KubeError): void;
+  onProblem(problem: string, error: unknown): void;
 }
 
 /** The fraction of the lease duration after which a holder that could not renew steps down. */
 const RENEW_SHARE = 2 / 3;
 /** Attempts to acquire or renew per lease duration. */
 const LOOKS_PER_DURATION = 5;
+/** The first pause after a failure. Later ones grow to the usual interval. */
+const MIN_PAUSE_MS = 100;
+/** Losing a race is normal. More conflicts in a row than this are a problem. */
+const USUAL_CONFLICTS = 3;
 
 /** The Lease fields used here. */
-interface LeaseSpec {
-  readonly holderIdentity?: string;
-  readonly leaseDurationSeconds?: number;
-  readonly leaseTransitions?: number;
-  readonly acquireTime?: string;
-  readonly renewTime?: string;
-}
+const leaseSpec = z.looseObject({
+  holderIdentity: z.string().optional(),
+  leaseDurationSeconds: z.int32().nonnegative().optional(),
+  leaseTransitions: z.int32().nonnegative().optional(),
+}).default({});
+type LeaseSpec = z.infer<typeof leaseSpec>;
 
 interface Moment {
   readonly monotonicMs: number;
@@ -57,7 +66,7 @@ export class LeaseElection {
   #transitions = 0;
   #floor = 0;
   #holder = "";
-  #problem = "";
+  #problem: string | null = "the lease has not been read yet";
   #running: Promise<void> | null = null;
   readonly #stopping = new AbortController();
 
@@ -87,12 +96,22 @@ export class LeaseElection {
     return `kubernetes:${api.namespace}/${name}`;
   }
 
-  /** Whether this process may act. */
+  /** Whether this process's term lasts. */
   get isHeld(): boolean {
-    if (this.#renewedAt === null) return false;
-    const { monotonicMs, wallMs } = this.#now();
-    const elapsedMs = Math.max(monotonicMs - this.#renewedAt.monotonicMs, wallMs - this.#renewedAt.wallMs);
-    return elapsedMs < this.#durationMs * RENEW_SHARE;
+    return this.#isRecent("monotonicMs");
+  }
+
+  /**
+   * Whether the term also lasts by the wall clock. The monotonic clock stops while a machine sleeps, so after a jump
+   * only the next renewal proves that nobody has taken over.
+   */
+  get isCertain(): boolean {
+    return this.isHeld && this.#isRecent("wallMs");
+  }
+
+  /** Why this process cannot take part in the election; null if it can. */
+  get problem(): string | null {
+    return this.#problem;
   }
 
   /** The number of lease transitions, as last read or written. */
@@ -119,21 +138,27 @@ export class LeaseElection {
     return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
   }
 
+  #isRecent(by: keyof Moment): boolean {
+    return this.#renewedAt !== null && this.#now()[by] - this.#renewedAt[by] < this.#durationMs * RENEW_SHARE;
+  }
+
   async #run(): Promise<void> {
     const { clock, random } = this.options;
+    const intervalMs = this.#durationMs / LOOKS_PER_DURATION;
+    const retries = new Retries(random, MIN_PAUSE_MS, intervalMs);
     while (!this.#stopping.signal.aborted) {
       const startedAt = this.#now();
+      let pauseMs = intervalMs * (0.8 + 0.4 * random.next());
       try {
         if (await this.#look()) this.#renewedAt = startedAt;
         else this.#renewedAt = null;
-        this.#problem = "";
+        this.#problem = null;
+        retries.succeeded();
       } catch (error) {
-        if (!(error instanceof KubeError)) throw error;
-        // Another candidate won the race. Read the lease again to learn which.
-        if (error.isConflict) continue;
-        this.#report(error);
+        pauseMs = retries.nextPauseMs();
+        const isRace = error instanceof KubeError && error.isConflict && retries.count <= USUAL_CONFLICTS;
+        if (!isRace) this.#report(error, retries);
       }
-      const pauseMs = this.#durationMs / LOOKS_PER_DURATION * (0.8 + 0.4 * random.next());
       await sleep(clock, pauseMs, this.#stopping.signal).catch(() => {});
     }
   }
@@ -144,18 +169,24 @@ export class LeaseElection {
     const found = await api.get(leases, name);
     if (found === null) {
       // If the lease was deleted, its holder has the usual renewal time to recreate it.
-      const { spec, sinceMs } = this.#seen ?? { spec: {}, sinceMs: 0 };
+      const { spec, sinceMs } = this.#seen ?? { spec: {} as LeaseSpec, sinceMs: 0 };
       if (spec.holderIdentity !== identity && !this.#isFree(spec, sinceMs)) return false;
-      this.#noteSpec(await api.create(leases, this.#object(null, {})));
-      return true;
+      return this.#confirms(await api.create(leases, this.#object(null, {})));
     }
-    const spec = (found.spec ?? {}) as LeaseSpec;
+    const spec = shaped(leaseSpec, found.spec);
     const version = found.metadata.resourceVersion ?? "";
     if (this.#seen?.version !== version) this.#seen = { version, spec, sinceMs: this.#now().monotonicMs };
-    this.#noteSpec(found);
+    this.#noteSpec(spec);
     const isOurs = spec.holderIdentity === identity;
     if (!isOurs && !this.#isFree(spec, this.#seen.sinceMs)) return false;
-    this.#noteSpec(await api.replace(leases, this.#object(found, spec)));
+    return this.#confirms(await api.replace(leases, this.#object(found, spec)));
+  }
+
+  /** Checks the response to a write. @throws {KubeError} unless it names this process */
+  #confirms(written: KubeObject): true {
+    const spec = shaped(leaseSpec, written.spec);
+    if (spec.holderIdentity !== this.options.identity) throw malformed("the written lease names another holder");
+    this.#noteSpec(spec);
     return true;
   }
 
@@ -165,8 +196,7 @@ export class LeaseElection {
     return this.#now().monotonicMs - sinceMs >= durationMs;
   }
 
-  #noteSpec({ spec }: KubeObject): void {
-    const { leaseTransitions = 0, holderIdentity = "" } = (spec ?? {}) as LeaseSpec;
+  #noteSpec({ leaseTransitions = 0, holderIdentity = "" }: LeaseSpec): void {
     this.#transitions = leaseTransitions;
     this.#floor = Math.max(this.#floor, leaseTransitions);
     this.#holder = holderIdentity;
@@ -196,21 +226,18 @@ export class LeaseElection {
   async #release(): Promise<void> {
     const { api, name, identity, clock } = this.options;
     const found = await api.get(leases, name);
-    const spec = (found?.spec ?? {}) as LeaseSpec;
+    const spec = shaped(leaseSpec, found?.spec);
     if (found === null || spec.holderIdentity !== identity) return;
     const leaseTransitions = Math.max(this.#floor, spec.leaseTransitions ?? 0);
     const released = { ...spec, leaseTransitions, holderIdentity: "", renewTime: microTime(clock.wallMs()) };
     await api.replace(leases, { ...found, spec: released });
   }
 
-  #report(error: KubeError): void {
-    const problem = `${error.status} ${error.reason}`;
-    if (problem === this.#problem) return;
-    this.#problem = problem;
-    this.options.onProblem(
-      `the lease ${this.options.name} in namespace ${this.options.api.namespace} cannot be accessed`,
-      error,
-    );
+  #report(error: unknown, retries: Retries): void {
+    const { name, api, onProblem } = this.options;
+    const problem = `the lease ${name} in namespace ${api.namespace} cannot be accessed`;
+    this.#problem = `${problem}: ${errorText(error)}`;
+    if (retries.isNews(error)) onProblem(problem, error);
   }
 }
 

@@ -2,14 +2,15 @@
  * Caches all resources of a kind: lists them once, then watches for changes.
  *
  * Invariants:
- * - a watch that ends or fails resumes from its last resource version; it relists only if that version has expired (410
- *   Gone);
- * - failed requests are retried with exponential backoff up to {@link MAX_PAUSE_MS}, with jitter so that watchers do
- *   not all reconnect at once;
+ * - a watch that ends or fails resumes from its last resource version; it relists if that version has expired (410
+ *   Gone), or after repeated failures, because the version itself may be the cause;
+ * - no error ends the loop: it retries with backoff up to {@link MAX_PAUSE_MS};
  * - the cache is kept while the API server is unreachable.
  */
 import { type Clock, type Random, sleep } from "../clock.ts";
+import { errorText } from "../observability/logger.ts";
 import { type KubeApi, KubeError, type KubeObject, type ListOptions, type ResourceKind } from "./api.ts";
+import { Retries } from "./retries.ts";
 
 export interface ResourceWatchOptions extends ListOptions {
   readonly api: KubeApi;
@@ -18,10 +19,14 @@ export interface ResourceWatchOptions extends ListOptions {
   readonly random: Random;
   /** Called with the name of each added, changed or deleted resource. */
   onChange(name: string): void;
+  /** Called before `onChange` with the last state of a deleted resource. Not called if a list merely lacks it. */
+  onDeleted?(resource: KubeObject): void;
   /** Called when requests start failing, and again when the error changes. */
   onProblem(problem: string, error: unknown): void;
 }
 
+/** Attempts to resume a failed watch before relisting. */
+const RESUMES = 3;
 const MIN_PAUSE_MS = 200;
 /** Maximum retry backoff. */
 export const MAX_PAUSE_MS = 30_000;
@@ -31,15 +36,31 @@ export class ResourceWatch {
   #items = new Map<string, KubeObject>();
   /** The resource version to resume from; null if a list is needed first. */
   #version: string | null = null;
-  #pauseMs = 0;
-  #problem = "";
+  readonly #retries: Retries;
+  #problem: string | null = null;
+  #isSynced = false;
   readonly #stopping = new AbortController();
   #running: Promise<void> = Promise.resolve();
   readonly #synced = Promise.withResolvers<void>();
   /** Resolves after the initial list, or when the watch is stopped. */
   readonly synced: Promise<void> = this.#synced.promise;
+  readonly #tried = Promise.withResolvers<void>();
+  /** Like `synced`, but also resolves when the initial list fails. */
+  readonly tried: Promise<void> = Promise.race([this.synced, this.#tried.promise]);
 
-  constructor(private readonly options: ResourceWatchOptions) {}
+  constructor(private readonly options: ResourceWatchOptions) {
+    this.#retries = new Retries(options.random, MIN_PAUSE_MS, MAX_PAUSE_MS);
+  }
+
+  /** Whether the initial list has succeeded. */
+  get isSynced(): boolean {
+    return this.#isSynced;
+  }
+
+  /** Why the cache is not kept current; null if it is. */
+  get problem(): string | null {
+    return this.#problem;
+  }
 
   start(): void {
     this.#running = this.#run();
@@ -67,10 +88,9 @@ export class ResourceWatch {
         if (this.#version === null) await this.#list();
         else await this.#watch(this.#version);
       } catch (error) {
-        if (!(error instanceof KubeError)) throw error;
         if (signal.aborted) return;
-        if (error.isExpired) this.#version = null;
-        else this.#report(error);
+        if (error instanceof KubeError && error.isExpired) this.#version = null;
+        else this.#failed(error);
         await this.#pause();
       }
     }
@@ -82,8 +102,8 @@ export class ResourceWatch {
     const before = this.#items;
     this.#items = new Map(items.map((item) => [item.metadata.name, item]));
     this.#version = resourceVersion;
-    this.#pauseMs = 0;
-    this.#problem = "";
+    this.#problem = null;
+    this.#isSynced = true;
     this.#synced.resolve();
     for (const [name, item] of this.#items) {
       if (before.get(name)?.metadata.resourceVersion !== item.metadata.resourceVersion) onChange(name);
@@ -96,36 +116,38 @@ export class ResourceWatch {
     const { signal } = this.#stopping;
     const startedMs = clock.monotonicMs();
     await api.watch(kind, { labelSelector, fieldSelector, resourceVersion: version, signal }, (event) => {
-      this.#pauseMs = 0;
-      this.#problem = "";
       if (event.type === "BOOKMARK") {
         this.#version = event.resourceVersion;
-        return;
+        return this.#retries.succeeded();
       }
       const { name, resourceVersion } = event.object.metadata;
       this.#version = resourceVersion!;
-      if (event.type === "DELETED") this.#items.delete(name);
-      else this.#items.set(name, event.object);
+      if (event.type === "DELETED") {
+        this.#items.delete(name);
+        this.options.onDeleted?.(event.object);
+      } else this.#items.set(name, event.object);
       onChange(name);
+      this.#retries.succeeded();
     });
-    this.#problem = "";
     // Back off if the watch ended immediately.
     if (clock.monotonicMs() - startedMs < MIN_PAUSE_MS && !signal.aborted) await this.#pause();
+    else this.#retries.succeeded();
   }
 
-  #report(error: KubeError): void {
-    const problem = `${error.status} ${error.reason}`;
-    if (problem === this.#problem) return;
-    this.#problem = problem;
+  #failed(error: unknown): void {
     const { plural, group } = this.options.kind;
-    const why = error.status === 404 ? `: unknown resource type; are the CRDs of ${group} installed?` : "";
-    this.options.onProblem(`cannot watch ${plural}${why}`, error);
+    const isUnknown = error instanceof KubeError && error.status === 404;
+    const problem = `cannot watch ${plural}${
+      isUnknown ? `: unknown resource type; are the CRDs of ${group} installed?` : ""
+    }`;
+    if (this.#retries.count >= RESUMES) this.#version = null;
+    if (this.#version === null) this.#problem = `${problem}: ${errorText(error)}`;
+    this.#tried.resolve();
+    if (this.#retries.isNews(error)) this.options.onProblem(problem, error);
   }
 
   async #pause(): Promise<void> {
-    this.#pauseMs = Math.min(MAX_PAUSE_MS, Math.max(MIN_PAUSE_MS, this.#pauseMs * 2));
-    const { clock, random } = this.options;
     // The sleep rejects only when the watch is stopped.
-    await sleep(clock, this.#pauseMs * (0.5 + random.next() / 2), this.#stopping.signal).catch(() => {});
+    await sleep(this.options.clock, this.#retries.nextPauseMs(), this.#stopping.signal).catch(() => {});
   }
 }

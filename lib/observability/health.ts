@@ -36,6 +36,10 @@ export interface ControllerFacts {
   readonly isActive: boolean;
   /** Whether its presence lease on the volume is renewed in time. */
   readonly isPresent: boolean;
+  /** Why it cannot take part in the election on Kubernetes. */
+  readonly electionProblem?: string | null;
+  /** The watches and reconcile loops that are failing. */
+  readonly operatorProblems?: readonly string[];
   readonly sinceRenewalMs: number;
   readonly sessionMs: number;
 }
@@ -83,15 +87,16 @@ export function brokerIsHealthy(facts: BrokerHealthFacts): HealthReport {
 }
 
 /** Checks a controller's readiness. A standby is as ready as the active one. */
-export function controllerIsReady({ isStopping, isPresent }: ControllerFacts): HealthReport {
+export function controllerIsReady({ isStopping, isPresent, electionProblem = null }: ControllerFacts): HealthReport {
   return verdict([
     isStopping ? "stopping" : null,
     isPresent ? null : "cannot renew its presence lease on the volume",
+    electionProblem,
   ]);
 }
 
 export function controllerIsHealthy(facts: ControllerFacts): HealthReport {
-  return verdict([...controllerIsReady(facts).reasons, volumeProblem(facts)]);
+  return verdict([...controllerIsReady(facts).reasons, volumeProblem(facts), ...facts.operatorProblems ?? []]);
 }
 
 /** Reports an overdue renewal. A session is renewed every quarter of its duration. */

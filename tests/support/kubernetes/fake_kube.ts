@@ -6,6 +6,7 @@
 import {
   apiVersionOf,
   type DeletePreconditions,
+  type FieldChange,
   type KubeApi,
   KubeError,
   type KubeList,
@@ -45,6 +46,7 @@ export class FakeKube {
 
   /** A client in a namespace. */
   api(namespace = "default"): KubeApi {
+    const accept = (kind: ResourceKind) => this.#asked("dry run", kind, () => {});
     return {
       namespace,
       get: (kind, name) => this.#asked("get", kind, () => this.#objects.get(keyOf(kind, namespace, name)) ?? null),
@@ -54,6 +56,8 @@ export class FakeKube {
       replaceStatus: (kind, object) =>
         this.#asked("update status", kind, () => this.#replace(kind, namespace, object, "status")),
       apply: (kind, object) => this.#asked("patch", kind, () => this.#apply(kind, namespace, object)),
+      setField: (kind, name, change) => this.#asked("patch", kind, () => this.#setField(kind, namespace, name, change)),
+      dryRun: { create: accept, apply: accept, setField: accept },
       delete: (kind, name, preconditions) =>
         this.#asked("delete", kind, () => this.#delete(kind, namespace, name, preconditions)),
       watch: (kind, options, onEvent) => this.#watch(kind, options, onEvent),
@@ -133,6 +137,14 @@ export class FakeKube {
     const { resourceVersion: _, ...metadata } = merged.metadata;
     if (JSON.stringify({ ...merged, metadata }) === JSON.stringify({ ...present, metadata })) return present;
     return this.#replace(kind, namespace, { ...merged, metadata }, "spec");
+  }
+
+  #setField(kind: ResourceKind, namespace: string, name: string, { path, value }: FieldChange): void {
+    const object = structuredClone(this.#objects.get(keyOf(kind, namespace, name))!);
+    const [, ...keys] = path.split("/");
+    const last = keys.pop()!;
+    keys.reduce<Record<string, unknown>>((parent, key) => parent[key] as typeof parent, object)[last] = value;
+    this.#replace(kind, namespace, object, "spec");
   }
 
   #delete(kind: ResourceKind, namespace: string, name: string, preconditions: DeletePreconditions = {}): boolean {

@@ -27,14 +27,19 @@ export interface KubeRecorder {
   close(): void;
 }
 
-/** Starts the proxy before an API server of this machine. */
-export async function recordRequests({ port, kubeconfig }: KubeServer): Promise<KubeRecorder> {
+/** Starts the proxy before an API server of this machine. Where `forge` returns a body, that is the answer. */
+export async function recordRequests(
+  { port, kubeconfig }: KubeServer,
+  forge: (request: Omit<RecordedRequest, "status">) => string | null = () => null,
+): Promise<KubeRecorder> {
   const requests: RecordedRequest[] = [];
   const certificate = kubeconfig.replace(/[^/]*$/, "certs/apiserver.crt");
   const keyFile = certificate.replace(/crt$/, "key");
   const [cert, key] = await Promise.all([certificate, keyFile].map((path) => Deno.readTextFile(path)));
   const server = createServer({ cert, key }, (asked, answer) => {
     const { method, url, headers } = asked;
+    const forged = forge(requestOf(method!, url!));
+    if (forged !== null) return void asked.resume().on("end", () => answer.end(`${forged}\n`));
     const forward = httpsRequest({
       ...{ host: "127.0.0.1", port, method, path: url, headers: { ...headers, host: `127.0.0.1:${port}` } },
       rejectUnauthorized: false,

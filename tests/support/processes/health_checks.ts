@@ -1,7 +1,7 @@
 /** Asks a broker's or a controller's health checks. */
 
 import assert from "node:assert/strict";
-import type { BrokerProcess } from "./broker_process.ts";
+import { type BrokerProcess, until } from "./broker_process.ts";
 
 export interface Answer {
   readonly status: number;
@@ -19,8 +19,14 @@ export async function ask(port: number, path: string): Promise<Answer | null> {
 }
 
 /** The port of the health checks, of the broker's last start. */
-export function healthPortOf(broker: BrokerProcess): number {
+export function healthPortOf(broker: Pick<BrokerProcess, "logs">): number {
   const port = [...broker.logs().matchAll(/"health":(\d+)/g)].at(-1)?.[1];
   assert.ok(port !== undefined, broker.logs());
   return Number(port);
+}
+
+/** Waits until a health check's answer matches. */
+export function healthSays(process: Pick<BrokerProcess, "logs">, path: string, pattern: RegExp): Promise<void> {
+  const matches = async () => pattern.test((await ask(healthPortOf(process), path))?.text ?? "");
+  return until(matches, `${path} to match ${pattern}`, 60_000);
 }

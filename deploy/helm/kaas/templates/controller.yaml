@@ -66,6 +66,12 @@ spec:
             {{- if ne .Values.controller.logLevel "info" }}
             - --log-level={{ .Values.controller.logLevel }}
             {{- end }}
+            {{- if eq .Values.brokersBy "chart" }}
+            - --topic-deletion-policy={{ default "Delete" (.Values.topicOperator).deletionPolicy }}
+            {{- if (.Values.topicOperator).createResources }}
+            - --create-topic-resources
+            {{- end }}
+            {{- end }}
           env:
             # What a KafkaCluster without an image runs.
             - name: KAAS_IMAGE

@@ -16,14 +16,14 @@ rules:
     resources: [leases]
     resourceNames: [{{ $cluster }}-controller]
     verbs: [get, update]
-  # Topics: resources follow topics that clients make, where that is asked for, and hold on to a finalizer.
+  # Topics: resources follow topics that clients make, where that is asked for.
   - apiGroups: [kaas.dev]
     resources: [kafkatopics]
     verbs: [get, list, watch, create, update, delete]
-  # Users: a finalizer keeps those whose quotas are set.
+  # Users: an annotation marks those whose quotas are set.
   - apiGroups: [kaas.dev]
     resources: [kafkausers]
-    verbs: [get, list, watch, update]
+    verbs: [list, watch, update]
   - apiGroups: [kaas.dev]
     resources: [kafkatopics/status, kafkausers/status]
     verbs: [update]

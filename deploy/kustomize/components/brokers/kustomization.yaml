@@ -12,3 +12,12 @@ labels:
       kaas.dev/cluster: kaas
     includeSelectors: false
     includeTemplates: true
+patches:
+  # There is no KafkaCluster to say this.
+  - target:
+      kind: Deployment
+      name: kaas-controller
+    patch: |-
+      - op: add
+        path: /spec/template/spec/containers/0/args/-
+        value: --topic-deletion-policy=Delete

@@ -4,35 +4,23 @@
  *
  * Rules:
  * - if several resources name one topic, the oldest owns it; the others have no effect, even when deleted;
- * - a resource deletes only the topic whose id it has recorded, never one recreated under the same name;
  * - a user-created resource overrides changes by clients and recreates a missing topic;
  * - a resource generated for a client's topic (label `kaas.dev/managed-by`) mirrors the topic unless it has an
  *   unapplied edit, and is deleted with the topic;
  * - the partition count never decreases.
  */
 import type { KubeObject } from "../../api.ts";
+import { suspensionOf } from "../shared/cluster_resources.ts";
 import { type ConditionStatus, notReady, statusOf } from "../shared/conditions.ts";
-import {
-  type DeletionPolicy,
-  type KafkaTopicSpec,
-  MANAGED_BY_LABEL,
-  parseTopic,
-  settingTexts,
-  TOPIC_FINALIZER,
-  type TopicPolicy,
-} from "../shared/kinds.ts";
-import type { ManagedTopic, Settings, TopicIdentity, TopicRefusal } from "./topic_admin.ts";
+import { type KafkaTopicSpec, MANAGED_BY_LABEL, parseTopic, settingTexts, type TopicPolicy } from "../shared/kinds.ts";
+import type { ManagedTopic, Settings, TopicRefusal } from "./topic_admin.ts";
 import { isInternalTopic } from "../../../topics/topic_name.ts";
 
 /** The next reconciliation step. */
 export type TopicAction =
-  /** Add the finalizer, before any change to the topic. */
-  | { readonly kind: "adopt" }
   | { readonly kind: "create"; readonly name: string; readonly partitions: number | null; readonly config: Settings }
   | { readonly kind: "grow"; readonly topic: ManagedTopic; readonly partitions: number }
   | { readonly kind: "configure"; readonly topic: ManagedTopic; readonly config: Settings }
-  /** Delete the topic, then remove the finalizer. `topic` is null if there is nothing to delete. */
-  | { readonly kind: "release"; readonly topic: TopicIdentity | null }
   /** Delete the resource, because its topic was deleted. */
   | { readonly kind: "forget" }
   /** Update the resource's spec to match the topic. */
@@ -43,8 +31,9 @@ export interface TopicChanges {
   readonly action: TopicAction;
   /** The Ready condition to report after the action. */
   readonly ready: ConditionStatus;
-  /** The topic's name; null if the spec is invalid. */
-  readonly topicName: string | null;
+  readonly topicName: string;
+  /** Whether the topic belongs to this resource. */
+  readonly isOwner: boolean;
 }
 
 export interface TopicPlanInput {
@@ -70,19 +59,18 @@ export function planTopicResource(input: TopicPlanInput): TopicChanges {
   const { resource, policy, topic, ownId } = input;
   const parsed = parseTopic(resource);
   const topicName = topicNameOf(resource);
-  const plan = (action: TopicAction, ready: ConditionStatus = isReady): TopicChanges => ({ action, ready, topicName });
-  const hasFinalizer = (resource.metadata.finalizers ?? []).includes(TOPIC_FINALIZER);
   const elder = elderOf(input, topicName);
+  const isOwner = elder === null && !isInternalTopic(topicName);
+  const plan = (action: TopicAction, ready: ConditionStatus = isReady): TopicChanges => ({
+    action,
+    ready,
+    topicName,
+    isOwner,
+  });
 
-  if (resource.metadata.deletionTimestamp !== undefined) {
-    if (!hasFinalizer) return plan({ kind: "settled" });
-    const isOurs = ownId !== undefined && (topic === null || topic.topicId === ownId) && elder === null;
-    const goes = isOurs && deletionPolicyOf(resource, policy) === "Delete";
-    return plan({ kind: "release", topic: goes ? { name: topicName, topicId: ownId } : null });
-  }
-  if ("problem" in parsed) {
-    return { action: { kind: "settled" }, ready: notReady("InvalidSpec", parsed.problem), topicName: null };
-  }
+  const suspension = suspensionOf(resource);
+  if (suspension !== null) return plan({ kind: "settled" }, suspension);
+  if ("problem" in parsed) return plan({ kind: "settled" }, notReady("InvalidSpec", parsed.problem));
   const { spec } = parsed;
   if (elder !== null) {
     const problem = `topic ${topicName} belongs to KafkaTopic ${elder.metadata.name}, which is older`;
@@ -94,9 +82,11 @@ export function planTopicResource(input: TopicPlanInput): TopicChanges {
     return plan({ kind: "forget" });
   }
   if (isInternalTopic(topicName)) {
-    return plan({ kind: "settled" }, notReady("InternalTopic", `topic ${topicName} is an internal topic`));
+    return plan(
+      { kind: "settled" },
+      notReady("InternalTopic", `topic ${topicName} is internal and needs no KafkaTopic; delete this resource`),
+    );
   }
-  if (!hasFinalizer) return plan({ kind: "adopt" });
   const texts = spec.config === undefined ? null : settingTexts(spec.config);
   if (topic === null) {
     const partitions = spec.partitions ?? policy.partitions;
@@ -130,11 +120,6 @@ const isReady: ConditionStatus = {
   message: "the topic matches the spec",
 };
 
-function deletionPolicyOf({ spec }: KubeObject, policy: TopicPolicy): DeletionPolicy {
-  const { deletionPolicy } = (spec ?? {}) as { deletionPolicy?: DeletionPolicy };
-  return deletionPolicy ?? policy.deletionPolicy;
-}
-
 /** Returns the older resource that owns the topic, or null. */
 function elderOf({ resource, rivals }: TopicPlanInput, topicName: string): KubeObject | null {
   const elders = rivals.filter((other) =>
@@ -159,7 +144,7 @@ export function resourceForTopic(topic: ManagedTopic, labels: Readonly<Record<st
   return {
     apiVersion: "kaas.dev/v1alpha1",
     kind: "KafkaTopic",
-    metadata: { name, labels: { ...labels, [MANAGED_BY_LABEL]: "clients" }, finalizers: [TOPIC_FINALIZER] },
+    metadata: { name, labels: { ...labels, [MANAGED_BY_LABEL]: "clients" } },
     spec: {
       ...(name === topic.name ? {} : { topicName: topic.name }),
       partitions: topic.partitionCount,

@@ -11,9 +11,8 @@ import {
   statefulSets,
 } from "../../../../../lib/kubernetes/operator/shared/kinds.ts";
 import type { BrokerView } from "../../../../../lib/kubernetes/operator/cluster/rollout.ts";
-import { silentLogger } from "../../../../../lib/observability/logger.ts";
-import { SeededRandom } from "../../../../simulation/machine/seeded_random.ts";
 import { SimulatedClock } from "../../../../simulation/machine/simulated_clock.ts";
+import { fakeContext } from "../../../../support/kubernetes/fake_context.ts";
 import { FakeKube, settled } from "../../../../support/kubernetes/fake_kube.ts";
 
 const spec = { replicas: 1, image: "kaas:1", storage: { claimName: "x" } };
@@ -33,10 +32,7 @@ class World {
 
   constructor(image: string | null = null) {
     this.operator = new ClusterOperator(
-      {
-        ...{ api: this.operatorsApi, clock: this.clock, random: new SeededRandom(3), logger: silentLogger },
-        ...{ cluster: "kaas", image, isActive: () => this.isActive },
-      },
+      { ...fakeContext(this.operatorsApi, this.clock, () => this.isActive), image },
       {
         brokers: () => this.brokers,
         controller: "me",
@@ -150,15 +146,15 @@ Deno.test("Without an image nothing is made, and the controller's own one will d
 
 Deno.test("How topics are looked after is read from the cluster, and told when it changes, once", async () => {
   const world = new World();
-  assert.deepEqual(world.operator.topicPolicy, { createResources: false, deletionPolicy: "Delete", partitions: null });
+  assert.equal(world.operator.topicPolicy.deletionPolicy, undefined);
   await world.make({
     ...spec,
     config: { "num.partitions": "6" },
     topicOperator: { createResources: true, deletionPolicy: "Retain" },
   });
-  const policy = { createResources: true, deletionPolicy: "Retain", partitions: 6 };
+  const policy = { createResources: true, deletionPolicy: "Retain", isFromCluster: true, partitions: 6 };
   assert.deepEqual([world.operator.topicPolicy, world.policies], [policy, 1]);
-  await world.edit({ ...spec, storage: null });
+  await world.edit({ ...spec, topicOperator: null });
   assert.equal(await world.reason("Ready"), "InvalidSpec");
   assert.deepEqual([world.operator.topicPolicy, world.policies], [policy, 1], "what makes no sense changes nothing");
   await world.edit({ ...spec, topicOperator: { createResources: false } });

@@ -1,10 +1,6 @@
 import assert from "node:assert/strict";
 import type { KubeObject } from "../../../../../lib/kubernetes/api.ts";
-import {
-  defaultTopicPolicy,
-  MANAGED_BY_LABEL,
-  TOPIC_FINALIZER,
-} from "../../../../../lib/kubernetes/operator/shared/kinds.ts";
+import { MANAGED_BY_LABEL } from "../../../../../lib/kubernetes/operator/shared/kinds.ts";
 import type { ManagedTopic } from "../../../../../lib/kubernetes/operator/topics/topic_admin.ts";
 import {
   planTopicResource,
@@ -12,14 +8,13 @@ import {
   resourceNameFor,
   type TopicPlanInput,
 } from "../../../../../lib/kubernetes/operator/topics/topic_changes.ts";
+import { defaultTopicPolicy } from "../../../../support/kubernetes/fake_context.ts";
 
 interface Facts {
   readonly spec?: Record<string, unknown>;
   readonly status?: Record<string, unknown>;
   readonly name?: string;
   readonly created?: string;
-  readonly deleted?: boolean;
-  readonly finalizer?: boolean;
   readonly byClients?: boolean;
   readonly generation?: number;
 }
@@ -34,8 +29,6 @@ function resource(facts: Facts = {}): KubeObject {
       generation,
       creationTimestamp: created,
       labels: facts.byClients ? { [MANAGED_BY_LABEL]: "clients" } : {},
-      finalizers: facts.finalizer === false ? [] : [TOPIC_FINALIZER],
-      ...(facts.deleted ? { deletionTimestamp: "2026-01-02T00:00:00Z" } : {}),
     },
     spec,
     status,
@@ -61,8 +54,7 @@ function plan(one: KubeObject, present: ManagedTopic | null, facts: Partial<Topi
   });
 }
 
-Deno.test("A new resource gets its finalizer before anything is made", () => {
-  assert.deepEqual(plan(resource({ finalizer: false }), null).action, { kind: "adopt" });
+Deno.test("A new resource creates its topic", () => {
   assert.deepEqual(
     plan(resource({ spec: { partitions: 2, config: { "retention.ms": 5, "cleanup.policy": ["a", "b"] } } }), null)
       .action,
@@ -112,26 +104,7 @@ Deno.test("Of two resources for one topic the older has it; the other says so an
   assert.deepEqual([action.kind, ready.reason], ["settled", "NameConflict"]);
   assert.match(ready.message, /belongs to KafkaTopic elder/);
   assert.equal(plan(elder, topic(), { rivals }).ready.status, "True");
-  const going = resource({ created: "2026-01-01T00:00:01Z", status: { topicId: "ID-1" }, deleted: true });
-  assert.deepEqual(plan(going, topic(), { rivals: [elder, going] }).action, { kind: "release", topic: null });
-});
-
-Deno.test("A topic goes with its resource, unless it is to be kept or is not the one that the resource knows", () => {
-  const present = topic();
-  const status = { topicId: "ID-1" };
-  const going = (facts: Facts, on: ManagedTopic | null = present) => plan(resource({ deleted: true, ...facts }), on);
-  const released = (name: string, topicId: string) => ({ kind: "release", topic: { name, topicId } });
-  assert.deepEqual(going({ status }).action, released("orders", "ID-1"));
-  const nothing = { kind: "release", topic: null };
-  assert.deepEqual(going({ status, spec: { deletionPolicy: "Retain" } }).action, nothing);
-  assert.deepEqual(going({ status: { topicId: "ID-0" } }).action, nothing, "made anew under its name");
-  assert.deepEqual(going({}).action, nothing, "never seen by the controller");
-  assert.deepEqual(going({ status }, null).action, released("orders", "ID-1"), "out of sight is not off the volume");
-  assert.deepEqual(going({ status, finalizer: false }).action, { kind: "settled" }, "all is done here");
-  const policy = { ...defaultTopicPolicy, deletionPolicy: "Retain" } as const;
-  assert.deepEqual(plan(resource({ deleted: true, status }), present, { policy }).action, nothing);
-  const own = { deleted: true, status, spec: { deletionPolicy: "Delete" } };
-  assert.deepEqual(plan(resource(own), present, { policy }).action, released("orders", "ID-1"));
+  assert.equal(plan(younger, topic(), { rivals }).isOwner, false);
 });
 
 Deno.test("A resource made by clients follows its topic until somebody edits it, and goes when its topic does", () => {

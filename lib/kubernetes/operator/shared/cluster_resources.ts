@@ -1,0 +1,96 @@
+/**
+ * The KafkaTopics or KafkaUsers of a namespace, and the recent deletions of those that belong to one cluster.
+ *
+ * These resources have no finalizer, which would block their deletion once the controller is uninstalled. Instead, every
+ * controller watches for deletions, also on standby, so that a failover misses none. A deletion that no controller
+ * observed has no effect on the cluster.
+ */
+import type { KubeApi, KubeObject, ResourceKind } from "../../api.ts";
+import { ResourceWatch } from "../../watch.ts";
+import type { ConditionStatus } from "./conditions.ts";
+import { CLUSTER_LABEL } from "./kinds.ts";
+import type { OperatorContext } from "./operator_context.ts";
+
+/** How long a standby remembers a deletion. */
+const REMEMBER_MS = 600_000;
+/** Finalizers of earlier versions and of resources exported from Strimzi. Nobody else would remove them. */
+const obsoleteFinalizers = ["kaas.dev/topic", "kaas.dev/user", "strimzi.io/topic-operator"];
+
+/** Returns the cluster that a resource's label names. */
+export function clusterOf({ metadata: { labels } }: KubeObject): string | undefined {
+  return labels?.[CLUSTER_LABEL] ?? labels?.["strimzi.io/cluster"];
+}
+
+/** Returns the Ready condition of a resource whose annotations turn reconciliation off, otherwise null. */
+export function suspensionOf({ metadata: { annotations } }: KubeObject): ConditionStatus | null {
+  const switches = [["managed", "false", "Unmanaged"], ["pause-reconciliation", "true", "ReconciliationPaused"]];
+  for (const [key, value, reason] of switches) {
+    const name = [`kaas.dev/${key}`, `strimzi.io/${key}`].find((name) => annotations?.[name]?.toLowerCase() === value);
+    if (name === undefined) continue;
+    return { type: "Ready", status: "Unknown", reason, message: `remove the annotation ${name} to apply the spec` };
+  }
+  return null;
+}
+
+/** Removes obsolete finalizers, if there are any, and returns the resource. @throws {KubeError} */
+export async function dropFinalizers(api: KubeApi, kind: ResourceKind, resource: KubeObject): Promise<KubeObject> {
+  const { finalizers: all = [] } = resource.metadata;
+  const finalizers = all.filter((one) => !obsoleteFinalizers.includes(one));
+  if (finalizers.length === all.length) return resource;
+  return await api.replace(kind, { ...resource, metadata: { ...resource.metadata, finalizers } });
+}
+
+/** A watch that runs for the life of the process. */
+export class ClusterResources {
+  readonly watch: ResourceWatch;
+  /** The last state of each deleted resource, and the monotonic time of its deletion. Oldest first. */
+  readonly #deleted = new Map<KubeObject, number>();
+  #listener: ((name: string) => void) | null = null;
+
+  constructor(
+    private readonly context: Pick<OperatorContext, "api" | "clock" | "random" | "logger" | "cluster">,
+    kind: ResourceKind,
+  ) {
+    const { api, clock, random, logger, cluster } = context;
+    this.watch = new ResourceWatch({
+      ...{ api, kind, clock, random },
+      onChange: (name) => this.#listener?.(name),
+      onDeleted: (resource) => {
+        if (this.#listener === null) this.#expire();
+        const isManaged = clusterOf(resource) === cluster && suspensionOf(resource) === null;
+        if (isManaged) this.#deleted.set(resource, clock.monotonicMs());
+      },
+      onProblem: (problem, error) => logger.warn(problem, { error: String(error) }),
+    });
+  }
+
+  /** Calls `listener` with the name of each present or deleted resource, and then on each change. Null ends this. */
+  follow(listener: ((name: string) => void) | null): void {
+    this.#expire();
+    this.#listener = listener;
+    for (const { metadata } of [...this.deleted(), ...this.watch.items()]) listener?.(metadata.name);
+  }
+
+  /** Returns a resource if it belongs to the cluster. */
+  get(name: string): KubeObject | undefined {
+    const resource = this.watch.get(name);
+    return resource !== undefined && clusterOf(resource) === this.context.cluster ? resource : undefined;
+  }
+
+  /** Returns the deleted resources that this process has not dealt with. Another controller may have. */
+  deleted(): KubeObject[] {
+    return [...this.#deleted.keys()];
+  }
+
+  /** Marks a deletion as dealt with. */
+  forget(resource: KubeObject): void {
+    this.#deleted.delete(resource);
+  }
+
+  #expire(): void {
+    for (const [resource, atMs] of this.#deleted) {
+      if (this.context.clock.monotonicMs() - atMs < REMEMBER_MS) return;
+      this.forget(resource);
+    }
+  }
+}

@@ -1,0 +1,87 @@
+/**
+ * Decides whether a topic is deleted with its KafkaTopic. When in doubt, it is kept.
+ *
+ * The policy in force is stored in the resource's status and in the topic's folder, so it outlives the KafkaCluster and
+ * the controller. The folder also names the one resource whose deletion counts.
+ */
+import { KubeError, type KubeObject } from "../../api.ts";
+import { notReady, statusOf } from "../shared/conditions.ts";
+import { type DeletionPolicy, kafkaTopics, type TopicPolicy } from "../shared/kinds.ts";
+import type { OperatorContext } from "../shared/operator_context.ts";
+import { tell } from "../shared/reporting.ts";
+import type { TopicAdmin, TopicIdentity } from "./topic_admin.ts";
+import { topicNameOf } from "./topic_changes.ts";
+
+/** Returns Delete if at least one source says so, and none says anything else. */
+function safest(...sources: unknown[]): DeletionPolicy {
+  const known = sources.filter((one) => one !== undefined);
+  return known.length > 0 && known.every((one) => one === "Delete") ? "Delete" : "Retain";
+}
+
+function ownPolicy({ spec }: KubeObject): DeletionPolicy | undefined {
+  return (spec as { deletionPolicy?: DeletionPolicy } | undefined)?.deletionPolicy;
+}
+
+/** Records and applies deletion policies. */
+export class TopicDeletion {
+  constructor(
+    private readonly context: OperatorContext,
+    private readonly topics: TopicAdmin,
+    private readonly policy: () => TopicPolicy,
+  ) {}
+
+  /**
+   * Durably records that `resource` owns `topic`, and returns the policy in force. Only the resource or a KafkaCluster
+   * can lift a recorded Retain.
+   * @throws {DiskError}
+   */
+  async claim(resource: KubeObject, topic: TopicIdentity): Promise<DeletionPolicy> {
+    const before = await this.topics.ownership(topic);
+    const { deletionPolicy: general, isFromCluster } = this.policy();
+    const recorded = isFromCluster ? [] : [before?.deletionPolicy, statusOf(resource).deletionPolicy];
+    const deletionPolicy = ownPolicy(resource) ?? safest(general, ...recorded);
+    const owner = resource.metadata.uid ?? null;
+    if (before?.owner !== owner || before.deletionPolicy !== deletionPolicy) {
+      await this.topics.setOwnership(topic, { owner, deletionPolicy });
+    }
+    return deletionPolicy;
+  }
+
+  /** Deletes or releases the topic of a deleted resource. Idempotent. @throws to request a retry */
+  async release(resource: KubeObject): Promise<void> {
+    const { logger, isActive } = this.context;
+    const topic = await this.topics.look(topicNameOf(resource));
+    const ownership = topic === null ? null : await this.topics.ownership(topic);
+    if (topic === null || ownership === null || ownership.owner !== resource.metadata.uid) return;
+    const deletionPolicy = ownPolicy(resource) ??
+      safest(this.policy().deletionPolicy, ownership.deletionPolicy, statusOf(resource).deletionPolicy);
+    const reason = deletionPolicy === "Delete" ? await this.#doubt(resource) : "its deletion policy is Retain";
+    if (!isActive()) throw new Error("this controller is no longer active");
+    const fields = { topic: topic.name, resource: resource.metadata.name };
+    if (reason !== null) {
+      logger.info("keeping the topic of a deleted KafkaTopic", { ...fields, reason });
+      return await this.topics.setOwnership(topic, { owner: null, deletionPolicy });
+    }
+    logger.info("deleting topic", fields);
+    const refusal = await this.topics.delete(topic);
+    if (refusal === null) return;
+    await tell(this.context, resource, notReady(refusal.reason, refusal.message));
+    throw new Error(`cannot delete topic ${topic.name}: ${refusal.message}`);
+  }
+
+  /**
+   * Returns why a deletion may not be aimed at the topic, or null. Resources also go when their namespace or CRD is
+   * deleted. The API server then refuses to create them again, as it does once the controller's Role is gone.
+   */
+  async #doubt({ apiVersion, kind, spec, metadata: { name, uid, labels } }: KubeObject): Promise<string | null> {
+    const { api } = this.context;
+    try {
+      if ((await api.get(kafkaTopics, name))?.metadata.uid === uid) return "the resource still exists";
+      await api.dryRun.create(kafkaTopics, { apiVersion, kind, metadata: { name, labels }, spec });
+      return null;
+    } catch (error) {
+      if (!(error instanceof KubeError) || error.isTransient) throw error;
+      return error.isConflict ? null : error.message;
+    }
+  }
+}

@@ -1,0 +1,23 @@
+/** The dependencies of the operator, for tests on a fake API server. */
+import type { Clock } from "../../../lib/clock.ts";
+import type { KubeApi } from "../../../lib/kubernetes/api.ts";
+import type { TopicPolicy } from "../../../lib/kubernetes/operator/shared/kinds.ts";
+import type { OperatorContext } from "../../../lib/kubernetes/operator/shared/operator_context.ts";
+import { silentLogger } from "../../../lib/observability/logger.ts";
+import { SeededRandom } from "../../simulation/machine/seeded_random.ts";
+
+/** The policy of a KafkaCluster that sets none. */
+export const defaultTopicPolicy: TopicPolicy = {
+  createResources: false,
+  deletionPolicy: "Delete",
+  isFromCluster: true,
+  partitions: null,
+};
+
+/** Returns the context of a controller for the cluster `kaas`. */
+export function fakeContext(api: KubeApi, clock: Clock, isActive = () => true): OperatorContext {
+  return {
+    ...{ api, clock, random: new SeededRandom(7), logger: silentLogger, cluster: "kaas", image: null, isActive },
+    topicDefaults: { createResources: false, deletionPolicy: undefined },
+  };
+}
