@@ -14,6 +14,7 @@ import { transactionsCommand } from "./admin/transactions.ts";
 import { checkVolumeCommand } from "./check_volume.ts";
 import { dumpSegmentCommand } from "./dump_segment.ts";
 import { inspectPartitionCommand } from "./inspect_partition.ts";
+import { repairCommand } from "./repair.ts";
 
 export function adminCommand(context: CommandContext, endWith: EndWith) {
   return new Command("admin")
@@ -29,6 +30,7 @@ export function adminCommand(context: CommandContext, endWith: EndWith) {
     .addCommand(drainCommand(context))
     .addCommand(rebalanceCommand(context))
     .addCommand(checkVolumeCommand(context, endWith))
+    .addCommand(repairCommand(context))
     .addCommand(inspectPartitionCommand(context, endWith))
     .addCommand(dumpSegmentCommand(context, endWith));
 }

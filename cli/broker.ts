@@ -1,14 +1,16 @@
 /**
  * `kaas broker`: serves Kafka clients until it receives a signal. The first SIGTERM or SIGINT shuts down cleanly: it
- * drains connections, makes acknowledged records durable and closes every partition. The second exits immediately.
+ * drains connections, makes acknowledged records durable and closes every partition. Another signal, a second or more
+ * later, exits immediately.
  */
 
 import { Command } from "@commander-js/extra-typings";
 import type { RunningBroker } from "../lib/broker/start_broker.ts";
 import { systemClock } from "../lib/clock.ts";
+import { spareDescriptor } from "../lib/disk/machine.ts";
 import { createLogger, errorText, type Logger } from "../lib/observability/logger.ts";
 import type { StartSettings } from "./broker_settings.ts";
-import type { CommandContext, EndWith } from "./command_context.ts";
+import { type CommandContext, type EndWith, unlessStopped } from "./command_context.ts";
 import { CommandFailure, exitCode } from "./exit.ts";
 import { ownNames } from "./setting_names.ts";
 import { gatherSettings, withSettingOptions } from "./start_options.ts";
@@ -25,7 +27,7 @@ export function brokerCommand(context: CommandContext, endWith: EndWith) {
       `
 Settings are read in this order of precedence: flag, environment, file, default. In the environment,
 log.retention.ms is KAAS_LOG_RETENTION_MS; in a file it is log.retention.ms: 60000, flat or nested.
-SIGTERM or SIGINT stops the broker cleanly; a second signal exits immediately.`,
+SIGTERM or SIGINT stops the broker cleanly; another signal, a second or more later, exits immediately.`,
     )
     .action(async (flags: Record<string, unknown>) => {
       const settings = await gatherSettings(flags, context);
@@ -50,7 +52,8 @@ async function serve(settings: StartSettings, context: CommandContext): Promise<
   let broker: RunningBroker;
   try {
     const { config, healthAddress } = settings;
-    broker = await startBroker(config, logger, { healthAddress, threadModule: Deno.mainModule });
+    const environment = { healthAddress, threadModule: Deno.mainModule, spareDescriptor };
+    broker = await unlessStopped(startBroker(config, logger, environment), stopSignal);
   } catch (error) {
     throw new CommandFailure(`cannot start: ${errorText(error, { forPeople: true })}`);
   }

@@ -1,5 +1,6 @@
 /** A command's access to its process. Injected, so that tests can run commands in-process. */
 
+import { finishesWithin, systemClock } from "../lib/clock.ts";
 import type { ExitCode } from "./exit.ts";
 import type { Terminal } from "./terminal.ts";
 
@@ -16,8 +17,18 @@ export interface CommandContext {
   readonly giveUp: (...rights: ("env" | "net" | "write" | "sys")[]) => Promise<void>;
   /** Asks the user for confirmation. Returns false if stdin is not a terminal. */
   readonly confirm: (question: string) => boolean;
-  /** Waits for SIGTERM or SIGINT. A second signal exits immediately. */
+  /** Waits for SIGTERM or SIGINT. Another signal, a second or more later, exits immediately. */
   readonly nextStopSignal: () => Promise<string>;
   /** Passes unhandled errors to `report` instead of exiting. A bug in one request must not take all partitions down. */
   readonly reportUnhandled: (report: (error: unknown) => void) => void;
+}
+
+/** How long a start may go on after a stop signal, so that it can be followed by a clean shutdown. */
+const LATE_START_MS = 5000;
+
+/** Waits for a process to start. @throws {Error} if it is told to stop and still does not, as on a hung volume */
+export async function unlessStopped<T>(starting: Promise<T>, stopSignal: Promise<string>): Promise<T> {
+  await Promise.race([starting, stopSignal]);
+  if (await finishesWithin(systemClock, LATE_START_MS, starting)) return await starting;
+  throw new Error(`stopped by ${await stopSignal} while waiting for the volume`);
 }

@@ -10,6 +10,9 @@ import { exitCode } from "./exit.ts";
 import { runCommandLine } from "./program.ts";
 import { processTerminal } from "./terminal.ts";
 
+/** Signals this close count as one: Ctrl-C arrives from the terminal, and again from a task runner. */
+const REPEATED_SIGNAL_MS = 1000;
+
 /** Runs this process's command line and ends the process. */
 export async function startProcess(): Promise<never> {
   const context: CommandContext = {
@@ -27,12 +30,12 @@ export async function startProcess(): Promise<never> {
 }
 
 function nextStopSignal(): Promise<string> {
-  let first = true;
+  let firstMs: number | undefined;
   return new Promise((resolve) => {
     for (const signal of ["SIGTERM", "SIGINT"] as const) {
       Deno.addSignalListener(signal, () => {
-        if (!first) Deno.exit(exitCode.failure);
-        first = false;
+        firstMs ??= performance.now();
+        if (performance.now() - firstMs >= REPEATED_SIGNAL_MS) Deno.exit(exitCode.failure);
         resolve(signal);
       });
     }

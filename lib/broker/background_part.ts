@@ -17,7 +17,7 @@ const ADDRESS_POLL_MS = 2000;
 
 /** Creates the part. Stopping it waits for the retention or compaction step in progress. */
 export function backgroundPart(
-  { disk, clock, logger, config, dataFolder, cleaning }: ClusterNodeOptions,
+  { disk, guard, clock, logger, config, dataFolder, cleaning }: ClusterNodeOptions,
   { membership, cluster }: SessionPart,
   { store, topics, partitions, logSettings }: LeadingPart,
 ): Part {
@@ -59,6 +59,7 @@ export function backgroundPart(
       session: membership,
       logConfigOf: logSettings,
       cleaning,
+      isFull: () => guard?.spaces.some(({ refusal }) => refusal !== null) === true,
     }),
     new PartitionLoad({ disk, clock, dataFolder, nodeId: membership.nodeId, partitions }),
     sweeping,

@@ -19,7 +19,7 @@ export interface ControllingPart extends Part {
 
 /** Creates the part. Once started, it passes every new assignment to `leadership`. */
 export function controllingPart(
-  { disk, clock, random, logger, config, dataFolder, folders, listeners }: ClusterNodeOptions,
+  { disk, clock, random, logger, dataFolder, folders, listeners }: ClusterNodeOptions,
   { membership, volume, brokers, assignment, requests, cluster, links }: SessionPart,
   { topics, leadership }: LeadingPart,
 ): ControllingPart {
@@ -38,7 +38,6 @@ export function controllingPart(
     logger,
     holder: membership.name,
     address: listeners.map(({ host, port }) => `${host}:${port}`).join(),
-    durationMs: config.get("broker.session.timeout.ms"),
     brokers,
     topics,
     folders,

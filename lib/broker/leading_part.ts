@@ -37,6 +37,7 @@ export interface LeadingPart extends Part, Coordinators {
   readonly store: FolderTopicStore;
   readonly topics: Topics;
   readonly partitions: Partitions;
+  readonly resources: FolderResources;
   readonly states: PartitionStates;
   readonly leadership: Leadership;
   logSettings(topic: string): LogConfig;
@@ -47,7 +48,7 @@ export interface LeadingPart extends Part, Coordinators {
  * @throws {DiskError}
  */
 export async function leadingPart(options: ClusterNodeOptions, session: SessionPart): Promise<LeadingPart> {
-  const { disk, clock, random, logger, config, dataFolder, folders } = options;
+  const { disk, guard, clock, random, logger, config, dataFolder, folders } = options;
   const { membership, brokers, assignment, requests } = session;
   const propagation = new TopicPropagation({ clock, membership, brokers, assignment, requests });
   const stalls = new StallBackoff(clock, requests);
@@ -67,16 +68,19 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
     return topic === undefined ? defaultLogConfig : logConfigOf(topic.settings, config);
   };
   const states = new PartitionStates(clock);
+  const resources = storageResources(options);
+  if (guard) guard.descriptors.cache = resources.handles;
   const partitions: Partitions = new Partitions({
     states,
     disk,
     clock,
     logger,
-    resources: storageResources(options),
+    resources,
+    guard,
     logConfigOf: logSettings,
     isPresent: (name, topicId) => store.isPresent({ name, topicId }),
     locate: folders && (async (homePlace, topicId) => (await folders.locate(homePlace, topicId)).place),
-    mayLead: () => membership.isValid(),
+    mayLead: () => membership.confirm(),
     onStalled: (partition) =>
       stalls.stalled(
         partition,
@@ -105,7 +109,7 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
     const list = failures.map(({ partition: { topic, index }, error }) => `${topic}/${index}: ${errorText(error)}`);
     throw new Error(`partitions not relinquished: ${list.join("; ")}`);
   };
-  return { ...coordinators, lock, store, topics, partitions, states, leadership, logSettings, stop };
+  return { ...coordinators, lock, store, topics, partitions, resources, states, leadership, logSettings, stop };
 }
 
 /** Returns storage resources that read records without stalling the event loop. */

@@ -9,11 +9,14 @@ import type { Logger } from "../observability/logger.ts";
 import type { Cluster } from "../partitions/cluster_view.ts";
 import type { CleaningExecutor } from "../storage/compaction/cleaning_task.ts";
 import type { DataFolders } from "../topics/data_folders.ts";
+import type { GuardedDisk } from "../volume/guarded_disk.ts";
 import type { BatchWorker } from "../workers/batch_worker.ts";
 
 /** The environment of a cluster node. Simulations supply their own. */
 export interface ClusterNodeOptions {
   readonly disk: Disk;
+  /** The same as `disk`, unless a simulation does without the guard. */
+  readonly guard?: GuardedDisk;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;

@@ -35,7 +35,7 @@ export interface ServingOptions {
 
 /** Creates the part. When stopped, it keeps serving until the handover is done, then closes the connections. */
 export function servingPart(
-  { disk, clock, random, logger, config, batchWorker }: ClusterNodeOptions,
+  { disk, guard, clock, random, logger, config, batchWorker }: ClusterNodeOptions,
   node: ClusterNode,
   { clusterId, folders, configStore, quotaStore, listeners, counters }: ServingOptions,
 ): Part {
@@ -88,6 +88,7 @@ export function servingPart(
     }),
     connectionLimitsOf(config),
   );
+  if (guard) guard.descriptors.clients = registry;
   return {
     start() {
       for (const listener of listeners) void listener.serve(registry, { clock, logger });

@@ -1,11 +1,10 @@
 /** The first part of a broker: its session on the volume and its view of the cluster. */
-import { parseAssignment } from "../cluster/assignment.ts";
+import { lastAssignment } from "../cluster/assignment.ts";
 import type { BrokerRecord } from "../cluster/broker_record.ts";
 import { ControllerRequests } from "../cluster/controller_requests.ts";
 import type { LeaseWatch } from "../cluster/lease_watch.ts";
 import { Membership } from "../cluster/membership.ts";
 import { type VolumeView, watchBrokers } from "../controller/create_controller.ts";
-import { readJson } from "../disk/atomic_replace.ts";
 import type { Part } from "../lifecycle.ts";
 import type { BrokerConnections } from "../network/broker_connections.ts";
 import { AssignmentView } from "../partitions/assignment_view.ts";
@@ -30,6 +29,7 @@ export interface SessionPart extends Part {
  */
 export async function sessionPart(options: ClusterNodeOptions): Promise<SessionPart> {
   const { disk, clock, random, logger, config, dataFolder, machine, locks, listeners } = options;
+  const durationMs = config.get("broker.session.timeout.ms");
   const membership = await Membership.join({
     disk,
     clock,
@@ -42,14 +42,14 @@ export async function sessionPart(options: ClusterNodeOptions): Promise<SessionP
     rack: config.get("broker.rack"),
     listeners,
     health: options.health,
-    durationMs: config.get("broker.session.timeout.ms"),
+    durationMs,
     newIncarnation: () => random.uuid(),
   });
   const { nodeId } = membership;
-  const volume = { disk, clock, dataFolder, machine, locks, nodeId };
+  const volume = { disk, clock, dataFolder, machine, locks, nodeId, durationMs };
   const brokers = watchBrokers(volume);
   // Who led which partition before. A damaged file is ignored here; the controller reports it.
-  const before = await readJson(disk, `${dataFolder}/__cluster/assignment.json`, parseAssignment).catch(() => null);
+  const before = await lastAssignment(disk, dataFolder).catch(() => null);
   const assignment = new AssignmentView(membership.name, before);
   const requests = new ControllerRequests(membership);
   const cluster = new ClusterView(nodeId, brokers, assignment, requests, clock);

@@ -3,16 +3,9 @@
  * Without the file, every broker gets the same number of partitions.
  */
 import * as z from "zod";
-import { readJson, replaceJson } from "../disk/atomic_replace.ts";
+import { DamagedFileError, readJson, replaceJson } from "../disk/atomic_replace.ts";
 import type { Disk } from "../disk/disk.ts";
-
-/** Schema of the file, and of its copy in the assignment. */
-export const balancePolicySchema = z.looseObject({
-  /** Whether to balance by partition count or by bytes in and out. */
-  by: z.enum(["count", "load"]),
-  /** Incremented to clear all manually chosen leaders. */
-  releases: z.int().nonnegative(),
-});
+import { balancePolicySchema, lastAssignment } from "./assignment.ts";
 
 /** How partitions are spread over brokers. */
 export type BalancePolicy = z.infer<typeof balancePolicySchema>;
@@ -24,9 +17,14 @@ function pathIn(dataFolder: string): string {
   return `${dataFolder}/__cluster/balance.json`;
 }
 
-/** Reads the volume's policy. @throws {DiskError} @throws {DamagedFileError} */
+/** Reads the volume's policy. If its file is damaged, returns the copy in the assignment. @throws {DiskError} */
 export async function readBalancePolicy(disk: Disk, dataFolder: string): Promise<BalancePolicy> {
-  return await readJson(disk, pathIn(dataFolder), (json) => balancePolicySchema.parse(json)) ?? defaultBalancePolicy;
+  try {
+    return await readJson(disk, pathIn(dataFolder), (json) => balancePolicySchema.parse(json)) ?? defaultBalancePolicy;
+  } catch (error) {
+    if (!(error instanceof DamagedFileError)) throw error;
+    return (await lastAssignment(disk, dataFolder))?.balance ?? defaultBalancePolicy;
+  }
 }
 
 /** Sets the policy; durable when it resolves. @throws {DiskError} */

@@ -8,8 +8,10 @@
  * - Each new holder has a higher epoch. It claims the epoch by an exclusive create of `<lease>.<epoch>` before it
  *   replaces the lease, so two candidates never win the same epoch. The holder's claim file stays, and the lease is
  *   reread after a claim, so a slow candidate cannot claim a past epoch.
- * - `isValid` is false as soon as the last renewal is older than the duration, whatever the volume does. It uses the
- *   larger of monotonic and wall time, since one of them pauses or jumps while a machine is suspended.
+ * - `isValid` is false as soon as the last renewal is older than the duration, whatever the volume does.
+ * - If only the wall clock says so, the lease is *in doubt*: the clock was set, or the machine was suspended. It is
+ *   invalid until the volume shows that nobody has acted on the silence (see `lease_marks.ts`).
+ * - A damaged file is rewritten by its holder. If that does not happen within the duration, it counts as expired.
  * - Expiry is final. Others may have acted on it, so the holder has to acquire a new lease.
  *
  * A lease can be acquired without waiting if it was released or its holder is known to have died.
@@ -18,6 +20,10 @@ import * as z from "zod";
 import { type Clock, sleep, type Timer } from "../clock.ts";
 import { DamagedFileError, readJson, replaceJson } from "../disk/atomic_replace.ts";
 import { type Disk, DiskError } from "../disk/disk.ts";
+import { LeaseMarks } from "./lease_marks.ts";
+
+/** Interval at which a waiting caller checks whether a doubt is resolved. */
+const DOUBT_POLL_MS = 2;
 
 const leaseSchema = z.looseObject({
   holder: z.string(),
@@ -28,7 +34,13 @@ const leaseSchema = z.looseObject({
   renewals: z.int().nonnegative(),
   released: z.boolean(),
   /** Identifies the holder's process, for operators and for {@link LeaseOptions.holderIsGone}. */
-  process: z.looseObject({ host: z.string(), bootMs: z.number(), address: z.string() }),
+  process: z.looseObject({
+    host: z.string(),
+    bootMs: z.number(),
+    address: z.string(),
+    /** False if the process holds no lock, so that a free lock says nothing about it. */
+    locked: z.boolean().optional(),
+  }),
 });
 
 /** The file's content. Each kind of lease adds its own keys. */
@@ -66,6 +78,12 @@ export interface LeaseOptions {
   readonly durationMs: number;
   /** Returns a lower bound for the new epoch, regardless of the epoch on the volume. */
   epochFloor?(): number;
+  /** Returns the last epoch that other files show. Called if the lease is missing or damaged. @throws {DiskError} */
+  recordedEpoch?(): Promise<number>;
+  /** Returns whether all who may act on this holder's silence leave a mark. The default is true. @throws {DiskError} */
+  isSilenceMarked?(): Promise<boolean>;
+  /** Called when a damaged file was replaced. */
+  onRepaired?(path: string): void;
   /** Returns additional keys for the file. Called at each renewal. */
   facts?(): Readonly<Record<string, unknown>>;
   /** Returns whether the holder of an unreleased lease is known to have died (same machine, lock free). */
@@ -81,6 +99,7 @@ export class HeldLease {
   #lease: LeaseRecord;
   #timer: Timer | null = null;
   #renewing: Promise<void> | null = null;
+  #verdict: Promise<boolean> | null = null;
   #ended = false;
   /** Whether the last renewal failed. The next one then comes sooner, since little time may be left. */
   #hasFailed = false;
@@ -98,13 +117,7 @@ export class HeldLease {
   static async acquire(options: LeaseOptions): Promise<HeldLease> {
     const { disk, path, clock } = options;
     const previous = await readLease(options);
-    const isOver = previous === null || previous.released || await options.holderIsGone(previous);
-    if (!isOver) await waitUntilExpired(options, previous);
-    const epoch = await claimEpoch(options, Math.max((previous?.epoch ?? 0) + 1, options.epochFloor?.() ?? 0));
-    const now = await readLease(options);
-    // A slow read during the wait may have missed a timely renewal. It is visible now.
-    const renewed = !isOver && now !== null && !now.released && now.renewals !== previous.renewals;
-    if (now !== null && (now.epoch >= epoch || renewed)) throw new LeaseHeldError(now, path);
+    const epoch = isRecord(previous) ? await succeed(options, previous) : await succeedUnknown(options, previous);
     const startedAt = momentOf(clock);
     const lease: LeaseRecord = {
       ...options.facts?.(),
@@ -117,7 +130,8 @@ export class HeldLease {
       process: options.process,
     };
     await replaceJson(disk, path, lease);
-    await removeClaimsBelow(disk, path, epoch);
+    if (previous === "damaged") options.onRepaired?.(path);
+    await new LeaseMarks(disk, path).removeBelow(epoch);
     const held = new HeldLease(options, lease, startedAt);
     held.#scheduleRenewal();
     return held;
@@ -133,14 +147,30 @@ export class HeldLease {
     return this.options.clock.monotonicMs() - this.#renewedMonotonicMs;
   }
 
-  /** Returns whether this process may still acknowledge anything. */
+  /** Returns whether this process may still acknowledge anything. Starts a renewal if the lease is in doubt. */
   isValid(): boolean {
+    const standing = this.#standing();
+    if (standing === "in doubt" && !this.#hasFailed) void this.#startRenewal();
+    return standing === "valid";
+  }
+
+  /** Like {@link isValid}, but waits while the lease is in doubt, at most until it expires. */
+  confirm(): boolean | Promise<boolean> {
+    return this.isValid() || (this.#standing() === "in doubt" && (this.#verdict ??= this.#resolveDoubt()));
+  }
+
+  async #resolveDoubt(): Promise<boolean> {
+    do await sleep(this.options.clock, DOUBT_POLL_MS); while (!this.isValid() && this.#standing() === "in doubt");
+    this.#verdict = null;
+    return this.isValid();
+  }
+
+  #standing(): "valid" | "in doubt" | "over" {
     const { clock, durationMs } = this.options;
-    const elapsedMs = Math.max(
-      clock.monotonicMs() - this.#renewedMonotonicMs,
-      clock.wallMs() - this.#renewedWallMs,
-    );
-    return !this.#ended && elapsedMs < durationMs;
+    if (this.#ended || this.sinceRenewalMs() >= durationMs) return "over";
+    const wallMs = clock.wallMs() - this.#renewedWallMs;
+    // A clock that was set back could hide a suspension.
+    return wallMs >= 0 && wallMs < durationMs ? "valid" : "in doubt";
   }
 
   /**
@@ -162,7 +192,7 @@ export class HeldLease {
     await this.#renewing;
     if (!wasHeld) return;
     const found = await readLease(this.options);
-    if (found?.incarnation !== this.options.incarnation) return;
+    if (!isRecord(found) || found.incarnation !== this.options.incarnation) return;
     await replaceJson(this.options.disk, this.options.path, {
       ...this.#lease,
       ...this.options.facts?.(),
@@ -189,19 +219,28 @@ export class HeldLease {
   /** Renews once. A failure is retried by the timer; meanwhile `isValid` expires on its own. */
   async #renew(): Promise<void> {
     const { clock, disk, path, incarnation, facts } = this.options;
-    if (!this.isValid()) return this.#lose({ kind: "lapsed" });
+    if (this.#standing() === "over") return this.#lose({ kind: "lapsed" });
     const startedAt = momentOf(clock);
+    const marks = new LeaseMarks(disk, path);
     try {
       const found = await readLease(this.options);
       if (this.#ended) return;
-      if (found === null) return this.#lose({ kind: "removed" });
-      if (found.incarnation !== incarnation) return this.#lose({ kind: "taken", by: found });
-      if (!this.isValid()) return this.#lose({ kind: "lapsed" });
+      if (found === "missing") return this.#lose({ kind: "removed" });
+      if (isRecord(found) && found.incarnation !== incarnation) return this.#lose({ kind: "taken", by: found });
+      const isSure = isRecord(found) && this.#standing() === "valid";
+      // The write below must not replace the lease of a successor.
+      if (!isSure && await marks.isChallenged(this.epoch)) return this.#lose({ kind: "lapsed" });
+      if (this.#standing() === "over") return this.#lose({ kind: "lapsed" });
       const renewals = this.#lease.renewals + 1;
       this.#lease = { ...this.#lease, ...facts?.(), renewals };
       await replaceJson(disk, path, this.#lease);
+      if (found === "damaged") this.options.onRepaired?.(path);
+      if (this.#standing() === "in doubt") {
+        const isProven = await this.options.isSilenceMarked?.() !== false && !await marks.isChallenged(this.epoch);
+        if (!isProven) return this.#lose({ kind: "lapsed" });
+      }
       // A renewal that completes after expiry does not count.
-      if (this.isValid()) this.#markRenewed(startedAt);
+      if (this.#standing() !== "over") this.#markRenewed(startedAt);
       this.#hasFailed = false;
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
@@ -231,14 +270,44 @@ function momentOf(clock: Clock): Moment {
   return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
 }
 
-/** Reads the lease; null if there is none. A damaged file counts as an I/O error, since its holder is unknown. */
-async function readLease({ disk, path }: LeaseOptions): Promise<LeaseRecord | null> {
+/** The content of a lease file, or why there is none. */
+type Found = LeaseRecord | "missing" | "damaged";
+
+function isRecord(found: Found): found is LeaseRecord {
+  return typeof found === "object";
+}
+
+async function readLease({ disk, path }: LeaseOptions): Promise<Found> {
   try {
-    return await readJson(disk, path, parseLease);
+    return await readJson(disk, path, parseLease) ?? "missing";
   } catch (error) {
     if (!(error instanceof DamagedFileError)) throw error;
-    throw new DiskError("io", "read lease", path, { cause: error });
+    return "damaged";
   }
+}
+
+/** Wins the epoch after that of `previous`. @throws {LeaseHeldError} */
+async function succeed(options: LeaseOptions, previous: LeaseRecord): Promise<number> {
+  const isOver = previous.released || await options.holderIsGone(previous);
+  if (!isOver) await waitUntilExpired(options, previous);
+  const epoch = await claimEpoch(options, previous.epoch + 1);
+  const now = await readLease(options);
+  if (now === "missing") return epoch;
+  if (now === "damaged") return await succeedUnknown(options, now);
+  // A slow read during the wait may have missed a timely renewal. It is visible now.
+  const renewed = !isOver && !now.released && now.renewals !== previous.renewals;
+  if (now.epoch >= epoch || renewed) throw new LeaseHeldError(now, options.path);
+  return epoch;
+}
+
+/** Wins an epoch above all that the volume shows, once an unknown holder has had its time. @throws {LeaseHeldError} */
+async function succeedUnknown(options: LeaseOptions, found: "missing" | "damaged"): Promise<number> {
+  const claimed = await new LeaseMarks(options.disk, options.path).highestEpoch();
+  if (found === "damaged" || claimed > 0) await waitForHolder(options, 0);
+  const epoch = await claimEpoch(options, Math.max(claimed, await options.recordedEpoch?.() ?? 0) + 1);
+  const now = await readLease(options);
+  if (isRecord(now)) throw new LeaseHeldError(now, options.path);
+  return epoch;
 }
 
 /** Waits until `seen` has been unchanged for its duration, or is released. @throws {LeaseHeldError} if it is renewed */
@@ -248,7 +317,7 @@ async function waitUntilExpired(options: LeaseOptions, seen: LeaseRecord): Promi
   while (clock.monotonicMs() - start.monotonicMs < seen.durationMs) {
     await sleep(clock, Math.min(250, seen.durationMs / 8));
     const now = await readLease(options);
-    if (now === null) continue;
+    if (!isRecord(now)) continue;
     if (now.released && now.epoch === seen.epoch) return;
     if (now.epoch !== seen.epoch || now.renewals !== seen.renewals) throw new LeaseHeldError(now, options.path);
   }
@@ -260,27 +329,18 @@ async function waitUntilExpired(options: LeaseOptions, seen: LeaseRecord): Promi
  * @throws {LeaseHeldError} if the other candidate wrote the lease
  */
 async function claimEpoch(options: LeaseOptions, first: number): Promise<number> {
-  for (let epoch = first;; epoch++) {
-    try {
-      await (await options.disk.open(`${options.path}.${epoch}`, "create")).close();
-      return epoch;
-    } catch (error) {
-      if (!(error instanceof DiskError) || error.kind !== "exists") throw error;
-    }
-    const start = options.clock.monotonicMs();
-    while (options.clock.monotonicMs() - start < options.durationMs) {
-      await sleep(options.clock, options.durationMs / 16);
-      const now = await readLease(options);
-      if (now !== null && now.epoch >= epoch) throw new LeaseHeldError(now, options.path);
-    }
-  }
+  const marks = new LeaseMarks(options.disk, options.path);
+  let epoch = Math.max(first, options.epochFloor?.() ?? 0);
+  while (!await marks.claim(epoch)) await waitForHolder(options, epoch++);
+  return epoch;
 }
 
-async function removeClaimsBelow(disk: Disk, path: string, epoch: number): Promise<void> {
-  const slash = path.lastIndexOf("/");
-  const prefix = `${path.slice(slash + 1)}.`;
-  for (const { name } of await disk.list(path.slice(0, slash))) {
-    const claimed = name.startsWith(prefix) ? name.slice(prefix.length) : "";
-    if (/^\d+$/.test(claimed) && Number(claimed) < epoch) await disk.remove(`${path}.${claimed}`);
+/** Waits for one lease duration. @throws {LeaseHeldError} if a lease of at least `epoch` appears */
+async function waitForHolder(options: LeaseOptions, epoch: number): Promise<void> {
+  const { clock, durationMs } = options;
+  for (const startMs = clock.monotonicMs(); clock.monotonicMs() - startMs < durationMs;) {
+    await sleep(clock, durationMs / 16);
+    const now = await readLease(options);
+    if (isRecord(now) && now.epoch >= epoch) throw new LeaseHeldError(now, options.path);
   }
 }

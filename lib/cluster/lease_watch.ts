@@ -5,13 +5,15 @@
  * - A holder is alive until its lease stays unchanged for its duration on the observer's clock, is released, or its
  *   process is known to have died.
  * - Unobserved time does not count: after a gap in polling, every lease gets its full duration again.
- * - A file that cannot be read or parsed changes nothing.
+ * - An expiry is marked on the volume before it counts (see `lease_marks.ts`).
+ * - A missing or damaged file counts as unchanged. A lease does not expire while reading it fails.
  */
 import type { Clock } from "../clock.ts";
-import { DamagedFileError, JsonFile } from "../disk/atomic_replace.ts";
-import { type Disk, DiskError } from "../disk/disk.ts";
+import { JsonFile, nullIfDamaged } from "../disk/atomic_replace.ts";
+import { type Disk, ignoreDiskError } from "../disk/disk.ts";
 import { listIfExists } from "../disk/list_if_exists.ts";
 import type { LeaseRecord } from "./lease.ts";
+import { LeaseMarks } from "./lease_marks.ts";
 
 /** Interval at which a process that is not the active controller polls the leases of the others. */
 export const LEASE_POLL_MS = 250;
@@ -27,21 +29,26 @@ export interface LeaseWatchOptions<Record> {
   readonly clock: Clock;
   /** Holds one lease in each of its `.json` files. */
   readonly folder: string;
+  /** The duration assumed for a lease that could never be read. */
+  readonly durationMs: number;
   parse(json: unknown): Record;
   /** Returns whether the holder of an unreleased lease is known to have died. Called when a renewal is overdue. */
   isGone?(record: Record): Promise<boolean>;
 }
 
 interface Seen<Record> {
-  record: Record;
+  readonly path: string;
+  readonly file: JsonFile<Record>;
+  /** Null if the file has never been readable. */
+  record: Record | null;
   changedAtMs: number;
+  /** Whether it has expired, or its process is known to have died. */
   gone: boolean;
 }
 
 /** One observer's view of the leases in a folder. */
 export class LeaseWatch<Record extends LeaseRecord> {
   readonly #seen = new Map<string, Seen<Record>>();
-  readonly #files = new Map<string, JsonFile<Record>>();
   #observedAtMs = -Infinity;
   #looks = 0;
 
@@ -49,56 +56,65 @@ export class LeaseWatch<Record extends LeaseRecord> {
 
   /** Reads all leases. @throws {DiskError} if they cannot be listed; the view is then unchanged */
   async observe(): Promise<void> {
-    const { disk, clock, folder } = this.options;
-    const names = (await listIfExists(disk, folder)).map(({ name }) => name)
-      .filter((name) => !name.startsWith(".") && name.endsWith(".json"));
-    const records = await Promise.all(names.map((name) => this.#read(name)));
+    const { disk, clock, folder, parse } = this.options;
+    const listed = (await listIfExists(disk, folder)).filter(({ name }) => /^[^.].*\.json$/.test(name));
+    const records = new Map(
+      await Promise.all(listed.map(async ({ name }) => {
+        const path = `${folder}/${name}`;
+        const file = this.#seen.get(path)?.file ?? new JsonFile(disk, path, parse);
+        return [path, { file, record: await file.read().catch(nullIfDamaged).catch(ignoreDiskError) ?? null }] as const;
+      })),
+    );
     const nowMs = clock.monotonicMs();
-    const isFresh = this.#observedAtMs === -Infinity;
     const gapMs = nowMs - this.#observedAtMs;
-    for (const [at, name] of names.entries()) {
-      const record = records[at];
-      if (record === null) continue;
-      const seen = this.#seen.get(name);
-      if (seen === undefined) {
-        this.#seen.set(name, { record, changedAtMs: nowMs, gone: false });
-        continue;
-      }
-      const changed = seen.record.epoch !== record.epoch || seen.record.renewals !== record.renewals ||
-        seen.record.incarnation !== record.incarnation;
-      if (changed || (!isFresh && gapMs > record.durationMs / 2)) seen.changedAtMs = nowMs;
-      if (changed) seen.gone = false;
-      seen.record = record;
-      const isOverdue = nowMs - seen.changedAtMs > record.durationMs / 2;
-      if (isOverdue && !seen.gone && !record.released) seen.gone = await this.options.isGone?.(record) ?? false;
-    }
     this.#observedAtMs = nowMs;
+    for (const [path, { file, record }] of records) {
+      const seen = this.#seen.get(path);
+      if (seen === undefined || (record !== null && isRenewal(record, seen.record))) {
+        this.#seen.set(path, { path, file, record, changedAtMs: nowMs, gone: false });
+      } else seen.record = record ?? seen.record;
+    }
+    for (const seen of this.#seen.values()) {
+      if (!mayBeHeld(seen)) continue;
+      const { durationMs } = seen.record ?? this.options;
+      if (gapMs > durationMs / 2) seen.changedAtMs = Math.max(seen.changedAtMs, nowMs);
+      const silentMs = nowMs - seen.changedAtMs;
+      if (silentMs > durationMs / 2 && seen.record !== null && await this.options.isGone?.(seen.record)) {
+        seen.gone = true;
+      } else if (silentMs >= durationMs) await this.#expire(seen).catch(ignoreDiskError);
+    }
     this.#looks++;
   }
 
-  /** Number of completed polls. The result of {@link sightings} changes only when this does. */
+  /** Number of completed polls. The result of {@link sightings} changes only during a poll. */
   get looks(): number {
     return this.#looks;
   }
 
-  /** Returns all leases ever seen, as of the last {@link observe}. */
+  /** False while a lease that could never be read may have a live holder, who is missing from {@link sightings}. */
+  get isComplete(): boolean {
+    return [...this.#seen.values()].every((seen) => seen.record !== null || !mayBeHeld(seen));
+  }
+
+  /** Returns all leases ever read, as of the last {@link observe}. */
   sightings(): Sighting<Record>[] {
-    return Array.from(this.#seen.values(), (seen) => ({ record: seen.record, alive: this.#isAlive(seen) }));
+    return [...this.#seen.values()].flatMap((seen) =>
+      seen.record === null ? [] : { record: seen.record, alive: mayBeHeld(seen) }
+    );
   }
 
-  #isAlive({ record, changedAtMs, gone }: Seen<Record>): boolean {
-    return !record.released && !gone && this.#observedAtMs - changedAtMs < record.durationMs;
+  async #expire(seen: Seen<Record>): Promise<void> {
+    const marks = new LeaseMarks(this.options.disk, seen.path);
+    await marks.markExpired(seen.record?.epoch ?? await marks.highestEpoch());
+    const now = await seen.file.read().catch(nullIfDamaged);
+    if (now === null || !isRenewal(now, seen.record)) seen.gone = true;
   }
+}
 
-  async #read(name: string): Promise<Record | null> {
-    const { disk, folder, parse } = this.options;
-    let file = this.#files.get(name);
-    if (file === undefined) this.#files.set(name, file = new JsonFile(disk, `${folder}/${name}`, parse));
-    try {
-      return await file.read();
-    } catch (error) {
-      if (error instanceof DamagedFileError || error instanceof DiskError) return null;
-      throw error;
-    }
-  }
+function mayBeHeld({ record, gone }: Seen<LeaseRecord>): boolean {
+  return !gone && record?.released !== true;
+}
+
+function isRenewal(now: LeaseRecord, before: LeaseRecord | null): boolean {
+  return now.epoch !== before?.epoch || now.renewals !== before.renewals || now.incarnation !== before.incarnation;
 }

@@ -1,5 +1,5 @@
 /** The first step of every broker and controller: opens the data folders, and initializes them if they are new. */
-import type { Clock, Random } from "../clock.ts";
+import type { Random } from "../clock.ts";
 import { clusterIdOf } from "../cluster/cluster_id.ts";
 import { brokersFolder } from "../cluster/membership.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
@@ -22,15 +22,15 @@ export interface Volume {
  * @throws {DiskError}
  */
 export async function openVolume(
-  options: { disk: Disk; clock: Clock; random: Random; logger: Logger; config: BrokerConfig },
+  options: { disk: Disk; random: Random; logger: Logger; config: BrokerConfig },
 ): Promise<Volume> {
-  const { disk, clock, random, logger, config } = options;
+  const { disk, random, logger, config } = options;
   const paths = dataFoldersOf(config);
   const [dataFolder] = paths;
   const clusterFolder = `${dataFolder}/__cluster`;
   await makeDurableFolder(disk, brokersFolder(dataFolder));
   await disk.syncFolder(dataFolder);
-  const clusterId = await clusterIdOf({ disk, clock, random, clusterFolder });
+  const clusterId = await clusterIdOf({ disk, random, logger, clusterFolder });
   const folders = await DataFolders.open({
     ...{ disk, logger, paths, clusterId },
     isCordoned: (path) => isCordoned(config, path),

@@ -1,7 +1,7 @@
 /** The lease by which a dedicated controller shows that it is alive. Brokers do not campaign while one exists. */
 import type { Random } from "../clock.ts";
 import { HeldLease, parseLease } from "../cluster/lease.ts";
-import { DamagedFileError, readJson } from "../disk/atomic_replace.ts";
+import { nullIfDamaged, readJson } from "../disk/atomic_replace.ts";
 import type { Disk } from "../disk/disk.ts";
 import { makeDurableFolder } from "../disk/durable_folder.ts";
 import type { Part } from "../lifecycle.ts";
@@ -22,10 +22,9 @@ export interface Presence extends Part {
  * @throws {DiskError}
  */
 export async function acquirePresence(
-  { disk, clock, dataFolder, machine }: VolumeView,
+  { disk, clock, dataFolder, machine, durationMs }: VolumeView,
   random: Random,
   name: string,
-  durationMs: number,
 ): Promise<Presence> {
   const folder = controllersFolder(dataFolder);
   const path = `${folder}/${name}.json`;
@@ -48,7 +47,7 @@ export async function acquirePresence(
       return lease;
     },
     async restore() {
-      if (!lease.isValid()) lease = await acquire();
+      if (!await lease.confirm()) lease = await acquire();
     },
     stop: () => lease.release(),
   };
@@ -58,10 +57,7 @@ export async function acquirePresence(
 async function removeReleased(disk: Disk, folder: string): Promise<void> {
   const entries = await disk.list(folder);
   for (const { name } of entries.filter(({ name }) => name.endsWith(".json"))) {
-    const lease = await readJson(disk, `${folder}/${name}`, parseLease).catch((error) => {
-      if (error instanceof DamagedFileError) return null;
-      throw error;
-    });
+    const lease = await readJson(disk, `${folder}/${name}`, parseLease).catch(nullIfDamaged);
     if (lease?.released !== true) continue;
     for (const one of entries) if (one.name.startsWith(name)) await disk.remove(`${folder}/${one.name}`);
   }

@@ -5,13 +5,15 @@
  * 2³⁹ to 2⁴⁰ and claim a range of them at a time, by exclusively creating the file `range-<n>`.
  *
  * Ids are reserved in blocks. `DATA/__cluster/producer_ids/kaas-<node id>.json` holds the start of the next block, and is
- * durable before the first id of a block is used. A crash wastes the rest of a block and never repeats an id.
+ * durable before the first id of a block is used. A crash wastes the rest of a block and never repeats an id. If the file is
+ * damaged, it is unknown which of its own ids the broker has used, so it takes shared ones from then on.
  */
 import * as z from "zod";
 import { brokerName } from "../cluster/broker_record.ts";
-import { readJson, replaceJson } from "../disk/atomic_replace.ts";
-import { type Disk, DiskError } from "../disk/disk.ts";
+import { nullIfDamaged, readJson, replaceJson } from "../disk/atomic_replace.ts";
+import { type Disk } from "../disk/disk.ts";
 import { makeDurableFolder } from "../disk/durable_folder.ts";
+import { createMarker } from "../disk/marker_file.ts";
 import { assert } from "../errors.ts";
 
 const BLOCK_IDS = 1000;
@@ -19,12 +21,12 @@ const IDS_PER_NODE = 2 ** 40;
 const FIRST_SHARED_ID = 2 ** 39;
 const RANGE_IDS = 1000 * BLOCK_IDS;
 
-const fileSchema = z.looseObject({ nextBlock: z.int().nonnegative() });
+const fileSchema = z.looseObject({ nextBlock: z.int().nonnegative(), shared: z.boolean().optional() });
 
 /** Allocates producer ids for one broker. */
 export class ProducerIds {
   /** Added to the counter; 0 for a broker that uses the shared ids. */
-  readonly #base: number;
+  #base: number;
   #next = 0;
   #blockEnd = 0;
   #reserving: Promise<void> | null = null;
@@ -49,7 +51,9 @@ export class ProducerIds {
   async #reserve(): Promise<void> {
     const path = `${this.folder}/${brokerName(this.nodeId)}.json`;
     await makeDurableFolder(this.disk, this.folder);
-    const found = await readJson(this.disk, path, (json) => fileSchema.parse(json));
+    const found = await readJson(this.disk, path, (json) => fileSchema.parse(json))
+      .catch((error) => nullIfDamaged(error) ?? { nextBlock: 0, shared: true });
+    if (found?.shared && this.#base !== 0) this.#base = this.#next = this.#blockEnd = 0;
     let first = Math.max(found?.nextBlock ?? 0, this.#blockEnd);
     const isInsideRange = first > FIRST_SHARED_ID && (first - FIRST_SHARED_ID) % RANGE_IDS !== 0;
     if (this.#base === 0 && !isInsideRange) first = await this.#claimRange();
@@ -65,13 +69,9 @@ export class ProducerIds {
     for (let range = (await disk.list(folder)).filter(({ name }) => name.startsWith("range-")).length;; range++) {
       const first = FIRST_SHARED_ID + range * RANGE_IDS;
       assert(first + RANGE_IDS <= IDS_PER_NODE, "the shared producer ids are exhausted");
-      try {
-        await (await disk.open(`${folder}/range-${range}`, "create")).close();
-        await disk.syncFolder(folder);
-        return first;
-      } catch (error) {
-        if (!(error instanceof DiskError) || error.kind !== "exists") throw error;
-      }
+      if (!await createMarker(disk, `${folder}/range-${range}`)) continue;
+      await disk.syncFolder(folder);
+      return first;
     }
   }
 }

@@ -9,6 +9,8 @@ import { asDiskError } from "./system_errors.ts";
 
 /** A free lock is acquired within this time. */
 const LOOK_TIMEOUT_MS = 20;
+/** Each wait for a lock occupies one of the few threads for file operations. */
+const MAX_AWAITED = 2;
 /** A lock that blocks a second handle for this long counts as exclusive, even on a slow volume. */
 const PROBE_TIMEOUT_MS = 300;
 /** A released lock is granted to the next waiter within this time. */
@@ -31,21 +33,19 @@ export function sameBoot(a: MachineIdentity, b: MachineIdentity): boolean {
   return a.host === b.host && Math.abs(a.bootMs - b.bootMs) < 3000;
 }
 
-/**
- * Locks the file at `path` (created if missing) until this process exits. Resolves to false if another process still
- * holds the lock after `waitMs`.
- */
-export async function lockForLife(path: string, waitMs: number): Promise<boolean> {
-  const file = Deno.openSync(path, { read: true, write: true, create: true });
-  const locking = file.lock(true).then(() => true, () => false);
-  let timer: ReturnType<typeof setTimeout> | undefined;
-  const waiting = new Promise<boolean>((resolve) => timer = setTimeout(() => resolve(false), waitMs));
-  const isLocked = await Promise.race([locking, waiting]);
-  clearTimeout(timer);
-  if (isLocked) locked.push(file);
+/** `held`: another process has the lock. `unsupported`: locking failed, as with ENOLCK, so nothing is known. */
+export type LockOutcome = "locked" | "held" | "unsupported";
+
+/** Locks the file at `path` (created if missing) until this process exits. Waits for a holder for `waitMs`. */
+export async function lockForLife(path: string, waitMs: number): Promise<LockOutcome> {
+  const file = await Deno.open(path, { read: true, write: true, create: true }).catch(() => null);
+  if (file === null) return "unsupported";
+  const locking = file.lock(true).then(() => "locked" as const, () => "unsupported" as const);
+  const outcome = await within(waitMs, locking) ?? "held";
+  if (outcome === "locked") locked.push(file);
   // Release the lock if it is granted later.
   else void locking.then(() => file.close());
-  return isLocked;
+  return outcome;
 }
 
 /**
@@ -53,7 +53,7 @@ export async function lockForLife(path: string, waitMs: number): Promise<boolean
  * the lock is held, only one thread waits for it, however often this is called.
  */
 export async function isLockFree(path: string): Promise<boolean> {
-  if (awaited.has(path)) return false;
+  if (awaited.has(path) || awaited.size >= MAX_AWAITED) return false;
   let file: Deno.FsFile;
   try {
     file = await Deno.open(path, { read: true, write: true });
@@ -61,15 +61,11 @@ export async function isLockFree(path: string): Promise<boolean> {
     return false;
   }
   awaited.add(path);
-  let timer: ReturnType<typeof setTimeout> | undefined;
-  const waiting = new Promise<boolean>((resolve) => timer = setTimeout(() => resolve(false), LOOK_TIMEOUT_MS));
   const locking = file.lock(true).then(() => true, () => false).finally(() => {
     awaited.delete(path);
     file.close();
   });
-  const isFree = await Promise.race([locking, waiting]);
-  clearTimeout(timer);
-  return isFree;
+  return await within(LOOK_TIMEOUT_MS, locking) ?? false;
 }
 
 /** The result of locking one file through two handles. */
@@ -138,9 +134,25 @@ export function napThread(ms: number): void {
   Atomics.wait(BED, 0, 0, Math.max(ms, 0.01));
 }
 
+/** Returns bytes that no file system can compress or deduplicate. */
+export function randomBytes(length: number): Uint8Array {
+  const bytes = new Uint8Array(length);
+  for (let at = 0; at < length; at += 65_536) crypto.getRandomValues(bytes.subarray(at, at + 65_536));
+  return bytes;
+}
+
+/** Opens a descriptor that does not depend on any volume. @throws {DiskError} */
+export async function spareDescriptor(): Promise<{ close(): void }> {
+  try {
+    return await Deno.open("/dev/null");
+  } catch (error) {
+    throw asDiskError("open", "/dev/null", error);
+  }
+}
+
 /** The locks that a broker uses. Injected, so that simulations can replace them. */
 export interface MachineLocks {
-  lockForLife(path: string, waitMs: number): Promise<boolean>;
+  lockForLife(path: string, waitMs: number): Promise<LockOutcome>;
   isLockFree(path: string): Promise<boolean>;
 }
 

@@ -13,6 +13,7 @@ import { statfs } from "node:fs/promises";
 import { assert } from "../errors.ts";
 import { type Disk, DiskError, type Entry, type FileHandle, type FileStat, type OpenMode } from "./disk.ts";
 import { asDiskError, systemCodeOf } from "./system_errors.ts";
+import { Turns } from "./turns.ts";
 
 const OPEN_OPTIONS: Readonly<Record<OpenMode, Deno.OpenOptions>> = {
   read: { read: true },
@@ -22,13 +23,6 @@ const OPEN_OPTIONS: Readonly<Record<OpenMode, Deno.OpenOptions>> = {
 
 /** A volume that responded this recently is assumed to still be responsive. */
 const FRESH_ANSWER_MS = 50;
-
-/**
- * Passing a small write to another thread costs many times more than the write itself. So a small write is done
- * synchronously if the volume has just responded.
- */
-const QUICK_WRITE_BYTES = 128 * 1024;
-const QUICK_WRITE_MS = 0.1;
 
 /** Maximum number of folders whose last response time is cached. */
 const MAX_FOLDERS = 256;
@@ -53,8 +47,7 @@ class RealFileHandle implements FileHandle {
   readonly #file: Deno.FsFile;
   /** The descriptor's file position; −1 if unknown. Saves a seek on sequential access. */
   #cursor = 0;
-  #inFlight = 0;
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #turns = new Turns();
   /** When the volume last responded on this handle, monotonic ms. */
   #answeredMs = performance.now();
   #closing: Promise<void> | null = null;
@@ -82,11 +75,7 @@ class RealFileHandle implements FileHandle {
     return this.#inTurn("write", async () => {
       let done = 0;
       this.#seek(position);
-      const isQuick = bytes.byteLength <= QUICK_WRITE_BYTES && performance.now() - this.#answeredMs < QUICK_WRITE_MS;
-      while (done < bytes.byteLength) {
-        const rest = done === 0 ? bytes : bytes.subarray(done);
-        done += isQuick ? this.#file.writeSync(rest) : await this.#file.write(rest);
-      }
+      while (done < bytes.byteLength) done += await this.#file.write(done === 0 ? bytes : bytes.subarray(done));
       this.#cursor = position + done;
     });
   }
@@ -104,7 +93,7 @@ class RealFileHandle implements FileHandle {
   }
 
   close(): Promise<void> {
-    return this.#closing ??= this.#last.then(async () => {
+    return this.#closing ??= this.#turns.settled.then(async () => {
       // Closing is synchronous and would block on an unresponsive network volume, so wait for a response first.
       if (performance.now() - this.#answeredMs > FRESH_ANSWER_MS) await this.#file.stat().catch(() => {});
       this.#file.close();
@@ -113,15 +102,8 @@ class RealFileHandle implements FileHandle {
 
   #inTurn<T>(operation: string, run: () => Promise<T>): Promise<T> {
     if (this.#closing !== null) return Promise.reject(new DiskError("closed", operation, this.path));
-    const turn = this.#inFlight === 0
-      ? this.#alone(operation, run)
-      : this.#last.then(() => this.#alone(operation, run));
-    this.#inFlight++;
-    this.#last = turn.then(this.#ended, this.#ended);
-    return turn;
+    return this.#turns.run(() => this.#alone(operation, run));
   }
-
-  readonly #ended = () => void this.#inFlight--;
 
   async #alone<T>(operation: string, run: () => Promise<T>): Promise<T> {
     try {

@@ -15,6 +15,7 @@ const KINDS: Readonly<Record<string, DiskErrorKind>> = {
   EROFS: "permission",
   ENOTEMPTY: "not-empty",
   EBADF: "closed",
+  EMFILE: "no-descriptor",
 };
 
 /** Linux errno values for which Deno may provide no name. */
@@ -27,6 +28,7 @@ const NAMES: Readonly<Record<string, string>> = {
   "17": "EEXIST",
   "20": "ENOTDIR",
   "22": "EINVAL",
+  "24": "EMFILE",
   "27": "EFBIG",
   "28": "ENOSPC",
   "30": "EROFS",

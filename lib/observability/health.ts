@@ -28,6 +28,8 @@ export interface BrokerHealthFacts {
   readonly isDraining: boolean;
   /** One line per stalled partition, with the reason. */
   readonly stalled: readonly string[];
+  /** Full data folders and hung operations. */
+  readonly volumeProblems: readonly string[];
 }
 
 /** The state of a standalone controller. */
@@ -81,6 +83,7 @@ export function brokerIsHealthy(facts: BrokerHealthFacts): HealthReport {
   return verdict([
     ...brokerIsReady(facts).reasons,
     volumeProblem(facts),
+    ...facts.volumeProblems,
     ...stalled.slice(0, LISTED_PARTITIONS),
     more > 0 ? `and ${counted(more)} more` : null,
   ]);

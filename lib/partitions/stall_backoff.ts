@@ -24,7 +24,9 @@ export class StallBackoff {
     const before = this.#stalls.get(`${topic}/${index}`);
     const count = before === undefined || nowMs - before.atMs > RESET_AFTER_MS ? 0 : before.count;
     this.#stalls.set(`${topic}/${index}`, { count: count + 1, atMs: nowMs });
-    const release = () => void this.requests.release([{ topic, partition: index, epoch: leaderEpoch }], "stalled");
+    // A stalled partition goes to another broker, a closed one stays. A full folder is just as full for the others.
+    const why = partition.openLog?.stalled?.kind === "no-space" ? "closed" : "stalled";
+    const release = () => void this.requests.release([{ topic, partition: index, epoch: leaderEpoch }], why);
     if (count === 0) return release();
     this.clock.schedule(Math.min(MAX_BACKOFF_MS, MIN_BACKOFF_MS * 2 ** count), () => {
       const hasRecovered = partition.openLog !== null && partition.openLog.stalled === null;

@@ -57,7 +57,7 @@ export class TopicPropagation {
 
   async #propagate(topic: TopicIdentity, isApplied: () => boolean, othersTimeoutMs: number): Promise<void> {
     const { clock, membership, brokers, assignment, requests } = this.options;
-    const mayWait = () => !this.#stopped && membership.isValid();
+    const mayWait = () => !this.#stopped && membership.confirm() !== false;
     await requests.topicChanged(topic.name);
     while (!isApplied() && mayWait()) await assignment.nextChange();
     const version = assignment.latest?.assignmentVersion ?? 0;

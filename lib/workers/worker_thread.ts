@@ -4,7 +4,7 @@
  */
 
 /** The kinds of worker thread; see `thread_entry.ts`. */
-export type ThreadName = "cleaner" | "batches";
+export type ThreadName = "cleaner" | "batches" | "disk";
 
 /** Messages from a worker: first "ready", then the results of calls. */
 export type FromThread<Failure> =

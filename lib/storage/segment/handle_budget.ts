@@ -12,10 +12,12 @@ export interface HandleOwner {
   used: boolean;
   /** Closes the handle if it is idle. Returns whether it is now closed. */
   evict(): boolean;
+  /** Starts a sync if only unsynced writes keep the handle open, as they do with relaxed durability. */
+  prepareEviction?(): void;
 }
 
 export class HandleBudget {
-  readonly #maxOpen: number;
+  #maxOpen: number;
   /** Second-chance queue: an owner used since the last sweep moves to the back instead of being evicted. */
   readonly #owners = new Set<HandleOwner>();
 
@@ -33,11 +35,22 @@ export class HandleBudget {
   opened(owner: HandleOwner): void {
     owner.used = true;
     this.#owners.add(owner);
+    this.#sweep(owner);
+  }
+
+  /** Lowers the limit because descriptors are scarce. Handles that need a sync first are evicted by a later call. */
+  shrinkTo(maxOpen: number): void {
+    this.#maxOpen = Math.min(this.#maxOpen, maxOpen);
+    this.#sweep(null);
+    for (const owner of this.#owners.values().take(Math.max(0, this.open - this.#maxOpen))) owner.prepareEviction?.();
+  }
+
+  #sweep(newest: HandleOwner | null): void {
     // Sweep twice: the first sweep may only clear the `used` flags.
     let looks = this.#owners.size * 2;
     for (const candidate of this.#owners) {
       if (this.#owners.size <= this.#maxOpen || looks-- === 0) return;
-      if (candidate === owner) {
+      if (candidate === newest) {
         this.#toTheBack(candidate);
       } else if (candidate.used) {
         candidate.used = false;

@@ -37,6 +37,10 @@ export class TailMemory {
    */
   constructor(readonly maxKeptBytes: number, readonly maxUnwrittenBytes: number) {}
 
+  get unwrittenBytes(): number {
+    return this.#unwrittenBytes;
+  }
+
   /** Returns null if appends may proceed, otherwise a promise that resolves when they may. */
   whenRoom(): Promise<void> | null {
     if (this.#unwrittenBytes < this.maxUnwrittenBytes) return null;

@@ -1,18 +1,19 @@
 /**
  * A schedule of several brokers' lives on one volume, from a seed: starts, kills, pauses longer than a session, volumes that
- * hang and fail, planned handovers, topics that come and go, held against the rules of `cluster_world.ts`.
+ * hang and fail, clocks that jump, emptied leases, planned handovers, topics that come and go,
+ * held against the rules of `cluster_world.ts`.
  *
  * Most schedules are short, with sessions of a second, and each one in a hundred is long, with sessions of three: many
  * beginnings find more than few ends.
  */
 
-import assert from "node:assert/strict";
 import { ClusterWorld, type Flaws } from "./cluster_world.ts";
 
 const NODES = [0, 1, 2];
 const TOPICS = ["a", "b"];
 const PARTITIONS = 2;
 const LONG_EVERY = 100;
+const GUARDED_EVERY = 20;
 
 /** One schedule's outcome. */
 export interface Outcome {
@@ -26,7 +27,7 @@ export interface Outcome {
 /** Runs the schedule of a seed. */
 export async function runSchedule(seed: number, flaws: Flaws = {}): Promise<Outcome> {
   const isLong = seed % LONG_EVERY === 0;
-  const world = new ClusterWorld(seed, isLong ? 3000 : 1000, flaws);
+  const world = new ClusterWorld(seed, isLong ? 3000 : 1000, flaws, { isGuarded: seed % GUARDED_EVERY === 1 });
   let failure: Error | null = null;
   try {
     await run(world, isLong ? 60 : 24);
@@ -103,6 +104,17 @@ async function run(world: ClusterWorld, steps: number): Promise<void> {
       case 11:
         for (const leader of world.leaders(topic, 0)) if (random.below(3) === 0) world.deleteRecords(leader, topic, 0);
         break;
+      case 14:
+        if (process) {
+          const hours = random.below(7) - 3;
+          world.note(`the wall clock of ${process.nodeId} jumps by ${hours} h`);
+          process.gate.jumpWall(hours * 3_600_000);
+        }
+        break;
+      case 15:
+        if (random.chance(0.3)) await world.empty(pick(["controller.lease", `brokers/${pick(NODES)}.json`])!);
+        else troubleVolume(world);
+        break;
       default:
         break;
     }
@@ -117,19 +129,19 @@ async function run(world: ClusterWorld, steps: number): Promise<void> {
     if (random.below(8) === 0) await world.pass(random.below(2 * sessionMs));
   }
   world.disk.calm();
+  world.trouble.end();
   while (paused.length > 0) resumeOne();
   // In the end one broker is left, which leads everything.
   await world.pass(2 * sessionMs);
   world.verifyHandles();
-  for (const process of [...world.processes.values()]) world.kill(process);
-  world.start(7);
-  // Its predecessors are known to be gone, but a claim that one left behind is given its time.
-  for (let waited = 0; !world.leadsAll(7) && waited < 20; waited++) await world.pass(sessionMs / 4);
-  const last = world.processes.get(7)?.node;
-  assert.ok(last && world.leadsAll(7), "the last broker does not serve everything");
-  const verified = world.verify(last);
-  let done = false;
-  void verified.finally(() => done = true).catch(() => {});
-  while (!done) await world.pass(20);
-  await verified;
+  await world.verifyAfterRestart();
+}
+
+/** Replaces the lasting fault of the volume by another, or by none. Only guarded brokers feel it. */
+function troubleVolume(world: ClusterWorld): void {
+  const faults = [{}, { hangs: /\/a\/0/ }, { hangs: /\/[ab]\/.*\.log$/ }, { isReadOnly: true }, { syncMs: 100 }];
+  const fault = faults[world.random.below(faults.length)];
+  world.note(`trouble on the volume: ${Object.entries(fault)}`);
+  world.trouble.end();
+  Object.assign(world.trouble, fault);
 }

@@ -32,6 +32,8 @@ export class ProcessGate {
   #stalledUntilMs = -Infinity;
   #pausedAtMs = 0;
   #missedMs = 0;
+  #isSuspended = false;
+  #wallJumpMs = 0;
   readonly clock: Clock;
   readonly disk: Disk;
 
@@ -42,7 +44,7 @@ export class ProcessGate {
     private readonly options: GateOptions = {},
   ) {
     this.clock = {
-      wallMs: () => world.wallMs() + skewMs - this.#missedMs,
+      wallMs: () => world.wallMs() + skewMs - this.#missedMs + this.#wallJumpMs,
       monotonicMs: () => world.monotonicMs() + skewMs - this.#missedMs,
       schedule: (delayMs, fire) => this.#schedule(delayMs, fire),
     };
@@ -74,8 +76,14 @@ export class ProcessGate {
     if (!this.#dead) await this.options.removing?.(path, this.#open.has(path));
   }
 
-  /** SIGSTOP. */
-  pause(): void {
+  /** Sets the wall clock of this process's machine. */
+  jumpWall(ms: number): void {
+    this.#wallJumpMs += ms;
+  }
+
+  /** SIGSTOP, or the suspension of its machine, which only the wall clock counts. */
+  pause(isSuspended = false): void {
+    this.#isSuspended = isSuspended;
     if (this.#blocked++ === 0) this.#pausedAtMs = this.world.monotonicMs();
   }
 
@@ -83,7 +91,9 @@ export class ProcessGate {
   resume(): void {
     this.#blocked--;
     if (!this.isRunning) return;
-    if (this.options.clockStops === true) this.#missedMs += this.world.monotonicMs() - this.#pausedAtMs;
+    const pausedMs = this.world.monotonicMs() - this.#pausedAtMs;
+    if (this.options.clockStops || this.#isSuspended) this.#missedMs += pausedMs;
+    if (!this.options.clockStops && this.#isSuspended) this.#wallJumpMs += pausedMs;
     const waiting = this.#waiting;
     this.#waiting = [];
     for (const go of waiting) go();

@@ -2,6 +2,7 @@
  * Machines whose clocks differ, on one machine: libfaketime (Debian's faketime) shifts what a program is told of the time
  * of day, and leaves its monotonic clock alone.
  */
+import { isAvailable } from "./programs.ts";
 
 const LIBRARIES = ["x86_64", "aarch64"].map((machine) => `/usr/lib/${machine}-linux-gnu/faketime/libfaketimeMT.so.1`);
 const library = LIBRARIES.find((path) => {
@@ -13,12 +14,7 @@ const library = LIBRARIES.find((path) => {
 });
 
 /** Whether there is such a library. */
-export const hasMachineClocks = library !== undefined;
-if (!hasMachineClocks) {
-  const message = "Debian's faketime is missing, so tests of clocks that differ cannot run";
-  if (Deno.env.get("KAAS_TEST_CLIENTS") === "required") throw new Error(message);
-  console.error(`tests: IGNORED: ${message}`);
-}
+export const hasMachineClocks = isAvailable("Debian's faketime", library !== undefined);
 
 /** The environment of a program whose clock is so many seconds ahead of (above 0) or behind this machine's. */
 export function clockOffBy(seconds: number): Record<string, string> {
@@ -29,4 +25,10 @@ export function clockOffBy(seconds: number): Record<string, string> {
     DONT_FAKE_MONOTONIC: "1",
     FAKETIME_DONT_FAKE_MONOTONIC: "1",
   };
+}
+
+/** The environment of a program whose clock is off by what `file` says, such as `+1h`. It is reread every second. */
+export function clockSetBy(file: string): Record<string, string> {
+  const { FAKETIME: _, ...environment } = clockOffBy(0);
+  return { ...environment, FAKETIME_TIMESTAMP_FILE: file, FAKETIME_CACHE_DURATION: "1" };
 }

@@ -1,16 +1,27 @@
 /** A volume of its own with room for few bytes, so that it can really be full. */
+import { succeeds } from "../processes/programs.ts";
 
 /** Mounts one at `folder`, which is made; false where this process may not mount. */
 export async function mountSmallVolume(folder: string, bytes: number): Promise<boolean> {
+  await Deno.mkdir(folder, { recursive: true });
+  return succeeds("mount", "-t", "tmpfs", "-o", `size=${bytes}`, "tmpfs", folder);
+}
+
+export function unmountSmallVolume(folder: string): void {
+  if (!succeeds("umount", folder)) throw new Error(`${folder} cannot be unmounted`);
+}
+
+/** Mounts an ext4 image, or a tmpfs where there are no loop devices. Null where this process may not mount. */
+export async function mountImage(bytes: number): Promise<({ readonly folder: string } & Disposable) | null> {
+  const base = await Deno.makeTempDir({ prefix: "kaas-image-" });
+  const [image, folder] = [`${base}/image`, `${base}/mounted`];
   await Deno.mkdir(folder);
-  return await succeeds("mount", "-t", "tmpfs", "-o", `size=${bytes}`, "tmpfs", folder);
-}
-
-export async function unmountSmallVolume(folder: string): Promise<void> {
-  if (!await succeeds("umount", folder)) throw new Error(`${folder} cannot be unmounted`);
-}
-
-async function succeeds(command: string, ...args: string[]): Promise<boolean> {
-  const silent = { stdin: "null", stdout: "null", stderr: "null" } as const;
-  return (await new Deno.Command(command, { args, ...silent }).output()).success;
+  const isMounted = succeeds("mkfs.ext4", "-m", "0", "-b", "4096", image, `${bytes / 1024}k`) &&
+      succeeds("mount", "-o", "loop", image, folder) || await mountSmallVolume(folder, bytes);
+  const remove = () => {
+    if (isMounted) unmountSmallVolume(folder);
+    Deno.removeSync(base, { recursive: true });
+  };
+  if (!isMounted) remove();
+  return isMounted ? { folder, [Symbol.dispose]: remove } : null;
 }

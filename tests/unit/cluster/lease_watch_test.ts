@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { type LeaseRecord, parseLease } from "../../../lib/cluster/lease.ts";
 import { LeaseWatch } from "../../../lib/cluster/lease_watch.ts";
 import { replaceFile, replaceJson } from "../../../lib/disk/atomic_replace.ts";
+import { createMarker } from "../../../lib/disk/marker_file.ts";
 import { SeededRandom } from "../../simulation/machine/seeded_random.ts";
 import { SimulatedClock } from "../../simulation/machine/simulated_clock.ts";
 import { SimulatedDisk } from "../../simulation/machine/simulated_disk.ts";
@@ -15,6 +16,7 @@ class World {
   readonly disk = new SimulatedDisk({ random: new SeededRandom(1), clock: this.clock, syncTurns: 1 });
   readonly dead = new Set<string>();
   readonly watch = new LeaseWatch<LeaseRecord>({
+    durationMs: DURATION_MS,
     disk: this.disk,
     clock: this.clock,
     folder: "/data/brokers",
@@ -104,4 +106,25 @@ Deno.test("A wall clock that jumps, and a lease that cannot be read, change noth
   world.disk.faults = { ...world.disk.faults, names: 1 };
   await assert.rejects(world.watch.observe(), { name: "DiskError" });
   assert.deepEqual(world.alive(), ["a"]);
+});
+
+Deno.test("A holder counts as dead only after its expiry is marked on the volume", async () => {
+  const world = await World.make();
+  await world.renew("a", 1);
+  world.disk.faults = { ...world.disk.faults, noSpace: 1 };
+  await world.look(2 * DURATION_MS);
+  assert.deepEqual(world.alive(), ["a"]);
+  world.disk.calm();
+  await world.look(LOOK_MS);
+  assert.deepEqual(world.alive(), []);
+  await world.disk.stat("/data/brokers/a.json.1.expired");
+});
+
+Deno.test("The view is incomplete until a lease that was never readable has expired", async () => {
+  const world = await World.make();
+  await createMarker(world.disk, "/data/brokers/a.json");
+  await world.look(DURATION_MS);
+  assert.equal(world.watch.isComplete, false);
+  await world.look(LOOK_MS);
+  assert.equal(world.watch.isComplete, true);
 });

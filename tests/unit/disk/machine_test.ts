@@ -24,7 +24,7 @@ async function holder(path: string): Promise<Deno.ChildProcess> {
   }).spawn();
   const reader = child.stdout.getReader();
   const { value } = await reader.read();
-  assert.equal(new TextDecoder().decode(value).trim(), "true");
+  assert.equal(new TextDecoder().decode(value).trim(), "locked");
   await reader.cancel();
   return child;
 }
@@ -40,11 +40,11 @@ Deno.test("A machine is the same between two of its starts, and no other", () =>
 Deno.test("A process keeps its lock until it is killed, and the next one has it at once then", async () => {
   await withFile(async (path) => {
     const child = await holder(path);
-    assert.equal(await lockForLife(path, 50), false);
+    assert.equal(await lockForLife(path, 50), "held");
     assert.equal(await isLockFree(path), false);
     child.kill("SIGKILL");
     await child.status;
-    assert.equal(await lockForLife(path, 5_000), true);
+    assert.equal(await lockForLife(path, 5_000), "locked");
     assert.equal(await isLockFree(path), false, "this process has it now");
   });
 });
@@ -52,11 +52,11 @@ Deno.test("A process keeps its lock until it is killed, and the next one has it 
 Deno.test("A lock that comes after it was given up is given back", async () => {
   await withFile(async (path) => {
     const child = await holder(path);
-    assert.equal(await lockForLife(path, 20), false);
+    assert.equal(await lockForLife(path, 20), "held");
     child.kill("SIGKILL");
     await child.status;
     // The wait that was given up gets the lock now: it does not keep it.
-    assert.equal(await lockForLife(path, 5_000), true);
+    assert.equal(await lockForLife(path, 5_000), "locked");
   });
 });
 
@@ -67,6 +67,6 @@ Deno.test("Whether a lock is free can be asked without making its file, and the 
     await Deno.writeTextFile(path, "");
     assert.equal(await isLockFree(path), true);
     assert.equal(await isLockFree(path), true);
-    assert.equal(await lockForLife(path, 5_000), true);
+    assert.equal(await lockForLife(path, 5_000), "locked");
   });
 });

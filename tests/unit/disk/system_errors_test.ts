@@ -18,7 +18,7 @@ Deno.test("asDiskError sorts the system's errors by their number's name", () => 
     EROFS: "permission",
     ENOTEMPTY: "not-empty",
     EIO: "io",
-    EMFILE: "io",
+    EMFILE: "no-descriptor",
     ENAMETOOLONG: "io",
   };
   for (const [code, kind] of Object.entries(kinds)) {

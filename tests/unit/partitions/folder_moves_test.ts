@@ -38,7 +38,7 @@ async function world(
   const ledOn: string[] = [];
   const moves = new FolderMoves({
     ...base,
-    ...{ config, folders, partitions, session: { isValid: () => true } },
+    ...{ config, folders, partitions, session: { isValid: () => true, confirm: () => true } },
     onLedOn: (topic, index) => void ledOn.push(`${topic}/${index}`),
   });
   const placeOf = async (index: number) => (await folders.locate(`${root}/base/t/${index}`, ID)).place;

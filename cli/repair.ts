@@ -1,0 +1,39 @@
+/**
+ * `kaas admin repair`: finds damaged control files that brokers cannot restore by themselves, says what a repair would
+ * lose, and repairs them with the operator's consent. Safe while brokers run.
+ */
+
+import { Command } from "@commander-js/extra-typings";
+import { systemRandom } from "../lib/clock.ts";
+import { DiskError } from "../lib/disk/disk.ts";
+import { realDisk } from "../lib/disk/real_disk.ts";
+import { errorText } from "../lib/observability/logger.ts";
+import type { CommandContext } from "./command_context.ts";
+import { CommandFailure } from "./exit.ts";
+
+/** Creates the command. */
+export function repairCommand({ terminal, environment, giveUp, confirm }: CommandContext) {
+  return new Command("repair")
+    .description("Repair damaged control files that brokers cannot restore by themselves.")
+    .option("--data <DIR>", "data folder (default: ./data; environment: KAAS_DATA)")
+    .option("--cluster-id <ID>", "the cluster id to restore, if the volume has lost it")
+    .option("--yes", "do not ask for confirmation")
+    .addHelpText("after", "\nExits with 1 if damage remains.")
+    .action(async ({ data = environment.KAAS_DATA || "data", clusterId, yes }) => {
+      const { findDamage } = await import("../lib/repair/damage.ts");
+      await giveUp("env", "net", "sys");
+      try {
+        const damages = await findDamage({ disk: realDisk, random: systemRandom, dataFolder: data, clusterId });
+        if (damages.length === 0) return terminal.out("Nothing needs a repair.\n");
+        for (const { files, effect } of damages) terminal.out(`Damaged: ${files.join(", ")}\n  ${effect}\n`);
+        if (!yes && !confirm("Repair?")) {
+          throw new CommandFailure("nothing was changed: confirm at the prompt or use --yes");
+        }
+        for (const damage of damages) await damage.repair();
+        terminal.out("Repaired. Running brokers continue by themselves.\n");
+      } catch (error) {
+        if (!(error instanceof DiskError)) throw error;
+        throw new CommandFailure(errorText(error));
+      }
+    });
+}

@@ -1,0 +1,17 @@
+/** Empty files whose name is the message. Creating one is atomic, and it has no content that could be damaged. */
+
+import { type Disk, DiskError } from "./disk.ts";
+
+/**
+ * Creates an empty file. Returns false if it exists. Not durable before its folder is synced.
+ * @throws {DiskError}
+ */
+export async function createMarker(disk: Disk, path: string): Promise<boolean> {
+  try {
+    await (await disk.open(path, "create")).close();
+    return true;
+  } catch (error) {
+    if (error instanceof DiskError && error.kind === "exists") return false;
+    throw error;
+  }
+}

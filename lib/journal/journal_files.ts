@@ -1,0 +1,212 @@
+/**
+ * The files of a journal. Their common stem is `<epoch, 8 hex digits>-<sequence, 20 digits>`.
+ *
+ *     .snapshot   all live entries at its creation, and then an empty batch
+ *     .copy       the same bytes, read if the snapshot is damaged
+ *     .log        an empty batch, and then later changes
+ *     .salvage    an operator's consent to go on with what is readable
+ *
+ * They hold record batches, one record per entry; a null value is a tombstone. The empty batches show that a file has
+ * not been cut or emptied. Earlier versions wrote no copy, and no empty batch in the log.
+ */
+
+import { replaceFiles } from "../disk/atomic_replace.ts";
+import { type Disk, DiskError, type Entry, type FileHandle } from "../disk/disk.ts";
+import { listUncached } from "../disk/list_uncached.ts";
+import { ErrorCode, KafkaError } from "../errors.ts";
+import { concatenate } from "../records/concatenate.ts";
+import { buildBatch, recordsOf } from "../records/record.ts";
+import { checkBatch, HEADER_BYTES, recordsCount, sizeInBytes } from "../records/batch.ts";
+import { RecordsFault } from "../records/fault.ts";
+import { isTemporaryName } from "../partition_state.ts";
+
+/** A key and its value, or null for a tombstone. */
+export interface StoredEntry {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array | null;
+}
+
+/** A journal's folder and its owner. */
+export interface JournalPlace {
+  readonly disk: Disk;
+  readonly folder: string;
+  /** The owner's epoch; higher than that of every earlier owner. */
+  readonly epoch: number;
+}
+
+/** A batch is closed once it reaches this size. */
+const MAX_BATCH_BYTES = 512 * 1024;
+/** Approximate on-disk size of an entry, excluding key and value. */
+const ENTRY_OVERHEAD_BYTES = 12;
+
+interface FileName {
+  readonly name: string;
+  readonly epoch: number;
+  readonly sequence: number;
+  readonly isSnapshot: boolean;
+}
+
+function stem(epoch: number, sequence: number): string {
+  return `${epoch.toString(16).padStart(8, "0")}-${String(sequence).padStart(20, "0")}`;
+}
+
+function parseName(name: string): FileName | null {
+  const parts = /^([0-9a-f]{8})-(\d{20})\.(snapshot|copy|log|salvage)$/.exec(name);
+  if (parts === null) return null;
+  const isSnapshot = parts[3] === "snapshot" || parts[3] === "copy";
+  return { name, epoch: parseInt(parts[1], 16), sequence: Number(parts[2]), isSnapshot };
+}
+
+/** Finds the newest snapshot and the last file. @throws {KafkaError} NOT_COORDINATOR if a later epoch owns them */
+export async function survey({ disk, folder, epoch }: JournalPlace) {
+  const files = (await listUncached(disk, folder)).flatMap(({ name }) => parseName(name) ?? []);
+  const newest = files.findLast(({ isSnapshot }) => isSnapshot);
+  if (newest !== undefined && newest.epoch > epoch) {
+    throw new KafkaError(ErrorCode.NOT_COORDINATOR, `${folder} belongs to epoch ${newest.epoch}`);
+  }
+  return { newest, highest: files.at(-1) };
+}
+
+/** Creates the snapshot and log of a sequence number and returns the log. One folder sync makes all names durable. */
+export async function begin(
+  { disk, folder, epoch }: JournalPlace,
+  sequence: number,
+  live: ReadonlyMap<string, StoredEntry>,
+  bytes = snapshotOf(live, epoch),
+): Promise<FileHandle> {
+  const path = `${folder}/${stem(epoch, sequence)}`;
+  const log = await disk.open(`${path}.log`, "create");
+  try {
+    await replaceFiles(disk, [{ path: `${path}.snapshot`, bytes }, { path: `${path}.copy`, bytes }], async () => {
+      await log.write(0, buildBatch({ records: [], leaderEpoch: epoch }));
+      await log.sync();
+    });
+    return log;
+  } catch (error) {
+    await log.close();
+    throw error;
+  }
+}
+
+/** Removes the files made obsolete by this snapshot. Failed removals are retried next time. */
+export async function removeOthers({ disk, folder, epoch }: JournalPlace, sequence: number): Promise<void> {
+  let entries: Entry[];
+  try {
+    entries = await disk.list(folder);
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    return;
+  }
+  for (const { name } of entries) {
+    // A temporary name contains its target's name, so temporary files of a later owner are left alone.
+    const file = parseName(
+      isTemporaryName(name) ? name.split(".").slice(1, 3).join(".") : name,
+    );
+    const isOld = file !== null && (file.epoch < epoch || (file.epoch === epoch && file.sequence < sequence));
+    if (!isOld) continue;
+    try {
+      await disk.remove(`${folder}/${name}`);
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+    }
+  }
+}
+
+/** Encodes a snapshot. A final empty batch marks it as complete. */
+export function snapshotOf(live: ReadonlyMap<string, StoredEntry>, epoch: number): Uint8Array {
+  const end = buildBatch({ records: [], baseOffset: live.size, leaderEpoch: epoch });
+  return concatenate([...batchesOf([...live.values()], epoch), end]);
+}
+
+/** Encodes entries as batches. */
+export function* batchesOf(entries: readonly StoredEntry[], leaderEpoch: number): Generator<Uint8Array> {
+  let records: StoredEntry[] = [];
+  let bytes = 0;
+  for (const entry of entries) {
+    records.push(entry);
+    bytes += bytesOf(entry);
+    if (bytes < MAX_BATCH_BYTES) continue;
+    yield buildBatch({ records, leaderEpoch });
+    records = [];
+    bytes = 0;
+  }
+  if (records.length > 0) yield buildBatch({ records, leaderEpoch });
+}
+
+/** What a snapshot and its log hold. */
+interface StoredState {
+  readonly live: Map<string, StoredEntry>;
+  /** Paths of the files that are damaged. */
+  readonly damaged: readonly string[];
+  /** Set if entries may be lost: the path of the file that permits going on, and whether it exists. */
+  readonly consent: { readonly path: string; readonly isGiven: boolean } | null;
+}
+
+/** Reads a snapshot and its log. Returns null if the snapshot was removed. @throws {DiskError} */
+export async function readState(disk: Disk, folder: string, newest: FileName | undefined): Promise<StoredState | null> {
+  if (newest === undefined) return { live: new Map(), damaged: [], consent: null };
+  const path = `${folder}/${stem(newest.epoch, newest.sequence)}`;
+  const read = (kind: string) => readIfThere(disk, `${path}.${kind}`);
+  const damaged: string[] = [];
+  let snapshot = decodeSnapshot(await read("snapshot"));
+  if (!snapshot?.isWhole) {
+    const copy = decodeSnapshot(await read("copy"));
+    if (snapshot !== null) damaged.push(`${path}.snapshot`);
+    if (copy?.isWhole === false) damaged.push(`${path}.copy`);
+    if (copy !== null && copy.live.size >= (snapshot?.live.size ?? 0)) snapshot = copy;
+  }
+  if (snapshot === null) return null;
+  const { live } = snapshot;
+  // A missing log means that a crash happened before the first append.
+  const log = await read("log");
+  const isLogLost = log !== null && replay(log, live) === 0 && await read("copy") !== null;
+  if (isLogLost) damaged.push(`${path}.log`);
+  if (snapshot.isWhole && !isLogLost) return { live, damaged, consent: null };
+  return { live, damaged, consent: { path: `${path}.salvage`, isGiven: await read("salvage") !== null } };
+}
+
+function decodeSnapshot(bytes: Uint8Array | null) {
+  if (bytes === null) return null;
+  const live = new Map<string, StoredEntry>();
+  const last = bytes.length - HEADER_BYTES;
+  return { live, isWhole: replay(bytes, live) === bytes.length && last >= 0 && recordsCount(bytes, last) === 0 };
+}
+
+async function readIfThere(disk: Disk, path: string): Promise<Uint8Array | null> {
+  try {
+    return await disk.readFile(path);
+  } catch (error) {
+    if (error instanceof DiskError && error.kind === "not-found") return null;
+    throw error;
+  }
+}
+
+/** Applies the intact batches at the start of `bytes`. Returns the position after them. */
+function replay(bytes: Uint8Array, live: Map<string, StoredEntry>): number {
+  let at = 0;
+  while (at < bytes.length && checkBatch(bytes, at) === "whole") {
+    const end = at + sizeInBytes(bytes, at);
+    const records = recordsOf(bytes.subarray(at, end));
+    if (records instanceof RecordsFault) break;
+    for (const { key, value } of records) {
+      if (key === null) continue;
+      if (value === null) live.delete(mapKey(key));
+      else live.set(mapKey(key), { key: key.slice(), value: value.slice() });
+    }
+    at = end;
+  }
+  return at;
+}
+
+/** Returns the approximate size of an entry on disk. */
+export function bytesOf({ key, value }: StoredEntry): number {
+  return key.length + (value?.length ?? 0) + ENTRY_OVERHEAD_BYTES;
+}
+
+const latin1 = new TextDecoder("latin1");
+
+/** Converts a key to a string. Distinct keys give distinct strings. */
+export function mapKey(key: Uint8Array): string {
+  // The decoder is slow for short input, and the number of arguments is limited.
+  return key.length <= 1024 ? Reflect.apply(String.fromCharCode, null, key) : latin1.decode(key);
+}

@@ -1,0 +1,73 @@
+/**
+ * A ballast file holds space that a broker gives up when a data folder is full without warning. Each broker has one in
+ * each folder: `.ballast@<node id>`.
+ *
+ * It is released by truncation, which frees the blocks even while the file is open on NFS. The empty file records that
+ * the folder was full, across restarts.
+ */
+
+import { type Disk, DiskError, type FileHandle } from "../disk/disk.ts";
+import { randomBytes } from "../disk/machine.ts";
+import { createMarker } from "../disk/marker_file.ts";
+
+/** No topic name contains the @. */
+const PREFIX = ".ballast@";
+const CHUNK_BYTES = 256 * 1024;
+
+/** One ballast file. Every method throws `DiskError`. */
+export class Ballast {
+  private constructor(private readonly disk: Disk, readonly path: string) {}
+
+  /** Returns a broker's ballast, which need not exist. */
+  static of(disk: Disk, folder: string, nodeId: number): Ballast {
+    return new Ballast(disk, `${folder}/${PREFIX}${nodeId}`);
+  }
+
+  /** Returns the ballast of any broker that has not released it. */
+  static async any(disk: Disk, folder: string): Promise<Ballast | undefined> {
+    for (const { name } of await disk.list(folder)) {
+      const ballast = new Ballast(disk, `${folder}/${name}`);
+      if (name.startsWith(PREFIX) && await ballast.size()) return ballast;
+    }
+  }
+
+  /** Returns its size in bytes: 0 if it was released, null if it does not exist. */
+  async size(): Promise<number | null> {
+    try {
+      return (await this.disk.stat(this.path)).size;
+    } catch (error) {
+      if (error instanceof DiskError && error.kind === "not-found") return null;
+      throw error;
+    }
+  }
+
+  /** Fills it durably with `bytes`, and proves that `spareBytes` more fit. Ends early when `signal` is aborted. */
+  async fill(bytes: number, spareBytes: number, signal: AbortSignal): Promise<void> {
+    await createMarker(this.disk, this.path);
+    await this.#withFile(async (file) => {
+      const end = bytes + spareBytes;
+      for (let at = 0; at < end; at += CHUNK_BYTES) {
+        await file.write(at, randomBytes(Math.min(CHUNK_BYTES, end - at)));
+        if (signal.aborted) return;
+      }
+      // A network volume may report a full quota only now.
+      await file.sync();
+      await file.truncate(bytes);
+    });
+    if (bytes === 0) await this.disk.remove(this.path);
+  }
+
+  /** Frees its space. */
+  async release(): Promise<void> {
+    await this.#withFile(async (file) => {
+      await file.truncate(0);
+      // A journaling file system reuses the blocks only after a commit.
+      await file.sync();
+    });
+  }
+
+  async #withFile(use: (file: FileHandle) => Promise<void>): Promise<void> {
+    const file = await this.disk.open(this.path, "write");
+    await use(file).finally(() => file.close());
+  }
+}

@@ -1,0 +1,50 @@
+/** Faults in the file operations of real processes, injected by the preloaded library `faults.c`. Linux only. */
+
+import { isAvailable, succeeds } from "../processes/programs.ts";
+
+const LETTERS = {
+  hang: "h",
+  "hang writes": "w",
+  "slow syncs": "s",
+  "read-only": "r",
+  "no locks": "l",
+  /** The reported free space is huge, as under a quota. */
+  "hide capacity": "q",
+};
+
+/** Whether the library can be built. */
+export const canInjectFaults = isAvailable("a C compiler", Deno.build.os === "linux" && succeeds("cc", "--version"));
+
+/** One fault at a time, shared by all processes that were started with {@link environment}. */
+export class InjectedFaults implements Disposable {
+  readonly #folder = Deno.makeTempDirSync({ prefix: "kaas-faults-" });
+  readonly environment = { LD_PRELOAD: `${this.#folder}/faults.so`, KAAS_TEST_FAULTS: `${this.#folder}/fault` };
+
+  constructor() {
+    const source = new URL("faults.c", import.meta.url).pathname;
+    if (!succeeds("cc", "-shared", "-fPIC", "-o", this.environment.LD_PRELOAD, source)) {
+      throw new Error(`${source} does not compile`);
+    }
+    Deno.writeFileSync(this.environment.KAAS_TEST_FAULTS, new Uint8Array(4096));
+  }
+
+  /** Starts a fault for all paths that contain `part`. */
+  start(fault: keyof typeof LETTERS, part: string): void {
+    this.#write(`\0${part}\0`);
+    this.#write(LETTERS[fault]);
+  }
+
+  /** Ends the fault. Hung operations go on. */
+  end(): void {
+    this.#write("\0");
+  }
+
+  [Symbol.dispose](): void {
+    Deno.removeSync(this.#folder, { recursive: true });
+  }
+
+  #write(text: string): void {
+    using file = Deno.openSync(this.environment.KAAS_TEST_FAULTS, { write: true });
+    file.writeSync(new TextEncoder().encode(text));
+  }
+}
