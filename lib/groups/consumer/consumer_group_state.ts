@@ -17,13 +17,13 @@ import { assignUniformly } from "./assignors/uniform.ts";
 import type { Assignor } from "./assignors/assignor.ts";
 import {
   type ConsumerFacts,
-  type ConsumerMember,
+  ConsumerMember,
   type Current,
   NOTHING_YET,
   sameFacts,
   sameSubscription,
 } from "./consumer_member.ts";
-import { reconcile } from "./reconciliation.ts";
+import { reconcile, revokeUnsubscribed } from "./reconciliation.ts";
 import { SubscribedTopics } from "./subscribed_topics.ts";
 import { overlap, samePartitions, type TopicPartitions } from "./topic_partitions.ts";
 import type { TopicView } from "./topic_view.ts";
@@ -61,10 +61,13 @@ const LARGE_GROUP = 200;
 
 /** The epochs, members and partition owners of one group. */
 export class ConsumerGroupState {
-  epoch = 0;
-  targetEpoch = 0;
+  /** Starts with an empty assignment in epoch 1, because a member epoch of 0 means joining. */
+  epoch = 1;
+  targetEpoch = 1;
+  /** Whether the current request has bumped the epoch. */
+  isRaised = false;
   /** Hash of the topics for which the target assignment was computed. */
-  fingerprint = 0;
+  fingerprint: number;
   emptySinceMs: number;
   /** The earliest time at which {@link expired} can return a member, in monotonic ms. */
   wakeMs = Infinity;
@@ -82,6 +85,7 @@ export class ConsumerGroupState {
 
   constructor(readonly groupId: string, readonly topics: TopicView, wallMs: number) {
     this.#subscribed = new SubscribedTopics(topics);
+    this.fingerprint = this.#subscribed.fingerprint(new Set());
     this.emptySinceMs = wallMs;
   }
 
@@ -103,11 +107,12 @@ export class ConsumerGroupState {
     return new Set([...this.#listsInUse()].flat());
   }
 
-  /** Adds a new member and bumps the group epoch. */
+  /** Adds a new member. Bumps the group epoch if it subscribes to anything. */
   enter(member: ConsumerMember): void {
     this.#put(member);
     this.#changes.facts.add(member);
-    this.raiseEpoch();
+    this.#changes.group = true;
+    if (member.facts.topicNames.length > 0 || member.facts.regex !== null) this.raiseEpoch();
   }
 
   /** Restores a member after a restart or upgrade. Drops it and returns false if another owns one of its partitions. */
@@ -143,6 +148,15 @@ export class ConsumerGroupState {
     }
   }
 
+  /** Finishes an upgrade. The members' assignments remain the target if they are final and cover all partitions. */
+  inherit(isFinal: boolean): void {
+    this.fingerprint = this.#subscribed.fingerprint(this.#listsInUse());
+    const isComplete = [...this.consumedTopics()].flatMap((name) => this.topics.byName(name) ?? [])
+      .every(({ topicId, partitionCount }) => this.#owners.get(topicId)?.size === partitionCount);
+    if (!isFinal || !isComplete) this.raiseEpoch();
+    this.markAll();
+  }
+
   /** Removes a member and releases its partitions. */
   remove(member: ConsumerMember, wallMs: number): void {
     this.#takeOut(member);
@@ -150,21 +164,17 @@ export class ConsumerGroupState {
     if (this.members.size === 0) this.emptySinceMs = wallMs;
   }
 
-  /** Replaces a static member with `next`, which inherits its assignment. */
-  replace(old: ConsumerMember, next: ConsumerMember): void {
+  /** Replaces a static member by one with a new id, which inherits its metadata and assignment. */
+  replace(old: ConsumerMember, memberId: string): ConsumerMember {
+    const next = new ConsumerMember(memberId, old.facts);
     this.#takeOut(old);
-    next.current = old.current;
+    const { assigned, assignedAt } = old.current;
+    next.current = { ...NOTHING_YET, assigned, assignedAt };
     next.target = old.target;
     this.#put(next);
     this.#own(next);
     for (const set of [this.#changes.facts, this.#changes.targets, this.#changes.currents]) set.add(next);
-  }
-
-  /** Resets a member that has given up all its partitions. Those still assigned to it are sent again. */
-  startAgain(member: ConsumerMember): void {
-    const { assigned, assignedAt } = member.current;
-    this.setCurrent(member, { ...NOTHING_YET, assigned, assignedAt });
-    member.answerDueMs = Infinity;
+    return next;
   }
 
   /** Updates a member's metadata. A changed subscription bumps the group epoch. */
@@ -186,8 +196,9 @@ export class ConsumerGroupState {
   }
 
   raiseEpoch(): void {
-    // One new target assignment covers any number of changes.
-    if (this.epoch === this.targetEpoch) this.epoch++;
+    // One bump covers all changes of a request.
+    if (!this.isRaised || this.epoch === this.targetEpoch) this.epoch++;
+    this.isRaised = true;
     this.#changes.group = true;
   }
 
@@ -217,6 +228,9 @@ export class ConsumerGroupState {
       member,
       reconcile(member.current, goal, owned, (topicId, partition) => this.#isTaken(member, topicId, partition)),
     );
+    if (member.current.state !== "unrevoked") return;
+    const topicIds = new Set(member.topics.flatMap((name) => this.topics.byName(name)?.topicId ?? []));
+    this.setCurrent(member, revokeUnsubscribed(member.current, topicIds));
   }
 
   /** Whether another member still owns a partition of this member's target. */
@@ -279,7 +293,7 @@ export class ConsumerGroupState {
       const fingerprint = this.#subscribed.fingerprint(this.#listsInUse());
       if (fingerprint === this.fingerprint) return;
       this.#isUrgent = true;
-      this.raiseEpoch();
+      if (this.epoch === this.targetEpoch) this.raiseEpoch();
     }
   }
 

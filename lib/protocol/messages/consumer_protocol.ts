@@ -71,6 +71,11 @@ export function readAssignment(assignment: Uint8Array): readonly NamedPartitions
   return readVersioned(consumerProtocolAssignment, assignment)?.assignedPartitions ?? null;
 }
 
+/** Whether an assignment carries data of a custom assignor. */
+export function hasUserData(assignment: Uint8Array): boolean {
+  return (readVersioned(consumerProtocolAssignment, assignment)?.userData?.length ?? 0) > 0;
+}
+
 /** Encodes an assignment for a member that subscribed in `subscriptionVersion`. */
 export function writeAssignment(
   subscriptionVersion: number,

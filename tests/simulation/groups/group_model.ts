@@ -259,7 +259,7 @@ export class GroupModel {
     }
   }
 
-  #settleJoin(client: Client, { asked, sinceMs }: Waiting<JoinReply>, fromMs = this.#nowMs): void {
+  #settleJoin(client: Client, { asked, as, sinceMs }: Waiting<JoinReply>, fromMs = this.#nowMs): void {
     if (asked.isWaiting) return;
     client.join = null;
     const { reply } = asked;
@@ -267,7 +267,7 @@ export class GroupModel {
     this.#note(client, `is told ${errorName(errorCode)} ${memberId} of ${generationId}, leader ${leader}`);
     if (errorCode === ErrorCode.MEMBER_ID_REQUIRED) client.id = memberId;
     else if (errorCode === ErrorCode.UNKNOWN_MEMBER_ID || errorCode === ErrorCode.FENCED_INSTANCE_ID) client.id = "";
-    if (errorCode === ErrorCode.UNKNOWN_MEMBER_ID && sinceMs < this.#nowMs) this.#checkGone(memberId);
+    if (errorCode === ErrorCode.UNKNOWN_MEMBER_ID && sinceMs < this.#nowMs && as.id !== "") this.#checkGone(as.id);
     if (errorCode !== NONE) return;
     assert.ok(!this.#gone.has(memberId), `${memberId} had gone`);
     const known = this.#generations.get(generationId);
