@@ -55,8 +55,11 @@ export class OffsetLedger {
 
   /** Returns the topics that have offsets in any stage. */
   topics(): Set<string> {
-    const stages = [this.visible, this.#writing, ...this.#pending.values()];
-    return new Set(stages.flatMap((offsets) => Array.from(offsets.topics(), ([topic]) => topic)));
+    return new Set(this.#stages().flatMap((offsets) => Array.from(offsets.topics(), ([topic]) => topic)));
+  }
+
+  hasTopic(topic: string): boolean {
+    return this.#stages().some((offsets) => offsets.hasTopic(topic));
   }
 
   commit(offsets: readonly PartitionOffset[]): OffsetChange {
@@ -103,6 +106,10 @@ export class OffsetLedger {
       entries: offsets.values().map(({ topic, partition }) => offsetRemoval(this.groupId, topic, partition)),
       apply: () => offsets.forEach((one) => this.visible.delete(one)),
     };
+  }
+
+  #stages(): CommittedOffsets[] {
+    return [this.visible, this.#writing, ...this.#pending.values()];
   }
 
   #close(producerId: number, offsets: readonly PartitionOffset[]): OffsetChange {

@@ -40,6 +40,10 @@ export class CommittedOffsets {
     return this.#topics.size === 0;
   }
 
+  hasTopic(topic: string): boolean {
+    return this.#topics.has(topic);
+  }
+
   get(topic: string, partition: number): PartitionOffset | undefined {
     return this.#topics.get(topic)?.get(partition);
   }

@@ -37,9 +37,9 @@ func (g *gen) legacy() []Step {
 		case 10:
 			add(g.epochEnd(p.topic, p.partition), 0, 1)
 		case 11:
-r := g.commit("$g", p.topic)
-r.Topics[0].Partitions = r.Topics[0].Partitions[:1] // Kafka 3.9 and 4 differ on duplicates
-add(Step{Req: r}, 1)
+			r := g.commit("$g", p.topic)
+			r.Topics[0].Partitions = r.Topics[0].Partitions[:1] // Kafka 3.9 and 4 differ on duplicates
+			add(Step{Req: r}, 1)
 			add(Step{Req: &kmsg.OffsetFetchRequest{Group: "$g", Topics: []kmsg.OffsetFetchRequestTopic{{Topic: "$t", Partitions: []int32{0}}}}}, 1)
 		case 12:
 			add(create(pick(g, "$a", "$a", "$a/b"), pick(g, int32(1), 2, 0, -1)), 0, 1)

@@ -121,7 +121,7 @@ func (p *pair) joining(r *kmsg.JoinGroupRequest) string {
 	case self == nil && r.MemberID != "" && claimsPartitions(p.script[p.current].Req.(*kmsg.JoinGroupRequest).Protocols):
 		return "an unknown classic member claims partitions"
 	case self == nil && len(words) == 1 && v.consumer.State == "Assigning":
- return "a member without topics joins while an assignment is due"
+		return "a member without topics joins while an assignment is due"
 	case self == nil || slices.ContainsFunc(others, usesConsumerProtocol):
 		return assignment(others, r.MemberID, r.InstanceID, v.consumer.AssignorName)
 	case r.InstanceID == nil || r.MemberID != "":
@@ -187,7 +187,7 @@ func (p *pair) beating(r *kmsg.ConsumerGroupHeartbeatRequest) string {
 		return "a member missed a response and does not send all fields"
 	case r.MemberEpoch > 0:
 	case self == nil && len(r.SubscribedTopicNames) == 0 && v.consumer.State == "Assigning":
- return "a member without topics joins while an assignment is due"
+		return "a member without topics joins while an assignment is due"
 	case namesake != nil && (self != nil || namesake.InstanceID != nil):
 		return "a member changes its instance id"
 	case self != nil && r.InstanceID != nil && self.MemberID == r.MemberID && self.MemberEpoch > 0 && usesConsumerProtocol(*self):

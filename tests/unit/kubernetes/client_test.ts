@@ -3,7 +3,8 @@ import { connectToKubernetes } from "../../../lib/kubernetes/client.ts";
 import { kafkaTopics, parseTopic, settingTexts } from "../../../lib/kubernetes/operator/shared/kinds.ts";
 
 Deno.test("A 64-bit number in a resource is read and written back exactly", async () => {
-  const stored = `{"metadata":{"name":"t","resourceVersion":"1"},"spec":{"config":{"retention.ms":9223372036854775807}}}`;
+  const stored =
+    `{"metadata":{"name":"t","resourceVersion":"1"},"spec":{"config":{"retention.ms":9223372036854775807}}}`;
   let written = "";
   const realFetch = globalThis.fetch;
   const kubeconfig = await Deno.makeTempFile();
