@@ -61,6 +61,7 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
     config,
     random,
     logger,
+    noRoom: () => guard?.spaces.every(({ refusal }) => refusal !== null) ? guard.spaces[0].refusal : null,
     closedEverywhere: (topic) => propagation.closedEverywhere(topic),
   });
   const logSettings = (name: string) => {
@@ -90,7 +91,7 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
   const coordinators = createCoordinators(options, session, topics, partitions);
   const shardsOf = (kind: string) => kind === TRANSACTION_SHARDS ? coordinators.transactions : coordinators.groups;
   const leadership = new Leadership({
-    ...{ logger, membership, assignment, requests, propagation, topics, partitions, states },
+    ...{ clock, logger, membership, assignment, requests, propagation, topics, partitions, states },
     coordinators: {
       lead: (kind, shard, epoch) => shardsOf(kind).lead(shard, epoch),
       resign: (kind, shard) => shardsOf(kind).resign(shard),

@@ -4,10 +4,10 @@ import { clusterIdOf } from "../cluster/cluster_id.ts";
 import { brokersFolder } from "../cluster/membership.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
 import { dataFoldersOf, isCordoned } from "../config/data_folder_settings.ts";
-import type { Disk } from "../disk/disk.ts";
 import { makeDurableFolder } from "../disk/durable_folder.ts";
 import type { Logger } from "../observability/logger.ts";
 import { DataFolders } from "../topics/data_folders.ts";
+import type { GuardedDisk } from "../volume/guarded_disk.ts";
 
 /** An opened volume. */
 export interface Volume {
@@ -22,7 +22,7 @@ export interface Volume {
  * @throws {DiskError}
  */
 export async function openVolume(
-  options: { disk: Disk; random: Random; logger: Logger; config: BrokerConfig },
+  options: { disk: GuardedDisk; random: Random; logger: Logger; config: BrokerConfig },
 ): Promise<Volume> {
   const { disk, random, logger, config } = options;
   const paths = dataFoldersOf(config);
@@ -33,7 +33,7 @@ export async function openVolume(
   const clusterId = await clusterIdOf({ disk, random, logger, clusterFolder });
   const folders = await DataFolders.open({
     ...{ disk, logger, paths, clusterId },
-    isCordoned: (path) => isCordoned(config, path),
+    isCordoned: (path) => isCordoned(config, path) || disk.spaceAt(path).refusal !== null,
   });
   return { dataFolder, clusterId, folders };
 }

@@ -28,8 +28,10 @@ const canMount = await mountImage(8 * MIB).then((volume) => {
   return isAvailable("the right to mount", volume !== null);
 });
 
-/** Writes to a new topic until it is refused for lack of space. */
+/** Writes more than 10 MB to a new topic, until it is refused for lack of space. */
 async function fill(cluster: TestCluster, topic: string): Promise<void> {
+  let taken = 0;
+  await untilHealth(cluster.brokers[0], null);
   await cluster.createTopic(topic, 1);
   await until(
     async () => {
@@ -37,7 +39,9 @@ async function fill(cluster: TestCluster, topic: string): Promise<void> {
         await cluster.leaderOf(topic, 0),
         (wire) => wire.produce(topic, batchOf(["x".repeat(1_000_000)])),
       );
-      return errorCode === ErrorCode.KAFKA_STORAGE_ERROR && /data folder .* is full/.test(errorMessage ?? "");
+      if (errorCode === ErrorCode.NONE) taken++;
+      return taken > 10 && errorCode === ErrorCode.KAFKA_STORAGE_ERROR &&
+        /data folder .* is full/.test(errorMessage ?? "");
     },
     "the volume to fill up",
     60_000,
@@ -74,6 +78,7 @@ for (const isQuota of [false, true]) {
         const commit = await beginTransaction(broker, "kept", "before");
         await fill(cluster, "first");
         await untilHealth(broker, /is full/);
+        await assert.rejects(cluster.createTopic("more", 1), /is full/);
         await outlastSession();
         await commit();
         assert.deepEqual(await read(cluster, "kept", "group"), ["before"]);
@@ -94,6 +99,7 @@ for (const isQuota of [false, true]) {
 
         await fill(cluster, "third");
         await admin("configs alter --topic third --set retention.ms=1");
+        await untilHealth(broker, null);
         await write(cluster, "kept", "after retention");
         assert.equal((await read(cluster, "kept")).length, 4);
         await untilHealth(broker, null);

@@ -36,7 +36,9 @@ export async function write(cluster: TestCluster, topic: string, value: string):
 
 /** Reads the committed records of a topic. With a group, starts at its offsets and commits. */
 export function read(cluster: TestCluster, topic: string, group?: string): Promise<string[]> {
-  const mode = group === undefined ? ["-C", "-t"] : ["-X", "auto.offset.reset=earliest", "-G", group];
+  const mode = group === undefined
+    ? ["-C", "-t"]
+    : ["-X", "auto.offset.reset=earliest", "-X", "session.timeout.ms=6000", "-G", group];
   return kcatLines(cluster, ["-q", "-e", "-X", "fetch.wait.max.ms=20", ...mode, topic]);
 }
 

@@ -4,6 +4,7 @@
  */
 
 import assert from "node:assert/strict";
+import { DiskError } from "../../../lib/disk/disk.ts";
 import { ClusterWorld, type WorldOptions } from "./cluster_world.ts";
 
 const SESSION_MS = 3000;
@@ -119,9 +120,10 @@ simulation("More hung partitions than threads hold up no others", {}, async (wor
   const count = 40 * world.nodeIds.length;
   await world.create("sick", count);
   const epochs = world.epochs();
-  world.trouble.hangs = /\/sick\/\d/;
+  world.trouble.hangs = /\/sick/;
   assert.equal(await world.write("sick", count), 0);
   await world.goesOn(epochs, { writes: true });
+  await world.pass(30_000); // the controller rereads all topics
   await world.create("new", 3);
   world.trouble.end();
   await world.until("the hung partitions", async () => await world.write("sick", count) === count);
@@ -139,6 +141,15 @@ simulation("A hung data folder holds up no other", { otherFolders: ["/other"] },
   await world.until("reads after a restart", () => world.isReadable());
   world.trouble.end();
   await world.until("the hung partitions", async () => await world.write("spread", count) === count);
+});
+
+simulation("An assignment that could not be applied is applied later", {}, async (world) => {
+  const { topics } = world.processes.get(world.nodeIds.at(-1)!)!.node!;
+  const reloadEach = topics.reloadEach.bind(topics);
+  const exists = () => world.processes.get(0)!.node!.topics.get("new") !== undefined;
+  topics.reloadEach = (names) => exists() ? Promise.reject(new DiskError("io", "read", "new")) : reloadEach(names);
+  world.clock.schedule(1000, () => topics.reloadEach = reloadEach);
+  await world.create("new", 6);
 });
 
 simulation("A slow volume costs no session", {}, async (world) => {
