@@ -9,7 +9,8 @@ export const GROUP_SHARDS = "__cluster/groups";
 /** The name of the transaction shards in the assignment. */
 export const TRANSACTION_SHARDS = "__cluster/transactions";
 
-const GROUP_SHARD_COUNT = 6;
+/** Also the partition count of `__consumer_offsets`. */
+export const GROUP_SHARD_COUNT = 6;
 const TRANSACTION_SHARD_COUNT = 6;
 
 /** The kinds of shard and their counts. */

@@ -125,7 +125,7 @@ export class Transaction {
    * @param freshId a new producer id, or null until one is needed
    */
   init(request: InitRequest, freshId: number | null, nowMs: number): TransitionOutcome {
-    if (!this.mayInit(request)) return refused(ErrorCode.PRODUCER_FENCED);
+    if (!this.isPrepared && !this.mayInit(request)) return refused(ErrorCode.PRODUCER_FENCED);
     if (!this.isIdle) return refused(ErrorCode.CONCURRENT_TRANSACTIONS);
     const { expected, timeoutMs } = request;
     // After a lost response or an abort by the coordinator, the epoch has already been bumped.
@@ -143,8 +143,6 @@ export class Transaction {
   mayInit({ expected }: InitRequest): boolean {
     if (expected === null || this.producerId < 0) return true;
     if (this.#isPresent(expected)) return true;
-    // The epoch is judged once the transaction is complete.
-    if (this.isPrepared) return expected.producerId === this.producerId || expected.producerId === this.nextProducerId;
     return this.state !== "Ongoing" && this.#isLast(expected);
   }
 
@@ -153,9 +151,9 @@ export class Transaction {
    * implicit adds of protocol 2.
    */
   add(producer: ProducerIdentity, places: readonly TopicPartition[], nowMs: number): TransitionOutcome {
+    if (this.isPrepared) return refused(ErrorCode.CONCURRENT_TRANSACTIONS);
     const refusal = this.#refusalFor(producer);
     if (refusal !== ErrorCode.NONE) return refused(refusal);
-    if (this.isPrepared) return refused(ErrorCode.CONCURRENT_TRANSACTIONS);
     if (this.#isOngoingIn(places)) return UNCHANGED;
     if (this.state !== "Ongoing") {
       this.state = "Ongoing";
@@ -186,7 +184,7 @@ export class Transaction {
   end(request: EndRequest, freshId: number | null, nowMs: number): TransitionOutcome {
     const { commits, protocol } = request;
     const isRepeat = protocol === 2 && this.#isLast(request);
-    if (!isRepeat) {
+    if (protocol === 1 || !(isRepeat || this.isPrepared)) {
       const refusal = this.#refusalFor(request);
       if (refusal !== ErrorCode.NONE) return refused(refusal);
     }
@@ -194,12 +192,8 @@ export class Transaction {
       case "Ongoing":
         return isRepeat ? refused(ErrorCode.PRODUCER_FENCED) : this.#prepare(request, freshId, nowMs);
       case "PrepareCommit":
-      case "PrepareAbort": {
-        // A request with the bumped epoch belongs to the next transaction, which must wait for this one.
-        if (protocol === 2 && !isRepeat) return refused(ErrorCode.CONCURRENT_TRANSACTIONS);
-        const isSame = commits === (this.state === "PrepareCommit");
-        return refused(isSame ? ErrorCode.CONCURRENT_TRANSACTIONS : ErrorCode.INVALID_TXN_STATE);
-      }
+      case "PrepareAbort":
+        return refused(ErrorCode.CONCURRENT_TRANSACTIONS);
       case "CompleteCommit":
       case "CompleteAbort": {
         const isSame = commits === (this.state === "CompleteCommit");
