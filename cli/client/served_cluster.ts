@@ -10,7 +10,8 @@ import type { BrokerRow, ClusterFacts, PartitionRow } from "./cluster_rows.ts";
 
 /** Returns all partitions, sorted by topic and index. @throws {CommandFailure} */
 export async function servedPartitions(client: ClusterClient): Promise<PartitionRow[]> {
-  const { topics } = await client.metadata(null);
+  // The partitions of the internal topic are coordinator shards.
+  const topics = (await client.metadata(null)).topics.filter(({ isInternal }) => !isInternal);
   const moves = await movesOf(client);
   return topics.toSorted((a, b) => (a.name ?? "") < (b.name ?? "") ? -1 : 1).flatMap(({ name, partitions }) =>
     partitions.toSorted((a, b) => a.partitionIndex - b.partitionIndex).map((one) => ({

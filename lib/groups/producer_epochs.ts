@@ -6,10 +6,8 @@ import { type Clock, inheritedAgeMs } from "../clock.ts";
 import { FieldReader, FieldWriter } from "../journal/fields.ts";
 import type { JournalEntry } from "../journal/journal.ts";
 import type { ProducerStanding } from "../records/control.ts";
+import { Kind, LAYOUT } from "./group_store.ts";
 
-/** The first bytes of a key: layout and kind. The kind must not collide with those in `group_store.ts`. */
-const LAYOUT = 1;
-const KIND = 20;
 /** No marker is in flight for this long. */
 const RETENTION_MS = 24 * 3_600_000;
 
@@ -54,7 +52,7 @@ export class ProducerEpochs {
 
   /** Loads an entry. Returns false for one of another kind. @throws {RangeError} for truncated fields */
   restore({ key, value }: JournalEntry): boolean {
-    if (key[0] !== LAYOUT || key[1] !== KIND || value?.[0] !== LAYOUT) return false;
+    if (key[0] !== LAYOUT || key[1] !== Kind.PRODUCER || value?.[0] !== LAYOUT) return false;
     const values = new FieldReader(value.subarray(1));
     this.#producers.set(new FieldReader(key.subarray(-8)).int64(), {
       producerEpoch: values.int32(),
@@ -67,5 +65,5 @@ export class ProducerEpochs {
 
 /** Every key of the group journal starts with a group id. Here it is null. */
 function keyOf(producerId: number): Uint8Array {
-  return new FieldWriter().int8(LAYOUT).int8(KIND).string(null).int64(producerId).finish();
+  return new FieldWriter().int8(LAYOUT).int8(Kind.PRODUCER).string(null).int64(producerId).finish();
 }

@@ -13,12 +13,11 @@
 
 import { DiskError, type FileHandle } from "../disk/disk.ts";
 import { makeDurableFolder } from "../disk/durable_folder.ts";
+import type { ChangeFeed, JournalRecord } from "./change_feed.ts";
 import {
   batchesOf,
   begin,
-  bytesOf,
   type JournalPlace,
-  mapKey,
   readState,
   removeOthers,
   snapshotOf,
@@ -27,12 +26,17 @@ import {
 } from "./journal_files.ts";
 import { ErrorCode, KafkaError } from "../errors.ts";
 import { concatenate } from "../records/concatenate.ts";
-import { HEADER_BYTES } from "../records/batch.ts";
+import { HEADER_BYTES, NO_TIMESTAMP } from "../records/batch.ts";
+import { type FeedFilter, type JournalState } from "./journal_state.ts";
 
 /** One change: the value under a key, or null to remove it. */
 export type JournalEntry = StoredEntry;
 
 export interface JournalOptions extends JournalPlace {
+  /** Selects the entries of {@link Journal.feed}; none by default. Every owner must select the same. */
+  readonly isInFeed?: FeedFilter;
+  /** Returns the timestamp for new entries. */
+  wallMs?(): number;
   /** Minimum log size that triggers a snapshot, in bytes. */
   readonly minDeadBytes?: number;
   /** Whether this process still owns the journal. Checked before appends are acknowledged. */
@@ -59,8 +63,7 @@ interface Queued {
 /** An open journal, owned under one epoch. */
 export class Journal {
   readonly #options: JournalOptions;
-  readonly #live: Map<string, JournalEntry>;
-  #liveBytes = 0;
+  readonly #live: JournalState;
   #logBytes = HEADER_BYTES;
   #sequence: number;
   #log: FileHandle;
@@ -68,13 +71,14 @@ export class Journal {
   #loop: Promise<void> | null = null;
   #failure: KafkaError | null = null;
   #nextTryBytes = 0;
+  /** Called when entries have become durable, and when the journal fails or closes. */
+  onChange: (() => void) | null = null;
 
-  private constructor(options: JournalOptions, live: Map<string, JournalEntry>, sequence: number, log: FileHandle) {
+  private constructor(options: JournalOptions, live: JournalState, sequence: number, log: FileHandle) {
     this.#options = options;
     this.#live = live;
     this.#sequence = sequence;
     this.#log = log;
-    for (const entry of live.values()) this.#liveBytes += bytesOf(entry);
   }
 
   /**
@@ -87,7 +91,7 @@ export class Journal {
     await makeDurableFolder(disk, folder);
     let found = await survey(options);
     for (;;) {
-      const state = await readState(disk, folder, found.newest);
+      const state = await readState(disk, folder, found.newest, options.isInFeed);
       const before = found.newest?.name;
       found = await survey(options);
       // The previous owner may have switched to a new snapshot meanwhile and removed the files just read.
@@ -108,6 +112,16 @@ export class Journal {
   /** Returns the live, durable entries. The bytes must not be modified. */
   entries(): Iterable<JournalEntry> {
     return this.#live.values();
+  }
+
+  /** The owner's epoch. */
+  get epoch(): number {
+    return this.#options.epoch;
+  }
+
+  /** The durable changes. They keep their offsets through snapshots and takeovers. */
+  get feed(): ChangeFeed {
+    return this.#live.feed;
   }
 
   /** Whether another process may own the journal by now. */
@@ -153,7 +167,8 @@ export class Journal {
           await this.#log.sync();
         }
         if (await this.#options.mayAcknowledge?.() === false) throw new Error("journal ownership may have been lost");
-        for (const entry of entries) this.#apply(entry);
+        for (const entry of entries) this.#live.apply(entry);
+        this.onChange?.();
         for (const { resolve } of this.#queue.splice(0, finished)) resolve();
         if (this.#isSnapshotDue()) await this.#compact();
       } catch (error) {
@@ -167,32 +182,25 @@ export class Journal {
   }
 
   /** Takes the entries of the next write, and counts the queued appends that end with it. */
-  #nextRound(): { entries: JournalEntry[]; finished: number } {
-    const entries: JournalEntry[] = [];
+  #nextRound(): { entries: JournalRecord[]; finished: number } {
+    const entries: JournalRecord[] = [];
+    const { endOffset } = this.feed;
+    const timestamp = this.#options.wallMs?.() ?? NO_TIMESTAMP;
     let finished = 0;
     for (; finished < this.#queue.length && entries.length < ROUND_ENTRIES; finished++) {
       const source = this.#queue[finished].entries;
       const limit = entries.length + ROUND_ENTRIES;
       for (let next = source.next(); !next.done; next = source.next()) {
-        if (entries.push(next.value) === limit) return { entries, finished };
+        const { key, value } = next.value;
+        entries.push({ key, value, offset: endOffset + entries.length, timestamp, isReplaced: false });
+        if (entries.length === limit) return { entries, finished };
       }
     }
     return { entries, finished };
   }
 
-  #apply(entry: JournalEntry): void {
-    const key = mapKey(entry.key);
-    const before = this.#live.get(key);
-    if (before !== undefined) this.#liveBytes -= bytesOf(before);
-    if (entry.value === null) this.#live.delete(key);
-    else {
-      this.#live.set(key, entry);
-      this.#liveBytes += bytesOf(entry);
-    }
-  }
-
   #isSnapshotDue(): boolean {
-    const enough = Math.max(this.#options.minDeadBytes ?? MIN_DEAD_BYTES, DEAD_PER_LIVE * this.#liveBytes);
+    const enough = Math.max(this.#options.minDeadBytes ?? MIN_DEAD_BYTES, DEAD_PER_LIVE * this.#live.bytes);
     return this.#logBytes >= Math.max(enough, this.#nextTryBytes);
   }
 
@@ -218,5 +226,6 @@ export class Journal {
     this.#failure ??= failure;
     for (const { reject } of this.#queue) reject(this.#failure);
     this.#queue = [];
+    this.onChange?.();
   }
 }

@@ -1,7 +1,7 @@
 /**
  * The files of a journal. Their common stem is `<epoch, 8 hex digits>-<sequence, 20 digits>`.
  *
- *     .snapshot   all live entries at its creation, and then an empty batch
+ *     .snapshot   the change feed and all other live entries at its creation, and then an empty batch
  *     .copy       the same bytes, read if the snapshot is damaged
  *     .log        an empty batch, and then later changes
  *     .salvage    an operator's consent to go on with what is readable
@@ -15,10 +15,12 @@ import { type Disk, DiskError, type Entry, type FileHandle } from "../disk/disk.
 import { listUncached } from "../disk/list_uncached.ts";
 import { ErrorCode, KafkaError } from "../errors.ts";
 import { concatenate } from "../records/concatenate.ts";
-import { buildBatch, recordsOf } from "../records/record.ts";
-import { checkBatch, HEADER_BYTES, recordsCount, sizeInBytes } from "../records/batch.ts";
+import { buildBatch, type RecordInput, recordsOf } from "../records/record.ts";
+import { checkBatch, HEADER_BYTES, MAX_OFFSET_DELTA, recordsCount, sizeInBytes } from "../records/batch.ts";
 import { RecordsFault } from "../records/fault.ts";
 import { isTemporaryName } from "../partition_state.ts";
+import type { JournalRecord } from "./change_feed.ts";
+import { bytesOf, type FeedFilter, JournalState } from "./journal_state.ts";
 
 /** A key and its value, or null for a tombstone. */
 export interface StoredEntry {
@@ -34,10 +36,10 @@ export interface JournalPlace {
   readonly epoch: number;
 }
 
+/** Offsets have no checksum. One above this is damaged. */
+const MAX_OFFSET = 2 ** 52;
 /** A batch is closed once it reaches this size. */
 const MAX_BATCH_BYTES = 512 * 1024;
-/** Approximate on-disk size of an entry, excluding key and value. */
-const ENTRY_OVERHEAD_BYTES = 12;
 
 interface FileName {
   readonly name: string;
@@ -71,7 +73,7 @@ export async function survey({ disk, folder, epoch }: JournalPlace) {
 export async function begin(
   { disk, folder, epoch }: JournalPlace,
   sequence: number,
-  live: ReadonlyMap<string, StoredEntry>,
+  live: JournalState,
   bytes = snapshotOf(live, epoch),
 ): Promise<FileHandle> {
   const path = `${folder}/${stem(epoch, sequence)}`;
@@ -113,29 +115,28 @@ export async function removeOthers({ disk, folder, epoch }: JournalPlace, sequen
 }
 
 /** Encodes a snapshot. A final empty batch marks it as complete. */
-export function snapshotOf(live: ReadonlyMap<string, StoredEntry>, epoch: number): Uint8Array {
+export function snapshotOf(live: JournalState, epoch: number): Uint8Array {
   const end = buildBatch({ records: [], baseOffset: live.size, leaderEpoch: epoch });
-  return concatenate([...batchesOf([...live.values()], epoch), end]);
+  return concatenate([...batchesOf(live.snapshot(), epoch), end]);
 }
 
-/** Encodes entries as batches. */
-export function* batchesOf(entries: readonly StoredEntry[], leaderEpoch: number): Generator<Uint8Array> {
-  let records: StoredEntry[] = [];
-  let bytes = 0;
-  for (const entry of entries) {
-    records.push(entry);
-    bytes += bytesOf(entry);
-    if (bytes < MAX_BATCH_BYTES) continue;
-    yield buildBatch({ records, leaderEpoch });
-    records = [];
-    bytes = 0;
+/** Encodes records with increasing offsets as batches. */
+export function* batchesOf(all: readonly JournalRecord[], leaderEpoch: number): Generator<Uint8Array> {
+  for (let at = 0; at < all.length;) {
+    const baseOffset = all[at].offset;
+    const records: RecordInput[] = [];
+    for (let bytes = 0; at < all.length && bytes < MAX_BATCH_BYTES; bytes += bytesOf(all[at++])) {
+      const { key, value, timestamp, offset } = all[at];
+      if (offset - baseOffset > MAX_OFFSET_DELTA) break;
+      records.push({ key, value, timestamp, offsetDelta: offset - baseOffset });
+    }
+    yield buildBatch({ records, baseOffset, leaderEpoch });
   }
-  if (records.length > 0) yield buildBatch({ records, leaderEpoch });
 }
 
 /** What a snapshot and its log hold. */
 interface StoredState {
-  readonly live: Map<string, StoredEntry>;
+  readonly live: JournalState;
   /** Paths of the files that are damaged. */
   readonly damaged: readonly string[];
   /** Set if entries may be lost: the path of the file that permits going on, and whether it exists. */
@@ -143,14 +144,19 @@ interface StoredState {
 }
 
 /** Reads a snapshot and its log. Returns null if the snapshot was removed. @throws {DiskError} */
-export async function readState(disk: Disk, folder: string, newest: FileName | undefined): Promise<StoredState | null> {
-  if (newest === undefined) return { live: new Map(), damaged: [], consent: null };
+export async function readState(
+  disk: Disk,
+  folder: string,
+  newest: FileName | undefined,
+  isInFeed?: FeedFilter,
+): Promise<StoredState | null> {
+  if (newest === undefined) return { live: new JournalState(isInFeed), damaged: [], consent: null };
   const path = `${folder}/${stem(newest.epoch, newest.sequence)}`;
   const read = (kind: string) => readIfThere(disk, `${path}.${kind}`);
   const damaged: string[] = [];
-  let snapshot = decodeSnapshot(await read("snapshot"));
+  let snapshot = decodeSnapshot(await read("snapshot"), isInFeed);
   if (!snapshot?.isWhole) {
-    const copy = decodeSnapshot(await read("copy"));
+    const copy = decodeSnapshot(await read("copy"), isInFeed);
     if (snapshot !== null) damaged.push(`${path}.snapshot`);
     if (copy?.isWhole === false) damaged.push(`${path}.copy`);
     if (copy !== null && copy.live.size >= (snapshot?.live.size ?? 0)) snapshot = copy;
@@ -165,9 +171,9 @@ export async function readState(disk: Disk, folder: string, newest: FileName | u
   return { live, damaged, consent: { path: `${path}.salvage`, isGiven: await read("salvage") !== null } };
 }
 
-function decodeSnapshot(bytes: Uint8Array | null) {
+function decodeSnapshot(bytes: Uint8Array | null, isInFeed?: FeedFilter) {
   if (bytes === null) return null;
-  const live = new Map<string, StoredEntry>();
+  const live = new JournalState(isInFeed);
   const last = bytes.length - HEADER_BYTES;
   return { live, isWhole: replay(bytes, live) === bytes.length && last >= 0 && recordsCount(bytes, last) === 0 };
 }
@@ -182,31 +188,24 @@ async function readIfThere(disk: Disk, path: string): Promise<Uint8Array | null>
 }
 
 /** Applies the intact batches at the start of `bytes`. Returns the position after them. */
-function replay(bytes: Uint8Array, live: Map<string, StoredEntry>): number {
+function replay(bytes: Uint8Array, live: JournalState): number {
   let at = 0;
   while (at < bytes.length && checkBatch(bytes, at) === "whole") {
     const end = at + sizeInBytes(bytes, at);
     const records = recordsOf(bytes.subarray(at, end));
     if (records instanceof RecordsFault) break;
-    for (const { key, value } of records) {
+    for (const { key, value, offset, timestamp } of records) {
       if (key === null) continue;
-      if (value === null) live.delete(mapKey(key));
-      else live.set(mapKey(key), { key: key.slice(), value: value.slice() });
+      live.apply({
+        key: key.slice(),
+        value: value?.slice() ?? null,
+        // Earlier versions started every batch at 0.
+        offset: Math.max(offset < MAX_OFFSET ? offset : 0, live.feed.endOffset),
+        timestamp: Number(timestamp),
+        isReplaced: false,
+      });
     }
     at = end;
   }
   return at;
-}
-
-/** Returns the approximate size of an entry on disk. */
-export function bytesOf({ key, value }: StoredEntry): number {
-  return key.length + (value?.length ?? 0) + ENTRY_OVERHEAD_BYTES;
-}
-
-const latin1 = new TextDecoder("latin1");
-
-/** Converts a key to a string. Distinct keys give distinct strings. */
-export function mapKey(key: Uint8Array): string {
-  // The decoder is slow for short input, and the number of arguments is limited.
-  return key.length <= 1024 ? Reflect.apply(String.fromCharCode, null, key) : latin1.decode(key);
 }

@@ -1,6 +1,8 @@
 /** Lookups in the latest assignment that this broker has seen. */
 import { type AssignedTopic, type Assignment, type PartitionAssignment, partitionKey } from "../cluster/assignment.ts";
 import { nodeIdOf } from "../cluster/broker_record.ts";
+import { GROUP_SHARDS } from "../cluster/shard_layout.ts";
+import { OFFSETS_TOPIC } from "../topics/topic_name.ts";
 
 /** The leader of a partition. */
 export interface PartitionPlace {
@@ -54,7 +56,9 @@ export class AssignmentView {
 
   /** Returns the leader of a partition, or null if it is unknown. */
   placeOf(topic: string, partition: number): PartitionPlace | null {
-    const entry = this.#entries.get(`${topic}/${partition}`);
+    const entry = topic === OFFSETS_TOPIC
+      ? this.entryOf(GROUP_SHARDS, partition)
+      : this.#entries.get(`${topic}/${partition}`);
     if (entry === undefined) return null;
     const { broker, epoch, moveTo, preferred } = entry;
     const isWanted = preferred !== undefined && preferred !== broker && this.#isAliveByName(preferred);

@@ -22,6 +22,8 @@ import { crc32c } from "./crc32c.ts";
 
 /** Bytes of a magic-2 batch header; the records follow. */
 export const HEADER_BYTES = 61;
+/** Offsets within a batch are int32. */
+export const MAX_OFFSET_DELTA = 2 ** 31 - 1;
 /** Bytes of base offset and length, which the length field does not count. */
 export const LOG_OVERHEAD_BYTES = 12;
 /** Bytes needed to know an entry's offset, length and magic, in every message format. */

@@ -9,9 +9,12 @@ import { ErrorCode, type Refusal, refuse } from "../errors.ts";
 /** Longest topic name, in ASCII characters. */
 export const MAX_TOPIC_NAME_LENGTH = 249;
 
+/** The read-only topic that shows the group shards. */
+export const OFFSETS_TOPIC = "__consumer_offsets";
+
 /** Folders for cluster state, deleted topics and topics being created. */
 const RESERVED = /^(__cluster|\.deleted|\.new-.*)$/;
-const INTERNAL: ReadonlySet<string> = new Set(["__consumer_offsets", "__transaction_state", "__share_group_state"]);
+const INTERNAL: ReadonlySet<string> = new Set([OFFSETS_TOPIC, "__transaction_state", "__share_group_state"]);
 
 /** Returns why the name is invalid, or `null` if it is valid. */
 export function topicNameProblem(name: string): string | null {
@@ -32,7 +35,7 @@ export function collisionKey(name: string): string {
   return name.replaceAll(".", "_");
 }
 
-/** Returns whether this is one of Kafka's internal topics. kaas has none, and no other topic may take their names. */
+/** Returns whether this is one of Kafka's internal topics. No stored topic may take their names. */
 export function isInternalTopic(name: string): boolean {
   return INTERNAL.has(name);
 }

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
 import { ErrorCode } from "../../lib/errors.ts";
+import { OFFSETS_TOPIC } from "../../lib/topics/topic_name.ts";
 import { admin } from "../support/brokers/wire_admin.ts";
 import { batchOf, fetchedValues, WireBroker } from "../support/brokers/wire_broker.ts";
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";
@@ -17,7 +18,7 @@ for (const name of ["__consumer_offsets", "__transaction_state"]) {
       includeClusterAuthorizedOperations: false,
       includeTopicAuthorizedOperations: false,
     });
-    assert.equal(topics[0].errorCode, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
+    assert.equal(topics[0].errorCode, name === OFFSETS_TOPIC ? ErrorCode.NONE : ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
     assert.equal((await wire.produce(name, batchOf(["a"]))).errorCode, ErrorCode.INVALID_TOPIC_EXCEPTION);
     await assert.rejects(wire.createTopic(name), { actual: ErrorCode.TOPIC_ALREADY_EXISTS });
     await assert.rejects(wire.deleteRecords(name, 0), { actual: ErrorCode.INVALID_TOPIC_EXCEPTION });
@@ -25,6 +26,10 @@ for (const name of ["__consumer_offsets", "__transaction_state"]) {
     for (const command of ["create", "alter --partitions 99", "delete --yes"]) {
       assert.match((await admin(wire, `topics ${command} ${name}`)).err, /reserved for an internal topic/);
     }
+    assert.match(
+      (await admin(wire, `configs alter --topic ${name} --set retention.ms=1`)).err,
+      /internal topic|not exist/,
+    );
     await assert.rejects(Deno.stat(`${wire.folder}/${name}`), Deno.errors.NotFound);
   });
 }
@@ -41,7 +46,7 @@ Deno.test("A topic that was set aside is served again after its folder is rename
       (await Deno.readTextFile(assignment)).replaceAll('"t"', '"__consumer_offsets"'),
     );
   });
-  assert.equal((await wire.fetch("__consumer_offsets", 0)).errorCode, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
+  assert.deepEqual(fetchedValues((await wire.fetch("__consumer_offsets", 0)).records), []);
   const aside = [...Deno.readDirSync(wire.folder)].find(({ name }) => name.startsWith("__consumer_offsets@"))!;
   await wire.restart(() => Deno.rename(`${wire.folder}/${aside.name}`, `${wire.folder}/rescued`));
   await until(async () => (await wire.fetch("rescued", 0)).errorCode === ErrorCode.NONE, "a leader");

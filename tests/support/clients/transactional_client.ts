@@ -44,7 +44,8 @@ export interface InitOptions {
 /** See the file's head. */
 export class TransactionalClient {
   identity: ProducerIdentity = NO_PRODUCER;
-  readonly #sequences = new Map<string, number>();
+  /** The next sequence number, by `topic/partition`. */
+  readonly sequences = new Map<string, number>();
 
   constructor(
     readonly servers: Servers,
@@ -84,7 +85,7 @@ export class TransactionalClient {
   /** Writes one batch with these values. */
   async produce(topic: string, partition: number, values: string[], version: number = versions[this.protocol].produce) {
     const place = `${topic}/${partition}`;
-    const baseSequence = this.#sequences.get(place) ?? 0;
+    const baseSequence = this.sequences.get(place) ?? 0;
     const records = buildBatch({
       ...this.identity,
       baseSequence,
@@ -100,7 +101,7 @@ export class TransactionalClient {
       topicData: [{ name: topic, topicId, partitionData: [{ index: partition, records }] }],
     });
     const { errorCode } = reply.responses[0].partitionResponses[0];
-    if (errorCode === ErrorCode.NONE) this.#sequences.set(place, baseSequence + values.length);
+    if (errorCode === ErrorCode.NONE) this.sequences.set(place, baseSequence + values.length);
     return errorCode;
   }
 
@@ -146,6 +147,6 @@ export class TransactionalClient {
   #become({ producerId, producerEpoch }: ProducerIdentity): void {
     if (producerId === this.identity.producerId && producerEpoch === this.identity.producerEpoch) return;
     this.identity = { producerId, producerEpoch };
-    this.#sequences.clear();
+    this.sequences.clear();
   }
 }

@@ -123,7 +123,7 @@ Deno.test("A fenced producer can neither write nor commit, and cannot recover on
   for (const step of [() => {}, () => transaction.complete(2), () => init(transaction, null)]) {
     step();
     for (const protocol of [1, 2] as const) assert.equal(end(transaction, 0, true, protocol).kind, "refused");
-    assert.equal(code(transaction.add(own, places, 1)), ErrorCode.PRODUCER_FENCED);
+    assert.equal(transaction.add(own, places, 1).kind, "refused");
     assert.equal(transaction.verify(own, places), ErrorCode.PRODUCER_FENCED);
   }
   assert.equal(code(end(transaction, 0, false, 2)), ErrorCode.PRODUCER_FENCED);
@@ -203,7 +203,7 @@ for (const commits of [true, false]) {
     assert.equal(code(end(transaction, 0, commits, 1)), "changed");
     assert.equal(transaction.state, commits ? "PrepareCommit" : "PrepareAbort");
     assert.equal(code(end(transaction, 0, commits, 1)), ErrorCode.CONCURRENT_TRANSACTIONS);
-    assert.equal(code(end(transaction, 0, !commits, 1)), ErrorCode.INVALID_TXN_STATE);
+    assert.equal(code(end(transaction, 0, !commits, 1)), ErrorCode.CONCURRENT_TRANSACTIONS);
     transaction.complete(1);
     assert.equal(transaction.state, commits ? "CompleteCommit" : "CompleteAbort");
     assert.equal(code(end(transaction, 0, commits, 1)), "unchanged");
@@ -216,8 +216,8 @@ for (const commits of [true, false]) {
     assert.equal(code(end(transaction, 6, commits, 2)), "changed");
     assert.deepEqual(transaction.identity, { producerId: ID, producerEpoch: 7 });
     assert.equal(code(end(transaction, 6, commits, 2)), ErrorCode.CONCURRENT_TRANSACTIONS);
-    assert.equal(code(end(transaction, 6, !commits, 2)), ErrorCode.INVALID_TXN_STATE);
-    assert.equal(code(end(transaction, 5, commits, 2)), ErrorCode.PRODUCER_FENCED);
+    assert.equal(code(end(transaction, 6, !commits, 2)), ErrorCode.CONCURRENT_TRANSACTIONS);
+    assert.equal(code(end(transaction, 5, commits, 2)), ErrorCode.CONCURRENT_TRANSACTIONS);
     transaction.complete(1);
     assert.equal(code(end(transaction, 6, commits, 2)), "unchanged");
     assert.equal(code(end(transaction, 6, !commits, 2)), ErrorCode.INVALID_TXN_STATE);

@@ -16,8 +16,8 @@ Deno.test("ListConfigResources lists topics, brokers and their loggers, all of t
     const handler = listConfigResourcesHandler(broker);
     const list = async (...resourceTypes: number[]) =>
       (await ask(handler, messages, 1, { resourceTypes })).configResources.map((r) => [r.resourceType, r.resourceName]);
-    assert.deepEqual(await list(), [[2, "t"], [4, "0"], [8, "0"]]);
-    assert.deepEqual(await list(2), [[2, "t"]]);
+    assert.deepEqual(await list(), [[2, "__consumer_offsets"], [2, "t"], [4, "0"], [8, "0"]]);
+    assert.deepEqual(await list(2), [[2, "__consumer_offsets"], [2, "t"]]);
     assert.deepEqual(await list(16, 32), []);
   });
 });

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describeProducersHandler } from "../../../../lib/handlers/partitions/describe_producers.ts";
+import type { Broker } from "../../../../lib/handlers/shared/served_broker.ts";
 import { getOrCreateTopic } from "../../../../lib/handlers/shared/topic_creation.ts";
 import { ErrorCode } from "../../../../lib/errors.ts";
 import {
@@ -11,7 +12,9 @@ import { type AdminBroker, appendRecords, ask, withAdminBroker } from "../../../
 const messages = { request: describeProducersRequest, response: describeProducersResponse };
 
 async function describe(broker: AdminBroker, name: string, ...partitionIndexes: number[]) {
-  const reply = await ask(describeProducersHandler(broker), messages, 0, { topics: [{ name, partitionIndexes }] });
+  const reply = await ask(describeProducersHandler(broker as Broker), messages, 0, {
+    topics: [{ name, partitionIndexes }],
+  });
   return reply.topics[0].partitions;
 }
 

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { type WaitedFor, waitForBytes } from "../../../../lib/handlers/partitions/fetch_wait.ts";
-import type { Partition, PartitionWatcher } from "../../../../lib/partitions/partitions.ts";
+import type { Partition } from "../../../../lib/partitions/partitions.ts";
+import type { PartitionWatcher } from "../../../../lib/partitions/readable_partition.ts";
 import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
 
 /** A partition as far as a wait sees it. */
