@@ -1,4 +1,4 @@
-// Situations in which a request makes a group go different ways on the two servers. The answers show that only later,
+// Situations in which a request makes a group or transaction go different ways on the two servers. The answers show that only later,
 // and in many forms, so no narrow pattern for headlines exists. Such a step is left out if `known` lists its situation.
 
 package main
@@ -48,7 +48,7 @@ func usesConsumerProtocol(m consumerMember) bool { return m.MemberType == 1 }
 
 // isLeftOut says whether a step meets a known situation.
 func (p *pair) isLeftOut(step Step) bool {
-	if !slices.Contains([]kmsg.Key{kmsg.JoinGroup, kmsg.SyncGroup, kmsg.LeaveGroup, kmsg.ConsumerGroupHeartbeat}, kmsg.Key(step.Req.Key())) {
+	if !slices.Contains([]kmsg.Key{kmsg.JoinGroup, kmsg.SyncGroup, kmsg.LeaveGroup, kmsg.ConsumerGroupHeartbeat, kmsg.InitProducerID}, kmsg.Key(step.Req.Key())) {
 		return false
 	}
 	var situation string
@@ -64,6 +64,8 @@ func (p *pair) isLeftOut(step Step) bool {
 		situation = p.leaving(p.s[1].view(r.Group), r.Members...)
 	case *kmsg.ConsumerGroupHeartbeatRequest:
 		situation = p.beating(r)
+	case *kmsg.InitProducerIDRequest:
+		situation = p.initialising(r)
 	}
 	return situation != "" && accepted("situation: "+situation)
 }
