@@ -11,10 +11,9 @@ import { SeededRandom } from "../simulation/machine/seeded_random.ts";
 import { batchesOf, fetchedRecords, WireClient } from "../support/brokers/wire_broker.ts";
 import { batchFlaws, generateBatch } from "../support/clients/batch_generator.ts";
 import { RawClient } from "../support/clients/raw_client.ts";
-import { kafkaLauncher, startBroker, until } from "../support/processes/broker_process.ts";
+import { lacksKafka, startBroker, until } from "../support/processes/broker_process.ts";
 
-const ignore = kafkaLauncher() === null && Deno.env.get("KAAS_TEST_CLIENTS") !== "required";
-if (ignore) console.error("tests: IGNORED: the comparison of batch verdicts needs KAAS_TEST_KAFKA");
+const ignore = lacksKafka("the comparison of batch verdicts");
 
 /** Kafka 4 has no older Produce version. kaas's older ones are compared with this one. */
 const KAFKA_MIN_VERSION = 3;

@@ -118,21 +118,41 @@ func (s *session) toAll(on int) sender {
 	}
 }
 
-// moved waits until every broker knows that a topic's first partition is on the given broker alone.
-func (s *session) moved(topic string, leader int32) {
+// moved waits until every broker knows that a partition is on the given broker alone.
+func (s *session) moved(topic string, partition, leader int32) {
 	for broker := range s.addrs {
 		eventually(func() bool {
 			all := s.partitions(broker, topic)
-			return len(all) == 0 || all[0].Leader == leader && len(all[0].Replicas) == 1
+			return len(all) == 0 || all[partition].Leader == leader && len(all[partition].Replicas) == 1
 		})
 	}
-	s.noteEpoch(topic)
+}
+
+// placesPartitions says whether a step chooses leaders.
+func (s Step) placesPartitions() bool { return len(valuesOf[int32](s.Req, "Replicas")) > 0 }
+
+// placed waits until the leaders that a request has chosen serve, and learns their epoch.
+func (s *session) placed(req kmsg.Request) {
+	switch r := req.(type) {
+	case *kmsg.CreateTopicsRequest:
+		topic := s.in(r.Topics[0].Topic)
+		s.ready(topic)
+		for _, p := range r.Topics[0].ReplicaAssignment {
+			s.moved(topic, p.Partition, p.Replicas[0])
+		}
+		s.leaderEpochs = nil
+		s.noteEpoch(topic)
+	case *kmsg.AlterPartitionAssignmentsRequest:
+		topic := s.in(r.Topics[0].Topic)
+		s.moved(topic, 0, r.Topics[0].Partitions[0].Replicas[0])
+		s.noteEpoch(topic)
+	}
 }
 
 // moves is the area records with a partition that changes its leader.
 func (g *gen) moves() []Step {
 	script := g.records()
-	for range 1 + g.Intn(2) {
+	for range 1 + g.Intn(3) {
 		move := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 		move.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: "$t",
 			Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: []int32{g.broker()}}}}}

@@ -71,7 +71,7 @@ func (g *gen) messageSet() Batch {
 	case 2:
 		b.Junk = 1 + g.Intn(40)
 	case 3:
-		b.Base = 100
+		b.Recs[0].Pad = 3000
 	case 4:
 		b.Recs = nil
 	case 5:
@@ -92,7 +92,7 @@ func (b Batch) messages(s *session) (raw []byte) {
 }
 
 func (b Batch) message(offset int64, codec int16, time int64, key, value []byte) []byte {
-	m := kmsg.MessageV1{Offset: b.Base + offset, Magic: *b.Magic, Attributes: int8(b.Attrs | codec), Timestamp: time, Key: key, Value: value}
+	m := kmsg.MessageV1{Offset: offset, Magic: *b.Magic, Attributes: int8(b.Attrs | codec), Timestamp: time, Key: key, Value: value}
 	raw := m.AppendTo(nil)
 	if m.Magic == 0 {
 		raw = slices.Delete(raw, 18, 26) // the timestamp

@@ -82,9 +82,7 @@ func (p *pair) restart(signal string) {
 	for _, s := range p.live() {
 		s.disconnect()
 		for _, topic := range p.topics {
-			if len(s.partitions(0, s.in(topic))) > 0 {
-				s.noteEpoch(s.in(topic))
-			}
+			s.noteEpoch(s.in(topic))
 		}
 	}
 }

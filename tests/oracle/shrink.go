@@ -46,7 +46,7 @@ func shrink(servers [2]*server, f finding, limit time.Duration) (finding, bool) 
 		for n := 0; ; n++ {
 			step := f.script[i]
 			req, more := simpler(step.Req, n)
-			if !more {
+			if !more || servers[0].isCluster() && step.placesPartitions() {
 				break
 			}
 			if req == nil {
