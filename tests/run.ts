@@ -17,6 +17,7 @@ const groups = [
   ["tests/cluster"],
   ["tests/kubernetes"],
   ["tests/fuzz"],
+  ["tests/oracle"],
   ["tests/clients"],
 ];
 
