@@ -14,7 +14,7 @@ import (
 func (g *gen) legacy() []Step {
 	// Kafka 3.9 has no such limit by default.
 	configs := append([]string{"message.timestamp.after.max.ms", "3600000"}, pick(g, nil, nil,
-		[]string{"message.timestamp.type", "LogAppendTime"}, []string{"cleanup.policy", "compact"},
+		[]string{"message.timestamp.type", "LogAppendTime"}, neverCleaned("compact"),
 		[]string{"compression.type", pick(g, "gzip", "snappy", "lz4", "zstd", "uncompressed")})...)
 	out := []Step{create("$t", 1, configs...)}
 	add := func(s Step, versions ...int16) { out = append(out, Step{Version: pick(g, versions...), Req: s.Req}) }
