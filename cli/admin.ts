@@ -4,6 +4,7 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
+import { importStrimziCommand } from "./admin/import_strimzi.ts";
 import type { CommandContext, EndWith } from "./command_context.ts";
 import { brokersCommand, clusterCommand, drainCommand, partitionsCommand, rebalanceCommand } from "./admin/cluster.ts";
 import { configsCommand } from "./admin/configs.ts";
@@ -29,6 +30,7 @@ export function adminCommand(context: CommandContext, endWith: EndWith) {
     .addCommand(partitionsCommand(context))
     .addCommand(drainCommand(context))
     .addCommand(rebalanceCommand(context))
+    .addCommand(importStrimziCommand(context))
     .addCommand(checkVolumeCommand(context, endWith))
     .addCommand(repairCommand(context))
     .addCommand(inspectPartitionCommand(context, endWith))

@@ -71,7 +71,7 @@ spec:
                   default: 3
                   description: >-
                     Number of brokers. Each leads its share of the partitions; a broker that goes hands over what it leads
-                    before. With 0 everything is closed in order.
+                    before. 0 hibernates the cluster: data and addresses are kept.
                 image:
                   type: string
                   minLength: 1
@@ -98,7 +98,8 @@ spec:
                       pattern: ^[0-9]+(\.[0-9]+)?(k|[MGTPE]|[KMGTPE]i)?$
                       maxLength: 40
                       description: >-
-                        Size of the claim that is made. It may grow, where the storage class allows that.
+                        Size of the claim that is made. It may grow, where the storage class allows that; if not, the
+                        condition VolumeApplied says so, and it can be set back.
                     accessModes:
                       type: array
                       minItems: 1
@@ -128,8 +129,6 @@ spec:
                       message: "class cannot be changed: the claim is there"
                     - rule: "self.accessModes == oldSelf.accessModes"
                       message: "accessModes cannot be changed: the claim is there"
-                    - rule: "!has(self.size) || !has(oldSelf.size) || quantity(string(self.size)).compareTo(quantity(string(oldSelf.size))) >= 0"
-                      message: "a volume cannot become smaller"
                 listeners:
                   type: array
                   minItems: 1
@@ -186,6 +185,24 @@ spec:
                         description: >-
                           Port of broker 0 on the nodes, for a nodeport listener; broker N has nodePort + N. It has to be in
                           the range that the API server gives to node ports, 30000 to 32767 if nobody changed that.
+                      bootstrap:
+                        type: object
+                        description: The one Service where clients of a listener for the outside begin.
+                        properties:
+                          host:
+                            type: string
+                            minLength: 1
+                            description: Its DNS name, for status.bootstrap.
+                          nodePort:
+                            type: integer
+                            format: int32
+                            minimum: 1
+                            maximum: 65535
+                            description: Its port on the nodes; any free one by default.
+                          annotations:
+                            type: object
+                            description: Added to the listener's annotations.
+                            additionalProperties: { type: string }
                       advertisedHost:
                         type: string
                         minLength: 1
@@ -202,6 +219,8 @@ spec:
                     x-kubernetes-validations:
                       - rule: "self.type != 'internal' || !has(self.advertisedHost)"
                         message: "advertisedHost is for listeners for the outside"
+                      - rule: "self.type != 'internal' || !has(self.bootstrap)"
+                        message: "bootstrap is for listeners for the outside"
                       - rule: "(self.type == 'nodeport') == has(self.nodePort)"
                         message: "nodePort is needed by, and only by, nodeport listeners"
                 config:
@@ -249,6 +268,10 @@ spec:
                           type: object
                           description: Metadata of the pods.
                           properties:
+                            labels:
+                              type: object
+                              description: More labels of the pods.
+                              additionalProperties: { type: string }
                             annotations:
                               type: object
                               description: Annotations of the pods.
@@ -265,6 +288,14 @@ spec:
                           type: object
                           description: Where brokers would rather run.
                           x-kubernetes-preserve-unknown-fields: true
+                        topologySpreadConstraints:
+                          type: array
+                          description: Replaces the spread over nodes. labelSelector defaults to the brokers.
+                          items: { type: object, x-kubernetes-preserve-unknown-fields: true }
+                        volumes:
+                          type: array
+                          description: More volumes, for container.volumeMounts.
+                          items: { type: object, x-kubernetes-preserve-unknown-fields: true }
                         imagePullSecrets:
                           type: array
                           description: Secrets with which nodes fetch the image.
@@ -277,14 +308,39 @@ spec:
                           description: Whom brokers give way to, and who gives way to them.
                         securityContext:
                           type: object
-                          description: The pods' rights. They are as narrow as can be; the group alone may be chosen.
+                          description: The pods' rights. They are as narrow as can be; only the ids may be chosen.
                           properties:
+                            assignedByPlatform:
+                              type: boolean
+                              description: Set no user or group, because the platform assigns them, as OpenShift does.
+                            runAsUser:
+                              type: integer
+                              format: int64
+                              minimum: 1
+                              description: User of the brokers; 65532 by default.
+                            runAsGroup:
+                              type: integer
+                              format: int64
+                              minimum: 0
+                              description: Group of the brokers; 65532 by default.
                             fsGroup:
                               type: integer
                               format: int64
                               minimum: 0
                               default: 65532
                               description: Group that owns the volume's files.
+                    container:
+                      type: object
+                      description: The brokers' container.
+                      properties:
+                        env:
+                          type: array
+                          description: More environment variables.
+                          items: { type: object, x-kubernetes-preserve-unknown-fields: true }
+                        volumeMounts:
+                          type: array
+                          description: More mounts.
+                          items: { type: object, x-kubernetes-preserve-unknown-fields: true }
                     bootstrapService:
                       type: object
                       description: The Service where clients begin.
@@ -356,7 +412,8 @@ spec:
                   type: array
                   description: >-
                     Ready is True when all brokers serve; Progressing while pods are being replaced; RolloutBlocked when that
-                    does not go on, with the reason.
+                    does not go on, with the reason. Accepted is False if the spec is refused as a whole. VolumeApplied,
+                    ServicesApplied, DisruptionBudgetApplied and BrokersApplied report each kind of object.
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
                   items:

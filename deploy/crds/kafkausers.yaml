@@ -93,7 +93,10 @@ spec:
                       description: Each rule allows, or denies, operations on resources.
                       items:
                         type: object
-                        required: [resource, operations]
+                        required: [resource]
+                        x-kubernetes-validations:
+                          - rule: "has(self.operation) != has(self.operations)"
+                            message: "set either operations or operation"
                         properties:
                           type:
                             type: string
@@ -124,6 +127,21 @@ spec:
                             x-kubernetes-validations:
                               - rule: "(self.type == 'cluster') != has(self.name)"
                                 message: "all resources but the cluster have a name"
+                          operation:
+                            type: string
+                            description: A single operation, as in Strimzi's older resources.
+                            enum:
+                              - Read
+                              - Write
+                              - Create
+                              - Delete
+                              - Alter
+                              - Describe
+                              - ClusterAction
+                              - AlterConfigs
+                              - DescribeConfigs
+                              - IdempotentWrite
+                              - All
                           operations:
                             type: array
                             minItems: 1
@@ -143,6 +161,10 @@ spec:
                                 - DescribeConfigs
                                 - IdempotentWrite
                                 - All
+                template:
+                  type: object
+                  description: Accepted for the sake of Strimzi's resources, and without effect, because no Secret is created.
+                  x-kubernetes-preserve-unknown-fields: true
                 quotas:
                   type: object
                   description: >-

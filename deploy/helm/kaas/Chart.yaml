@@ -4,5 +4,5 @@ description: A Kafka-compatible streaming broker that keeps its partitions on on
 type: application
 version: 0.1.0
 appVersion: 0.1.0
-kubeVersion: ">=1.28.0-0"
+kubeVersion: ">=1.29.0-0"
 keywords: [kafka, streaming, messaging]

@@ -1,17 +1,41 @@
-# Name of the cluster, by which everything is called; the release's without.
+# Name of the cluster, by which everything is called; the release's without. A DNS label that starts with a letter, of at
+# most 45 characters, or 40 with brokersBy: operator.
 clusterName: ""
 
 image:
   repository: kaas
   # The chart's appVersion without.
   tag: ""
+  # sha256:…; takes precedence over the tag.
+  digest: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
 
 # Who makes the brokers: "chart" (a StatefulSet of this release) or "operator" (a KafkaCluster that the controller follows).
+# It cannot be changed by an upgrade.
 brokersBy: chart
 
+# Listeners, as in a KafkaCluster; needs brokersBy: operator. By default there is one internal listener on port 9092.
+#   - { name: plain, port: 9092 }
+#   - { name: outside, port: 9094, type: loadbalancer }
+listeners: []
+
+topicOperator:
+  # Whether topics that clients create appear as KafkaTopics.
+  createResources: false
+  # Delete or Retain: what becomes of a topic whose KafkaTopic is deleted and sets no policy.
+  deletionPolicy: Delete
+
+# User and groups of all pods.
+securityContext:
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  # Set none of them, because the platform assigns them, as OpenShift does.
+  assignedByPlatform: false
+
 broker:
+  # Applies until kubectl scale or an autoscaler sets another number. 0 hibernates; null leaves the field out.
   replicas: 3
   # Kafka's settings by name, such as log.retention.ms: "86400000".
   settings: {}
@@ -26,11 +50,17 @@ broker:
       memory: 1Gi
     limits:
       memory: 2Gi
+  podLabels: {}
   podAnnotations: {}
   nodeSelector: {}
   tolerations: []
   affinity: {}
   priorityClassName: ""
+  # Replaces the spread over nodes. labelSelector defaults to these pods.
+  topologySpreadConstraints: []
+  extraEnv: []
+  extraVolumes: []
+  extraVolumeMounts: []
 
 controller:
   # One is active; the others stand by.
@@ -42,11 +72,17 @@ controller:
       memory: 256Mi
     limits:
       memory: 512Mi
+  podLabels: {}
   podAnnotations: {}
   nodeSelector: {}
   tolerations: []
   affinity: {}
   priorityClassName: ""
+  # Replaces the spread over nodes. labelSelector defaults to these pods.
+  topologySpreadConstraints: []
+  extraEnv: []
+  extraVolumes: []
+  extraVolumeMounts: []
 
 # Where clients begin.
 bootstrap:
@@ -64,6 +100,8 @@ volume:
   nfs:
     server: ""
     path: ""
+    # Name of the PersistentVolume. By default that of an existing claim, or CLUSTER-data.NAMESPACE.
+    volumeName: ""
     mountOptions: [hard, nfsvers=4.1, proto=tcp, timeo=600, retrans=2, actimeo=0, lookupcache=positive, noatime]
 
 networkPolicy:
@@ -71,6 +109,8 @@ networkPolicy:
   # Pods of namespaces with these labels may be clients, beside those of the release's namespace.
   clientNamespaceLabels:
     kaas.dev/client: "true"
+  # Who may reach external listeners, such as [{ipBlock: {cidr: 10.0.0.0/8}}]. Everyone if empty.
+  externalFrom: []
   # Ports of the API server.
   apiServerPorts: [443, 6443]
 

@@ -49,10 +49,14 @@ spec:
           args:
             - controller
             - --kubernetes
-            - --cluster=kaas
+            - --cluster=$(CLUSTER)
             - --data=/data
             - --health-listen=0.0.0.0:9980
           env:
+            - name: CLUSTER
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['kaas.dev/cluster']
             # What a KafkaCluster without an image runs.
             - name: KAAS_IMAGE
               value: kaas

@@ -5,6 +5,7 @@ kind: Kustomization
 namespace: kaas
 resources:
   - namespace.yaml
+  - cluster-name.yaml
   - service-accounts.yaml
   - role.yaml
   - controller.yaml
@@ -19,6 +20,7 @@ labels:
     includeTemplates: true
 configurations:
   - images.yaml
+  - references.yaml
 images:
   - name: kaas
     newName: kaas

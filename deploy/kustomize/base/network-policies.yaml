@@ -23,17 +23,16 @@ spec:
             matchLabels:
               kaas.dev/client: "true"
       ports:
-        - port: 9092
-          protocol: TCP
+        # Any listener, but not the health checks. 9092 is also for network plugins without port ranges.
+        - { port: 9092, protocol: TCP }
+        - { port: 1024, endPort: 9979, protocol: TCP }
+        - { port: 9981, endPort: 65535, protocol: TCP }
     - from:
         - podSelector:
             matchLabels:
               app.kubernetes.io/name: kaas
               app.kubernetes.io/instance: kaas
               app.kubernetes.io/component: broker
-      ports:
-        - port: 9980
-          protocol: TCP
   egress:
     - to:
         - podSelector:
@@ -41,18 +40,13 @@ spec:
               app.kubernetes.io/name: kaas
               app.kubernetes.io/instance: kaas
               app.kubernetes.io/component: broker
-      ports:
-        - port: 9092
-          protocol: TCP
-        - port: 9980
-          protocol: TCP
     - ports:
         - port: 53
           protocol: UDP
         - port: 53
           protocol: TCP
 ---
-# Controllers: nobody calls them; they call the API server, whose address and port differ from cluster to cluster.
+# Controllers: nobody calls them; they call the brokers, and the API server, whose address differs between clusters.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -70,6 +64,12 @@ spec:
     - Egress
   ingress: []
   egress:
+    - to:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: kaas
+              app.kubernetes.io/instance: kaas
+              app.kubernetes.io/component: broker
     - ports:
         - port: 443
           protocol: TCP

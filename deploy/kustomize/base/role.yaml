@@ -36,6 +36,11 @@ rules:
   - apiGroups: [apps]
     resources: [statefulsets]
     verbs: [list, watch]
+  # For the annotation kaas.dev/initial-replicas.
+  - apiGroups: [apps]
+    resources: [statefulsets/scale]
+    resourceNames: [kaas-broker]
+    verbs: [patch]
   - apiGroups: [""]
     resources: [events]
     verbs: [create]
@@ -51,4 +56,3 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: kaas-controller
-    namespace: kaas

@@ -3,6 +3,8 @@ apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: kaas-data
+  labels:
+    kaas.dev/storage: "true"
 spec:
   accessModes:
     - ReadWriteMany

@@ -1,4 +1,5 @@
 /** The dependencies of the operator, for tests on a fake API server. */
+import { checkSettings } from "../../../cli/broker_settings.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import type { KubeApi } from "../../../lib/kubernetes/api.ts";
 import type { TopicPolicy } from "../../../lib/kubernetes/operator/shared/kinds.ts";
@@ -18,6 +19,7 @@ export const defaultTopicPolicy: TopicPolicy = {
 export function fakeContext(api: KubeApi, clock: Clock, isActive = () => true): OperatorContext {
   return {
     ...{ api, clock, random: new SeededRandom(7), logger: silentLogger, cluster: "kaas", image: null, isActive },
+    checkSettings,
     topicDefaults: { createResources: false, deletionPolicy: undefined },
   };
 }

@@ -11,6 +11,10 @@ import { readSource } from "./source_files.ts";
 /** The tables of each document, by the name in their markers. */
 const tables: Record<string, Record<string, () => string>> = {
   "docs/compatibility.md": { "clients": clientTable, "apis": apiTable },
+  // The end marker is in a YAML comment.
+  "deploy/helm/kaas/settings.yaml": {
+    "types": () => `${sorted(brokerSettings).map(({ name, type }) => `${name}: ${type}\n`).join("")}# `,
+  },
   "docs/configuration.md": {
     "topic settings": () => settingsTable(applied(topicSettings)),
     "settings": () => settingsTable(applied(brokerSettings)),

@@ -4,7 +4,7 @@
 {{- end -}}
 
 {{- define "kaas.image" -}}
-{{ .Values.image.repository }}:{{ default .Chart.AppVersion .Values.image.tag }}
+{{ .Values.image.repository }}:{{ default .Chart.AppVersion .Values.image.tag }}{{ with .Values.image.digest }}@{{ . }}{{ end }}
 {{- end -}}
 
 {{- define "kaas.claim" -}}
@@ -14,21 +14,24 @@
 {{/* What the pods of a component are found by: (list . "broker"). Never changes while a release lives. */}}
 {{- define "kaas.selector" -}}
 app.kubernetes.io/name: kaas
-app.kubernetes.io/instance: {{ include "kaas.cluster" (index . 0) }}
+app.kubernetes.io/instance: {{ include "kaas.cluster" (index . 0) | quote }}
 app.kubernetes.io/component: {{ index . 1 }}
 {{- end -}}
 
 {{/* Labels of pods. */}}
 {{- define "kaas.podLabels" -}}
 {{ include "kaas.selector" . }}
-kaas.dev/cluster: {{ include "kaas.cluster" (index . 0) }}
+kaas.dev/cluster: {{ include "kaas.cluster" (index . 0) | quote }}
+{{- with (get (index . 0).Values (index . 1)).podLabels }}
+{{ toYaml . }}
+{{- end }}
 {{- end -}}
 
 {{/* Labels of objects that belong to no component. */}}
 {{- define "kaas.commonLabels" -}}
 app.kubernetes.io/name: kaas
-app.kubernetes.io/instance: {{ include "kaas.cluster" . }}
-kaas.dev/cluster: {{ include "kaas.cluster" . }}
+app.kubernetes.io/instance: {{ include "kaas.cluster" . | quote }}
+kaas.dev/cluster: {{ include "kaas.cluster" . | quote }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
@@ -42,9 +45,12 @@ app.kubernetes.io/component: {{ index . 1 }}
 
 {{- define "kaas.podSecurity" -}}
 runAsNonRoot: true
-runAsUser: 65532
-runAsGroup: 65532
-fsGroup: 65532
+{{- $ids := default dict .Values.securityContext }}
+{{- if not $ids.assignedByPlatform }}
+{{- range list "runAsUser" "runAsGroup" "fsGroup" }}
+{{ . }}: {{ dig . 65532 $ids | int64 }}
+{{- end }}
+{{- end }}
 fsGroupChangePolicy: OnRootMismatch
 seccompProfile:
   type: RuntimeDefault
@@ -59,12 +65,13 @@ capabilities:
 {{- end -}}
 
 {{- define "kaas.spread" -}}
-- maxSkew: 1
-  topologyKey: kubernetes.io/hostname
-  whenUnsatisfiable: ScheduleAnyway
-  labelSelector:
-    matchLabels:
-      {{- include "kaas.selector" . | nindent 6 }}
+{{- $selector := dict "matchLabels" (include "kaas.selector" . | fromYaml) }}
+{{- $overNodes := dict "maxSkew" 1 "topologyKey" "kubernetes.io/hostname" "whenUnsatisfiable" "ScheduleAnyway" }}
+{{- $all := list }}
+{{- range default (list $overNodes) (get (index . 0).Values (index . 1)).topologySpreadConstraints }}
+{{- $all = append $all (set (deepCopy .) "labelSelector" (default $selector .labelSelector)) }}
+{{- end }}
+{{- toYaml $all }}
 {{- end -}}
 
 {{/* Probes: (list READINESS_PERIOD). */}}
@@ -92,22 +99,60 @@ readinessProbe:
   failureThreshold: 2
 {{- end -}}
 
-{{/* Where pods of a component go: its values. */}}
+{{/* Where pods of a component go: (list . "broker"). */}}
 {{- define "kaas.placement" -}}
-{{- with .nodeSelector }}
-nodeSelector:
-  {{- toYaml . | nindent 2 }}
-{{- end }}
-{{- with .tolerations }}
-tolerations:
-  {{- toYaml . | nindent 2 }}
-{{- end }}
-{{- with .affinity }}
+{{- $root := index . 0 }}
+{{- $values := get $root.Values (index . 1) }}
+{{- include "kaas.compact" (pick $values "nodeSelector" "tolerations" "affinity" "priorityClassName") }}
+{{- if not (or $values.affinity (has "ReadWriteMany" $root.Values.volume.accessModes)) }}
+# Only one node can mount the volume. Whichever pod starts first chooses it.
 affinity:
-  {{- toYaml . | nindent 2 }}
+  podAffinity:
+    requiredDuringSchedulingIgnoredDuringExecution:
+      - topologyKey: kubernetes.io/hostname
+        labelSelector:
+          matchLabels:
+            app.kubernetes.io/name: kaas
+            app.kubernetes.io/instance: {{ include "kaas.cluster" $root | quote }}
 {{- end }}
-{{- with .priorityClassName }}
-priorityClassName: {{ . }}
+{{- end -}}
+
+{{/* The entries of a map that are not empty, as YAML. */}}
+{{- define "kaas.compact" -}}
+{{- range $name, $value := . }}
+{{- if $value }}
+{{ $name }}: {{ toJson $value }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{/*
+The replicas field of the brokers: (list . API_VERSION KIND NAME). Once someone else has scaled them, an upgrade keeps
+that number. The annotation kaas.dev/chart-replicas shows whether broker.replicas has changed since the last upgrade.
+*/}}
+{{- define "kaas.replicas" -}}
+{{- $root := index . 0 }}
+{{- $count := $root.Values.broker.replicas }}
+{{- if not (kindIs "invalid" $count) }}
+  {{- $live := dict }}
+  {{- if $root.Release.IsUpgrade }}
+    {{- $live = lookup (index . 1) (index . 2) $root.Release.Namespace (index . 3) }}
+  {{- end }}
+  {{- with $live }}
+    {{- $scaler := "" }}
+    {{- range .metadata.managedFields }}
+      {{- $isRelease := hasKey (dig "fieldsV1" "f:metadata" "f:labels" dict .) "f:helm.sh/chart" }}
+      {{- if and (not $isRelease) (hasKey (dig "fieldsV1" "f:spec" dict .) "f:replicas") }}{{ $scaler = .manager }}{{ end }}
+    {{- end }}
+    {{- $before := dig "metadata" "annotations" "kaas.dev/chart-replicas" "" . }}
+    {{- /* Earlier versions wrote no annotation. Scaling to 0 leaves the field without an owner. */}}
+    {{- if or (eq $before (toJson $count)) (and (not $before) (or $scaler (not .spec.replicas))) }}
+      {{- $count = .spec.replicas }}
+    {{- else if and $scaler (ne (int $count) (int .spec.replicas)) }}
+      {{- fail (printf "broker.replicas: %s has scaled the brokers to %v; first run: kubectl --namespace %s scale %s/%s --replicas=%v" $scaler .spec.replicas .metadata.namespace (lower .kind) .metadata.name $count) }}
+    {{- end }}
+  {{- end -}}
+replicas: {{ $count }}
 {{- end }}
 {{- end -}}
 

@@ -5,11 +5,13 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $cluster }}-broker
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ quote .Release.Namespace }}
   labels:
     {{- include "kaas.labels" (list . "broker") | nindent 4 }}
+  annotations:
+    kaas.dev/chart-replicas: {{ toJson .Values.broker.replicas | quote }}
 spec:
-  replicas: {{ .Values.broker.replicas }}
+  {{ include "kaas.replicas" (list . "apps/v1" "StatefulSet" (printf "%s-broker" $cluster)) }}
   serviceName: {{ $cluster }}-brokers
   # All start at once. A roll-out still goes one by one: the next pod is replaced when the last is ready again, and ready
   # means that every partition given to it is open.
@@ -41,7 +43,7 @@ spec:
         {{- include "kaas.podSecurity" . | nindent 8 }}
       topologySpreadConstraints:
         {{- include "kaas.spread" (list . "broker") | nindent 8 }}
-      {{- include "kaas.placement" .Values.broker | nindent 6 }}
+      {{- include "kaas.placement" (list . "broker") | nindent 6 }}
       {{- if .Values.broker.checkVolume }}
       initContainers:
         - name: check-volume
@@ -72,7 +74,7 @@ spec:
             - broker
             - --data=/data
             - --listen=0.0.0.0:9092
-            - --advertise=PLAINTEXT=$(POD_NAME).{{ $cluster }}-brokers.$(POD_NAMESPACE).svc:9092
+            - --advertise=PLAINTEXT=$(POD_NAME).$(CLUSTER)-brokers.$(POD_NAMESPACE).svc:9092
             - --health-listen=0.0.0.0:9980
             {{- if ne .Values.broker.logLevel "info" }}
             - --log-level={{ .Values.broker.logLevel }}
@@ -81,6 +83,10 @@ spec:
             - {{ printf "--set=%s=%s" $name (include "kaas.settingText" $value) | quote }}
             {{- end }}
           env:
+            - name: CLUSTER
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['kaas.dev/cluster']
             - name: POD_NAME
               valueFrom:
                 fieldRef:
@@ -93,6 +99,9 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+            {{- with .Values.broker.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
           ports:
             - name: kafka
               containerPort: 9092
@@ -106,10 +115,16 @@ spec:
           volumeMounts:
             - name: data
               mountPath: /data
+            {{- with .Values.broker.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
         - name: data
           persistentVolumeClaim:
-            claimName: {{ include "kaas.claim" . }}
+            claimName: {{ include "kaas.claim" . | quote }}
+        {{- with .Values.broker.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
 ---
 # A name for each broker. It has to work before a broker is ready, since it gets its partitions before, and while it stops,
 # since it serves those that have not moved yet.
@@ -117,7 +132,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $cluster }}-brokers
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ quote .Release.Namespace }}
   labels:
     {{- include "kaas.labels" (list . "broker") | nindent 4 }}
 spec:
@@ -135,7 +150,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $cluster }}-bootstrap
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ quote .Release.Namespace }}
   labels:
     {{- include "kaas.labels" (list . "bootstrap") | nindent 4 }}
   {{- with .Values.bootstrap.serviceAnnotations }}

@@ -5,7 +5,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ $cluster }}-controller
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ quote .Release.Namespace }}
   labels:
     {{- include "kaas.labels" (list . "controller") | nindent 4 }}
 spec:
@@ -42,17 +42,7 @@ spec:
         {{- include "kaas.podSecurity" . | nindent 8 }}
       topologySpreadConstraints:
         {{- include "kaas.spread" (list . "controller") | nindent 8 }}
-      {{- if and (not $shared) (not .Values.controller.affinity) }}
-      # A volume that one node mounts: next to the brokers.
-      affinity:
-        podAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels:
-                  {{- include "kaas.selector" (list . "broker") | nindent 18 }}
-      {{- end }}
-      {{- include "kaas.placement" .Values.controller | nindent 6 }}
+      {{- include "kaas.placement" (list . "controller") | nindent 6 }}
       containers:
         - name: controller
           image: {{ include "kaas.image" . }}
@@ -60,7 +50,7 @@ spec:
           args:
             - controller
             - --kubernetes
-            - --cluster={{ $cluster }}
+            - --cluster=$(CLUSTER)
             - --data=/data
             - --health-listen=0.0.0.0:9980
             {{- if ne .Values.controller.logLevel "info" }}
@@ -73,9 +63,16 @@ spec:
             {{- end }}
             {{- end }}
           env:
+            - name: CLUSTER
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['kaas.dev/cluster']
             # What a KafkaCluster without an image runs.
             - name: KAAS_IMAGE
               value: {{ include "kaas.image" . }}
+            {{- with .Values.controller.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
           ports:
             - name: health
               containerPort: 9980
@@ -87,7 +84,13 @@ spec:
           volumeMounts:
             - name: data
               mountPath: /data
+            {{- with .Values.controller.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
         - name: data
           persistentVolumeClaim:
-            claimName: {{ include "kaas.claim" . }}
+            claimName: {{ include "kaas.claim" . | quote }}
+        {{- with .Values.controller.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}

@@ -4,18 +4,20 @@
 apiVersion: kaas.dev/v1alpha1
 kind: KafkaCluster
 metadata:
-  name: {{ $cluster }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ quote $cluster }}
+  namespace: {{ quote .Release.Namespace }}
   labels:
     {{- include "kaas.commonLabels" . | nindent 4 }}
+  annotations:
+    kaas.dev/chart-replicas: {{ toJson .Values.broker.replicas | quote }}
 spec:
-  replicas: {{ .Values.broker.replicas }}
+  {{ include "kaas.replicas" (list . "kaas.dev/v1alpha1" "KafkaCluster" $cluster) }}
   image: {{ include "kaas.image" . }}
   {{- if ne .Values.image.pullPolicy "IfNotPresent" }}
   imagePullPolicy: {{ .Values.image.pullPolicy }}
   {{- end }}
   storage:
-    claimName: {{ include "kaas.claim" . }}
+    claimName: {{ include "kaas.claim" . | quote }}
     {{- if not .Values.broker.checkVolume }}
     check: false
     {{- end }}
@@ -36,33 +38,35 @@ spec:
   rollout:
     terminationGracePeriodSeconds: {{ .Values.broker.terminationGracePeriodSeconds }}
   {{- end }}
-  {{- $pod := include "kaas.clusterPod" . | trim }}
-  {{- $bootstrap := .Values.bootstrap.serviceAnnotations }}
-  {{- if or $pod $bootstrap }}
-  template:
-    {{- with $pod }}
-    pod:
-      {{- . | nindent 6 }}
-    {{- end }}
-    {{- with $bootstrap }}
-    bootstrapService:
-      metadata:
-        annotations:
-          {{- toYaml . | nindent 10 }}
-    {{- end }}
+  {{- /* Defaults are left out, so that the release does not own them. */}}
+  {{- $topics := dict }}
+  {{- range $name, $value := .Values.topicOperator }}
+  {{- if not (has $value (list false "Delete")) }}{{ $_ := set $topics $name $value }}{{ end }}
   {{- end }}
+  {{- $template := include "kaas.clusterTemplate" . | fromYaml }}
+  {{- include "kaas.compact" (dict "listeners" .Values.listeners "topicOperator" $topics "template" $template) | indent 2 }}
 {{- end }}
 
-{{/* What the brokers' pods have besides, by the KafkaCluster. */}}
-{{- define "kaas.clusterPod" -}}
-{{- with .Values.broker.podAnnotations }}
-metadata:
-  annotations:
-    {{- toYaml . | nindent 4 }}
+{{/* The KafkaCluster's spec.template. */}}
+{{- define "kaas.clusterTemplate" -}}
+{{- $broker := .Values.broker }}
+{{- $ids := dict }}
+{{- range $name, $value := .Values.securityContext }}
+{{- if not (has (toJson $value) (list "false" "65532")) }}{{ $_ := set $ids $name $value }}{{ end }}
 {{- end }}
-{{- with .Values.image.pullSecrets }}
-imagePullSecrets:
-  {{- toYaml . | nindent 2 }}
+{{- $pod := include "kaas.placement" (list . "broker") | fromYaml | merge (dict
+  "metadata" (include "kaas.compact" (dict "labels" $broker.podLabels "annotations" $broker.podAnnotations) | fromYaml)
+  "imagePullSecrets" .Values.image.pullSecrets
+  "topologySpreadConstraints" $broker.topologySpreadConstraints
+  "volumes" $broker.extraVolumes
+  "securityContext" $ids) }}
+{{- include "kaas.compact" (dict
+  "pod" (include "kaas.compact" $pod | fromYaml)
+  "container" (include "kaas.compact" (dict "env" $broker.extraEnv "volumeMounts" $broker.extraVolumeMounts) | fromYaml)) }}
+{{- with .Values.bootstrap.serviceAnnotations }}
+bootstrapService:
+  metadata:
+    annotations:
+      {{- toYaml . | nindent 6 }}
 {{- end }}
-{{ include "kaas.placement" .Values.broker | trim }}
 {{- end -}}

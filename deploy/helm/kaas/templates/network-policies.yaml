@@ -7,7 +7,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ $cluster }}-broker
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ quote .Release.Namespace }}
   labels:
     {{- include "kaas.labels" (list . "broker") | nindent 4 }}
 spec:
@@ -26,37 +26,39 @@ spec:
               {{- toYaml . | nindent 14 }}
         {{- end }}
       ports:
-        - port: 9092
-          protocol: TCP
+        # Any listener, but not the health checks. 9092 is also for network plugins without port ranges.
+        - { port: 9092, protocol: TCP }
+        - { port: 1024, endPort: 9979, protocol: TCP }
+        - { port: 9981, endPort: 65535, protocol: TCP }
     - from:
         - podSelector:
             matchLabels:
               {{- include "kaas.selector" (list . "broker") | nindent 14 }}
-      ports:
-        - port: 9980
-          protocol: TCP
+    {{- range .Values.listeners }}
+    {{- if ne (default "internal" .type) "internal" }}
+    - ports: [{ port: {{ .port }}, protocol: TCP }]
+      {{- with $.Values.networkPolicy.externalFrom }}
+      from: {{ toJson . }}
+      {{- end }}
+    {{- end }}
+    {{- end }}
   egress:
     - to:
         - podSelector:
             matchLabels:
               {{- include "kaas.selector" (list . "broker") | nindent 14 }}
-      ports:
-        - port: 9092
-          protocol: TCP
-        - port: 9980
-          protocol: TCP
     - ports:
         - port: 53
           protocol: UDP
         - port: 53
           protocol: TCP
 ---
-# Controllers: nobody calls them; they call the API server, whose address and port differ from cluster to cluster.
+# Controllers: nobody calls them; they call the brokers, and the API server, whose address differs between clusters.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ $cluster }}-controller
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ quote .Release.Namespace }}
   labels:
     {{- include "kaas.labels" (list . "controller") | nindent 4 }}
 spec:
@@ -68,6 +70,10 @@ spec:
     - Egress
   ingress: []
   egress:
+    - to:
+        - podSelector:
+            matchLabels:
+              {{- include "kaas.selector" (list . "broker") | nindent 14 }}
     - ports:
         {{- range .Values.networkPolicy.apiServerPorts }}
         - port: {{ . }}

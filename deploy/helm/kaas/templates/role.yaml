@@ -4,7 +4,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $cluster }}-controller
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ quote .Release.Namespace }}
   labels:
     {{- include "kaas.commonLabels" . | nindent 4 }}
 rules:
@@ -30,15 +30,20 @@ rules:
   # The cluster, if it is a KafkaCluster: what it says of topics, and whether its brokers are there.
   - apiGroups: [kaas.dev]
     resources: [kafkaclusters]
-    resourceNames: [{{ $cluster }}]
+    resourceNames: [{{ quote $cluster }}]
     verbs: [list, watch]
   - apiGroups: [kaas.dev]
     resources: [kafkaclusters/status]
-    resourceNames: [{{ $cluster }}]
+    resourceNames: [{{ quote $cluster }}]
     verbs: [update]
   - apiGroups: [apps]
     resources: [statefulsets]
     verbs: [list, watch]
+  # For the annotation kaas.dev/initial-replicas.
+  - apiGroups: [apps]
+    resources: [statefulsets/scale]
+    resourceNames: [{{ $cluster }}-broker]
+    verbs: [patch]
   - apiGroups: [""]
     resources: [events]
     verbs: [create]
@@ -47,7 +52,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ $cluster }}-controller
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ quote .Release.Namespace }}
   labels:
     {{- include "kaas.commonLabels" . | nindent 4 }}
 roleRef:
@@ -57,7 +62,7 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: {{ $cluster }}-controller
-    namespace: {{ .Release.Namespace }}
+    namespace: {{ quote .Release.Namespace }}
 {{- if eq .Values.brokersBy "operator" }}
 ---
 # What the controller needs besides to make brokers of a KafkaCluster. Who may make StatefulSets may run pods with any of the
@@ -66,7 +71,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $cluster }}-controller-brokers
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ quote .Release.Namespace }}
   labels:
     {{- include "kaas.commonLabels" . | nindent 4 }}
 rules:
@@ -101,7 +106,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ $cluster }}-controller-brokers
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ quote .Release.Namespace }}
   labels:
     {{- include "kaas.commonLabels" . | nindent 4 }}
 roleRef:
@@ -111,5 +116,5 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: {{ $cluster }}-controller
-    namespace: {{ .Release.Namespace }}
+    namespace: {{ quote .Release.Namespace }}
 {{- end }}

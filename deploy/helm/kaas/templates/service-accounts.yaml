@@ -3,7 +3,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $cluster }}-controller
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ quote .Release.Namespace }}
   labels:
     {{- include "kaas.commonLabels" . | nindent 4 }}
 # Its pods ask for a token themselves; nothing else that runs under this account gets one unasked.
@@ -14,7 +14,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $cluster }}-broker
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ quote .Release.Namespace }}
   labels:
     {{- include "kaas.commonLabels" . | nindent 4 }}
 automountServiceAccountToken: false

@@ -1,14 +1,18 @@
 {{- $cluster := include "kaas.cluster" . -}}
 {{- $nfs := .Values.volume.nfs -}}
 {{- if not .Values.volume.existingClaim }}
+{{- /* PersistentVolumes have no namespace. A claim cannot change its volume, so an existing name stays. */}}
+{{- $claim := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "%s-data" $cluster) }}
+{{- $volume := default (dig "spec" "volumeName" (printf "%s-data.%s" $cluster .Release.Namespace) $claim) $nfs.volumeName }}
 # The one volume of all brokers and controllers. It holds every record, so it stays when the release goes.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: {{ $cluster }}-data
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ quote .Release.Namespace }}
   labels:
     {{- include "kaas.commonLabels" . | nindent 4 }}
+    kaas.dev/storage: "true"
   annotations:
     helm.sh/resource-policy: keep
 spec:
@@ -19,7 +23,7 @@ spec:
       storage: {{ .Values.volume.size }}
   {{- if $nfs.server }}
   storageClassName: ""
-  volumeName: {{ $cluster }}-data
+  volumeName: {{ quote $volume }}
   {{- else if not (kindIs "invalid" .Values.volume.storageClassName) }}
   storageClassName: {{ .Values.volume.storageClassName | quote }}
   {{- end }}
@@ -29,9 +33,10 @@ spec:
 apiVersion: v1
 kind: PersistentVolume
 metadata:
-  name: {{ $cluster }}-data
+  name: {{ quote $volume }}
   labels:
     {{- include "kaas.commonLabels" . | nindent 4 }}
+    kaas.dev/storage: "true"
   annotations:
     helm.sh/resource-policy: keep
 spec:
@@ -44,11 +49,11 @@ spec:
   claimRef:
     apiVersion: v1
     kind: PersistentVolumeClaim
-    namespace: {{ .Release.Namespace }}
+    namespace: {{ quote .Release.Namespace }}
     name: {{ $cluster }}-data
   nfs:
-    server: {{ $nfs.server }}
-    path: {{ required "volume.nfs.path: which folder the server exports" $nfs.path }}
+    server: {{ quote $nfs.server }}
+    path: {{ required "volume.nfs.path: which folder the server exports" $nfs.path | quote }}
   mountOptions:
     {{- toYaml $nfs.mountOptions | nindent 4 }}
 {{- end }}

@@ -5,8 +5,10 @@ metadata:
   name: kaas-broker
   labels:
     app.kubernetes.io/component: broker
+  annotations:
+    # The controller applies this once. With spec.replicas, each upgrade would conflict with scaling.
+    kaas.dev/initial-replicas: "3"
 spec:
-  replicas: 3
   serviceName: kaas-brokers
   # All start at once. A roll-out still goes one by one: the next pod is replaced when the last is ready again, and ready
   # means that every partition given to it is open.
@@ -54,9 +56,13 @@ spec:
             - broker
             - --data=/data
             - --listen=0.0.0.0:9092
-            - --advertise=PLAINTEXT=$(POD_NAME).kaas-brokers.$(POD_NAMESPACE).svc:9092
+            - --advertise=PLAINTEXT=$(POD_NAME).$(CLUSTER)-brokers.$(POD_NAMESPACE).svc:9092
             - --health-listen=0.0.0.0:9980
           env:
+            - name: CLUSTER
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['kaas.dev/cluster']
             - name: POD_NAME
               valueFrom:
                 fieldRef:

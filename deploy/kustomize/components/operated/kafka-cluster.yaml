@@ -3,7 +3,7 @@ kind: KafkaCluster
 metadata:
   name: kaas
 spec:
-  replicas: 3
+  # replicas is 3 by default. If it were set here, each upgrade would conflict with scaling.
   image: kaas
   storage:
     claimName: kaas-data

@@ -43,4 +43,3 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: kaas-controller
-    namespace: kaas

@@ -2,6 +2,8 @@ apiVersion: storage.k8s.io/v1
 kind: StorageClass
 metadata:
   name: kaas-cephfs
+  labels:
+    kaas.dev/storage: "true"
 provisioner: rook-ceph.cephfs.csi.ceph.com
 reclaimPolicy: Retain
 allowVolumeExpansion: true

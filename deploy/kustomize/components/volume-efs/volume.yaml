@@ -2,6 +2,8 @@ apiVersion: v1
 kind: PersistentVolume
 metadata:
   name: kaas-data
+  labels:
+    kaas.dev/storage: "true"
 spec:
   # EFS grows by itself; the API wants a number.
   capacity:

@@ -2,6 +2,8 @@ apiVersion: v1
 kind: PersistentVolume
 metadata:
   name: kaas-data
+  labels:
+    kaas.dev/storage: "true"
 spec:
   capacity:
     storage: 100Gi

@@ -11,8 +11,6 @@ images:
     newName: kaas
     newTag: 0.1.0
 replicas:
-  - name: kaas-broker
-    count: 1
   - name: kaas-controller
     count: 1
 patches:
@@ -34,6 +32,16 @@ patches:
         path: /spec/strategy
         value:
           type: Recreate
+  - target:
+      kind: StatefulSet
+      name: kaas-broker
+    patch: |-
+      - op: remove
+        path: /metadata/annotations/kaas.dev~1initial-replicas
+  # Whichever pod starts first chooses the node.
+  - target:
+      kind: Deployment|StatefulSet
+    patch: |-
       - op: add
         path: /spec/template/spec/affinity
         value:
@@ -44,4 +52,3 @@ patches:
                   matchLabels:
                     app.kubernetes.io/name: kaas
                     app.kubernetes.io/instance: kaas
-                    app.kubernetes.io/component: broker

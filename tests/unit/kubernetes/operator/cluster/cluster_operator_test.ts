@@ -122,7 +122,7 @@ Deno.test("What somebody changed or deleted is put right: the stateful set at on
 Deno.test("What the API server refuses is in the status, with an event, and is tried again", async () => {
   const world = new World();
   const { apply } = world.operatorsApi;
-  world.operatorsApi.apply = () => Promise.reject(new KubeError(403, "Forbidden", "services is forbidden"));
+  world.operatorsApi.apply = () => Promise.reject(new KubeError(403, "Forbidden", "cannot patch resource"));
   await world.make(spec);
   assert.equal(await world.reason("Ready"), "Forbidden");
   assert.equal((await world.api.list(events)).items.length, 1);

@@ -30,7 +30,7 @@ Deno.test("A cluster is ready when all pods are, and all brokers have a session"
   assert.deepEqual(look(rollout, { brokers: [broker(0), broker(1, { alive: false })] }), starting);
   assert.deepEqual(look(rollout, { set: setOf({ readyReplicas: 1 }) }), starting);
   const nothing = { set: undefined, brokers: [], generation: 0, replicas: 0 };
-  assert.deepEqual(look(rollout, nothing), settled);
+  assert.deepEqual(look(rollout, nothing), { ...settled, Ready: "False Hibernated" });
 });
 
 Deno.test("Pods are being replaced from the moment that something else was applied", () => {

@@ -1,0 +1,28 @@
+/** `kaas admin import-strimzi`: converts exported Strimzi resources. It contacts no cluster. */
+import { Command } from "@commander-js/extra-typings";
+import { errorText } from "../../lib/observability/logger.ts";
+import type { CommandContext } from "../command_context.ts";
+import { CommandFailure } from "../exit.ts";
+
+export function importStrimziCommand({ terminal, readTextFile }: CommandContext) {
+  return new Command("import-strimzi")
+    .description("Print Strimzi's KafkaTopics and KafkaUsers as kaas resources.")
+    .argument("<FILE>", "YAML or JSON, as kubectl get prints it")
+    .option("--cluster <NAME>", "name of the kaas cluster", "kaas")
+    .action(async (file, { cluster }) => {
+      const { parseAllDocuments, stringify } = await import("yaml");
+      const { convertStrimzi } = await import("../../lib/kubernetes/operator/strimzi.ts");
+      try {
+        // Kubernetes reads YAML 1.1, in which `no` is a boolean. Settings have up to 64 bits.
+        const format = { version: "1.1", intAsBigInt: true } as const;
+        const documents = parseAllDocuments(await readTextFile(file), format).map((document) => {
+          if (document.errors.length > 0) throw document.errors[0];
+          return document.toJS();
+        });
+        const resources = convertStrimzi(documents, cluster, (note) => terminal.err(`${note}\n`));
+        terminal.out(resources.map((resource) => stringify(resource, format)).join("---\n"));
+      } catch (error) {
+        throw new CommandFailure(`${file}: ${errorText(error, { forPeople: true })}`);
+      }
+    });
+}

@@ -1,0 +1,88 @@
+{{- /* Refuses what values.schema.json cannot, before anything is changed. Renders nothing. */}}
+{{- $cluster := include "kaas.cluster" . }}
+{{- $isOperated := eq .Values.brokersBy "operator" }}
+
+{{- /* Names of Services, and a label of each pod, are made of the name, and have at most 63 characters. */}}
+{{- $longest := ternary 40 45 $isOperated }}
+{{- if or (gt (len $cluster) $longest) (not (regexMatch "^[a-z]([-a-z0-9]*[a-z0-9])?$" $cluster)) }}
+  {{- fail (printf "clusterName: %q must start with a letter and have at most %d lowercase letters, digits and dashes; set clusterName, or choose another release name" $cluster $longest) }}
+{{- end }}
+
+{{- if .Release.IsUpgrade }}
+  {{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-broker" $cluster) }}
+  {{- if and $set (eq $isOperated (hasKey (dig "metadata" "labels" dict $set) "helm.sh/chart")) }}
+    {{- fail (printf "brokersBy: cannot be changed to %s by an upgrade, because all brokers must stop; run helm uninstall, wait until the pods are gone, then helm install with the new value; the claim, topics and users are kept" .Values.brokersBy) }}
+  {{- end }}
+  {{- range (lookup "apps/v1" "Deployment" .Release.Namespace "").items }}
+    {{- $former := dig "metadata" "labels" "kaas.dev/cluster" $cluster . }}
+    {{- if and (not $set) $.Chart.IsRoot (ne $former $cluster) (eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" .) $.Release.Name) }}
+      {{- fail (printf "clusterName: cannot be changed from %s, because that would replace the cluster with an empty one" $former) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+
+{{- $types := .Files.Get "settings.yaml" | fromYaml }}
+{{- $whole := "^[-+]?[0-9]+$" }}
+{{- $patterns := dict "short" $whole "int" $whole "long" $whole "double" "^[-+.0-9eE]+$" "boolean" "^(?i:true|false)$" }}
+{{- range $name, $value := .Values.broker.settings }}
+  {{- $type := get $types $name }}
+  {{- if has $name (list "node.id" "broker.id" "listeners" "advertised.listeners" "log.dir" "log.dirs") }}
+    {{- fail (printf "broker.settings: %s is set by the chart" $name) }}
+  {{- else if not $type }}
+    {{- fail (printf "broker.settings: %s is unknown; see settings.yaml in the chart" $name) }}
+  {{- else if not (regexMatch (get $patterns $type) (include "kaas.settingText" $value)) }}
+    {{- fail (printf "broker.settings: %s must be of type %s" $name $type) }}
+  {{- end }}
+{{- end }}
+
+{{- range $component, $values := pick .Values "broker" "controller" }}
+  {{- range $name, $_ := $values.podLabels }}
+    {{- if regexMatch "^(app.kubernetes.io/(name|instance|component)|kaas.dev/cluster)$" $name }}
+      {{- fail (printf "%s.podLabels: %s is set by the chart" $component $name) }}
+    {{- end }}
+  {{- end }}
+  {{- $variables := list "CLUSTER" "POD_NAME" "POD_NAMESPACE" "POD_INDEX" "HOST_IP" "KAAS_NODE_ID" "KAAS_IMAGE" }}
+  {{- include "kaas.distinct" (list (printf "%s.extraEnv" $component) $values.extraEnv "name" $variables) }}
+  {{- include "kaas.distinct" (list (printf "%s.extraVolumes" $component) $values.extraVolumes "name" (list "data")) }}
+  {{- include "kaas.distinct" (list (printf "%s.extraVolumeMounts" $component) $values.extraVolumeMounts "mountPath" (list "/data")) }}
+  {{- $volumes := list "data" }}
+  {{- range $values.extraVolumes }}{{ $volumes = append $volumes .name }}{{ end }}
+  {{- range $values.extraVolumeMounts }}
+    {{- if not (has .name $volumes) }}
+      {{- fail (printf "%s.extraVolumeMounts: %s is not in extraVolumes" $component .name) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+
+{{- with .Values.listeners }}
+  {{- if not $isOperated }}
+    {{- fail "listeners: needs brokersBy=operator, because each broker's Service and address must follow scaling" }}
+  {{- end }}
+  {{- include "kaas.distinct" (list "listeners" . "name" (list "health")) }}
+  {{- include "kaas.distinct" (list "listeners" . "port" (list "9980")) }}
+  {{- $hasInternal := false }}
+  {{- range . }}
+    {{- $type := default "internal" .type }}
+    {{- $hasInternal = or $hasInternal (eq $type "internal") }}
+    {{- if ne (eq $type "nodeport") (hasKey . "nodePort") }}
+      {{- fail (printf "listeners: %s: nodePort is needed by, and only by, nodeport listeners" .name) }}
+    {{- else if and (eq $type "internal") (pick . "advertisedHost" "bootstrap") }}
+      {{- fail (printf "listeners: %s: advertisedHost and bootstrap are for external listeners" .name) }}
+    {{- end }}
+  {{- end }}
+  {{- if not $hasInternal }}
+    {{- fail "listeners: one must be internal, such as {name: plain, port: 9092}" }}
+  {{- end }}
+{{- end }}
+
+{{- /* Fails if items share a key, or use a reserved one: (list FIELD ITEMS KEY RESERVED). */}}
+{{- define "kaas.distinct" }}
+  {{- $taken := index . 3 }}
+  {{- range index . 1 }}
+    {{- $value := get . (index $ 2) | toString }}
+    {{- if has $value $taken }}
+      {{- fail (printf "%s: the %s %s is already in use" (index $ 0) (index $ 2) $value) }}
+    {{- end }}
+    {{- $taken = append $taken $value }}
+  {{- end }}
+{{- end }}

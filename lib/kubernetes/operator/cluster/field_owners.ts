@@ -1,0 +1,22 @@
+/** Reads who has set which fields of an object. Pure. */
+import type { KubeObject, ManagedFields } from "../../api.ts";
+
+/** Returns the clients that own the field at `path`, or anything below it. */
+export function ownersOf({ metadata: { managedFields = [] } }: KubeObject, ...path: string[]): ManagedFields[] {
+  const child = (tree: unknown, name: string) => (tree as Record<string, unknown> | undefined)?.[`f:${name}`];
+  return managedFields.filter(({ fieldsV1 }) => path.reduce(child, fieldsV1) !== undefined);
+}
+
+/**
+ * Returns the count in a StatefulSet's annotation `kaas.dev/initial-replicas` while nobody has chosen one, otherwise
+ * null. The manifests omit `replicas`, so that applying them never undoes scaling.
+ */
+export function initialReplicas(set: KubeObject): number | null {
+  const { annotations = {} } = set.metadata;
+  const count = Number(annotations["kaas.dev/initial-replicas"]);
+  if (!Number.isInteger(count) || count <= 1 || (set.spec as { replicas?: number }).replicas !== 1) return null;
+  // A client-side apply also owns the fields that the API server filled in.
+  const isDeclared = annotations["kubectl.kubernetes.io/last-applied-configuration"]?.includes('"replicas":');
+  const owners = ownersOf(set, "spec", "replicas");
+  return owners.some(({ manager }) => isDeclared || manager !== "kubectl-client-side-apply") ? null : count;
+}

@@ -1,0 +1,56 @@
+/** Finds mistakes in a KafkaCluster that the API server would accept, but that would keep brokers from running. Pure. */
+import { CLUSTER_LABEL, type ClusterSpec, settingTexts } from "../shared/kinds.ts";
+import type { OperatorContext } from "../shared/operator_context.ts";
+import { brokerFlags, selectorOf } from "./broker_pods.ts";
+
+const reservedVariables = ["POD_NAME", "POD_NAMESPACE", "POD_INDEX", "HOST_IP", "KAAS_NODE_ID"];
+
+/** Returns all problems, each with its field. */
+export function specProblems(context: OperatorContext, spec: ClusterSpec): string[] {
+  const { pod: { metadata: { labels = {} }, volumes }, container: { env, volumeMounts } } = spec.template;
+  const reserved = (field: string, names: string[], own: string[]) =>
+    names.filter((name) => own.includes(name)).map((name) =>
+      `spec.template.${field}: ${name} is set by the controller`
+    );
+  const volumeNames = volumes.map(({ name }) => name);
+  return [
+    ...settingProblems(context, spec),
+    ...reserved("pod.metadata.labels", Object.keys(labels), [...Object.keys(selectorOf("")), CLUSTER_LABEL]),
+    ...reserved("pod.volumes", volumeNames, ["data"]),
+    ...reserved("container.env", env.map(({ name }) => name), reservedVariables),
+    ...volumeMounts.filter(({ name }) => name !== "data" && !volumeNames.includes(name)).map(({ name }) =>
+      `spec.template.container.volumeMounts: ${name} is not in spec.template.pod.volumes`
+    ),
+  ];
+}
+
+/** Checks the settings as broker 0 would at startup. */
+function settingProblems({ cluster, checkSettings }: OperatorContext, spec: ClusterSpec): string[] {
+  const flags: Record<string, string[]> = { "node-id": ["0"] };
+  for (const flag of brokerFlags(cluster, spec)) {
+    const [, name, value] = /^--([^=]+)=(.*)$/s.exec(flag)!;
+    (flags[name] ??= []).push(value.replaceAll("$(POD_INDEX)", "0").replaceAll(/\$\(\w+\)/g, "pod"));
+  }
+  const set = Array.from(settingTexts(spec.config), ([name, value]) => `${name}=${value}`);
+  // Values that refer to something else are known only in the pod.
+  const environment = Object.fromEntries(
+    spec.template.container.env.map(({ name, value = "" }) => [name, value.includes("$(") ? "" : value]),
+  );
+  return checkSettings({ flags, set, environment }).map((problem) => {
+    if (problem.startsWith("KAAS_")) return `spec.template.container.env: ${problem}`;
+    if (/^--(listen|advertise)/.test(problem)) return `spec.listeners: ${problem}`;
+    return `spec.config: ${problem.replace(/^--set /, "")}`;
+  });
+}
+
+/** Rewrites the API server's refusal of the StatefulSet in terms of the KafkaCluster's fields. */
+export function inClusterTerms(message: string): string {
+  const rewritten = message
+    .replace(/^failed to create typed patch object \(.*?\): /, "")
+    .replace(/^.*(strict decoding error|json): /s, "")
+    .replaceAll(/\.?spec\.template\.spec\.containers\[[^\]]*\]/g, "spec.template.container")
+    .replaceAll("spec.template.container.resources", "spec.resources")
+    .replaceAll(/\.?spec\.template\.spec\b/g, "spec.template.pod");
+  const field = /spec\.template\.pod(\.\w+)/.exec(rewritten)?.[1] ?? "";
+  return `${rewritten}; for the right form, run: kubectl explain --recursive pod.spec${field}`;
+}
