@@ -65,6 +65,7 @@ Deno.test("An installation by the guide", options, async (t) => {
       "Helm: scale and upgrade a KafkaCluster": () => scaleOperated(world, guide),
       "resources from Strimzi": () => comeFromStrimzi(world, guide),
       "manifests: install the previous version, upgrade, scale, remove": () => useManifests(world, guide),
+      "deleting the CRDs deletes no topic": () => deleteCrds(world),
       "no command of the guide is left out": () => assert.deepEqual(guide.untried, []),
     };
   });
@@ -272,8 +273,17 @@ async function useManifests({ kube, cluster, folder }: World, guide: Guide): Pro
   assert.doesNotMatch(await kube.kubectl(["get", "ns/kaas", "pv/kaas-data", "pvc/kaas-data"]), /Terminating/);
   await kube.api.delete(statefulSets, "kaas-broker");
   await apply("again");
-  await using _next = await deployedController(kube, "kaas", cluster.dataFolder);
+}
+
+async function deleteCrds({ kube, cluster }: World): Promise<void> {
+  await using controller = await deployedController(kube, "kaas", cluster.dataFolder);
   await brokersAre(kube, 3, "again");
+  await applyResource(kube, "KafkaTopic", "last", { deletionPolicy: "Delete" });
+  await says(kube, kafkaTopics, "last", "Ready", "Ready");
+  await kube.kubectl(["delete", "-k", `${deployFolder}/crds`, "--timeout=60s"]);
+  await healthSays(controller, "/healthz", /are the CRDs of kaas.dev installed/);
+  const { topics } = await cluster.metadata(["greetings", "last"]);
+  assert.deepEqual(topics.map(({ errorCode }) => errorCode), [0, 0]);
 }
 
 const NAME = "eu-kaas";

@@ -36,6 +36,7 @@ class World {
       {
         brokers: () => this.brokers,
         controller: "me",
+        sizeOnce: (_, size) => size(),
         announce: (addresses) => {
           this.announced.push(
             addresses.map(({ listener, nodeId, host, port }) => `${listener} ${nodeId} ${host}:${port}`),
