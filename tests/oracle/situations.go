@@ -98,16 +98,20 @@ func claimsPartitions(protocols []kmsg.JoinGroupRequestProtocol) bool {
 	return len(protocols) > 0 && bytes.Contains(protocols[0].Metadata, []byte("/"))
 }
 
+func hasRestart(script []Step) bool {
+	_, has := withoutRestart(script)
+	return has
+}
+
 func hasSeveral(protocols []kmsg.JoinGroupRequestProtocol) bool { return len(protocols) > 1 }
 
 func (p *pair) joining(r *kmsg.JoinGroupRequest) string {
 	v := p.s[1].view(r.Group)
 	self, others := split(v.members, r.MemberID, r.InstanceID)
-	hasRestarted := slices.ContainsFunc(p.script[:p.current+1], func(s Step) bool { return s.After != "" })
 	switch {
 	case p.waits(kmsg.JoinGroup, r.MemberID):
 		return "a waiting request is superseded"
-	case hasRestarted && p.joinedWith(hasSeveral):
+	case hasRestart(p.script[:p.current+1]) && p.joinedWith(hasSeveral):
 		return "a member with several protocols is restored"
 	case !v.isConsumer || len(v.members) == 0 && r.MemberID == "":
 		return ""
@@ -160,6 +164,8 @@ func (p *pair) leaving(v groupView, leaving ...kmsg.LeaveGroupRequestMember) str
 	case len(others) == len(v.members) || len(others) == 0 || slices.ContainsFunc(others, usesConsumerProtocol):
 	case len(others) > 1 && (v.isConsumer || leader == nil):
 		return "one of several members becomes the leader"
+	case v.isConsumer && hasRestart(p.script[p.current+1:]):
+		return "a restart follows a downgrade"
 	case v.isConsumer && (others[0].MemberEpoch != v.consumer.Epoch || !reflect.DeepEqual(others[0].Assignment, others[0].TargetAssignment)):
 		return "a downgrade interrupts a reconciliation"
 	}

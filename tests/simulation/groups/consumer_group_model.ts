@@ -45,11 +45,23 @@ export class ConsumerGroupModel {
 
   /** Nothing happens any more: all partitions find their readers. */
   async end(): Promise<void> {
+    await this.#checkSettles();
+    // The last event is a downgrade, so that no later rebalance makes up for what a crash loses of it.
+    this.#isCalm = false;
+    for (const client of this.#clients) if (client instanceof ConsumerClient) await this.#atRisk(() => client.leave());
+    await this.#checkSettles();
+    for (const client of this.#clients) await client.leave();
+    await this.#pass(60_000);
+    assert.ok([undefined, "Empty"].includes(this.#phase()), String(this.#phase()));
+    assert.deepEqual(this.world.problems, []);
+    await this.world.stop();
+  }
+
+  async #checkSettles(): Promise<void> {
     this.#isCalm = true;
     for (const client of this.#clients) {
       client.isFrozen = false;
-      if (client instanceof ClassicClient) client.mustJoin = true;
-      else if (client instanceof ConsumerClient) client.calmDown();
+      if (client instanceof ConsumerClient) client.calmDown();
     }
     for (let tick = 0; tick < SETTLED_TICKS; tick++) {
       await this.#everybodyActs();
@@ -66,11 +78,6 @@ export class ConsumerGroupModel {
       assert.ok(running.length === 0 || this.#phase() === "Stable", String(this.#phase()));
     }
     this.#say(`at last ${sizes}`);
-    for (const client of running) await client.leave();
-    await this.#pass(60_000);
-    assert.ok([undefined, "Empty"].includes(this.#phase()), String(this.#phase()));
-    assert.deepEqual(this.world.problems, []);
-    await this.world.stop();
   }
 
   async #happen(): Promise<void> {
