@@ -30,8 +30,8 @@ export interface Logger {
   writes(level: LogLevel): boolean;
   /** Returns the lowest enabled level. It is shared with all loggers derived by {@link with}. */
   level(): LogLevel;
-  /** Changes the level; null restores the initial one. */
-  setLevel(level: LogLevel | null): void;
+  /** Sets the level of this logger and of all that share its output. */
+  setLevel(level: LogLevel): void;
   /** Returns a logger that adds these fields to every line. */
   with(fields: LogFields): Logger;
 }
@@ -77,7 +77,7 @@ function loggerOn(sink: Sink, base: LogFields): Logger {
     error: at("error"),
     writes: (level) => logLevels.indexOf(level) >= sink.least,
     level: () => logLevels[sink.least],
-    setLevel: (level) => void (sink.least = logLevels.indexOf(level ?? sink.level)),
+    setLevel: (level) => void (sink.least = logLevels.indexOf(level)),
     with: (fields) => loggerOn(sink, { ...base, ...fields }),
   };
 }

@@ -9,7 +9,7 @@
 import { type Clock, repeat, type Timer } from "../clock.ts";
 import { type Disk, DiskError, ignoreDiskError } from "../disk/disk.ts";
 import { makeDurableFolder } from "../disk/durable_folder.ts";
-import { isRefusal, type Refusal } from "../errors.ts";
+import { ErrorCode, isRefusal, type Refusal, refuse } from "../errors.ts";
 import { errorText, type Logger } from "../observability/logger.ts";
 import { type ChangeLock, refusalOfChange } from "./change_lock.ts";
 import { KeyedQueue } from "./keyed_queue.ts";
@@ -18,6 +18,8 @@ import { MirroredFile } from "./mirrored_file.ts";
 /** A change must be in effect everywhere within a second. The file is opened each time, since its attributes may be cached. */
 const POLL_INTERVAL_MS = 500;
 const REPAIR_INTERVAL_MS = 5000;
+/** Clients must not grow a file until reading it stalls every broker. */
+const MAX_CHARACTERS = 8 << 20;
 
 /** What all state files of a process share. */
 export interface StateOptions {
@@ -94,6 +96,12 @@ export class StateFile<T extends object> {
         const value = alter(await this.#read());
         if (isRefusal(value)) return value;
         const text = `${JSON.stringify(value, null, 2)}\n`;
+        if (text.length > Math.max(MAX_CHARACTERS, this.#current?.text?.length ?? 0)) {
+          return refuse(
+            ErrorCode.POLICY_VIOLATION,
+            `${this.format.name} would be larger than ${MAX_CHARACTERS >> 20} MiB`,
+          );
+        }
         await makeDurableFolder(disk, this.#folder);
         await this.#file.write(fence, text);
         this.#use(value, text);

@@ -47,3 +47,8 @@ export function internalTopicRefusal(
 ): Refusal | null {
   return isInternalTopic(name) ? refuse(errorCode, `the name ${name} is reserved for an internal topic`) : null;
 }
+
+/** Returns the refusal for a topic that does not exist. */
+export function unknownTopic(name: string): Refusal {
+  return refuse(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `topic ${name} does not exist`);
+}

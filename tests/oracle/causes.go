@@ -18,6 +18,7 @@ func cause(script []Step) string {
 		if s.After != "" {
 			out = append(out, s.After)
 		}
+		oddities(s.Req, parts)
 		if s.Astray > 0 {
 			parts["astray"] = true
 		}

@@ -27,7 +27,7 @@ Deno.test("The level of the one logger is shown, changed for all that log, and s
   assert.deepEqual(shown(), ["root=DEBUG"]);
   child.debug("now");
   assert.equal(lines.length, 1);
-  assert.equal(alterLogger(logger, [remove], false), null);
+  assert.equal(alterLogger(logger, [set("WARN")], false), null);
   child.debug("not now");
   assert.deepEqual([lines.length, shown()], [1, ["root=WARN"]]);
 });
@@ -36,7 +36,8 @@ Deno.test("What makes no sense changes nothing, nor does a mere check", () => {
   const { logger } = setUp();
   const codeOf = (...changes: Parameters<typeof alterLogger>[1]) => alterLogger(logger, changes, false)?.errorCode;
   assert.equal(codeOf(set("LOUD")), ErrorCode.INVALID_CONFIG);
-  assert.equal(codeOf(set(null)), ErrorCode.INVALID_CONFIG);
+  assert.equal(codeOf(set(null)), ErrorCode.INVALID_REQUEST);
+  assert.equal(codeOf(remove), ErrorCode.INVALID_REQUEST);
   assert.equal(codeOf(set("INFO", "kafka.server")), ErrorCode.INVALID_CONFIG);
   assert.equal(codeOf(set("INFO"), set("DEBUG")), ErrorCode.INVALID_REQUEST);
   assert.equal(codeOf({ name: "root", operation: 2, value: "INFO" }), ErrorCode.INVALID_REQUEST);
