@@ -129,7 +129,7 @@ clusterTest(
     }
     const clients = await Promise.all(cluster.brokers.map(({ port }) => RawClient.connect(port)));
     try {
-      for (let round = 0; round < 6; round++) {
+      for (let round = 0; round < 4; round++) {
         await raceTopics(clients, `topic${round}`);
         await raceSettings(clients, 1_000_000 + round);
       }

@@ -162,3 +162,19 @@ Deno.test("On a slow volume, a process that never stops changing does not starve
   const outcomes = await world.finish(Promise.all(others.map((state, at) => limit(`u${at}`)(state))), 5);
   assert.deepEqual(outcomes, others.map(() => null));
 });
+
+Deno.test("A hung change of a topic does not block rereading, which catches up afterwards", async () => {
+  const world = new World();
+  const resumed = Promise.withResolvers<void>();
+  const state = await world.start(
+    1,
+    (operation, path) => operation === "open" && path.includes(".config") && resumed.promise,
+  );
+  await world.finish(create("t", 1)(state));
+  await world.finish(configure("flush.ms")(state));
+  await world.finish(grow(2)(await world.start(2)));
+  await world.finish(state.topics.reloadEach(["t"]));
+  resumed.resolve();
+  await world.finish(new Promise<string>((topicAltered) => state.topics.subscribe({ topicAltered })));
+  assert.equal(state.topics.get("t")?.partitionCount, 2);
+});

@@ -64,11 +64,12 @@ Deno.test("DescribeConfigs tells where a topic's value comes from and could come
       ]],
       ["retention.ms", "1000", 1, [
         { name: "retention.ms", value: "1000", source: 1 },
+        { name: "log.retention.ms", value: "9", source: 4 },
         { name: "log.retention.minutes", value: "7", source: 4 },
         { name: "log.retention.hours", value: "168", source: 5 },
       ]],
     ]);
-  }, { "log.segment.delete.delay.ms": 1000, "log.retention.minutes": 7 });
+  }, { "log.segment.delete.delay.ms": 1000, "log.retention.ms": 9, "log.retention.minutes": 7 });
 });
 
 Deno.test("DescribeConfigs leaves out synonyms and documentation that are not asked for", async () => {
@@ -123,7 +124,7 @@ Deno.test("DescribeConfigs refuses resources that are not here", async () => {
       [{ type: 8, name: "1" }, ErrorCode.INVALID_REQUEST],
       [{ type: 8, name: "" }, ErrorCode.INVALID_REQUEST],
       [{ type: 16, name: "x" }, ErrorCode.INVALID_REQUEST],
-      [{ type: 32, name: "g" }, ErrorCode.INVALID_REQUEST],
+      [{ type: 32, name: "" }, ErrorCode.INVALID_REQUEST],
       [{ type: 3, name: "x" }, ErrorCode.INVALID_REQUEST],
     ];
     for (const [wish, code] of table) {
