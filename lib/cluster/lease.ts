@@ -331,7 +331,12 @@ async function waitUntilExpired(options: LeaseOptions, seen: LeaseRecord): Promi
 async function claimEpoch(options: LeaseOptions, first: number): Promise<number> {
   const marks = new LeaseMarks(options.disk, options.path);
   let epoch = Math.max(first, options.epochFloor?.() ?? 0);
-  while (!await marks.claim(epoch)) await waitForHolder(options, epoch++);
+  while (!await marks.claim(epoch)) {
+    // Failed attempts, as on a full volume, leave many claims. One wait covers them all.
+    const highest = await marks.highestEpoch();
+    await waitForHolder(options, epoch);
+    epoch = Math.max(epoch, highest) + 1;
+  }
   return epoch;
 }
 

@@ -4,4 +4,6 @@ export interface Session {
   isValid(): boolean;
   /** Like {@link isValid}, but after a clock jump it waits until the volume has shown whether the session goes on. */
   confirm(): boolean | Promise<boolean>;
+  /** Where one session follows another: returns the present one, which stays invalid once it has ended. */
+  current?(): Session | null;
 }

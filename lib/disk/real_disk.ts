@@ -24,22 +24,12 @@ const OPEN_OPTIONS: Readonly<Record<OpenMode, Deno.OpenOptions>> = {
 /** A volume that responded this recently is assumed to still be responsive. */
 const FRESH_ANSWER_MS = 50;
 
-/** Maximum number of folders whose last response time is cached. */
-const MAX_FOLDERS = 256;
-
-/** When each folder last responded, monotonic ms. */
-const answers = new Map<string, number>();
-
 /**
- * Resolves when the folder of `path` responds. Await it before opening a file: unless the program has all permissions,
- * Deno first resolves symlinks on the calling thread, which blocks while the volume is unresponsive.
+ * Resolves when `path` responds. Await it before opening a file: Deno resolves symlinks on the calling thread, and Deno
+ * 2.6 also opens the file there, which blocks while the volume is unresponsive.
  */
-async function folderAnswers(path: string): Promise<void> {
-  const folder = path.slice(0, Math.max(1, path.lastIndexOf("/")));
-  if (performance.now() - (answers.get(folder) ?? -Infinity) < FRESH_ANSWER_MS) return;
-  await Deno.stat(folder).catch(() => {}); // the open will report any error
-  if (answers.size >= MAX_FOLDERS) answers.clear();
-  answers.set(folder, performance.now());
+async function responds(path: string): Promise<void> {
+  await Deno.stat(path).catch(() => {}); // the open will report any error
 }
 
 class RealFileHandle implements FileHandle {
@@ -92,6 +82,14 @@ class RealFileHandle implements FileHandle {
     return this.#inTurn("size", async () => (await this.#file.stat()).size);
   }
 
+  identity(): Promise<string> {
+    return this.#inTurn("identify", async () => {
+      // Inode numbers are reused.
+      const { ino, birthtime } = await this.#file.stat();
+      return `${ino} ${birthtime?.getTime()}`;
+    });
+  }
+
   close(): Promise<void> {
     return this.#closing ??= this.#turns.settled.then(async () => {
       // Closing is synchronous and would block on an unresponsive network volume, so wait for a response first.
@@ -128,7 +126,7 @@ export const realDisk: Disk = {
   writerId: crypto.randomUUID().replaceAll("-", "").slice(0, 12),
 
   async open(path: string, mode: OpenMode): Promise<FileHandle> {
-    await folderAnswers(path);
+    await responds(path);
     try {
       return new RealFileHandle(path, await Deno.open(path, OPEN_OPTIONS[mode]));
     } catch (error) {
@@ -158,7 +156,7 @@ export const realDisk: Disk = {
   },
 
   async readFile(path: string): Promise<Uint8Array> {
-    await folderAnswers(path);
+    await responds(path);
     try {
       return await Deno.readFile(path);
     } catch (error) {
@@ -191,7 +189,7 @@ export const realDisk: Disk = {
   },
 
   async syncFolder(path: string): Promise<void> {
-    await folderAnswers(`${path}/`);
+    await responds(path);
     try {
       const folder = await Deno.open(path, { read: true });
       try {

@@ -1,6 +1,6 @@
 /**
  * An open file whose operations can run in any thread pool. A descriptor belongs to one pool, so the file is opened again
- * when it moves to another.
+ * when it moves to another. That fails with `"stale"` if the path names another file by then.
  *
  * Invariant: a descriptor with unsynced writes stays open until a sync has succeeded. That sync may use another
  * descriptor: it covers all writes to the file, and reports errors that no descriptor has reported yet.
@@ -63,6 +63,10 @@ export class GuardedHandle implements FileHandle {
     return this.#use("size", (handle) => handle.size());
   }
 
+  identity(): Promise<string> {
+    return this.#use("identify", (handle) => handle.identity());
+  }
+
   close(): Promise<void> {
     return this.#closing ??= this.#inTurn("close", async (pool) => {
       // If the file hangs, it must do so here, and not in a pool that has no thread to spare.
@@ -97,7 +101,17 @@ export class GuardedHandle implements FileHandle {
   }
 
   async #handleIn(pool: Disk): Promise<FileHandle> {
-    const handle = this.#handles.get(pool) ?? await pool.open(this.path, this.mode === "read" ? "read" : "write");
+    const present = this.#handles.get(pool);
+    if (present !== undefined) return present;
+    const handle = await pool.open(this.path, this.mode === "read" ? "read" : "write");
+    try {
+      // The new descriptor is asked first, in case the file hangs.
+      const isSame = await handle.identity() === await this.#handles.get(this.pool)!.identity();
+      if (!isSame) throw new DiskError("stale", "reopen", this.path);
+    } catch (error) {
+      await handle.close();
+      throw error;
+    }
     this.#handles.set(pool, handle);
     return handle;
   }

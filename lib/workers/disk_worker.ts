@@ -66,6 +66,7 @@ export function workerDisk(module: string, clock: Clock, writerId: string): Disk
       sync: () => call("sync", path, [], handle),
       truncate: (size) => call("truncate", path, [size], handle),
       size: () => call("size", path, [], handle),
+      identity: () => call("identity", path, [], handle),
       close: () => closing ??= call("close", path, [], handle).catch(ignoreDiskError).then(() => count(-1)),
     };
   };

@@ -152,6 +152,34 @@ simulation("An assignment that could not be applied is applied later", {}, async
   await world.create("new", 6);
 });
 
+simulation("A partition that cannot be read does not stop the controller", {}, async (world) => {
+  await world.create("sick", 1);
+  world.trouble.fails = /\/sick\/0/;
+  for (let round = 0; round < 4; round++) await world.write("sick", 1, { withinMs: 1000 });
+  await world.create("new", 3);
+  world.trouble.end();
+});
+
+simulation("A new session is used although a journal hangs", {}, async (world) => {
+  world.trouble.hangs = /\/groups\//;
+  await world.startAll();
+  for (const { gate } of world.processes.values()) gate.pause();
+  await world.pass(SESSION_MS + 100);
+  for (const { gate } of world.processes.values()) gate.resume();
+  await world.until("reads", () => world.isReadable());
+  world.trouble.end();
+});
+
+simulation("An assignment that arrives before its session is durable is applied", {}, async (world) => {
+  world.trouble.isReadOnly = true;
+  await world.pass(2 * SESSION_MS);
+  world.trouble.end();
+  // Removing the claim of the first session is the last step of starting the second.
+  world.trouble.hangs = /\.json\.1$/;
+  await world.pass(SESSION_MS * 0.8);
+  world.trouble.end();
+});
+
 simulation("A slow volume costs no session", {}, async (world) => {
   await world.create("busy", 100);
   const epochs = world.epochs();

@@ -61,6 +61,7 @@ function withoutSync(handle: FileHandle): FileHandle {
     sync: () => Promise.resolve(),
     truncate: (size) => handle.truncate(size),
     size: () => handle.size(),
+    identity: () => handle.identity(),
     close: () => handle.close(),
   };
 }

@@ -216,6 +216,9 @@ class GatedHandle implements FileHandle {
   size(): Promise<number> {
     return this.#through(() => this.handle.size());
   }
+  identity(): Promise<string> {
+    return this.#through(() => this.handle.identity());
+  }
   async close(): Promise<void> {
     await this.handle.close();
     if (this.#isOpen) this.gate.closed(this.path);

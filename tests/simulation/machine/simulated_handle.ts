@@ -124,6 +124,10 @@ export class SimulatedHandle implements FileHandle {
     return this.#inTurn("size", () => this.disk.later("size", this.path, "", () => this.node.size));
   }
 
+  identity(): Promise<string> {
+    return this.#inTurn("identify", () => Promise.resolve(this.node.identity));
+  }
+
   close(): Promise<void> {
     return this.#closing ??= this.#last.then(() => void this.disk.released());
   }

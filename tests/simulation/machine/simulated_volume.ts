@@ -54,7 +54,9 @@ class Content {
 
 /** A file's bytes; it may have a name, or only handles. */
 export class FileNode {
+  static #count = 0;
   readonly kind = "file";
+  readonly identity = String(FileNode.#count++);
   modifiedMs = 0;
   /** Syncs that failed so far. */
   failedSyncs = 0;

@@ -9,6 +9,8 @@ const THREADS = 32;
 export class VolumeTrouble {
   /** Operations on matching paths do not return, and keep their thread. */
   hangs: RegExp | null = null;
+  /** Operations on matching paths fail. */
+  fails: RegExp | null = null;
   isReadOnly = false;
   /** Added to each sync. */
   syncMs = 0;
@@ -18,7 +20,7 @@ export class VolumeTrouble {
 
   /** Ends all faults. */
   end(): void {
-    Object.assign(this, { hangs: null, isReadOnly: false, syncMs: 0 });
+    Object.assign(this, { hangs: null, fails: null, isReadOnly: false, syncMs: 0 });
     this.#ended.resolve();
     this.#ended = Promise.withResolvers();
   }
@@ -33,6 +35,7 @@ export class VolumeTrouble {
         await this.#ended.promise;
         hung--;
       }
+      if (this.fails?.test(path)) throw new DiskError("io", operation, path);
       if (this.isReadOnly && /create|write|rename|remove|truncate|make/.test(operation)) {
         throw new DiskError("permission", operation, path);
       }

@@ -43,6 +43,9 @@ class RegisteredHandle implements FileHandle {
   size(): Promise<number> {
     return this.inner.size();
   }
+  identity(): Promise<string> {
+    return this.inner.identity();
+  }
 
   async close(): Promise<void> {
     await this.inner.close();

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { BrokerConfig } from "../../../lib/config/broker_config.ts";
-import { replaceJson } from "../../../lib/disk/atomic_replace.ts";
+import { replaceFile, replaceJson } from "../../../lib/disk/atomic_replace.ts";
 import { DiskError } from "../../../lib/disk/disk.ts";
 import { silentLogger } from "../../../lib/observability/logger.ts";
 import { GuardedDisk } from "../../../lib/volume/guarded_disk.ts";
@@ -69,6 +69,16 @@ Deno.test("A file moves to a spare pool, and keeps its first descriptor until it
   assert.equal(volume.openHandles, 0);
   assert.deepEqual(pools[1].operations, ["open-write a.log", "write a.log", "sync a.log"]);
   assert.deepEqual(await volume.readFile(file.path), Uint8Array.of(1, 2));
+});
+
+Deno.test("A file does not move to a spare pool if its path names another file by then", async () => {
+  const { disk, volume, pass, hang } = await world();
+  const file = await disk.open("/data/t/0/a.log", "create");
+  await replaceFile(volume, file.path, Uint8Array.of(1));
+  void hang(24);
+  await Promise.all([assert.rejects(file.write(0, Uint8Array.of(2)), { kind: "stale" }), pass(500)]);
+  await file.close();
+  assert.deepEqual([await volume.readFile(file.path), volume.openHandles], [Uint8Array.of(1), 0]);
 });
 
 Deno.test("Of operations that find no space, a sync or a write after unsynced ones is never repeated", async () => {
