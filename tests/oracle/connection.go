@@ -3,7 +3,6 @@
 package main
 
 import (
-	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -24,9 +23,7 @@ type conn struct {
 var client = kmsg.NewRequestFormatter(kmsg.FormatterClientID("oracle"))
 
 func dial(addr string) (*conn, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-	defer cancel()
-	c, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	c, err := net.DialTimeout("tcp", addr, time.Minute)
 	if err != nil {
 		return nil, fmt.Errorf("no connection to %s: %w", addr, err)
 	}

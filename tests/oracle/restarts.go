@@ -5,12 +5,18 @@ package main
 
 import (
 	"net/http"
+	"reflect"
 	"strings"
 	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // restarts is the barrier at which the workers meet.
 var restarts barrier
+
+// turns limits the workers that send requests at a time. Overloaded brokers would seem not to answer.
+var turns = make(chan struct{}, 8)
 
 type barrier struct {
 	sync.Mutex
@@ -26,7 +32,9 @@ func inParallel(n int, work func()) {
 	var all sync.WaitGroup
 	for range n {
 		all.Go(func() {
+			turns <- struct{}{}
 			work()
+			<-turns
 			restarts.Lock()
 			defer restarts.Unlock()
 			restarts.leave()
@@ -38,11 +46,13 @@ func inParallel(n int, work func()) {
 // await returns after the next restart.
 func (b *barrier) await(signal string) {
 	done := make(chan struct{})
+	<-turns
 	b.Lock()
 	b.signal, b.waiting = signal, append(b.waiting, done)
 	b.leave()
 	b.Unlock()
 	<-done
+	turns <- struct{}{}
 }
 
 // leave restarts the brokers if the caller was the last running worker. The caller holds the lock.
@@ -90,6 +100,14 @@ func (p *pair) restart(signal string) {
 // interrupted returns an adaptation that puts a restart into the middle third of a script.
 func interrupted(signal string) func(*gen, []Step) []Step {
 	return func(g *gen, script []Step) []Step {
+		for i, s := range script {
+			script[i].Req = clone(reflect.ValueOf(s.Req), "", func(field string, v reflect.Value) {
+				// Members and transactions must outlast the wait for the other workers.
+				if strings.HasSuffix(field, "TimeoutMillis") && field != "TimeoutMillis" && v.Int() >= 10_000 {
+					v.SetInt(max(v.Int(), 600_000))
+				}
+			}).Interface().(kmsg.Request)
+		}
 		third := len(script) / 3
 		script[third+g.Intn(third+1)].After = signal
 		return script
