@@ -4,10 +4,12 @@
 package main
 
 import (
+	"encoding/json"
 	"net/http"
 	"reflect"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -73,6 +75,7 @@ func restartBy(url string, servers []*server) func(string) {
 		for _, s := range servers {
 			s.swept.Wait()
 		}
+		time.Sleep(time.Second) // Kafka saves log start offsets only at intervals
 		r := must(http.Post(url, "text/plain", strings.NewReader(signal)))
 		r.Body.Close()
 		if r.StatusCode != http.StatusOK {
@@ -102,6 +105,9 @@ func interrupted(signal string) func(*gen, []Step) []Step {
 	return func(g *gen, script []Step) []Step {
 		for i, s := range script {
 			script[i].Req = clone(reflect.ValueOf(s.Req), "", func(field string, v reflect.Value) {
+				if field == "Records" && v.Len() > 0 {
+					v.SetBytes(recentProducers(v.Bytes()))
+				}
 				// Members and transactions must outlast the wait for the other workers.
 				if strings.HasSuffix(field, "TimeoutMillis") && field != "TimeoutMillis" && v.Int() >= 10_000 {
 					v.SetInt(max(v.Int(), 600_000))
@@ -112,6 +118,18 @@ func interrupted(signal string) func(*gen, []Step) []Step {
 		script[third+g.Intn(third+1)].After = signal
 		return script
 	}
+}
+
+// recentProducers dates the batches of idempotent producers to now. Kafka expires producers by these times as it starts.
+func recentProducers(records []byte) []byte {
+	var all []Batch
+	check(json.Unmarshal(records, &all))
+	for _, b := range all {
+		if b.Producer != 0 && len(b.Recs) > 0 {
+			b.Recs[0].T = now
+		}
+	}
+	return desc(all...)
 }
 
 func withoutRestart(script []Step) (out []Step, changed bool) {

@@ -89,5 +89,8 @@ function kafkaOptions(setup: Setup, id: number, first: BrokerProcess | undefined
     "listeners": `PLAINTEXT://127.0.0.1:${port}`,
     "controller.quorum.voters": `1@127.0.0.1:${first.port + CONTROLLER_PORT_DISTANCE}`,
   };
-  return { apacheKafka: true, port, environment, settings: { ...kafkaSettings, ...joining } };
+  // By default, a kill undoes the DeleteRecords of the last minute.
+  const saving = setup === "kill" &&
+    { "log.flush.start.offset.checkpoint.interval.ms": "200", "log.initial.task.delay.ms": "0" };
+  return { apacheKafka: true, port, environment, settings: { ...kafkaSettings, ...joining, ...saving } };
 }

@@ -29,7 +29,7 @@ func shrink(servers [2]*server, f finding, limit time.Duration) (finding, bool) 
 	}
 	if uninterrupted, changed := withoutRestart(f.script); !holds(f.firstAndLast()) && !holds(uninterrupted) {
 		// A restart takes too long to try smaller scripts.
-		steady := changed && holds(f.script)
+		steady := changed && (accepted(f.key()+" | "+cause(f.script)) || holds(f.script))
 		return f, steady
 	}
 	quick = true
