@@ -48,9 +48,10 @@ export interface ProducerStanding {
   readonly isOpen: boolean;
 }
 
+const UNKNOWN_PRODUCER: ProducerStanding = { producerEpoch: -1, coordinatorEpoch: -1, isOpen: false };
+
 /** Returns the error for a marker that comes too late, and could end a later transaction than its own; else NONE. */
-export function markerRefusal(marker: Omit<SentMarker, "result">, known: ProducerStanding | undefined): ErrorCode {
-  if (known === undefined) return ErrorCode.NONE;
+export function markerRefusal(marker: Omit<SentMarker, "result">, known = UNKNOWN_PRODUCER): ErrorCode {
   const { producerEpoch, coordinatorEpoch, bumpsEpoch } = marker;
   const nextHasBegun = bumpsEpoch && known.isOpen && producerEpoch === known.producerEpoch &&
     producerEpoch < MAX_PRODUCER_EPOCH;

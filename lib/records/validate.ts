@@ -223,14 +223,17 @@ function checkProducer(batch: Uint8Array): RefusedRecords | null {
       : null;
   }
   // No broker allocates an id from 2⁵³ on. Rounding one would confuse two producers.
-  if (id < 0 || !Number.isSafeInteger(id) || producerEpoch(batch) < NO_PRODUCER_EPOCH) {
-    return refused(ErrorCode.INVALID_RECORD, `Invalid producer id ${id} or epoch ${producerEpoch(batch)}`);
+  if (id < 0 || !Number.isSafeInteger(id)) {
+    return refused(ErrorCode.INVALID_RECORD, `Invalid producer id ${id}`);
   }
   if (baseSequence(batch) < 0) {
     return refused(
       ErrorCode.INVALID_RECORD,
       `Invalid sequence number ${baseSequence(batch)} in record batch with producerId ${id}`,
     );
+  }
+  if (producerEpoch(batch) < NO_PRODUCER_EPOCH) {
+    return refused(ErrorCode.INVALID_PRODUCER_EPOCH, `Invalid epoch ${producerEpoch(batch)} of producer ${id}`);
   }
   return null;
 }

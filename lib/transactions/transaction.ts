@@ -224,6 +224,15 @@ export class Transaction {
     this.updatedAtMs = nowMs;
   }
 
+  /** Removes partitions that have their marker. */
+  remove(places: readonly TopicPartition[]): void {
+    for (const { topic, partition } of places) {
+      const indexes = this.partitions.get(topic);
+      indexes?.delete(partition);
+      if (indexes?.size === 0) this.partitions.delete(topic);
+    }
+  }
+
   /** Completes the prepared transaction after all markers are written. */
   complete(nowMs: number): void {
     this.state = this.state === "PrepareCommit" ? "CompleteCommit" : "CompleteAbort";

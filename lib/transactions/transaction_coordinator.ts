@@ -327,20 +327,19 @@ export class TransactionCoordinator {
     const { transaction } = kept;
     const { producerId, producerEpoch, transactionalId, endBumpedEpoch: bumpsEpoch } = transaction;
     const result = transaction.state === "PrepareCommit" ? "commit" : "abort";
-    let places = transaction.participants();
     let delayMs = RETRY_MS;
     for (;;) {
       if ((await kept.saving ?? ErrorCode.NONE) !== ErrorCode.NONE) return;
       const coordinatorEpoch = this.#coordinatorEpoch + transaction.markerRetries;
       const marker: SentMarker = { result, producerId, producerEpoch, coordinatorEpoch, bumpsEpoch };
-      places = places.filter(({ topic }) => transaction.partitions.has(topic));
+      const places = transaction.participants();
       const codes = places.length === 0 ? [] : await environment.endPlaces(places, marker);
       const problem = codes.find((code) => code !== ErrorCode.NONE);
       if (problem === undefined) break;
       if (delayMs === REPORTED_RETRY_MS && !this.#stopping.signal.aborted) {
         onProblem(`failed to write transaction markers for ${transactionalId}; retrying`, problem);
       }
-      places = places.filter((_, at) => codes[at] !== ErrorCode.NONE);
+      transaction.remove(places.filter((_, at) => codes[at] === ErrorCode.NONE));
       try {
         await sleep(clock, delayMs, this.#stopping.signal);
       } catch {

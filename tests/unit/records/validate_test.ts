@@ -156,7 +156,7 @@ Deno.test("Control batches from clients are invalid", () => {
 Deno.test("Producer fields must make sense together", () => {
   assertValid(javaBatch("v2 transactional"));
   assertRefused(changed((batch) => writeInt32(batch, 53, -1)), ErrorCode.INVALID_RECORD);
-  assertRefused(changed((batch) => writeInt16(batch, 51, -2)), ErrorCode.INVALID_RECORD);
+  assertRefused(changed((batch) => writeInt16(batch, 51, -2)), ErrorCode.INVALID_PRODUCER_EPOCH);
   assertRefused(changed((batch) => writeInt64(batch, 43, -2)), ErrorCode.INVALID_RECORD);
   assertRefused(changed((batch) => writeInt64(batch, 43, -1)), ErrorCode.INVALID_RECORD);
 });
