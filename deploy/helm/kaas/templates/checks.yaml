@@ -35,6 +35,8 @@
   {{- end }}
 {{- end }}
 
+{{- include "kaas.distinct" (list "image.pullSecrets" .Values.image.pullSecrets "name" list) }}
+
 {{- range $component, $values := pick .Values "broker" "controller" }}
   {{- range $name, $_ := $values.podLabels }}
     {{- if regexMatch "^(app.kubernetes.io/(name|instance|component)|kaas.dev/cluster)$" $name }}
