@@ -289,6 +289,9 @@ func (s *groupScript) commitOffsets(m *member) {
 func (s *groupScript) fetchOffsets(m *member) {
 	group, id, _, epoch := s.identity(m)
 	r := s.offsets(group, s.topic()).Req.(*kmsg.OffsetFetchRequest)
+	if group == "" && r.Topics == nil {
+		return // it would list the offsets of other scripts
+	}
 	if s.one(3) {
 		r.Groups[0].MemberID, r.Groups[0].MemberEpoch = pick(s.gen, &id, &id, nil), epoch
 	}

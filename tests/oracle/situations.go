@@ -98,6 +98,15 @@ func claimsPartitions(protocols []kmsg.JoinGroupRequestProtocol) bool {
 	return len(protocols) > 0 && bytes.Contains(protocols[0].Metadata, []byte("/"))
 }
 
+func isMalformed(protocols []kmsg.JoinGroupRequestProtocol) bool {
+	return len(protocols) > 0 && !bytes.HasPrefix(protocols[0].Metadata, []byte(subscribes))
+}
+
+func hasCustomAssignment(m kmsg.DescribeGroupsResponseGroupMember) bool {
+	words := wordsIn(m.MemberAssignment, "MemberAssignment")
+	return len(m.MemberAssignment) > 0 && (words == nil || slices.Contains(words, "data"))
+}
+
 func hasRestart(script []Step) bool {
 	_, has := withoutRestart(script)
 	return has
@@ -202,6 +211,8 @@ func (p *pair) beating(r *kmsg.ConsumerGroupHeartbeatRequest) string {
 		return "a static member rejoins without having left"
 	case r.SubscribedTopicRegex != nil && *r.SubscribedTopicRegex != "" && (upgrades || self != nil):
 		return "a join with an invalid regex would replace or convert members"
+	case upgrades && len(p.waiting) > 0 && (p.joinedWith(isMalformed) || slices.ContainsFunc(v.classic.Members, hasCustomAssignment)):
+		return "an upgrade is refused while requests wait"
 	case upgrades && p.joinedWith(claimsPartitions):
 		return "an upgrade finds members that claim partitions"
 	case upgrades && (self != nil || namesake != nil || len(r.SubscribedTopicNames) == 0) && !p.s[1].isFullyAssigned(v):
