@@ -139,7 +139,7 @@ export class TransactionCoordinator {
   async init(transactionalId: string, request: InitRequest): Promise<IdentityReply> {
     const { maxTimeoutMs } = this.#options.settings();
     const isInvalid = request.timeoutMs <= 0 || request.timeoutMs > maxTimeoutMs;
-    const refusal = this.availability || (isInvalid ? ErrorCode.INVALID_TRANSACTION_TIMEOUT : ErrorCode.NONE);
+    const refusal = isInvalid ? ErrorCode.INVALID_TRANSACTION_TIMEOUT : this.availability;
     if (refusal !== ErrorCode.NONE) return refusedIdentity(refusal);
     return await this.#withProducerId((freshId) => {
       let kept = this.#kept.get(transactionalId);

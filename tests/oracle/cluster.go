@@ -140,6 +140,9 @@ func (s *session) placed(req kmsg.Request) {
 		for _, p := range r.Topics[0].ReplicaAssignment {
 			s.moved(topic, p.Partition, p.Replicas[0])
 		}
+		for _, p := range s.partitions(0, topic) {
+			s.firstEpochs = append(s.firstEpochs, p.LeaderEpoch)
+		}
 		s.leaderEpochs = nil
 		s.noteEpoch(topic)
 	case *kmsg.AlterPartitionAssignmentsRequest:
