@@ -205,7 +205,7 @@ func (p *pair) beating(r *kmsg.ConsumerGroupHeartbeatRequest) string {
 	case r.MemberEpoch > 0:
 	case self == nil && len(r.SubscribedTopicNames) == 0 && v.consumer.State == "Assigning":
 		return "a member without topics joins while an assignment is due"
-	case namesake != nil && (self != nil || namesake.InstanceID != nil):
+	case namesake != nil:
 		return "a member changes its instance id"
 	case self != nil && r.InstanceID != nil && self.MemberID == r.MemberID && self.MemberEpoch > 0 && usesConsumerProtocol(*self):
 		return "a static member rejoins without having left"
@@ -215,7 +215,7 @@ func (p *pair) beating(r *kmsg.ConsumerGroupHeartbeatRequest) string {
 		return "an upgrade is refused while requests wait"
 	case upgrades && p.joinedWith(claimsPartitions):
 		return "an upgrade finds members that claim partitions"
-	case upgrades && (self != nil || namesake != nil || len(r.SubscribedTopicNames) == 0) && !p.s[1].isFullyAssigned(v):
+	case upgrades && (self != nil || len(r.SubscribedTopicNames) == 0) && !p.s[1].isFullyAssigned(v):
 		return "an upgrade without a new subscription finds the assignment unfinished"
 	}
 	return assignment(others, r.MemberID, r.InstanceID, assignor)
