@@ -6,14 +6,14 @@
  */
 
 import { DamagedFileError, readJson, replaceFiles } from "../disk/atomic_replace.ts";
-import { type Disk, DiskError } from "../disk/disk.ts";
+import type { Disk } from "../disk/disk.ts";
 import type { Logger } from "../observability/logger.ts";
 import type { ChangeLock, Fence } from "./change_lock.ts";
 
 /** The content of a file. `"damaged"` means that it exists, but is invalid and has no valid copy. */
 export type Content<T> = { readonly value: T; readonly text: string } | "missing" | "damaged";
 
-/** A file and its copy. Every method throws {@link DiskError}. */
+/** A file and its copy. Every method throws `DiskError`. */
 export class MirroredFile<T> {
   readonly #copy: string;
 

@@ -110,3 +110,18 @@ Deno.test("Brokers that die or pause while they change topics lose no answered c
   }
   assert.ok(answered > 0);
 });
+
+Deno.test("A change that its broker did not live to report reaches the others", async () => {
+  const world = new ClusterWorld(1, SESSION_MS);
+  await world.prepare();
+  for (const nodeId of NODES) world.start(nodeId);
+  await world.pass(3 * SESSION_MS);
+  world.createTopic(world.processes.get(0)!, "t", 1);
+  await world.pass(2 * SESSION_MS);
+  // This registry has no listeners, so it writes the change and tells nobody.
+  const { topics } = await loadState({ disk: world.disk, clock: world.clock, dataFolder: "/data", nodeId: 2 });
+  await topics.configure(topics.get("t")!, () => new Map([["flush.ms", 7]]));
+  world.kill(world.processes.get(2)!);
+  await world.pass(5 * SESSION_MS);
+  assert.deepEqual(Array.from(world.processes.values(), ({ node }) => counterOf(node!.topics.get("t")!)), [7, 7]);
+});
