@@ -113,7 +113,8 @@ func (x *txnScript) write() Step {
 		_, _, epoch, _ := x.identity()
 		b := Batch{Attrs: 16, Producer: int64(x.producer), Epoch: epoch, Seq: x.sequences[p], Recs: []Rec{{V: ptr("v")}}}
 		if x.one(20) {
-			b.Attrs = 0
+			// With a higher epoch the partition would refuse all markers, which the servers repeat at different times.
+			b.Attrs, b.Epoch = 0, min(epoch, x.epoch)
 		}
 		isRight := name == "$x" && r.TransactionID != nil && epoch == x.epoch
 		if isRight && b.Attrs != 0 && s.Version >= 12 {
