@@ -19,6 +19,9 @@ const commonSettings = {
   "log.retention.ms": "-1",
   "group.initial.rebalance.delay.ms": "0",
   "group.consumer.assignment.interval.ms": "0",
+  // Members must outlast the wait for a restart.
+  "group.consumer.session.timeout.ms": "600000",
+  "group.consumer.max.session.timeout.ms": "600000",
 };
 
 const kafkaSettings = {
