@@ -112,6 +112,10 @@ async function upgradeRelease(world: World, guide: Guide): Promise<void> {
   await guide.run(/helm install.*nfs/s, `${folder}/previous`);
   await guide.run(/scale statefulset|rollout restart/);
   await guide.run(/deploy\/crds/);
+  await upgrade(world, "image.tag=faulty");
+  await guide.run(/helm rollback/);
+  await brokersAre(kube, 3, "0.1.0");
+  await guide.run(/scale statefulset/);
   await upgrade(world, "image.tag=reused");
   await guide.run(/helm upgrade/);
   await brokersAre(kube, 5, "0.1.1");
@@ -256,9 +260,10 @@ async function useManifests({ kube, cluster, folder }: World, guide: Guide): Pro
     return guide.run(/apply .* my-overlay/);
   };
   await apply("old", `${folder}/previous/deploy`);
+  await guide.run(/--field-manager=scaling/);
   await apply("new");
-  await using controller = await deployedController(kube, "kaas", cluster.dataFolder);
   await brokersAre(kube, 3, "new");
+  await using controller = await deployedController(kube, "kaas", cluster.dataFolder);
   for (const replicas of [5, 0, 1]) {
     await kube.kubectl(["scale", "sts/kaas-broker", `--replicas=${replicas}`]);
     await apply(`v${replicas}`);

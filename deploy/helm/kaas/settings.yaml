@@ -1,179 +1,628 @@
-# The type of each broker setting. Written by `deno task docs`.
+# The type and valid values of each broker setting. Written by `deno task docs`.
 # <!-- generated: types -->
-add.partitions.to.txn.retry.backoff.max.ms: int
-add.partitions.to.txn.retry.backoff.ms: int
-advertised.listeners: list
-alter.config.policy.class.name: class
-alter.log.dirs.replication.quota.window.num: int
-alter.log.dirs.replication.quota.window.size.seconds: int
-auto.create.topics.enable: boolean
-auto.leader.rebalance.enable: boolean
-background.threads: int
-broker.heartbeat.interval.ms: int
-broker.id: int
-broker.rack: string
-broker.session.timeout.ms: int
-client.quota.callback.class: class
-compression.gzip.level: int
-compression.lz4.level: int
-compression.type: string
-compression.zstd.level: int
-connections.max.idle.ms: long
-controlled.shutdown.enable: boolean
-controller.listener.names: list
-controller.quorum.bootstrap.servers: list
-controller.quorum.voters: list
-controller.quota.window.num: int
-controller.quota.window.size.seconds: int
-controller.socket.timeout.ms: int
-cordoned.log.dirs: list
-create.topic.policy.class.name: class
-default.replication.factor: int
-delete.records.purgatory.purge.interval.requests: int
-delete.topic.enable: boolean
-early.start.listeners: list
-fetch.max.bytes: int
-fetch.purgatory.purge.interval.requests: int
-follower.replication.throttled.rate: long
-group.consumer.assignment.interval.ms: int
-group.consumer.assignors: list
-group.consumer.heartbeat.interval.ms: int
-group.consumer.max.assignment.interval.ms: int
-group.consumer.max.heartbeat.interval.ms: int
-group.consumer.max.session.timeout.ms: int
-group.consumer.max.size: int
-group.consumer.migration.policy: string
-group.consumer.min.assignment.interval.ms: int
-group.consumer.min.heartbeat.interval.ms: int
-group.consumer.min.session.timeout.ms: int
-group.consumer.session.timeout.ms: int
-group.coordinator.append.linger.ms: int
-group.coordinator.background.threads: int
-group.coordinator.cached.buffer.max.bytes: int
-group.coordinator.rebalance.protocols: list
-group.coordinator.threads: int
-group.initial.rebalance.delay.ms: int
-group.max.session.timeout.ms: int
-group.max.size: int
-group.min.session.timeout.ms: int
-initial.broker.registration.timeout.ms: int
-inter.broker.listener.name: string
-kafka.metrics.polling.interval.secs: int
-kafka.metrics.reporters: list
-leader.imbalance.check.interval.seconds: long
-leader.replication.throttled.rate: long
-listener.security.protocol.map: string
-listeners: list
-log.cleaner.backoff.ms: long
-log.cleaner.dedupe.buffer.size: long
-log.cleaner.delete.retention.ms: long
-log.cleaner.enable: boolean
-log.cleaner.io.buffer.load.factor: double
-log.cleaner.io.buffer.size: int
-log.cleaner.io.max.bytes.per.second: double
-log.cleaner.max.compaction.lag.ms: long
-log.cleaner.min.cleanable.ratio: double
-log.cleaner.min.compaction.lag.ms: long
-log.cleaner.threads: int
-log.cleanup.policy: list
-log.dir: list
-log.dir.ballast.bytes: long
-log.dir.failure.timeout.ms: long
-log.dir.reserve.bytes: long
-log.dir.reserve.percent: int
-log.dirs: list
-log.flush.interval.messages: long
-log.flush.interval.ms: long
-log.flush.offset.checkpoint.interval.ms: int
-log.flush.scheduler.interval.ms: long
-log.flush.start.offset.checkpoint.interval.ms: int
-log.index.interval.bytes: int
-log.index.size.max.bytes: int
-log.local.retention.bytes: long
-log.local.retention.ms: long
-log.message.timestamp.after.max.ms: long
-log.message.timestamp.before.max.ms: long
-log.message.timestamp.type: string
-log.preallocate: boolean
-log.retention.bytes: long
-log.retention.check.interval.ms: long
-log.retention.hours: int
-log.retention.minutes: int
-log.retention.ms: long
-log.roll.hours: int
-log.roll.jitter.hours: int
-log.roll.jitter.ms: long
-log.roll.ms: long
-log.segment.bytes: int
-log.segment.delete.delay.ms: long
-max.connection.creation.rate: int
-max.connections: int
-max.connections.per.ip: int
-max.connections.per.ip.overrides: string
-max.incremental.fetch.session.cache.slots: int
-max.request.partition.size.limit: int
-message.max.bytes: int
-metric.reporters: list
-metrics.num.samples: int
-metrics.recording.level: string
-metrics.sample.window.ms: long
-min.insync.replicas: int
-node.id: int
-num.io.threads: int
-num.network.threads: int
-num.partitions: int
-num.recovery.threads.per.data.dir: int
-num.replica.alter.log.dirs.threads: int
-num.replica.fetchers: int
-offset.metadata.max.bytes: int
-offsets.commit.timeout.ms: int
-offsets.load.buffer.size: int
-offsets.retention.check.interval.ms: long
-offsets.retention.minutes: int
-offsets.topic.compression.codec: int
-offsets.topic.num.partitions: int
-offsets.topic.replication.factor: short
-offsets.topic.segment.bytes: int
-process.roles: list
-producer.id.expiration.check.interval.ms: int
-producer.id.expiration.ms: int
-producer.purgatory.purge.interval.requests: int
-queued.max.request.bytes: long
-queued.max.requests: int
-quota.window.num: int
-quota.window.size.seconds: int
-remote.log.storage.system.enable: boolean
-replica.alter.log.dirs.io.max.bytes.per.second: long
-replica.fetch.backoff.ms: int
-replica.fetch.max.bytes: int
-replica.fetch.min.bytes: int
-replica.fetch.response.max.bytes: int
-replica.fetch.wait.max.ms: int
-replica.high.watermark.checkpoint.interval.ms: long
-replica.lag.time.max.ms: long
-replica.selector.class: class
-replica.socket.receive.buffer.bytes: int
-replica.socket.timeout.ms: int
-replication.quota.window.num: int
-replication.quota.window.size.seconds: int
-request.timeout.ms: int
-socket.connection.setup.timeout.max.ms: long
-socket.connection.setup.timeout.ms: long
-socket.listen.backlog.size: int
-socket.receive.buffer.bytes: int
-socket.request.max.bytes: int
-socket.send.buffer.bytes: int
-transaction.abort.timed.out.transaction.cleanup.interval.ms: int
-transaction.max.timeout.ms: int
-transaction.partition.verification.enable: boolean
-transaction.remove.expired.transaction.cleanup.interval.ms: int
-transaction.state.log.load.buffer.size: int
-transaction.state.log.min.isr: int
-transaction.state.log.num.partitions: int
-transaction.state.log.replication.factor: short
-transaction.state.log.segment.bytes: int
-transaction.two.phase.commit.enable: boolean
-transactional.id.expiration.ms: int
-unclean.leader.election.enable: boolean
-unclean.leader.election.interval.ms: long
+add.partitions.to.txn.retry.backoff.max.ms:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+add.partitions.to.txn.retry.backoff.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+advertised.listeners:
+  type: "list"
+alter.config.policy.class.name:
+  type: "class"
+  wanted: "left out, because kaas supports only the default"
+  words: [""]
+alter.log.dirs.replication.quota.window.num:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+alter.log.dirs.replication.quota.window.size.seconds:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+auto.create.topics.enable:
+  type: "boolean"
+auto.leader.rebalance.enable:
+  type: "boolean"
+background.threads:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+broker.heartbeat.interval.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+broker.id:
+  type: "int"
+  wanted: "at least -1"
+  least: -1
+broker.rack:
+  type: "string"
+broker.session.timeout.ms:
+  type: "int"
+  wanted: "at least 100"
+  least: 100
+client.quota.callback.class:
+  type: "class"
+  wanted: "left out, because kaas supports only the default"
+  words: [""]
+compression.gzip.level:
+  type: "int"
+  wanted: "-1 or from 1 to 9"
+  least: 1
+  most: 9
+  words: ["-1"]
+compression.lz4.level:
+  type: "int"
+  wanted: "from 1 to 17"
+  least: 1
+  most: 17
+compression.type:
+  type: "string"
+  wanted: "one of uncompressed, zstd, lz4, snappy, gzip, producer"
+  words: ["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]
+compression.zstd.level:
+  type: "int"
+  wanted: "from -131072 to 22"
+  least: -131072
+  most: 22
+connections.max.idle.ms:
+  type: "long"
+controlled.shutdown.enable:
+  type: "boolean"
+controller.listener.names:
+  type: "list"
+controller.quorum.bootstrap.servers:
+  type: "list"
+controller.quorum.voters:
+  type: "list"
+controller.quota.window.num:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+controller.quota.window.size.seconds:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+controller.socket.timeout.ms:
+  type: "int"
+cordoned.log.dirs:
+  type: "list"
+create.topic.policy.class.name:
+  type: "class"
+  wanted: "left out, because kaas supports only the default"
+  words: [""]
+default.replication.factor:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+delete.records.purgatory.purge.interval.requests:
+  type: "int"
+delete.topic.enable:
+  type: "boolean"
+early.start.listeners:
+  type: "list"
+fetch.max.bytes:
+  type: "int"
+  wanted: "at least 1024"
+  least: 1024
+fetch.purgatory.purge.interval.requests:
+  type: "int"
+follower.replication.throttled.rate:
+  type: "long"
+  wanted: "at least 0"
+  least: 0
+group.consumer.assignment.interval.ms:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+group.consumer.assignors:
+  type: "list"
+  wanted: "a list of words out of uniform, range"
+  words: ["uniform", "range"]
+group.consumer.heartbeat.interval.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+group.consumer.max.assignment.interval.ms:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+group.consumer.max.heartbeat.interval.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+group.consumer.max.session.timeout.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+group.consumer.max.size:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+group.consumer.migration.policy:
+  type: "string"
+group.consumer.min.assignment.interval.ms:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+group.consumer.min.heartbeat.interval.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+group.consumer.min.session.timeout.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+group.consumer.session.timeout.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+group.coordinator.append.linger.ms:
+  type: "int"
+  wanted: "at least -1"
+  least: -1
+group.coordinator.background.threads:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+group.coordinator.cached.buffer.max.bytes:
+  type: "int"
+  wanted: "at least 524288"
+  least: 524288
+group.coordinator.rebalance.protocols:
+  type: "list"
+  wanted: "a list of words out of consumer, classic, share, streams"
+  words: ["consumer", "classic", "share", "streams"]
+group.coordinator.threads:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+group.initial.rebalance.delay.ms:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+group.max.session.timeout.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+group.max.size:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+group.min.session.timeout.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+initial.broker.registration.timeout.ms:
+  type: "int"
+inter.broker.listener.name:
+  type: "string"
+kafka.metrics.polling.interval.secs:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+kafka.metrics.reporters:
+  type: "list"
+leader.imbalance.check.interval.seconds:
+  type: "long"
+  wanted: "at least 1"
+  least: 1
+leader.replication.throttled.rate:
+  type: "long"
+  wanted: "at least 0"
+  least: 0
+listener.security.protocol.map:
+  type: "string"
+listeners:
+  type: "list"
+log.cleaner.backoff.ms:
+  type: "long"
+  wanted: "at least 0"
+  least: 0
+log.cleaner.dedupe.buffer.size:
+  type: "long"
+  wanted: "at least 1024"
+  least: 1024
+log.cleaner.delete.retention.ms:
+  type: "long"
+  wanted: "at least 0"
+  least: 0
+log.cleaner.enable:
+  type: "boolean"
+log.cleaner.io.buffer.load.factor:
+  type: "double"
+  wanted: "from 0 to 1"
+  least: 0
+  most: 1
+log.cleaner.io.buffer.size:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+log.cleaner.io.max.bytes.per.second:
+  type: "double"
+  wanted: "at least 1"
+  least: 1
+log.cleaner.max.compaction.lag.ms:
+  type: "long"
+  wanted: "at least 1"
+  least: 1
+log.cleaner.min.cleanable.ratio:
+  type: "double"
+  wanted: "from 0 to 1"
+  least: 0
+  most: 1
+log.cleaner.min.compaction.lag.ms:
+  type: "long"
+  wanted: "at least 0"
+  least: 0
+log.cleaner.threads:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+log.cleanup.policy:
+  type: "list"
+  wanted: "a list of words out of compact, delete"
+  words: ["compact", "delete"]
+log.dir:
+  type: "list"
+log.dir.ballast.bytes:
+  type: "long"
+  wanted: "at least 0"
+  least: 0
+log.dir.failure.timeout.ms:
+  type: "long"
+  wanted: "at least 1"
+  least: 1
+log.dir.reserve.bytes:
+  type: "long"
+  wanted: "at least 0"
+  least: 0
+log.dir.reserve.percent:
+  type: "int"
+  wanted: "from 0 to 100"
+  least: 0
+  most: 100
+log.dirs:
+  type: "list"
+log.flush.interval.messages:
+  type: "long"
+  wanted: "at least 1"
+  least: 1
+log.flush.interval.ms:
+  type: "long"
+  wanted: "at least 0"
+  least: 0
+log.flush.offset.checkpoint.interval.ms:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+log.flush.scheduler.interval.ms:
+  type: "long"
+  wanted: "at least 0"
+  least: 0
+log.flush.start.offset.checkpoint.interval.ms:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+log.index.interval.bytes:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+log.index.size.max.bytes:
+  type: "int"
+  wanted: "at least 4"
+  least: 4
+log.local.retention.bytes:
+  type: "long"
+  wanted: "left out, because kaas supports only the default"
+  words: ["-2"]
+log.local.retention.ms:
+  type: "long"
+  wanted: "left out, because kaas supports only the default"
+  words: ["-2"]
+log.message.timestamp.after.max.ms:
+  type: "long"
+  wanted: "at least 0"
+  least: 0
+log.message.timestamp.before.max.ms:
+  type: "long"
+  wanted: "at least 0"
+  least: 0
+log.message.timestamp.type:
+  type: "string"
+  wanted: "one of CreateTime, LogAppendTime"
+  words: ["CreateTime", "LogAppendTime"]
+log.preallocate:
+  type: "boolean"
+log.retention.bytes:
+  type: "long"
+  wanted: "at least -1"
+  least: -1
+log.retention.check.interval.ms:
+  type: "long"
+  wanted: "at least 1"
+  least: 1
+log.retention.hours:
+  type: "int"
+  wanted: "at least -1"
+  least: -1
+log.retention.minutes:
+  type: "int"
+  wanted: "at least -1"
+  least: -1
+log.retention.ms:
+  type: "long"
+  wanted: "at least -1"
+  least: -1
+log.roll.hours:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+log.roll.jitter.hours:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+log.roll.jitter.ms:
+  type: "long"
+  wanted: "at least 0"
+  least: 0
+log.roll.ms:
+  type: "long"
+  wanted: "at least 1"
+  least: 1
+log.segment.bytes:
+  type: "int"
+  wanted: "at least 14"
+  least: 14
+log.segment.delete.delay.ms:
+  type: "long"
+  wanted: "at least 0"
+  least: 0
+max.connection.creation.rate:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+max.connections:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+max.connections.per.ip:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+max.connections.per.ip.overrides:
+  type: "string"
+max.incremental.fetch.session.cache.slots:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+max.request.partition.size.limit:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+message.max.bytes:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+metric.reporters:
+  type: "list"
+metrics.num.samples:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+metrics.recording.level:
+  type: "string"
+  wanted: "one of INFO, DEBUG, TRACE"
+  words: ["INFO", "DEBUG", "TRACE"]
+metrics.sample.window.ms:
+  type: "long"
+  wanted: "at least 1"
+  least: 1
+min.insync.replicas:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+node.id:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+num.io.threads:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+num.network.threads:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+num.partitions:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+num.recovery.threads.per.data.dir:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+num.replica.alter.log.dirs.threads:
+  type: "int"
+num.replica.fetchers:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+offset.metadata.max.bytes:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+offsets.commit.timeout.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+offsets.load.buffer.size:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+offsets.retention.check.interval.ms:
+  type: "long"
+  wanted: "at least 1"
+  least: 1
+offsets.retention.minutes:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+offsets.topic.compression.codec:
+  type: "int"
+offsets.topic.num.partitions:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+offsets.topic.replication.factor:
+  type: "short"
+  wanted: "at least 1"
+  least: 1
+offsets.topic.segment.bytes:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+process.roles:
+  type: "list"
+  wanted: "a list of words out of broker, controller"
+  words: ["broker", "controller"]
+producer.id.expiration.check.interval.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+producer.id.expiration.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+producer.purgatory.purge.interval.requests:
+  type: "int"
+queued.max.request.bytes:
+  type: "long"
+queued.max.requests:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+quota.window.num:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+quota.window.size.seconds:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+remote.log.storage.system.enable:
+  type: "boolean"
+  wanted: "left out, because kaas supports only the default"
+  words: ["false"]
+replica.alter.log.dirs.io.max.bytes.per.second:
+  type: "long"
+  wanted: "at least 0"
+  least: 0
+replica.fetch.backoff.ms:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+replica.fetch.max.bytes:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+replica.fetch.min.bytes:
+  type: "int"
+replica.fetch.response.max.bytes:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+replica.fetch.wait.max.ms:
+  type: "int"
+replica.high.watermark.checkpoint.interval.ms:
+  type: "long"
+replica.lag.time.max.ms:
+  type: "long"
+replica.selector.class:
+  type: "class"
+  wanted: "left out, because kaas supports only the default"
+  words: [""]
+replica.socket.receive.buffer.bytes:
+  type: "int"
+replica.socket.timeout.ms:
+  type: "int"
+replication.quota.window.num:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+replication.quota.window.size.seconds:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+request.timeout.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+socket.connection.setup.timeout.max.ms:
+  type: "long"
+socket.connection.setup.timeout.ms:
+  type: "long"
+socket.listen.backlog.size:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+socket.receive.buffer.bytes:
+  type: "int"
+socket.request.max.bytes:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+socket.send.buffer.bytes:
+  type: "int"
+transaction.abort.timed.out.transaction.cleanup.interval.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+transaction.max.timeout.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+transaction.partition.verification.enable:
+  type: "boolean"
+transaction.remove.expired.transaction.cleanup.interval.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+transaction.state.log.load.buffer.size:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+transaction.state.log.min.isr:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+transaction.state.log.num.partitions:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+transaction.state.log.replication.factor:
+  type: "short"
+  wanted: "at least 1"
+  least: 1
+transaction.state.log.segment.bytes:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+transaction.two.phase.commit.enable:
+  type: "boolean"
+  wanted: "left out, because kaas supports only the default"
+  words: ["false"]
+transactional.id.expiration.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+unclean.leader.election.enable:
+  type: "boolean"
+unclean.leader.election.interval.ms:
+  type: "long"
+  wanted: "at least 1"
+  least: 1
 # <!-- end: types -->

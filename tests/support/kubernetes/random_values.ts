@@ -9,10 +9,16 @@ const words = [
   ...["a".repeat(40), "a".repeat(45), "a".repeat(46), `sha256:${"0".repeat(64)}`],
 ];
 
+const expressions = { matchExpressions: [{ key: "zone", operator: "In", values: ["a"] }] };
+const podTerm = { topologyKey: "zone", labelSelector: expressions };
+
 /** Samples of what the schema leaves open, mostly because Kubernetes defines it. */
 const samples: Record<string, Manifest[]> = {
   settings: [{ "log.retention.ms": 86400000 }, { "auto.create.topics.enable": false }, { "num.partitions": "x" }],
   resources: [{ limits: { cpu: 2 } }, { requests: { cpu: 0.25, memory: "100Mi" } }],
+  nodeAffinity: [{ requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: [expressions] } }],
+  podAffinity: [{ requiredDuringSchedulingIgnoredDuringExecution: [podTerm] }],
+  podAntiAffinity: [{ preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 1, podAffinityTerm: podTerm }] }],
   tolerations: [[{ key: "data", operator: "Exists" }]],
   topologySpreadConstraints: [[{ maxSkew: 2, topologyKey: "zone", whenUnsatisfiable: "DoNotSchedule" }]],
   extraVolumes: [[{ name: "scratch", emptyDir: {} }]],

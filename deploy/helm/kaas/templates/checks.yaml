@@ -21,17 +21,29 @@
   {{- end }}
 {{- end }}
 
-{{- $types := .Files.Get "settings.yaml" | fromYaml }}
+{{- $rules := .Files.Get "settings.yaml" | fromYaml }}
 {{- $whole := "^[-+]?[0-9]+$" }}
 {{- $patterns := dict "short" $whole "int" $whole "long" $whole "double" "^[-+.0-9eE]+$" "boolean" "^(?i:true|false)$" }}
 {{- range $name, $value := .Values.broker.settings }}
-  {{- $type := get $types $name }}
+  {{- $rule := default dict (get $rules $name) }}
+  {{- $type := $rule.type }}
+  {{- $text := include "kaas.settingText" $value | trim }}
+  {{- $bound := get (dict "short" 32768.0 "int" 2147483648.0) (toString $type) }}
   {{- if has $name (list "node.id" "broker.id" "listeners" "advertised.listeners" "log.dir" "log.dirs") }}
     {{- fail (printf "broker.settings: %s is set by the chart" $name) }}
   {{- else if not $type }}
     {{- fail (printf "broker.settings: %s is unknown; see settings.yaml in the chart" $name) }}
-  {{- else if not (regexMatch (get $patterns $type) (include "kaas.settingText" $value)) }}
+  {{- else if or (not (regexMatch (get $patterns $type) $text)) (and $bound (ge (float64 $text) $bound)) }}
     {{- fail (printf "broker.settings: %s must be of type %s" $name $type) }}
+  {{- else if $rule.wanted }}
+    {{- if eq $type "boolean" }}{{ $text = lower $text }}{{ end }}
+    {{- range ternary (compact (splitList "," $text)) (list $text) (eq $type "list") }}
+      {{- $number := float64 . }}
+      {{- $isInRange := and (hasKey $rule "least") (ge $number (float64 $rule.least)) (le $number (float64 (dig "most" $number $rule))) }}
+      {{- if not (or $isInRange (has (trim .) (default list $rule.words))) }}
+        {{- fail (printf "broker.settings: %s must be %s" $name $rule.wanted) }}
+      {{- end }}
+    {{- end }}
   {{- end }}
 {{- end }}
 

@@ -13,8 +13,10 @@ import type { OperatorContext } from "./operator_context.ts";
 
 /** How long a standby remembers a deletion. */
 const REMEMBER_MS = 600_000;
-/** Finalizers of earlier versions and of resources exported from Strimzi. Nobody else would remove them. */
-const obsoleteFinalizers = ["kaas.dev/topic", "kaas.dev/user", "strimzi.io/topic-operator"];
+/** Matches the finalizers of earlier versions and of resources exported from Strimzi. Nobody else would remove them. */
+export function isObsoleteFinalizer(name: string): boolean {
+  return ["kaas.dev/topic", "kaas.dev/user", "strimzi.io/topic-operator"].includes(name);
+}
 
 /** Returns the cluster that a resource's label names. */
 export function clusterOf({ metadata: { labels } }: KubeObject): string | undefined {
@@ -35,7 +37,7 @@ export function suspensionOf({ metadata: { annotations } }: KubeObject): Conditi
 /** Removes obsolete finalizers, if there are any, and returns the resource. @throws {KubeError} */
 export async function dropFinalizers(api: KubeApi, kind: ResourceKind, resource: KubeObject): Promise<KubeObject> {
   const { finalizers: all = [] } = resource.metadata;
-  const finalizers = all.filter((one) => !obsoleteFinalizers.includes(one));
+  const finalizers = all.filter((one) => !isObsoleteFinalizer(one));
   if (finalizers.length === all.length) return resource;
   return await api.replace(kind, { ...resource, metadata: { ...resource.metadata, finalizers } });
 }

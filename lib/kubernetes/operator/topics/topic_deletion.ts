@@ -6,7 +6,7 @@
  */
 import { KubeError, type KubeObject } from "../../api.ts";
 import { notReady, statusOf } from "../shared/conditions.ts";
-import { type DeletionPolicy, kafkaTopics, type TopicPolicy } from "../shared/kinds.ts";
+import { type DeletionPolicy, kafkaClusters, kafkaTopics, type TopicPolicy, topicPolicyOf } from "../shared/kinds.ts";
 import type { OperatorContext } from "../shared/operator_context.ts";
 import { tell } from "../shared/reporting.ts";
 import type { TopicAdmin, TopicIdentity } from "./topic_admin.ts";
@@ -47,15 +47,21 @@ export class TopicDeletion {
     return deletionPolicy;
   }
 
-  /** Deletes or releases the topic of a deleted resource. Idempotent. @throws to request a retry */
-  async release(resource: KubeObject): Promise<void> {
+  /**
+   * Deletes or releases the topic of a deleted resource. Idempotent.
+   * @param reasonToKeep overrides the policy, unless it is null
+   * @throws to request a retry
+   */
+  async release(resource: KubeObject, reasonToKeep: string | null): Promise<void> {
     const { logger, isActive } = this.context;
     const topic = await this.topics.look(topicNameOf(resource));
     const ownership = topic === null ? null : await this.topics.ownership(topic);
     if (topic === null || ownership === null || ownership.owner !== resource.metadata.uid) return;
     const deletionPolicy = ownPolicy(resource) ??
       safest(this.policy().deletionPolicy, ownership.deletionPolicy, statusOf(resource).deletionPolicy);
-    const reason = deletionPolicy === "Delete" ? await this.#doubt(resource) : "its deletion policy is Retain";
+    const reason = deletionPolicy === "Retain"
+      ? "its deletion policy is Retain"
+      : reasonToKeep ?? await this.#doubt(resource);
     if (!isActive()) throw new Error("this controller is no longer active");
     const fields = { topic: topic.name, resource: resource.metadata.name };
     if (reason !== null) {
@@ -73,10 +79,18 @@ export class TopicDeletion {
    * Returns why a deletion may not be aimed at the topic, or null. Resources also go when their namespace or CRD is
    * deleted. The API server then refuses to create them again, as it does once the controller's Role is gone.
    */
-  async #doubt({ apiVersion, kind, spec, metadata: { name, uid, labels } }: KubeObject): Promise<string | null> {
-    const { api } = this.context;
+  async #doubt(resource: KubeObject): Promise<string | null> {
+    const { api, cluster } = this.context;
+    const { apiVersion, kind, spec, metadata: { name, uid, labels } } = resource;
     try {
-      if ((await api.get(kafkaTopics, name))?.metadata.uid === uid) return "the resource still exists";
+      const present = await api.get(kafkaTopics, name);
+      if (present?.metadata.uid === uid) return "the resource still exists";
+      if (present !== null && ownPolicy(present) === "Retain") return "the resource was created again with Retain";
+      if (ownPolicy(resource) === undefined) {
+        // The watch of the KafkaCluster may be behind that of the topics.
+        const { items } = await api.list(kafkaClusters, { fieldSelector: `metadata.name=${cluster}` });
+        if (items.some((one) => topicPolicyOf(one)?.deletionPolicy !== "Delete")) return "the KafkaCluster says Retain";
+      }
       await api.dryRun.create(kafkaTopics, { apiVersion, kind, metadata: { name, labels }, spec });
       return null;
     } catch (error) {
