@@ -75,6 +75,10 @@ export class OffsetsPartition implements ReadablePartition, ReadableLog {
     return this.journal.feed.endOffset;
   }
 
+  get logEndOffset(): number {
+    return this.highWatermark;
+  }
+
   get lastStableOffset(): number {
     return this.highWatermark;
   }

@@ -6,6 +6,7 @@ import type { PartitionLog } from "../storage/partition_log.ts";
 export type ReadableLog = Pick<
   PartitionLog,
   | "logStartOffset"
+  | "logEndOffset"
   | "highWatermark"
   | "lastStableOffset"
   | "read"
