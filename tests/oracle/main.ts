@@ -21,8 +21,9 @@ for (const name of chosen) {
   if (interruption.signal.aborted) Deno.exit(2);
   console.log(`\n== ${name}`);
   const { share, recorded } = setups[name];
+  const firstSeed = 1 + 10_000 * setupNames.indexOf(name);
   const flags = mode === "record"
-    ? ["-record", recordingsOf(name), "-seed", "1", "-runs", String(recorded), "-steps", "14"]
+    ? ["-record", recordingsOf(name), "-seed", String(firstSeed), "-runs", String(recorded), "-steps", "14"]
     : ["-for", `${Math.ceil(Number(mode) * share / shares)}s`];
   try {
     worst = Math.max(worst, await runOracle(name, [...flags, ...Deno.args.slice(words.length)], interruption.signal));
