@@ -134,10 +134,9 @@ export function napThread(ms: number): void {
   Atomics.wait(BED, 0, 0, Math.max(ms, 0.01));
 }
 
-/** Returns bytes that no file system can compress or deduplicate. */
-export function randomBytes(length: number): Uint8Array {
-  const bytes = new Uint8Array(length);
-  for (let at = 0; at < length; at += 65_536) crypto.getRandomValues(bytes.subarray(at, at + 65_536));
+/** Fills `bytes` so that no file system can compress or deduplicate them, and returns them. */
+export function fillRandom(bytes: Uint8Array): Uint8Array {
+  for (let at = 0; at < bytes.length; at += 65_536) crypto.getRandomValues(bytes.subarray(at, at + 65_536));
   return bytes;
 }
 

@@ -7,7 +7,7 @@
  */
 
 import { type Disk, DiskError, type FileHandle } from "../disk/disk.ts";
-import { randomBytes } from "../disk/machine.ts";
+import { fillRandom } from "../disk/machine.ts";
 import { createMarker } from "../disk/marker_file.ts";
 
 /** No topic name contains the @. */
@@ -45,9 +45,10 @@ export class Ballast {
   async fill(bytes: number, spareBytes: number, signal: AbortSignal): Promise<void> {
     await createMarker(this.disk, this.path);
     await this.#withFile(async (file) => {
+      const chunk = new Uint8Array(CHUNK_BYTES);
       const end = bytes + spareBytes;
       for (let at = 0; at < end; at += CHUNK_BYTES) {
-        await file.write(at, randomBytes(Math.min(CHUNK_BYTES, end - at)));
+        await file.write(at, fillRandom(chunk.subarray(0, end - at)));
         if (signal.aborted) return;
       }
       // A network volume may report a full quota only now.
