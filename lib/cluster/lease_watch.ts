@@ -11,6 +11,7 @@
 import type { Clock } from "../clock.ts";
 import { JsonFile, nullIfDamaged } from "../disk/atomic_replace.ts";
 import { type Disk, ignoreDiskError } from "../disk/disk.ts";
+import { listUncached } from "../disk/list_uncached.ts";
 import { listIfExists } from "../disk/list_if_exists.ts";
 import type { LeaseRecord } from "./lease.ts";
 import { LeaseMarks } from "./lease_marks.ts";
@@ -55,9 +56,10 @@ export class LeaseWatch<Record extends LeaseRecord> {
   constructor(private readonly options: LeaseWatchOptions<Record>) {}
 
   /** Reads all leases. @throws {DiskError} if they cannot be listed; the view is then unchanged */
-  async observe(): Promise<void> {
+  async observe({ bypassesCache = false } = {}): Promise<void> {
     const { disk, clock, folder, parse } = this.options;
-    const listed = (await listIfExists(disk, folder)).filter(({ name }) => /^[^.].*\.json$/.test(name));
+    const entries = await (bypassesCache ? listUncached : listIfExists)(disk, folder);
+    const listed = entries.filter(({ name }) => /^[^.].*\.json$/.test(name));
     const records = new Map(
       await Promise.all(listed.map(async ({ name }) => {
         const path = `${folder}/${name}`;

@@ -111,6 +111,7 @@ for (const hidesCapacity of [false, true]) {
       for (const index of [0, 1, 2]) {
         for (const leader of world.leaders("large", index)) world.deleteRecords(leader, "large", index);
       }
+      await world.pass(50); // a concurrent write would keep the active segment
       return await world.write("large", 3, { bytes: 200_000 }) === 3;
     });
   });
