@@ -81,7 +81,9 @@ export class LeaseWatch<Record extends LeaseRecord> {
       const { durationMs } = seen.record ?? this.options;
       if (gapMs > durationMs / 2) seen.changedAtMs = Math.max(seen.changedAtMs, nowMs);
       const silentMs = nowMs - seen.changedAtMs;
-      if (silentMs > durationMs / 2 && seen.record !== null && await this.options.isGone?.(seen.record)) {
+      // Opening a lock file blocks the event loop while the volume hangs, so the lease must just have been read.
+      const record = records.get(seen.path)?.record;
+      if (silentMs > durationMs / 2 && record && await this.options.isGone?.(record)) {
         seen.gone = true;
       } else if (silentMs >= durationMs) await this.#expire(seen).catch(ignoreDiskError);
     }

@@ -56,6 +56,7 @@ export async function isLockFree(path: string): Promise<boolean> {
   if (awaited.has(path) || awaited.size >= MAX_AWAITED) return false;
   let file: Deno.FsFile;
   try {
+    await Deno.stat(path); // waits on another thread if the volume hangs; the open would block this one
     file = await Deno.open(path, { read: true, write: true });
   } catch {
     return false;
