@@ -25,8 +25,8 @@ const OPEN_OPTIONS: Readonly<Record<OpenMode, Deno.OpenOptions>> = {
 const FRESH_ANSWER_MS = 50;
 
 /**
- * Resolves when `path` responds. Await it before opening a file: Deno resolves symlinks on the calling thread, and Deno
- * 2.6 also opens the file there, which blocks while the volume is unresponsive.
+ * Resolves when `path` responds. Await it before an open, or the stat of an open file: Deno resolves symlinks on the
+ * calling thread, and Deno 2.6 also opens the file there, which blocks while the volume is unresponsive.
  */
 async function responds(path: string): Promise<void> {
   await Deno.stat(path).catch(() => {}); // the open will report any error
@@ -79,13 +79,13 @@ class RealFileHandle implements FileHandle {
   }
 
   size(): Promise<number> {
-    return this.#inTurn("size", async () => (await this.#file.stat()).size);
+    return this.#inTurn("size", async () => (await this.#stat()).size);
   }
 
   identity(): Promise<string> {
     return this.#inTurn("identify", async () => {
       // Inode numbers are reused.
-      const { ino, birthtime } = await this.#file.stat();
+      const { ino, birthtime } = await this.#stat();
       return `${ino} ${birthtime?.getTime()}`;
     });
   }
@@ -93,7 +93,7 @@ class RealFileHandle implements FileHandle {
   close(): Promise<void> {
     return this.#closing ??= this.#turns.settled.then(async () => {
       // Closing is synchronous and would block on an unresponsive network volume, so wait for a response first.
-      if (performance.now() - this.#answeredMs > FRESH_ANSWER_MS) await this.#file.stat().catch(() => {});
+      if (performance.now() - this.#answeredMs > FRESH_ANSWER_MS) await this.#stat().catch(() => {});
       this.#file.close();
     });
   }
@@ -112,6 +112,11 @@ class RealFileHandle implements FileHandle {
     } finally {
       this.#answeredMs = performance.now();
     }
+  }
+
+  async #stat(): Promise<Deno.FileInfo> {
+    await responds(this.path);
+    return await this.#file.stat();
   }
 
   #seek(position: number): void {
