@@ -137,10 +137,10 @@ export class JsonFile<T> {
 }
 
 async function visibleContentOf(disk: Disk, path: string): Promise<Uint8Array | null> {
-  let bytes = await contentOf(disk, path);
+  let bytes = await readIfExists(disk, path);
   for (let looks = 0; bytes === null && looks < HIDDEN_LOOKS; looks++) {
     if (!await mayBeHidden(disk, path)) return null;
-    bytes = await contentOf(disk, path);
+    bytes = await readIfExists(disk, path);
   }
   return bytes;
 }
@@ -150,7 +150,8 @@ const HIDDEN_LOOKS = 20;
 /** The names that NFS and FUSE give to a file that is replaced or removed while open. */
 const silly = /^\.(nfs[0-9a-f]+|fuse_hidden[0-9a-f]+)$/i;
 
-async function contentOf(disk: Disk, path: string): Promise<Uint8Array | null> {
+/** Reads a whole file. Returns null if it does not exist. @throws {DiskError} */
+export async function readIfExists(disk: Disk, path: string): Promise<Uint8Array | null> {
   try {
     return await disk.readFile(path);
   } catch (error) {

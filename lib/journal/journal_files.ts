@@ -10,7 +10,7 @@
  * not been cut or emptied. Earlier versions wrote no copy, and no empty batch in the log.
  */
 
-import { replaceFiles } from "../disk/atomic_replace.ts";
+import { readIfExists, replaceFiles } from "../disk/atomic_replace.ts";
 import { type Disk, DiskError, type Entry, type FileHandle } from "../disk/disk.ts";
 import { listUncached } from "../disk/list_uncached.ts";
 import { ErrorCode, KafkaError } from "../errors.ts";
@@ -152,7 +152,7 @@ export async function readState(
 ): Promise<StoredState | null> {
   if (newest === undefined) return { live: new JournalState(isInFeed), damaged: [], consent: null };
   const path = `${folder}/${stem(newest.epoch, newest.sequence)}`;
-  const read = (kind: string) => readIfThere(disk, `${path}.${kind}`);
+  const read = (kind: string) => readIfExists(disk, `${path}.${kind}`);
   const damaged: string[] = [];
   let snapshot = decodeSnapshot(await read("snapshot"), isInFeed);
   if (!snapshot?.isWhole) {
@@ -176,15 +176,6 @@ function decodeSnapshot(bytes: Uint8Array | null, isInFeed?: FeedFilter) {
   const live = new JournalState(isInFeed);
   const last = bytes.length - HEADER_BYTES;
   return { live, isWhole: replay(bytes, live) === bytes.length && last >= 0 && recordsCount(bytes, last) === 0 };
-}
-
-async function readIfThere(disk: Disk, path: string): Promise<Uint8Array | null> {
-  try {
-    return await disk.readFile(path);
-  } catch (error) {
-    if (error instanceof DiskError && error.kind === "not-found") return null;
-    throw error;
-  }
 }
 
 /** Applies the intact batches at the start of `bytes`. Returns the position after them. */
