@@ -12,10 +12,10 @@ import { deleteRecordsCommand } from "./admin/delete_records.ts";
 import { groupsCommand } from "./admin/groups.ts";
 import { topicsCommand } from "./admin/topics.ts";
 import { transactionsCommand } from "./admin/transactions.ts";
-import { checkVolumeCommand } from "./check_volume.ts";
-import { dumpSegmentCommand } from "./dump_segment.ts";
-import { inspectPartitionCommand } from "./inspect_partition.ts";
-import { repairCommand } from "./repair.ts";
+import { checkVolumeCommand } from "./volume/check_volume.ts";
+import { dumpSegmentCommand } from "./volume/dump_segment.ts";
+import { inspectPartitionCommand } from "./volume/inspect_partition.ts";
+import { repairCommand } from "./volume/repair.ts";
 
 export function adminCommand(context: CommandContext, endWith: EndWith) {
   return new Command("admin")

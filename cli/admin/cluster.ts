@@ -23,7 +23,7 @@ function onVolume<Args extends unknown[], Opts extends Record<string, unknown>>(
 export function clusterCommand(context: CommandContext) {
   return onVolumeOrBroker(new Command("cluster").description("Summarize controller, brokers and partitions."))
     .action(async (options) => {
-      const { cluster } = await import("./cluster_actions.ts");
+      const { cluster } = await import("./actions/cluster_actions.ts");
       await cluster(context, options);
     });
 }
@@ -32,7 +32,7 @@ export function brokersCommand(context: CommandContext) {
   return onVolumeOrBroker(new Command("brokers").description("Show the brokers, and which of them are alive."))
     .addHelpText("after", "\nWaits up to half a session timeout. Brokers that renew their session are alive.")
     .action(async (options) => {
-      const { brokers } = await import("./cluster_actions.ts");
+      const { brokers } = await import("./actions/cluster_actions.ts");
       await brokers(context, options);
     });
 }
@@ -46,7 +46,7 @@ export function partitionsCommand(context: CommandContext) {
     .option("--states", "show each partition's state, with time and reason; brokers need --health-listen")
     .option("--health <URL>", "health endpoint to read states from (repeatable)", collect)
     .action(async (topics, options) => {
-      const { partitions } = await import("./cluster_actions.ts");
+      const { partitions } = await import("./actions/cluster_actions.ts");
       await partitions(context, topics, options);
     });
 }
@@ -75,7 +75,7 @@ stay available. The drain stays in effect until --cancel, even across restarts. 
 the command prints the reason and exits with 1; the drain continues.`,
     )
     .action(async (nodeId, options) => {
-      const { drain } = await import("./drain_action.ts");
+      const { drain } = await import("./actions/drain_action.ts");
       await drain(context, nodeId, options);
     });
 }
@@ -102,7 +102,7 @@ the last minute, plus a fixed 64 KiB/s per partition. Nothing moves between brok
 differ by less than 20%.`,
     )
     .action(async (options) => {
-      const { rebalance } = await import("./rebalance_action.ts");
+      const { rebalance } = await import("./actions/rebalance_action.ts");
       await rebalance(context, options);
     });
 }

@@ -14,7 +14,7 @@ export function configsCommand(context: CommandContext) {
         .option("--all-brokers", "cluster-wide broker settings")
         .option("--all", "all settings, with the source of each value")
         .action(async (options) => {
-          const { describe } = await import("./configs_actions.ts");
+          const { describe } = await import("./actions/configs_actions.ts");
           await describe(context, options);
         }),
     )
@@ -31,7 +31,7 @@ export function configsCommand(context: CommandContext) {
           "\n  kaas admin configs alter --topic orders --set retention.ms=3600000 --delete segment.bytes",
         )
         .action(async (options) => {
-          const { alter } = await import("./configs_actions.ts");
+          const { alter } = await import("./actions/configs_actions.ts");
           await alter(context, options);
         }),
     );

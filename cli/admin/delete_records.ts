@@ -12,7 +12,7 @@ export function deleteRecordsCommand(context: CommandContext) {
     .option("--yes", "do not ask for confirmation")
     .addHelpText("after", "\n  kaas admin delete-records --topic orders:0 --before-offset 1000")
     .action(async (options) => {
-      const { deleteRecords } = await import("./delete_records_action.ts");
+      const { deleteRecords } = await import("./actions/delete_records_action.ts");
       await deleteRecords(context, options);
     });
 }

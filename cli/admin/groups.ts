@@ -12,7 +12,7 @@ export function groupsCommand(context: CommandContext) {
         .option("--state <STATE>", "only groups in this state, such as Stable or Empty (repeatable)", collect)
         .option("--type <TYPE>", "only classic or consumer groups")
         .action(async (options) => {
-          const { list } = await import("./groups_actions.ts");
+          const { list } = await import("./actions/groups_actions.ts");
           await list(context, options);
         }),
     )
@@ -21,7 +21,7 @@ export function groupsCommand(context: CommandContext) {
         .argument("<GROUP...>", "ids of groups")
         .addHelpText("after", "\n  kaas admin groups describe billing\n  kaas admin groups describe billing --json")
         .action(async (groups, options) => {
-          const { describe } = await import("./groups_actions.ts");
+          const { describe } = await import("./actions/groups_actions.ts");
           await describe(context, groups, options);
         }),
     )
@@ -53,7 +53,7 @@ Out-of-range offsets are clamped to the start or end of the log. Without --execu
   kaas admin groups reset-offsets billing --all-topics --to-current --export > offsets.csv`,
         )
         .action(async (group, options) => {
-          const { resetOffsets } = await import("./reset_offsets.ts");
+          const { resetOffsets } = await import("./actions/reset_offsets.ts");
           await resetOffsets(context, group, options);
         }),
     )
@@ -61,7 +61,7 @@ Out-of-range offsets are clamped to the start or end of the log. Without --execu
       connected(new Command("delete").description("Delete groups without members, and their offsets."))
         .argument("<GROUP...>", "ids of groups")
         .action(async (groups, options) => {
-          const { deleteGroups } = await import("./groups_actions.ts");
+          const { deleteGroups } = await import("./actions/groups_actions.ts");
           await deleteGroups(context, groups, options);
         }),
     )
@@ -70,7 +70,7 @@ Out-of-range offsets are clamped to the start or end of the log. Without --execu
         .argument("<GROUP>", "id of the group")
         .requiredOption("--topic <TOPIC[:P,P]>", "topic, or some of its partitions (repeatable)", collect)
         .action(async (group, options) => {
-          const { deleteOffsets } = await import("./groups_actions.ts");
+          const { deleteOffsets } = await import("./actions/groups_actions.ts");
           await deleteOffsets(context, group, options);
         }),
     );

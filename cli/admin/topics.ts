@@ -11,7 +11,7 @@ export function topicsCommand(context: CommandContext) {
       connected(new Command("list").description("List topics."))
         .option("--internal", "include internal topics")
         .action(async (options) => {
-          const { list } = await import("./topics_actions.ts");
+          const { list } = await import("./actions/topics_actions.ts");
           await list(context, options);
         }),
     )
@@ -21,7 +21,7 @@ export function topicsCommand(context: CommandContext) {
       )
         .argument("<TOPIC...>", "names of topics")
         .action(async (topics, options) => {
-          const { describe } = await import("./topics_actions.ts");
+          const { describe } = await import("./actions/topics_actions.ts");
           await describe(context, topics, options);
         }),
     )
@@ -33,7 +33,7 @@ export function topicsCommand(context: CommandContext) {
         .option("--if-not-exists", "do nothing if the topic exists")
         .addHelpText("after", "\n  kaas admin topics create orders --partitions 6 --config retention.ms=86400000")
         .action(async (topics, options) => {
-          const { create } = await import("./topics_actions.ts");
+          const { create } = await import("./actions/topics_actions.ts");
           await create(context, topics, options);
         }),
     )
@@ -43,7 +43,7 @@ export function topicsCommand(context: CommandContext) {
         .requiredOption("--partitions <N>", "new number of partitions", integerFrom(1))
         .addHelpText("after", "\nSettings are changed with 'kaas admin configs alter'.")
         .action(async (topic, options) => {
-          const { alter } = await import("./topics_actions.ts");
+          const { alter } = await import("./actions/topics_actions.ts");
           await alter(context, topic, options);
         }),
     )
@@ -53,7 +53,7 @@ export function topicsCommand(context: CommandContext) {
         .option("--if-exists", "do nothing if the topic does not exist")
         .option("--yes", "do not ask for confirmation")
         .action(async (topics, options) => {
-          const { deleteTopics } = await import("./topics_actions.ts");
+          const { deleteTopics } = await import("./actions/topics_actions.ts");
           await deleteTopics(context, topics, options);
         }),
     );

@@ -14,7 +14,7 @@ export function transactionsCommand(context: CommandContext) {
         .option("--longer-than <SECONDS>", "only transactions open for longer than this", integerFrom(0))
         .option("--id-pattern <REGEX>", "only ids that fully match this regular expression")
         .action(async (options) => {
-          const { list } = await import("./transactions_actions.ts");
+          const { list } = await import("./actions/transactions_actions.ts");
           await list(context, options);
         }),
     )
@@ -22,7 +22,7 @@ export function transactionsCommand(context: CommandContext) {
       connected(new Command("describe").description("Show state, producer and partitions of transactional ids."))
         .argument("<TRANSACTIONAL_ID...>", "transactional ids")
         .action(async (ids, options) => {
-          const { describe } = await import("./transactions_actions.ts");
+          const { describe } = await import("./actions/transactions_actions.ts");
           await describe(context, ids, options);
         }),
     )
@@ -41,7 +41,7 @@ A hanging transaction is open in a partition's log but unknown to the coordinato
   kaas admin transactions abort --topic orders:0 --start-offset 4711`,
         )
         .action(async (id, options) => {
-          const { abort } = await import("./transactions_actions.ts");
+          const { abort } = await import("./actions/transactions_actions.ts");
           await abort(context, id, options);
         }),
     )
@@ -51,7 +51,7 @@ A hanging transaction is open in a partition's log but unknown to the coordinato
         .option("--older-than <SECONDS>", "only those idle for at least this long (default: 900)", integerFrom(0))
         .addHelpText("after", "\nExits with 1 when it finds any.")
         .action(async (options) => {
-          const { findHanging } = await import("./find_hanging.ts");
+          const { findHanging } = await import("./actions/find_hanging.ts");
           await findHanging(context, options);
         }),
     );

@@ -1,9 +1,9 @@
 /** A batch header as a flat object, for text and JSON output. */
 
-import type { Int64 } from "../lib/int64.ts";
-import * as batch from "../lib/records/batch.ts";
-import { compressionName } from "../lib/records/compression.ts";
-import { readEndTransactionMarker } from "../lib/records/control.ts";
+import type { Int64 } from "../../lib/int64.ts";
+import * as batch from "../../lib/records/batch.ts";
+import { compressionName } from "../../lib/records/compression.ts";
+import { readEndTransactionMarker } from "../../lib/records/control.ts";
 
 /** The fields of a batch header. Offsets are inclusive; timestamps are in ms since 1970. */
 export interface BatchFacts {

@@ -1,18 +1,18 @@
 /** Implements `kaas admin drain`: writes the drain request and polls the assignment until the broker leads nothing. */
 
-import { systemClock } from "../../lib/clock.ts";
-import { type PartitionAssignment, partitionKey } from "../../lib/cluster/assignment.ts";
-import { brokerName } from "../../lib/cluster/broker_record.ts";
-import { cancelDrain, readDrainRequests, requestDrain } from "../../lib/controller/drain_requests.ts";
-import { DiskError } from "../../lib/disk/disk.ts";
-import { realDisk } from "../../lib/disk/real_disk.ts";
-import { errorText } from "../../lib/observability/logger.ts";
-import { readAssignment, readVolume } from "../client/volume.ts";
-import type { CommandContext } from "../command_context.ts";
-import { CommandFailure, UsageError } from "../exit.ts";
-import { ProgressBar } from "../progress_bar.ts";
+import { systemClock } from "../../../lib/clock.ts";
+import { type PartitionAssignment, partitionKey } from "../../../lib/cluster/assignment.ts";
+import { brokerName } from "../../../lib/cluster/broker_record.ts";
+import { cancelDrain, readDrainRequests, requestDrain } from "../../../lib/controller/drain_requests.ts";
+import { DiskError } from "../../../lib/disk/disk.ts";
+import { realDisk } from "../../../lib/disk/real_disk.ts";
+import { errorText } from "../../../lib/observability/logger.ts";
+import { readAssignment, readVolume } from "../../client/volume.ts";
+import type { CommandContext } from "../../command_context.ts";
+import { CommandFailure, UsageError } from "../../exit.ts";
+import { ProgressBar } from "../../progress_bar.ts";
 import { dataFolderOf, type VolumeOptions } from "./cluster_actions.ts";
-import { counted } from "./connected.ts";
+import { counted } from "../connected.ts";
 
 export interface DrainOptions extends VolumeOptions {
   readonly timeout?: number | undefined;

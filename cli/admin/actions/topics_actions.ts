@@ -1,16 +1,16 @@
 /** Implements `kaas admin topics`. */
 
-import { ErrorCode } from "../../lib/errors.ts";
-import { createPartitionsRequest, createPartitionsResponse } from "../../lib/protocol/messages/create_partitions.ts";
-import { createTopicsRequest, createTopicsResponse } from "../../lib/protocol/messages/create_topics.ts";
-import { deleteTopicsRequest, deleteTopicsResponse } from "../../lib/protocol/messages/delete_topics.ts";
-import { ZERO_UUID } from "../../lib/protocol/schema.ts";
-import { Refused, type TopicMetadata } from "../client/cluster_client.ts";
-import { describeConfigs, ResourceType } from "../client/configs.ts";
-import { existingTopics, offsetsAt, partitionsOf, SpecialTimestamp } from "../client/partitions.ts";
-import type { CommandContext } from "../command_context.ts";
-import { CommandFailure, UsageError } from "../exit.ts";
-import { type ConnectedOptions, counted, say, table, withCluster } from "./connected.ts";
+import { ErrorCode } from "../../../lib/errors.ts";
+import { createPartitionsRequest, createPartitionsResponse } from "../../../lib/protocol/messages/create_partitions.ts";
+import { createTopicsRequest, createTopicsResponse } from "../../../lib/protocol/messages/create_topics.ts";
+import { deleteTopicsRequest, deleteTopicsResponse } from "../../../lib/protocol/messages/delete_topics.ts";
+import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
+import { Refused, type TopicMetadata } from "../../client/cluster_client.ts";
+import { describeConfigs, ResourceType } from "../../client/configs.ts";
+import { existingTopics, offsetsAt, partitionsOf, SpecialTimestamp } from "../../client/partitions.ts";
+import type { CommandContext } from "../../command_context.ts";
+import { CommandFailure, UsageError } from "../../exit.ts";
+import { type ConnectedOptions, counted, say, table, withCluster } from "../connected.ts";
 
 /** A partition's leader and offset range. The range includes offsets removed by compaction. */
 interface DescribedPartition {

@@ -3,16 +3,16 @@
  * Groups with members are rejected, because the members would overwrite the offsets.
  */
 
-import { ErrorCode } from "../../lib/errors.ts";
-import { offsetCommitRequest, offsetCommitResponse } from "../../lib/protocol/messages/offset_commit.ts";
-import { type ClusterClient, Refused } from "../client/cluster_client.ts";
-import { committedOffsets, describeGroup } from "../client/groups.ts";
-import { offsetsAt, type PartitionKey, SpecialTimestamp } from "../client/partitions.ts";
-import type { CommandContext } from "../command_context.ts";
-import { CommandFailure, UsageError } from "../exit.ts";
-import { type ConnectedOptions, counted, say, table, withCluster } from "./connected.ts";
-import { topicsAndPartitions } from "./topic_arguments.ts";
-import type { Int64 } from "../../lib/int64.ts";
+import { ErrorCode } from "../../../lib/errors.ts";
+import { offsetCommitRequest, offsetCommitResponse } from "../../../lib/protocol/messages/offset_commit.ts";
+import { type ClusterClient, Refused } from "../../client/cluster_client.ts";
+import { committedOffsets, describeGroup } from "../../client/groups.ts";
+import { offsetsAt, type PartitionKey, SpecialTimestamp } from "../../client/partitions.ts";
+import type { CommandContext } from "../../command_context.ts";
+import { CommandFailure, UsageError } from "../../exit.ts";
+import { type ConnectedOptions, counted, say, table, withCluster } from "../connected.ts";
+import { topicsAndPartitions } from "../topic_arguments.ts";
+import type { Int64 } from "../../../lib/int64.ts";
 
 export interface ResetOptions extends ConnectedOptions {
   readonly topic?: string[] | undefined;

@@ -3,12 +3,12 @@
  * coordinators. A transaction that no coordinator knows never ends, and blocks every read_committed consumer.
  */
 
-import { partitionsOf } from "../client/partitions.ts";
-import { activeProducers, describeTransaction, listTransactions } from "../client/transactions.ts";
-import type { CommandContext } from "../command_context.ts";
-import { CommandFailure } from "../exit.ts";
-import { type ConnectedOptions, counted, say, table, withCluster } from "./connected.ts";
-import { topicsAndPartitions } from "./topic_arguments.ts";
+import { partitionsOf } from "../../client/partitions.ts";
+import { activeProducers, describeTransaction, listTransactions } from "../../client/transactions.ts";
+import type { CommandContext } from "../../command_context.ts";
+import { CommandFailure } from "../../exit.ts";
+import { type ConnectedOptions, counted, say, table, withCluster } from "../connected.ts";
+import { topicsAndPartitions } from "../topic_arguments.ts";
 
 /** Longest transaction that brokers allow by default (transaction.max.timeout.ms). */
 const DEFAULT_AGE_S = 900;

@@ -1,13 +1,13 @@
 /** Implements `kaas admin delete-records`. */
 
-import { ErrorCode } from "../../lib/errors.ts";
-import { deleteRecordsRequest, deleteRecordsResponse } from "../../lib/protocol/messages/delete_records.ts";
-import { Refused } from "../client/cluster_client.ts";
-import type { PartitionKey } from "../client/partitions.ts";
-import type { CommandContext } from "../command_context.ts";
-import { CommandFailure, UsageError } from "../exit.ts";
-import { type ConnectedOptions, counted, say, table, withCluster } from "./connected.ts";
-import { topicsAndPartitions } from "./topic_arguments.ts";
+import { ErrorCode } from "../../../lib/errors.ts";
+import { deleteRecordsRequest, deleteRecordsResponse } from "../../../lib/protocol/messages/delete_records.ts";
+import { Refused } from "../../client/cluster_client.ts";
+import type { PartitionKey } from "../../client/partitions.ts";
+import type { CommandContext } from "../../command_context.ts";
+import { CommandFailure, UsageError } from "../../exit.ts";
+import { type ConnectedOptions, counted, say, table, withCluster } from "../connected.ts";
+import { topicsAndPartitions } from "../topic_arguments.ts";
 
 type Cut = PartitionKey & { readonly offset: number };
 

@@ -1,16 +1,16 @@
 /** Implements `kaas admin groups list|describe|delete|delete-offsets`. */
 
-import { ErrorCode, errorName } from "../../lib/errors.ts";
-import { deleteGroupsRequest, deleteGroupsResponse } from "../../lib/protocol/messages/delete_groups.ts";
-import { offsetDeleteRequest, offsetDeleteResponse } from "../../lib/protocol/messages/offset_delete.ts";
-import { type ClusterClient, Refused } from "../client/cluster_client.ts";
-import { committedOffsets, type DescribedGroup, describeGroup, listGroups } from "../client/groups.ts";
-import { offsetsAt, type PartitionKey, SpecialTimestamp } from "../client/partitions.ts";
-import type { CommandContext } from "../command_context.ts";
-import { CommandFailure, UsageError } from "../exit.ts";
-import { type ConnectedOptions, counted, say, table, withCluster } from "./connected.ts";
-import { topicsAndPartitions } from "./topic_arguments.ts";
-import type { Int64 } from "../../lib/int64.ts";
+import { ErrorCode, errorName } from "../../../lib/errors.ts";
+import { deleteGroupsRequest, deleteGroupsResponse } from "../../../lib/protocol/messages/delete_groups.ts";
+import { offsetDeleteRequest, offsetDeleteResponse } from "../../../lib/protocol/messages/offset_delete.ts";
+import { type ClusterClient, Refused } from "../../client/cluster_client.ts";
+import { committedOffsets, type DescribedGroup, describeGroup, listGroups } from "../../client/groups.ts";
+import { offsetsAt, type PartitionKey, SpecialTimestamp } from "../../client/partitions.ts";
+import type { CommandContext } from "../../command_context.ts";
+import { CommandFailure, UsageError } from "../../exit.ts";
+import { type ConnectedOptions, counted, say, table, withCluster } from "../connected.ts";
+import { topicsAndPartitions } from "../topic_arguments.ts";
+import type { Int64 } from "../../../lib/int64.ts";
 
 /** A group's committed offset and lag in one partition. Unknown values are null. */
 interface PartitionLag extends PartitionKey {

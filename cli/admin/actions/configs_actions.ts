@@ -1,11 +1,11 @@
 /** Implements `kaas admin configs`. */
 
-import { alterConfigs, describeConfigs, type Resource, resourceText, ResourceType } from "../client/configs.ts";
-import type { CommandContext } from "../command_context.ts";
-import { UsageError } from "../exit.ts";
-import { type ConnectedOptions, say, table, withCluster } from "./connected.ts";
-import { brokerSetting } from "../../lib/config/settings.ts";
-import { topicSetting } from "../../lib/config/topic_settings.ts";
+import { alterConfigs, describeConfigs, type Resource, resourceText, ResourceType } from "../../client/configs.ts";
+import type { CommandContext } from "../../command_context.ts";
+import { UsageError } from "../../exit.ts";
+import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
+import { brokerSetting } from "../../../lib/config/settings.ts";
+import { topicSetting } from "../../../lib/config/topic_settings.ts";
 
 interface ResourceOptions extends ConnectedOptions {
   readonly topic?: string[] | undefined;

@@ -1,12 +1,12 @@
 /** Implements `kaas admin cluster|brokers|partitions`. */
 
-import type { BrokerRow, ClusterFacts, PartitionRow } from "../client/cluster_rows.ts";
-import { partitionStates } from "../client/health.ts";
-import { servedBrokers, servedFacts, servedPartitions } from "../client/served_cluster.ts";
-import { readVolume } from "../client/volume.ts";
-import type { CommandContext } from "../command_context.ts";
-import { CommandFailure, UsageError } from "../exit.ts";
-import { asksKubernetes, type ConnectedOptions, counted, say, table, withCluster } from "./connected.ts";
+import type { BrokerRow, ClusterFacts, PartitionRow } from "../../client/cluster_rows.ts";
+import { partitionStates } from "../../client/health.ts";
+import { servedBrokers, servedFacts, servedPartitions } from "../../client/served_cluster.ts";
+import { readVolume } from "../../client/volume.ts";
+import type { CommandContext } from "../../command_context.ts";
+import { CommandFailure, UsageError } from "../../exit.ts";
+import { asksKubernetes, type ConnectedOptions, counted, say, table, withCluster } from "../connected.ts";
 
 export interface VolumeOptions {
   readonly data?: string | undefined;

@@ -1,19 +1,19 @@
 /** Implements `kaas admin transactions list|describe|abort`. */
 
-import { ErrorCode } from "../../lib/errors.ts";
-import { initProducerIdRequest, initProducerIdResponse } from "../../lib/protocol/messages/init_producer_id.ts";
-import { writeTxnMarkersRequest, writeTxnMarkersResponse } from "../../lib/protocol/messages/write_txn_markers.ts";
-import { type ClusterClient, Refused } from "../client/cluster_client.ts";
+import { ErrorCode } from "../../../lib/errors.ts";
+import { initProducerIdRequest, initProducerIdResponse } from "../../../lib/protocol/messages/init_producer_id.ts";
+import { writeTxnMarkersRequest, writeTxnMarkersResponse } from "../../../lib/protocol/messages/write_txn_markers.ts";
+import { type ClusterClient, Refused } from "../../client/cluster_client.ts";
 import {
   activeProducers,
   type DescribedTransaction,
   describeTransaction,
   listTransactions,
-} from "../client/transactions.ts";
-import type { CommandContext } from "../command_context.ts";
-import { CommandFailure, UsageError } from "../exit.ts";
-import { type ConnectedOptions, say, table, withCluster } from "./connected.ts";
-import { topicsAndPartitions } from "./topic_arguments.ts";
+} from "../../client/transactions.ts";
+import type { CommandContext } from "../../command_context.ts";
+import { CommandFailure, UsageError } from "../../exit.ts";
+import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
+import { topicsAndPartitions } from "../topic_arguments.ts";
 
 export async function list(
   context: CommandContext,

@@ -1,21 +1,21 @@
 /** Implements `kaas admin rebalance`: plans the moves, writes the policy, and waits until it is applied. */
 
-import { systemClock } from "../../lib/clock.ts";
-import { type Assignment, type PartitionAssignment, partitionKey } from "../../lib/cluster/assignment.ts";
-import { planAssignment, type PlanInput } from "../../lib/controller/assignment_plan.ts";
-import { type BalancePolicy, readBalancePolicy, writeBalancePolicy } from "../../lib/cluster/balance_policy.ts";
-import { costOfLoad, type PartitionLoads, readLoads } from "../../lib/cluster/broker_load.ts";
-import { brokerName } from "../../lib/cluster/broker_record.ts";
-import { DamagedFileError } from "../../lib/disk/atomic_replace.ts";
-import { DiskError } from "../../lib/disk/disk.ts";
-import { realDisk } from "../../lib/disk/real_disk.ts";
-import { errorText } from "../../lib/observability/logger.ts";
-import { readAssignment, readVolume, type VolumeCluster } from "../client/volume.ts";
-import type { CommandContext } from "../command_context.ts";
-import { CommandFailure } from "../exit.ts";
-import { ProgressBar } from "../progress_bar.ts";
+import { systemClock } from "../../../lib/clock.ts";
+import { type Assignment, type PartitionAssignment, partitionKey } from "../../../lib/cluster/assignment.ts";
+import { planAssignment, type PlanInput } from "../../../lib/controller/assignment_plan.ts";
+import { type BalancePolicy, readBalancePolicy, writeBalancePolicy } from "../../../lib/cluster/balance_policy.ts";
+import { costOfLoad, type PartitionLoads, readLoads } from "../../../lib/cluster/broker_load.ts";
+import { brokerName } from "../../../lib/cluster/broker_record.ts";
+import { DamagedFileError } from "../../../lib/disk/atomic_replace.ts";
+import { DiskError } from "../../../lib/disk/disk.ts";
+import { realDisk } from "../../../lib/disk/real_disk.ts";
+import { errorText } from "../../../lib/observability/logger.ts";
+import { readAssignment, readVolume, type VolumeCluster } from "../../client/volume.ts";
+import type { CommandContext } from "../../command_context.ts";
+import { CommandFailure } from "../../exit.ts";
+import { ProgressBar } from "../../progress_bar.ts";
 import { dataFolderOf, type VolumeOptions } from "./cluster_actions.ts";
-import { counted, say, table } from "./connected.ts";
+import { counted, say, table } from "../connected.ts";
 
 export interface RebalanceOptions extends VolumeOptions {
   readonly by?: BalancePolicy["by"] | undefined;

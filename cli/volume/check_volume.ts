@@ -4,16 +4,16 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
-import { systemClock } from "../lib/clock.ts";
-import { DiskError } from "../lib/disk/disk.ts";
-import { probeLocks } from "../lib/disk/machine.ts";
-import { realDisk } from "../lib/disk/real_disk.ts";
-import type { VolumeReport } from "../lib/volume_check/run.ts";
-import type { CommandContext, EndWith } from "./command_context.ts";
-import { integerFrom } from "./admin/connected.ts";
-import { CommandFailure, exitCode } from "./exit.ts";
-import type { Terminal } from "./terminal.ts";
-import { type Column, textTable } from "./text_table.ts";
+import { systemClock } from "../../lib/clock.ts";
+import { DiskError } from "../../lib/disk/disk.ts";
+import { probeLocks } from "../../lib/disk/machine.ts";
+import { realDisk } from "../../lib/disk/real_disk.ts";
+import type { VolumeReport } from "../../lib/volume_check/run.ts";
+import type { CommandContext, EndWith } from "../command_context.ts";
+import { integerFrom } from "../admin/connected.ts";
+import { CommandFailure, exitCode } from "../exit.ts";
+import type { Terminal } from "../terminal.ts";
+import { type Column, textTable } from "../text_table.ts";
 
 const DEFAULT_SECONDS = 10;
 
@@ -60,7 +60,7 @@ async function check(
   const second = secondFolder === undefined
     ? null
     : { disk: realDisk, folder: secondFolder, sharesCache: await deviceOf(secondFolder) === device };
-  const { checkVolume, DEFAULT_BOUND_MS, OtherVolumeError } = await import("../lib/volume_check/run.ts");
+  const { checkVolume, DEFAULT_BOUND_MS, OtherVolumeError } = await import("../../lib/volume_check/run.ts");
   const stop = new AbortController();
   void nextStopSignal().then((signal) => {
     terminal.err(`${signal}: removing test files; a second signal exits immediately\n`);

@@ -5,17 +5,17 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
-import { DiskError } from "../lib/disk/disk.ts";
-import { realDisk } from "../lib/disk/real_disk.ts";
-import { exactJson, type Int64 } from "../lib/int64.ts";
-import { sizeInBytes } from "../lib/records/batch.ts";
-import { RecordsFault } from "../lib/records/fault.ts";
-import { type BatchRecord, recordsOf } from "../lib/records/record.ts";
-import { walkSegmentFile } from "../lib/storage/inspection/segment_walk.ts";
+import { DiskError } from "../../lib/disk/disk.ts";
+import { realDisk } from "../../lib/disk/real_disk.ts";
+import { exactJson, type Int64 } from "../../lib/int64.ts";
+import { sizeInBytes } from "../../lib/records/batch.ts";
+import { RecordsFault } from "../../lib/records/fault.ts";
+import { type BatchRecord, recordsOf } from "../../lib/records/record.ts";
+import { walkSegmentFile } from "../../lib/storage/inspection/segment_walk.ts";
 import { type BatchFacts, batchFacts } from "./batch_facts.ts";
-import type { CommandContext, EndWith } from "./command_context.ts";
-import { CommandFailure, exitCode } from "./exit.ts";
-import type { Terminal } from "./terminal.ts";
+import type { CommandContext, EndWith } from "../command_context.ts";
+import { CommandFailure, exitCode } from "../exit.ts";
+import type { Terminal } from "../terminal.ts";
 
 export function dumpSegmentCommand({ terminal, giveUp }: CommandContext, endWith: EndWith) {
   return new Command("dump-segment")
