@@ -15,6 +15,7 @@
 
 import { ErrorCode, KafkaError } from "../errors.ts";
 import type { Logger } from "../observability/logger.ts";
+import type { Principal } from "../principal.ts";
 import { decodeFront, encode, MalformedFrame } from "../protocol/codec.ts";
 import {
   parseRequestHeader,
@@ -42,6 +43,7 @@ import {
 export interface ExchangeOwner {
   readonly listener: ListenerInfo;
   readonly clientHost: string;
+  readonly principal: Principal;
   readonly connectionId: number;
   readonly connectionState: ConnectionState;
   readonly signal: AbortSignal;
@@ -98,6 +100,10 @@ export class Exchange implements RequestContext {
 
   get clientHost(): string {
     return this.owner.clientHost;
+  }
+
+  get principal(): Principal {
+    return this.owner.principal;
   }
 
   get connectionId(): number {

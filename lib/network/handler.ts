@@ -11,6 +11,7 @@
  */
 
 import { type ErrorCode, errorName } from "../errors.ts";
+import type { Principal } from "../principal.ts";
 import type { Message } from "../protocol/schema.ts";
 import type { ConnectionWaits } from "./connection_waits.ts";
 
@@ -38,6 +39,8 @@ export interface RequestContext {
   readonly listener: ListenerInfo;
   /** The client's address, without its port. */
   readonly clientHost: string;
+  /** Who sent the request. */
+  readonly principal: Principal;
   /** Unique among the connections of this process. */
   readonly connectionId: number;
   readonly connectionState: ConnectionState;

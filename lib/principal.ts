@@ -1,0 +1,24 @@
+/** Who is asking. Authentication produces a principal; authorization, quotas and the audit trail use it. */
+
+/** An identity. Immutable: a connection gets another object when it logs in, so caches may be keyed by it. */
+export interface Principal {
+  /** The user's name, without `User:`. For a delegation token, its owner's. */
+  readonly name: string;
+  /** `User:NAME`, as in ACLs and `super.users`. A broker's does not start with `User:`. */
+  readonly id: string;
+  /** Whether this is a broker or controller of this cluster. Those may do everything, and have no quotas. */
+  readonly isBroker: boolean;
+  /** Whether the user logged in with a delegation token. */
+  readonly byToken: boolean;
+}
+
+/** Creates the principal of a user. */
+export function userPrincipal(name: string, byToken = false): Principal {
+  return { name, id: `User:${name}`, isBroker: false, byToken };
+}
+
+/** A client of a listener that does not authenticate it. */
+export const ANONYMOUS_PRINCIPAL = userPrincipal("ANONYMOUS");
+
+/** A process that has proved that it knows the secret on the volume. */
+export const BROKER_PRINCIPAL: Principal = { name: "kaas", id: "Broker:kaas", isBroker: true, byToken: false };
