@@ -8,11 +8,12 @@
  *
  * Test files come in groups: those that need nothing but files and loopback sockets run together, so that types are
  * checked and modules loaded once; each suite that starts programs of its own runs alone, for the machine's sake.
+ * The simulations need much CPU and no real time, so they run at the lowest priority while the other suites wait.
  */
 
 /** Folders of suites, in the order they run: what fails fast comes first. */
 const groups = [
-  ["tests/unit", "tests/conformance", "tests/broker", "tests/simulation"],
+  ["tests/unit", "tests/conformance", "tests/broker"],
   ["tests/binary"],
   ["tests/cluster"],
   ["tests/kubernetes"],
@@ -20,6 +21,8 @@ const groups = [
   ["tests/oracle"],
   ["tests/clients"],
 ];
+
+const background = ["tests/simulation"];
 
 /** Tests start brokers, clients and compilers and talk to them: all rights but native libraries and remote code. */
 const rights = ["read", "write", "net", "env", "run", "sys"].map((right) => `--allow-${right}`);
@@ -33,40 +36,45 @@ interface Counts {
 async function main(args: readonly string[]): Promise<number> {
   const paths = args.filter((arg) => arg.startsWith("tests/") || arg.startsWith("./tests/"));
   const flags = args.filter((arg) => !paths.includes(arg));
-  const runs = paths.length > 0 ? [paths] : groups;
-  const total: Counts = { passed: 0, failed: 0, skipped: 0 };
-  for (const run of runs) {
-    for (const folder of paths.length > 0 ? [] : run.filter((folder) => !hasTests(folder))) {
-      console.error(`${folder} has no tests`);
-      total.failed++;
-    }
-    const counts = await runTests([...run], flags);
-    total.passed += counts.passed;
-    total.failed += counts.failed;
-    total.skipped += counts.skipped;
-  }
+  const total = paths.length > 0 ? await runTests(paths, flags) : await runAll(flags);
   const skipped = total.skipped > 0 ? `, ${total.skipped} skipped` : "";
   console.log(`${total.passed} passed, ${total.failed} failed${skipped}`);
   return total.failed === 0 && total.passed > 0 ? 0 : 1;
 }
 
-/** Runs `deno test`, shows its output, and counts by its closing line. A run without one counts as failed. */
-async function runTests(paths: readonly string[], flags: readonly string[]): Promise<Counts> {
-  const child = new Deno.Command(Deno.execPath(), {
-    args: ["test", "--no-prompt", ...rights, ...flags, ...paths],
+async function runAll(flags: readonly string[]): Promise<Counts> {
+  const empty = [...groups.flat(), ...background].filter((folder) => !hasTests(folder));
+  for (const folder of empty) console.error(`${folder} has no tests`);
+  const foreground = Array.fromAsync(groups, (group) => runTests(group, flags));
+  const counts = [await runTests(background, flags, foreground), ...await foreground];
+  const sum = (kind: keyof Counts) => counts.reduce((total, one) => total + one[kind], 0);
+  return { passed: sum("passed"), failed: sum("failed") + empty.length, skipped: sum("skipped") };
+}
+
+/**
+ * Runs `deno test`, shows its output, and counts by its closing line. A run without one counts as failed.
+ * @param foreground other work, which gets the CPU first and is shown first
+ */
+async function runTests(
+  paths: readonly string[],
+  flags: readonly string[],
+  foreground?: Promise<unknown>,
+): Promise<Counts> {
+  const priority = foreground && Deno.build.os !== "windows" ? ["nice", "-n", "19"] : [];
+  const [program, ...args] = [...priority, Deno.execPath(), "test", "--no-prompt", ...rights, ...flags, ...paths];
+  const child = new Deno.Command(program, {
+    args,
     env: { NO_COLOR: "1" },
     stdin: "null",
     stdout: "piped",
     stderr: "inherit",
   }).spawn();
-  let tail = "";
-  const decoder = new TextDecoder();
-  for await (const bytes of child.stdout) {
-    await Deno.stdout.write(bytes);
-    tail = (tail + decoder.decode(bytes, { stream: true })).slice(-4000);
-  }
+  const [shown, counted] = child.stdout.tee();
+  const output = new Response(counted).text();
+  await foreground;
+  await shown.pipeTo(Deno.stdout.writable, { preventClose: true });
   const { success } = await child.status;
-  const counts = countsOf(tail);
+  const counts = countsOf(await output);
   if (counts === null) return { passed: 0, failed: 1, skipped: 0 };
   return { ...counts, failed: success ? counts.failed : Math.max(1, counts.failed) };
 }
