@@ -5,6 +5,7 @@
  * Commands revoke that permission before any long-running work.
  */
 
+import { keepAlive } from "../lib/clock.ts";
 import type { CommandContext } from "./command_context.ts";
 import { exitCode } from "./exit.ts";
 import { runCommandLine } from "./program.ts";
@@ -26,7 +27,7 @@ export async function startProcess(): Promise<never> {
     nextStopSignal,
     reportUnhandled,
   };
-  Deno.exit(await runCommandLine(Deno.args, context));
+  Deno.exit(await keepAlive(runCommandLine(Deno.args, context)));
 }
 
 function nextStopSignal(): Promise<string> {

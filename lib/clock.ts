@@ -11,7 +11,7 @@ export interface Clock {
   wallMs(): number;
   /** Returns monotonic time in ms since an arbitrary start; may pause while the machine is suspended. */
   monotonicMs(): number;
-  /** Calls `fire` once after `delayMs`. The timer does not keep the process alive. */
+  /** Calls `fire` once after `delayMs`. The timer does not keep the process alive; see {@link keepAlive}. */
   schedule(delayMs: number, fire: () => void): Timer;
 }
 
@@ -144,6 +144,12 @@ export const systemClock: Clock = {
     return { cancel: () => clearTimeout(id) };
   },
 };
+
+/** Keeps the process alive until `work` settles. Work that waits only for a clock's timer would end with the process. */
+export function keepAlive<T>(work: Promise<T>): Promise<T> {
+  const alive = setInterval(() => {}, MAX_TIMEOUT_MS);
+  return work.finally(() => clearInterval(alive));
+}
 
 /** The machine's own randomness. */
 export const systemRandom: Random = {

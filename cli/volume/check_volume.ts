@@ -4,7 +4,7 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
-import { systemClock } from "../../lib/clock.ts";
+import { keepAlive, systemClock } from "../../lib/clock.ts";
 import { DiskError } from "../../lib/disk/disk.ts";
 import { probeLocks } from "../../lib/disk/machine.ts";
 import { realDisk } from "../../lib/disk/real_disk.ts";
@@ -66,11 +66,9 @@ async function check(
     terminal.err(`${signal}: removing test files; a second signal exits immediately\n`);
     stop.abort(new CommandFailure(`stopped by ${signal}`));
   });
-  // The clock's timers do not keep the process alive, and at times nothing else does.
-  const alive = setInterval(() => {}, 60_000);
   const progress = (name: string) => void (terminal.errIsTerminal && terminal.err(`\r\x1b[K${name}`));
   try {
-    return await checkVolume({
+    return await keepAlive(checkVolume({
       disk: realDisk,
       folder,
       second,
@@ -80,12 +78,11 @@ async function check(
       signal: stop.signal,
       probeLocks,
       onBegin: (name) => progress(`${name} …`),
-    });
+    }));
   } catch (error) {
     if (error instanceof OtherVolumeError || error instanceof DiskError) throw new CommandFailure(error.message);
     throw error;
   } finally {
-    clearInterval(alive);
     progress("");
   }
 }

@@ -38,7 +38,6 @@ for (const { part, codecs, ages, firstRecent } of cases) {
       /** Sets the clock and waits for a complete retention pass. */
       const goToDay = async (day: number) => {
         aheadMs = day * DAY_MS;
-        // A clock that jumps ends the broker's session.
         await wire.restart();
         for (const topic of codecs) await startOf(topic);
         for (let pass = 0; pass < 3; pass++) {
