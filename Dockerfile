@@ -13,9 +13,13 @@ COPY --from=build /build/kaas /usr/local/bin/kaas
 COPY --from=build /build/dist/NOTICES.txt /usr/share/doc/kaas/NOTICES.txt
 # The data folder belongs to the image's own user, so that a new volume mounted there does too.
 COPY --from=build --chown=65532:65532 /build/data /data
+# So do the folders that compose files for Apache Kafka name in KAFKA_LOG_DIRS.
+COPY --from=build --chown=65532:65532 /build/data /var/lib/kafka/data
+COPY --from=build --chown=65532:65532 /build/data /tmp/kraft-combined-logs
+COPY --from=build --chown=65532:65532 /build/data /tmp/kafka-logs
 USER 65532:65532
 VOLUME /data
 # Kafka, and where --health-listen belongs.
 EXPOSE 9092 9980
 ENTRYPOINT ["/usr/local/bin/kaas"]
-CMD ["broker", "--data", "/data", "--listen", "0.0.0.0:9092"]
+CMD ["broker", "--container"]

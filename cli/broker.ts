@@ -9,11 +9,12 @@ import type { RunningBroker } from "../lib/broker/start_broker.ts";
 import { systemClock } from "../lib/clock.ts";
 import { spareDescriptor } from "../lib/disk/machine.ts";
 import { createLogger, errorText, type Logger } from "../lib/observability/logger.ts";
-import type { StartSettings } from "./broker_settings.ts";
+import { isControllerOnly, type StartSettings } from "./broker_settings.ts";
 import { type CommandContext, type EndWith, unlessStopped } from "./command_context.ts";
+import { runController } from "./controller.ts";
 import { CommandFailure, exitCode } from "./exit.ts";
 import { ownNames } from "./setting_names.ts";
-import { gatherSettings, withSettingOptions } from "./start_options.ts";
+import { gatherSettings, reportKafkaSettings, withSettingOptions } from "./start_options.ts";
 import { version } from "./version.ts";
 
 /** Creates the command. It calls `endWith` if the broker does not stop cleanly. */
@@ -26,11 +27,12 @@ export function brokerCommand(context: CommandContext, endWith: EndWith) {
       "after",
       `
 Settings are read in this order of precedence: flag, environment, file, default. In the environment,
-log.retention.ms is KAAS_LOG_RETENTION_MS; in a file it is log.retention.ms: 60000, flat or nested.
+log.retention.ms is KAAS_LOG_RETENTION_MS, or else KAFKA_LOG_RETENTION_MS. A file is YAML or Java properties.
 SIGTERM or SIGINT stops the broker cleanly; another signal, a second or more later, exits immediately.`,
     )
     .action(async (flags: Record<string, unknown>) => {
       const settings = await gatherSettings(flags, context);
+      if (isControllerOnly(settings.config)) return await runController(settings, null, context);
       const clean = await serve(settings, context);
       if (!clean) endWith(exitCode.failure);
     });
@@ -87,6 +89,7 @@ function sayStarted(broker: RunningBroker, settings: StartSettings, logger: Logg
     ...(broker.healthPort === null ? {} : { health: broker.healthPort }),
     topics: broker.topicCount,
     partitions: broker.partitionCount,
+    ...reportKafkaSettings(settings, logger),
     startMs: Math.round(performance.now()),
   });
 }

@@ -16,6 +16,8 @@ export interface GivenSetting {
 /** The settings of one source, and the problems found in it. */
 export interface GivenSettings {
   readonly settings: readonly GivenSetting[];
+  /** In a source that was written for Kafka: the settings that kaas does not know. */
+  readonly foreign?: readonly GivenSetting[];
   readonly problems: readonly string[];
 }
 

@@ -1,11 +1,13 @@
 /** Flags shared by the long-running commands. Any setting can be given as a flag, in the environment or in a file. */
 
 import { type Command, Option } from "@commander-js/extra-typings";
-import { errorText } from "../lib/observability/logger.ts";
+import { errorText, type Logger } from "../lib/observability/logger.ts";
 import { resolveSettings, type StartSettings } from "./broker_settings.ts";
 import type { CommandContext } from "./command_context.ts";
 import type { GivenSettings } from "./config_file.ts";
 import { UsageError } from "./exit.ts";
+import { propertiesSettings } from "./kafka/kafka_settings.ts";
+import { isProperties } from "./kafka/properties.ts";
 import { environmentName, type OwnName, ownNames } from "./setting_names.ts";
 
 /** Adds a flag for each of these short names, plus `--set` and `--config`. */
@@ -16,7 +18,8 @@ export function withSettingOptions<C extends Command>(command: C, names: readonl
       new Option("--set <NAME=VALUE>", "any setting by Kafka's name, such as log.retention.ms=60000 (repeatable)")
         .argParser(collect),
     )
-    .option("--config <FILE>", "YAML file of settings (environment: KAAS_CONFIG)");
+    .option("--config <FILE>", "settings in YAML, or Kafka's server.properties (environment: KAAS_CONFIG)")
+    .option("--container", "use the image's defaults: data in /data, port 9092 on all addresses");
   return command;
 }
 
@@ -41,14 +44,39 @@ export async function gatherSettings(
   context: CommandContext,
 ): Promise<StartSettings> {
   const path = (flags.config as string | undefined) ?? (context.environment.KAAS_CONFIG || undefined);
+  const isContainer = flags.container === true;
+  const mounted = isContainer && path === undefined ? await readMounted(context) : null;
   const settings = resolveSettings({
+    isContainer,
     flags: Object.fromEntries(ownNames.map(({ name }) => [name, flags[camelCase(name)] as string[] | undefined])),
     set: (flags.set as string[] | undefined) ?? [],
     environment: context.environment,
-    file: path === undefined ? null : await readConfig(path, flags.config !== undefined, context),
+    file: path === undefined ? mounted : await readConfig(path, flags.config !== undefined, context),
   });
   if ("problems" in settings) throw new UsageError(settings.problems);
   return settings;
+}
+
+/** Logs the settings that were ignored. Returns the fields about `KAFKA_*` variables for the start line. */
+export function reportKafkaSettings({ ignored, kafkaVariables }: StartSettings, logger: Logger) {
+  for (const fields of ignored) logger.warn("setting ignored", fields);
+  const { used, unused } = kafkaVariables;
+  return {
+    ...(used.length > 0 && { variablesUsed: used.join() }),
+    ...(unused.length > 0 && { variablesNotUsed: unused.join() }),
+  };
+}
+
+/** Where Kafka's image looks for a configuration file. */
+const MOUNTED_FILE = "/mnt/shared/config/server.properties";
+
+async function readMounted(context: CommandContext): Promise<GivenSettings | null> {
+  try {
+    return propertiesSettings(MOUNTED_FILE, await context.readTextFile(MOUNTED_FILE));
+  } catch (error) {
+    if (error instanceof Deno.errors.NotFound) return null;
+    throw new UsageError([`cannot read ${MOUNTED_FILE}: ${errorText(error)}`]);
+  }
 }
 
 function camelCase(name: string): string {
@@ -62,7 +90,8 @@ async function readConfig(path: string, byFlag: boolean, context: CommandContext
   } catch (error) {
     throw new UsageError([`${byFlag ? "--config" : "KAAS_CONFIG"}: cannot read ${path}: ${errorText(error)}`]);
   }
-  // Load the YAML parser only if there is a file.
+  if (isProperties(text)) return propertiesSettings(path, text);
+  // Load the YAML parser only if it is needed.
   const { readConfigFile } = await import("./config_file.ts");
   return readConfigFile(path, text);
 }

@@ -1,5 +1,5 @@
 /** The first step of every broker and controller: opens the data folders, and initializes them if they are new. */
-import type { Random } from "../clock.ts";
+import type { Clock, Random } from "../clock.ts";
 import { clusterIdOf } from "../cluster/cluster_id.ts";
 import { brokersFolder } from "../cluster/membership.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
@@ -8,6 +8,7 @@ import { makeDurableFolder } from "../disk/durable_folder.ts";
 import type { Logger } from "../observability/logger.ts";
 import { DataFolders } from "../topics/data_folders.ts";
 import type { GuardedDisk } from "../volume/guarded_disk.ts";
+import { refuseKafkaFolders, requireSharedFolder } from "./kafka_habits.ts";
 
 /** An opened volume. */
 export interface Volume {
@@ -20,17 +21,22 @@ export interface Volume {
 /**
  * Opens the configured data folders. What it creates is durable when it resolves.
  * @throws {DiskError}
+ * @throws {Error} if a folder belongs to Kafka, or should be shared and is not
  */
 export async function openVolume(
-  options: { disk: GuardedDisk; random: Random; logger: Logger; config: BrokerConfig },
+  options: { disk: GuardedDisk; clock: Clock; random: Random; logger: Logger; config: BrokerConfig },
 ): Promise<Volume> {
   const { disk, random, logger, config } = options;
   const paths = dataFoldersOf(config);
   const [dataFolder] = paths;
   const clusterFolder = `${dataFolder}/__cluster`;
+  await refuseKafkaFolders(options);
   await makeDurableFolder(disk, brokersFolder(dataFolder));
   await disk.syncFolder(dataFolder);
-  const clusterId = await clusterIdOf({ disk, random, logger, clusterFolder });
+  await requireSharedFolder(options);
+  const wanted = config.get("cluster.id");
+  const clusterId = await clusterIdOf({ disk, random, logger, clusterFolder }, wanted);
+  if (wanted !== null && wanted !== clusterId) logger.warn("the cluster keeps its id", { clusterId, wanted });
   const folders = await DataFolders.open({
     ...{ disk, logger, paths, clusterId },
     isCordoned: (path) => isCordoned(config, path) || disk.spaceAt(path).refusal !== null,

@@ -10,6 +10,7 @@ import { type Clock, sleep } from "../clock.ts";
 import type { Logger } from "../observability/logger.ts";
 import type { ConnectionRegistry } from "./connection_registry.ts";
 import type { ListenerInfo } from "./handler.ts";
+import { listenOn } from "./listener_sockets.ts";
 
 const FIRST_PAUSE_MS = 10;
 const LONGEST_PAUSE_MS = 1000;
@@ -30,20 +31,22 @@ export interface ListenerAddress {
 /** The subset of a listening socket that is used here. */
 export type Acceptor = Pick<Deno.TcpListener, "accept" | "close" | "addr">;
 
-/** A bound socket and its accept loop. */
+type AcceptServices = { readonly clock: Clock; readonly logger: Logger };
+
+/** The sockets of one listener and their accept loops. */
 export class BrokerListener {
   readonly info: ListenerInfo;
   /** The address that is bound. */
   readonly hostname: string;
   readonly port: number;
-  readonly #acceptor: Acceptor;
+  readonly #acceptors: readonly Acceptor[];
   readonly #stop = new AbortController();
 
-  /** `acceptor` must already be bound to `address`. */
-  constructor(address: ListenerAddress, acceptor: Acceptor) {
-    this.#acceptor = acceptor;
+  /** `acceptors` must already be bound to `address`. */
+  constructor(address: ListenerAddress, ...acceptors: Acceptor[]) {
+    this.#acceptors = acceptors;
     this.hostname = address.hostname;
-    this.port = acceptor.addr.port;
+    this.port = acceptors[0].addr.port;
     this.info = {
       name: address.name,
       advertisedHost: address.advertisedHost,
@@ -58,18 +61,22 @@ export class BrokerListener {
    */
   static bind(address: ListenerAddress, backlog?: number): BrokerListener {
     const { hostname, port } = address;
-    return new BrokerListener(address, Deno.listen({ hostname, port, tcpBacklog: backlog }));
+    return new BrokerListener(address, ...listenOn(hostname, port, backlog));
   }
 
   /** Accepts clients until {@link close}; resolves then. */
-  async serve(registry: ConnectionRegistry, { clock, logger }: { readonly clock: Clock; readonly logger: Logger }) {
+  async serve(registry: ConnectionRegistry, services: AcceptServices): Promise<void> {
+    await Promise.all(this.#acceptors.map((acceptor) => this.#acceptAll(acceptor, registry, services)));
+  }
+
+  async #acceptAll(acceptor: Acceptor, registry: ConnectionRegistry, { clock, logger }: AcceptServices) {
     const { signal } = this.#stop;
     let pauseMs = 0;
     let complainedAtMs = -Infinity;
     while (!signal.aborted) {
       let socket: Deno.TcpConn;
       try {
-        socket = await this.#acceptor.accept();
+        socket = await acceptor.accept();
       } catch (error) {
         if (signal.aborted) return;
         if (error instanceof Deno.errors.ConnectionAborted || error instanceof Deno.errors.ConnectionReset) continue;
@@ -90,7 +97,7 @@ export class BrokerListener {
   close(): void {
     if (this.#stop.signal.aborted) return;
     this.#stop.abort();
-    this.#acceptor.close();
+    for (const acceptor of this.#acceptors) acceptor.close();
   }
 
   #admit(socket: Deno.TcpConn, registry: ConnectionRegistry): void {

@@ -23,7 +23,7 @@ function problemsOf(given: Given): string[] {
 
 Deno.test("With nothing given a broker listens on the loopback address and keeps its data in ./data", () => {
   const { config, dataFolder, logLevel, logFormat } = settingsOf({});
-  assert.deepEqual(config.get("listeners"), ["PLAINTEXT://127.0.0.1:9092"]);
+  assert.deepEqual(config.get("listeners"), ["PLAINTEXT://localhost:9092"]);
   assert.equal(dataFolder, "data");
   assert.equal(logLevel, "info");
   assert.equal(logFormat, null);

@@ -16,7 +16,7 @@ Deno.test("A listener is advertised as it is unless it says otherwise", () => {
 
 Deno.test("A listener on all addresses is known to clients by the host's name", () => {
   assert.deepEqual(plan({ listeners: "PLAINTEXT://:9092" }), [
-    { name: "PLAINTEXT", hostname: "0.0.0.0", port: 9092, advertisedHost: "node-0", advertisedPort: null },
+    { name: "PLAINTEXT", hostname: "", port: 9092, advertisedHost: "node-0", advertisedPort: null },
   ]);
 });
 

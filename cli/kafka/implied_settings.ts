@@ -1,0 +1,50 @@
+/** Defaults that follow from other settings or from running in the image. Every source overrides them. */
+
+import type { GivenSetting } from "../config_file.ts";
+import type { Target } from "../setting_names.ts";
+
+/** What the sources have said. */
+export interface Circumstances {
+  readonly given: ReadonlyMap<Target, { readonly texts: readonly string[]; readonly where: string }>;
+  /** Kafka's settings that kaas does not know, in order of precedence. */
+  readonly foreign: readonly GivenSetting[];
+  readonly environment: Readonly<Record<string, string>>;
+  readonly isContainer: boolean;
+}
+
+/** Returns the defaults, and the foreign settings that went into them. */
+export function impliedSettings(
+  { given, foreign, environment, isContainer }: Circumstances,
+): { settings: GivenSetting[]; used: GivenSetting[] } {
+  const settings: GivenSetting[] = [];
+  const used: GivenSetting[] = [];
+  const imply = (name: Target, value: string, where = used.at(-1)?.where ?? "--container") =>
+    settings.push({ name, values: [value], where });
+  /** Reads one of the settings that preceded `listeners`, until Kafka 2.8. */
+  const old = (name: string) => {
+    const form = name.endsWith("port") ? /^\d+$/ : /./;
+    const setting = foreign.find((one) => one.name === name && form.test(one.values[0]));
+    if (setting !== undefined) used.push(setting);
+    return setting?.values[0].replace(/^[^[].*:.*/, "[$&]");
+  };
+
+  if (isContainer) imply("log.dirs", "/data");
+  if (isContainer && environment.CLUSTER_ID) imply("cluster.id", environment.CLUSTER_ID, "CLUSTER_ID");
+
+  const listeners = given.get("listeners")?.texts.join();
+  const advertised = given.get("advertised.listeners");
+  if (listeners === undefined && advertised?.where.startsWith("KAFKA_")) {
+    imply("listeners", advertised.texts.join().replace(/\/\/[^,]*:/g, "//:"), advertised.where);
+    return { settings, used };
+  }
+  const [host, port] = listeners === undefined ? [old("host.name"), old("port")] : [];
+  const [toldHost, toldPort] = advertised === undefined ? [old("advertised.host.name"), old("advertised.port")] : [];
+  if (listeners === undefined && (isContainer || used.length > 0)) {
+    imply("listeners", `PLAINTEXT://${host ?? (isContainer || toldHost ? "" : "localhost")}:${port ?? 9092}`);
+  }
+  if (toldHost || toldPort || (isContainer && listeners === undefined && host === undefined)) {
+    const fallback = listeners === undefined ? "localhost" : "";
+    imply("advertised.listeners", `PLAINTEXT://${toldHost ?? host ?? fallback}:${toldPort ?? 0}`);
+  }
+  return { settings, used };
+}

@@ -1,0 +1,71 @@
+/**
+ * Settings that were written for Apache Kafka: `server.properties`, and the `KAFKA_*` variables of its image.
+ *
+ * Kafka starts in spite of names that it does not know, and real configurations are full of them. So kaas reports such
+ * a name and starts too, unless the cluster would be less protected without the setting.
+ */
+
+import type { GivenSetting, GivenSettings } from "../config_file.ts";
+import { explainUnknown, meaningOf } from "../setting_names.ts";
+import { parseProperties } from "./properties.ts";
+
+/** Parses a properties file. `path` is used only in messages. */
+export function propertiesSettings(path: string, text: string): GivenSettings {
+  const all = Array.from(
+    parseProperties(text),
+    ([name, { value, line }]) => ({ name, values: [value], where: `${path}:${line}` }),
+  );
+  return split(all, (name) => meaningOf(name) !== undefined);
+}
+
+/** The variables that Kubernetes makes for a Service whose name begins with `kafka`. */
+const serviceLink = /_SERVICE_(HOST|PORT)|_PORT_\d+_(TCP|UDP|SCTP)|_PORT=(tcp|udp|sctp):/;
+
+/** Reads the `KAFKA_*` variables. In a name, `_` stands for a dot, `__` for `_`, and `___` for `-`. */
+export function kafkaVariables(environment: Readonly<Record<string, string>>): GivenSettings {
+  const all: GivenSetting[] = [];
+  for (const [variable, value] of Object.entries(environment).sort()) {
+    if (!variable.startsWith("KAFKA_") || serviceLink.test(`${variable}=${value}`)) continue;
+    const name = variable.slice("KAFKA_".length).toLowerCase().replace(/_{1,3}/g, ({ length }) => "._-"[length - 1]);
+    // Only for this setting does the empty value have a meaning.
+    if (value === "" && !name.endsWith("ssl.endpoint.identification.algorithm")) continue;
+    all.push({ name, values: [value.trim()], where: variable });
+  }
+  // KAFKA_DATA or KAFKA_LOG_LEVEL are meant for some other program.
+  return split(all, (name) => meaningOf(name)?.own === null);
+}
+
+function split(all: readonly GivenSetting[], isKnown: (name: string) => boolean): GivenSettings {
+  const { settings = [], foreign = [] } = Object.groupBy(all, ({ name }) => isKnown(name) ? "settings" : "foreign");
+  return { settings, foreign, problems: [] };
+}
+
+/** Explanations for the settings of earlier versions, and for variables that are not settings. */
+const reasons: readonly (readonly [names: RegExp, reason: string])[] = [
+  [/^(advertised\.)?(port|host\.name)$/, "listeners and advertised.listeners replace it"],
+  [/^zookeeper\./, "kaas needs no ZooKeeper; brokers form a cluster by sharing a data folder"],
+  [/^inter\.broker\.protocol\.version$/, "brokers need no common protocol version"],
+  [/^log\.message\.(format\.version|downconversion\.enable)$/, "records are stored in format 2, for all clients"],
+  [/^log\.message\.timestamp\.difference\./, "set log.message.timestamp.before.max.ms and .after.max.ms instead"],
+  [/^(broker\.id\.generation\.enable|reserved\.broker\.max\.id)$/, "a broker without node.id chooses its own id"],
+  [/^controlled\.shutdown\.(max\.retries|retry\.backoff\.ms)$/, "a stopping broker hands over for up to a minute"],
+  [/^leader\.imbalance\.per\.broker\./, "the controller keeps the leaders balanced"],
+  [/^offsets\.commit\.required\.acks$/, "a commit is acknowledged when it is durable"],
+  [/^quota\.(producer|consumer)\.default$/, "set default quotas with kafka-configs instead"],
+  [/^control\.plane\./, "the controller reaches the brokers through the data folder"],
+  [/^password\.encoder\./, "it encrypts what Kafka stores in ZooKeeper"],
+  [/(^|\.)(opts|jmx|log4j)(\.|$)/, "kaas does not run on a JVM"],
+];
+
+/** Says why a setting that kaas does not know is not used. */
+export function explainForeign(name: string): string {
+  return reasons.find(([names]) => names.test(name))?.[1] ?? explainUnknown(name);
+}
+
+const accessControl = /^(authorizer\.|principal\.builder\.|config\.providers$)/;
+const listenerSecurity = /^(listener\.name\..+\.)?(ssl|sasl|security|principal|delegation|connections\.max\.reauth)\./;
+
+/** Returns whether a setting may protect the cluster. `isSecured` says whether some listener uses TLS or SASL. */
+export function isProtective({ name, values }: GivenSetting, isSecured: boolean): boolean {
+  return values[0] !== "" && (accessControl.test(name) || (isSecured && listenerSecurity.test(name)));
+}
