@@ -134,7 +134,7 @@ function storageResources({ batchWorker, clock }: ClusterNodeOptions): FolderRes
 }
 
 function createCoordinators(
-  { disk, clock, random, logger, config, dataFolder }: ClusterNodeOptions,
+  { disk, clock, random, logger, config, dataFolder, authorizer }: ClusterNodeOptions,
   { membership: session, requests, cluster, links }: SessionPart,
   topics: Topics,
   partitions: Partitions,
@@ -146,7 +146,7 @@ function createCoordinators(
     onStalled: (shard: number, epoch: number) =>
       void requests.release([{ topic: kind, partition: shard, epoch }], "stalled"),
   });
-  const groups = new GroupCoordinators({ ...shards(GROUP_SHARDS), random });
+  const groups = new GroupCoordinators({ ...shards(GROUP_SHARDS), random, authorizer });
   const producerIds = new ProducerIds(disk, `${dataFolder}/__cluster/producer_ids`, nodeId);
   const guards = new TransactionGuards();
   const transactions = new TransactionCoordinators({

@@ -1,4 +1,5 @@
 /** The inputs that all parts of a broker share. */
+import type { Authorizer } from "../authorization/authorizer.ts";
 import type { Clock, Random } from "../clock.ts";
 import type { BrokerFacts } from "../cluster/broker_record.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
@@ -21,6 +22,7 @@ export interface ClusterNodeOptions {
   readonly random: Random;
   readonly logger: Logger;
   readonly config: BrokerConfig;
+  readonly authorizer: Authorizer;
   readonly dataFolder: string;
   readonly machine: MachineIdentity;
   readonly locks: MachineLocks;

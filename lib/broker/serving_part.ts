@@ -1,4 +1,5 @@
 /** The last part of a broker: it connects the listeners to the request handlers. */
+import type { AclStore } from "../authorization/acl_store.ts";
 import type { ConfigStore } from "../config/broker_config_store.ts";
 import type { Broker } from "../handlers/shared/served_broker.ts";
 import { handlersOf } from "../handlers/table.ts";
@@ -29,15 +30,16 @@ export interface ServingOptions {
   readonly folders: DataFolders;
   readonly configStore: ConfigStore;
   readonly quotaStore: QuotaStore;
+  readonly aclStore: AclStore | null;
   readonly listeners: readonly BrokerListener[];
   readonly counters: NetworkCounters;
 }
 
 /** Creates the part. When stopped, it keeps serving until the handover is done, then closes the connections. */
 export function servingPart(
-  { disk, guard, clock, random, logger, config, batchWorker }: ClusterNodeOptions,
+  { disk, guard, clock, random, logger, config, batchWorker, authorizer }: ClusterNodeOptions,
   node: ClusterNode,
-  { clusterId, folders, configStore, quotaStore, listeners, counters }: ServingOptions,
+  { clusterId, folders, configStore, quotaStore, aclStore, listeners, counters }: ServingOptions,
 ): Part {
   const { partitions, links, membership: session } = node;
   const { nodeId } = session;
@@ -53,6 +55,8 @@ export function servingPart(
     configStore,
     quotaStore,
     quotas,
+    authorizer,
+    aclStore,
     clock,
     random,
     disk,

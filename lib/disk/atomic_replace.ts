@@ -35,6 +35,8 @@ let replacements = 0;
 export interface Replacement {
   readonly path: string;
   readonly bytes: Uint8Array;
+  /** Whether only its owner may read it. */
+  readonly isPrivate?: boolean;
 }
 
 /** Replaces or creates a file durably. See {@link replaceFiles}. @throws {DiskError} */
@@ -61,9 +63,9 @@ export async function replaceFiles(
   if (files.length === 0) return await meanwhile();
   const folder = folderOf(files[0].path);
   assert(files.every(({ path }) => folderOf(path) === folder), "files of several folders cannot be replaced together");
-  const replacements = files.map(({ path, bytes }) => ({ path, bytes, temporary: temporaryPath(disk, path) }));
+  const replacements = files.map((file) => ({ ...file, temporary: temporaryPath(disk, file.path) }));
   try {
-    await settleAll([meanwhile(), ...replacements.map(({ temporary, bytes }) => writeSynced(disk, temporary, bytes))]);
+    await settleAll([meanwhile(), ...replacements.map((file) => writeSynced(disk, file.temporary, file))]);
     for (const { temporary, path } of replacements) await renamer.rename(temporary, path);
   } catch (error) {
     for (const { temporary } of replacements) await disk.remove(temporary).catch(() => {});
@@ -72,8 +74,8 @@ export async function replaceFiles(
   await disk.syncFolder(folder);
 }
 
-async function writeSynced(disk: Disk, path: string, bytes: Uint8Array): Promise<void> {
-  const handle = await disk.open(path, "create");
+async function writeSynced(disk: Disk, path: string, { bytes, isPrivate }: Replacement): Promise<void> {
+  const handle = await disk.open(path, isPrivate ? "create-private" : "create");
   try {
     await handle.write(0, bytes);
     await handle.sync();

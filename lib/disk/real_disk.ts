@@ -19,6 +19,7 @@ const OPEN_OPTIONS: Readonly<Record<OpenMode, Deno.OpenOptions>> = {
   read: { read: true },
   write: { read: true, write: true },
   create: { read: true, write: true, createNew: true },
+  "create-private": { read: true, write: true, createNew: true, mode: 0o600 },
 };
 
 /** A volume that responded this recently is assumed to still be responsive. */

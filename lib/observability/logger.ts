@@ -34,6 +34,8 @@ export interface Logger {
   setLevel(level: LogLevel): void;
   /** Returns a logger that adds these fields to every line. */
   with(fields: LogFields): Logger;
+  /** Returns a logger that writes every line, whatever the level is set to. */
+  unfiltered(): Logger;
 }
 
 export interface LoggerOptions {
@@ -79,6 +81,7 @@ function loggerOn(sink: Sink, base: LogFields): Logger {
     level: () => logLevels[sink.least],
     setLevel: (level) => void (sink.least = logLevels.indexOf(level)),
     with: (fields) => loggerOn(sink, { ...base, ...fields }),
+    unfiltered: () => loggerOn({ ...sink, least: 0, dropped: 0 }, base),
   };
 }
 

@@ -5,6 +5,7 @@
  * Invariants:
  * - An unknown session id (error 70) or a wrong epoch (71) is rejected, never echoed. So is a request that uses topic
  *   ids in a session with topic names, or vice versa (106).
+ * - Ids can be guessed, so a session exists only for the principal that created it.
  * - The cache is bounded in sessions (`max.incremental.fetch.session.cache.slots`) and in partitions. The least
  *   recently used session is evicted if it has been idle for {@link EVICTION_MS} or the new session is larger.
  */
@@ -30,6 +31,7 @@ export interface FetchPartition {
 const EVICTION_MS = 120_000;
 /** Maximum number of partitions across all sessions; about 200 bytes each. */
 const MAX_HELD_PARTITIONS = 250_000;
+const NO_SESSION = 0;
 const FINAL_EPOCH = -1;
 const INITIAL_EPOCH = 0;
 const MAX_EPOCH = 0x7fff_ffff;
@@ -42,7 +44,7 @@ export class FetchSession {
   readonly partitions = new Map<string, FetchPartition>();
 
   /** @param usesTopicIds whether its requests name topics by id; one session never mixes both */
-  constructor(readonly id: number, nowMs: number, readonly usesTopicIds: boolean) {
+  constructor(readonly id: number, nowMs: number, readonly usesTopicIds: boolean, readonly owner: string) {
     this.lastUsedMs = nowMs;
   }
 
@@ -90,6 +92,7 @@ export class FetchSessionCache {
    * @param requested the partitions that the request names
    * @param forgotten keys ({@link sessionKey}) to drop from the session
    * @param usesTopicIds whether the request names topics by id
+   * @param owner the principal that sent the request
    */
   open(
     sessionId: number,
@@ -98,14 +101,16 @@ export class FetchSessionCache {
     forgotten: readonly string[],
     nowMs: number,
     usesTopicIds = false,
+    owner = "",
   ): SessionOutcome {
+    if (this.#sessions.get(sessionId)?.owner !== owner) sessionId = NO_SESSION;
     if (epoch === FINAL_EPOCH) {
       this.#close(sessionId);
       return { kind: "full", session: null };
     }
     if (epoch === INITIAL_EPOCH) {
       this.#close(sessionId);
-      return { kind: "full", session: this.#create(requested, nowMs, usesTopicIds) };
+      return { kind: "full", session: this.#create(requested, nowMs, usesTopicIds, owner) };
     }
     const session = this.#sessions.get(sessionId);
     if (session === undefined) return { kind: "refused", errorCode: ErrorCode.FETCH_SESSION_ID_NOT_FOUND };
@@ -147,11 +152,16 @@ export class FetchSessionCache {
     if (this.#sessions.get(session.id) === session) this.#close(session.id);
   }
 
-  #create(requested: readonly FetchPartition[], nowMs: number, usesTopicIds: boolean): FetchSession | null {
+  #create(
+    requested: readonly FetchPartition[],
+    nowMs: number,
+    usesTopicIds: boolean,
+    owner: string,
+  ): FetchSession | null {
     if (this.maxSessions === 0) return null;
     if (this.#heldPartitions + requested.length > MAX_HELD_PARTITIONS) return null;
     if (this.#sessions.size >= this.maxSessions && !this.#evict(requested.length, nowMs)) return null;
-    const session = new FetchSession(this.#nextId, nowMs, usesTopicIds);
+    const session = new FetchSession(this.#nextId, nowMs, usesTopicIds, owner);
     this.#nextId = this.#nextId === 0x7fff_ffff ? 1 : this.#nextId + 1;
     for (const partition of requested) session.partitions.set(sessionKey(partition), partition);
     this.#heldPartitions += session.partitions.size;

@@ -22,6 +22,7 @@ export class MirroredFile<T> {
     private readonly disk: Disk,
     readonly path: string,
     private readonly parse: (json: unknown, text: string) => T,
+    private readonly isPrivate = false,
   ) {
     this.#copy = `${path}.copy`;
   }
@@ -37,7 +38,8 @@ export class MirroredFile<T> {
   /** Replaces both; durable when it resolves. A file that is not shared yet can pass its disk as the fence. */
   write(fence: Pick<Fence, "rename">, text: string): Promise<void> {
     const bytes = new TextEncoder().encode(text);
-    return replaceFiles(this.disk, [{ path: this.path, bytes }, { path: this.#copy, bytes }], undefined, fence);
+    const files = [this.path, this.#copy].map((path) => ({ path, bytes, isPrivate: this.isPrivate }));
+    return replaceFiles(this.disk, files, undefined, fence);
   }
 
   /** Restores either one from the other if they differ. `key` is the one that changes of this file use. */

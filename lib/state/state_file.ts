@@ -34,6 +34,8 @@ export interface StateOptions {
 /** Describes one file. `T` is its JSON content. */
 export interface StateFormat<T> {
   readonly name: string;
+  /** Whether the file controls access. It is then in `DATA/__cluster/` itself, and only its owner may read it. */
+  readonly isPrivate?: boolean;
   /** The content while there is no file. */
   readonly initial: T;
   /** The content to assume if the real one is lost. It must be safe whatever that was. */
@@ -56,10 +58,10 @@ export class StateFile<T extends object> {
   #timers: Timer[] = [];
 
   constructor(private readonly options: StateOptions, private readonly format: StateFormat<T>) {
-    this.#folder = `${options.dataFolder}/__cluster/configs`;
+    this.#folder = `${options.dataFolder}/__cluster${format.isPrivate ? "" : "/configs"}`;
     const parse = (json: unknown, text: string) =>
       text === this.#current?.text ? this.#current.value : format.parse(json);
-    this.#file = new MirroredFile(options.disk, `${this.#folder}/${format.name}`, parse);
+    this.#file = new MirroredFile(options.disk, `${this.#folder}/${format.name}`, parse, format.isPrivate);
   }
 
   /** Reads the file and puts it into effect. @throws {DiskError} */

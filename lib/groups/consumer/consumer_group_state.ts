@@ -288,10 +288,16 @@ export class ConsumerGroupState {
 
   #noticeTopics(): void {
     if (this.#subscribed.renew()) {
-      for (const member of this.members.values()) member.topics = this.#subscribed.of(member.facts);
+      // ACLs can change one member's topics while those of the whole group stay the same.
+      let isChanged = false;
+      for (const member of this.members.values()) {
+        const [before, now] = [member.topics, this.#subscribed.of(member.facts)];
+        isChanged ||= before.length !== now.length || now.some((name, at) => name !== before[at]);
+        member.topics = now;
+      }
       this.#lists = null;
       const fingerprint = this.#subscribed.fingerprint(this.#listsInUse());
-      if (fingerprint === this.fingerprint) return;
+      if (fingerprint === this.fingerprint && !isChanged) return;
       this.#isUrgent = true;
       if (this.epoch === this.targetEpoch) this.raiseEpoch();
     }

@@ -11,6 +11,11 @@ export interface TopicView {
   byId(topicId: string): TopicFacts | undefined;
   /** Returns the names that regexes are matched against. */
   names(): Iterable<string>;
-  /** Changes whenever a topic is created, deleted or expanded. */
+  /** Returns those of the names that a member may describe. Absent if all members may describe all topics. */
+  visible?(
+    names: readonly string[],
+    member: { readonly user?: string; readonly clientHost: string },
+  ): readonly string[];
+  /** Changes whenever a topic is created, deleted or expanded, or the ACLs change. */
   readonly version: number;
 }

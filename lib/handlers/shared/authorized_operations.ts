@@ -1,47 +1,19 @@
-/** Authorized operations, as the bit sets in Metadata and describe responses (KIP-430). Bit n is ACL operation n. */
+/** Authorized operations, as the bit sets in Metadata and describe responses (KIP-430). */
+
+import { operationBits } from "../../authorization/acl.ts";
+import type { Access } from "../../authorization/authorizer.ts";
 
 /** The field's value if it was not requested. */
 export const NOT_ASKED = -2147483648;
 
-const Operation = {
-  READ: 3,
-  WRITE: 4,
-  CREATE: 5,
-  DELETE: 6,
-  ALTER: 7,
-  DESCRIBE: 8,
-  CLUSTER_ACTION: 9,
-  DESCRIBE_CONFIGS: 10,
-  ALTER_CONFIGS: 11,
-  IDEMPOTENT_WRITE: 12,
-} as const;
+const COMMON = operationBits("Describe", "DescribeConfigs", "AlterConfigs");
+const supported = {
+  topic: COMMON | operationBits("Read", "Write", "Create", "Delete", "Alter"),
+  group: COMMON | operationBits("Read", "Delete"),
+  cluster: COMMON | operationBits("Create", "Alter", "ClusterAction", "IdempotentWrite"),
+};
 
-type OperationName = keyof typeof Operation;
-
-function bits(...names: OperationName[]): number {
-  return names.reduce((set, name) => set | (1 << Operation[name]), 0);
+/** Returns what the caller may do with a resource; nothing unless it may describe it. */
+export function authorizedOperations(access: Access, type: keyof typeof supported, name?: string): number {
+  return access.sees(type, name) ? access.operations(type, name) & supported[type] : 0;
 }
-
-/** All operations on a topic. */
-export const ALL_TOPIC_OPERATIONS = bits(
-  "READ",
-  "WRITE",
-  "CREATE",
-  "DELETE",
-  "ALTER",
-  "DESCRIBE",
-  "DESCRIBE_CONFIGS",
-  "ALTER_CONFIGS",
-);
-/** All operations on the cluster. */
-export const ALL_CLUSTER_OPERATIONS = bits(
-  "CREATE",
-  "ALTER",
-  "DESCRIBE",
-  "CLUSTER_ACTION",
-  "DESCRIBE_CONFIGS",
-  "ALTER_CONFIGS",
-  "IDEMPOTENT_WRITE",
-);
-/** All operations on a group. */
-export const ALL_GROUP_OPERATIONS = bits("READ", "DELETE", "DESCRIBE", "DESCRIBE_CONFIGS", "ALTER_CONFIGS");

@@ -22,3 +22,15 @@ export function listedTopics<T extends AnsweredTopic>(answered: readonly T[], ex
     (same) => ({ ...same[0], partitions: same.flatMap(({ partitions }) => partitions) }),
   );
 }
+
+/** Returns the response to a commit in which every partition has the same error. */
+export function deniedCommit<T extends { readonly partitions: readonly { readonly partitionIndex: number }[] }>(
+  { topics }: { readonly topics: readonly T[] },
+  errorCode: ErrorCode,
+) {
+  const deny = ({ partitions, ...topic }: T) => ({
+    ...topic,
+    partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode })),
+  });
+  return { throttleTimeMs: 0, topics: topics.map(deny) };
+}

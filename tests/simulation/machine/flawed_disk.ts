@@ -99,7 +99,7 @@ export class WithoutEpochs extends DiskWrapper {
   }
 
   #real(path: string, mode: OpenMode = "read"): string {
-    return mode === "create" ? path : this.#stored.get(path) ?? path;
+    return mode.startsWith("create") ? path : this.#stored.get(path) ?? path;
   }
 }
 

@@ -1,0 +1,29 @@
+/** IP addresses and CIDR ranges as numbers, so that all spellings of one address compare equal. Imports nothing. */
+
+const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!$)|$)){4}$/;
+/** IPv4 addresses are kept as their IPv4-mapped IPv6 addresses. */
+const MAPPED = 0xffffn;
+
+/** Returns the 128 bits of an address, or null if the text is none. A zone (`%eth0`) is ignored. */
+export function parseAddress(text: string): bigint | null {
+  if (IPV4.test(text)) return text.split(".").reduce((bits, byte) => bits << 8n | BigInt(byte), MAPPED);
+  const [address] = text.split("%");
+  const url = /^[\da-f:.]+$/i.test(address) ? URL.parse(`http://[${address}]`) : null;
+  if (url === null) return null;
+  const [front, back = []] = url.hostname.slice(1, -1).split("::").map((half) => half.split(":").filter(Boolean));
+  const groups = [...front, ...new Array<string>(8 - front.length - back.length).fill("0"), ...back];
+  return groups.reduce((bits, group) => bits << 16n | BigInt(`0x${group}`), 0n);
+}
+
+/** Returns a test for an address or a CIDR range, or null if the text is neither. A range has one address family. */
+export function parseRange(text: string): ((address: bigint) => boolean) | null {
+  const [, host = "", length] = /^([^/]*)(?:\/(\d{1,3}))?$/.exec(text) ?? [];
+  const base = parseAddress(host);
+  const freeBits = length === undefined ? 0n : (IPV4.test(host) ? 32n : 128n) - BigInt(length);
+  if (base === null || freeBits < 0n) return null;
+  return (address) => address >> freeBits === base >> freeBits && isIpv4(address) === isIpv4(base);
+}
+
+function isIpv4(address: bigint): boolean {
+  return address >> 32n === MAPPED;
+}

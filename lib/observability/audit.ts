@@ -1,0 +1,114 @@
+/**
+ * The audit trail: log lines about who logged in, who was refused what, and who changed what. Each has the field
+ * `audit` with its kind. Callers never pass passwords, tokens or the values of settings.
+ *
+ * Each kind has its own rate limit, so a flood of denials cannot hide a change. What is left out is counted.
+ */
+
+import type { Clock, Timer } from "../clock.ts";
+import type { Principal } from "../principal.ts";
+import type { LogFields, Logger } from "./logger.ts";
+
+/** Each level includes those before it. */
+export const auditLevels = ["off", "denials", "changes", "all"] as const;
+
+const kinds = {
+  denial: { from: "denials", linesPerWindow: 200 },
+  change: { from: "changes", linesPerWindow: 10_000 },
+  login: { from: "all", linesPerWindow: 2000 },
+} as const;
+type Kind = keyof typeof kinds;
+
+const WINDOW_MS = 10_000;
+/** Clients choose most of the texts. */
+const MAX_FIELD_LENGTH = 1000;
+
+/** Who did something. A request's context is one. */
+export interface Actor {
+  /** Absent if the client has not logged in. */
+  readonly principal?: Principal;
+  readonly clientHost: string;
+  readonly clientId?: string | null;
+  readonly listener?: { readonly name: string };
+}
+
+interface Window {
+  readonly timer: Timer;
+  readonly seen: Set<string>;
+  written: number;
+  omitted: number;
+}
+
+/** Writes the audit trail of one process, whatever its log level. */
+export class Audit {
+  /** The events since the start, whether written or not. */
+  readonly counts: Record<Kind, number> = { denial: 0, change: 0, login: 0 };
+  readonly #windows = new Map<Kind, Window>();
+  readonly #rank: number;
+  readonly #logger: Logger;
+
+  /** @param level one of {@link auditLevels} */
+  constructor(private readonly clock: Clock, logger: Logger, level: string) {
+    this.#rank = auditLevels.findIndex((one) => one === level);
+    this.#logger = logger.unfiltered();
+  }
+
+  /** Records a successful authentication. */
+  loggedIn(actor: Actor, fields: LogFields = {}): void {
+    this.#record("login", "logged in", actor, fields);
+  }
+
+  /**
+   * Records a failed authentication or a refused operation. A repetition within the window is only counted.
+   * @param rule names what has refused it; called only if the event is written
+   */
+  denied(message: string, actor: Actor, fields: LogFields = {}, rule?: () => string): void {
+    this.#record("denial", message, actor, fields, rule);
+  }
+
+  /** Records a change that has been made, such as "topic created". */
+  changed(message: string, actor: Actor, fields: LogFields = {}): void {
+    this.#record("change", message, actor, fields);
+  }
+
+  /** Reports what was left out so far. */
+  stop(): void {
+    for (const [kind, window] of this.#windows) this.#close(kind, window);
+  }
+
+  #record(kind: Kind, message: string, actor: Actor, details: LogFields, rule?: () => string): void {
+    this.counts[kind]++;
+    const { from, linesPerWindow } = kinds[kind];
+    if (this.#rank < auditLevels.indexOf(from)) return;
+    const window = this.#windows.get(kind) ?? this.#open(kind);
+    if (window.written >= linesPerWindow) return void window.omitted++;
+    const { principal, clientHost, clientId, listener } = actor;
+    if (kind === "denial") {
+      const key = `${message} ${principal?.id} ${clientHost} ${Object.values(details).map(shortened)}`;
+      if (window.seen.has(key)) return void window.omitted++;
+      window.seen.add(key);
+    }
+    window.written++;
+    const source = { principal: principal?.id, client: clientHost, listener: listener?.name, clientId };
+    const fields = Object.entries({ audit: kind, ...source, ...details, rule: rule?.() })
+      .map(([key, value]) => [key, shortened(value)]);
+    this.#logger[kind === "denial" ? "warn" : "info"](message, Object.fromEntries(fields));
+  }
+
+  #open(kind: Kind): Window {
+    const timer = this.clock.schedule(WINDOW_MS, () => this.#close(kind, window));
+    const window: Window = { timer, seen: new Set(), written: 0, omitted: 0 };
+    this.#windows.set(kind, window);
+    return window;
+  }
+
+  #close(kind: Kind, { timer, omitted }: Window): void {
+    timer.cancel();
+    this.#windows.delete(kind);
+    if (omitted > 0) this.#logger.warn("audit events were left out", { audit: kind, events: omitted });
+  }
+}
+
+function shortened(value: unknown): unknown {
+  return typeof value === "string" ? value.slice(0, MAX_FIELD_LENGTH) : value;
+}
