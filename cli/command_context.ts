@@ -2,6 +2,7 @@
 
 import { finishesWithin, systemClock } from "../lib/clock.ts";
 import type { ExitCode } from "./exit.ts";
+import type { Streams } from "./streams.ts";
 import type { Terminal } from "./terminal.ts";
 
 /** Sets the exit code. The default is 0. */
@@ -9,6 +10,7 @@ export type EndWith = (code: ExitCode) => void;
 
 export interface CommandContext {
   readonly terminal: Terminal;
+  readonly streams: Streams;
   /** The environment variables at process start. */
   readonly environment: Readonly<Record<string, string>>;
   /** Reads a text file. @throws the system error */

@@ -9,6 +9,7 @@ import { keepAlive } from "../lib/clock.ts";
 import type { CommandContext } from "./command_context.ts";
 import { exitCode } from "./exit.ts";
 import { runCommandLine } from "./program.ts";
+import { processStreams } from "./streams.ts";
 import { processTerminal } from "./terminal.ts";
 
 /** Signals this close count as one: Ctrl-C arrives from the terminal, and again from a task runner. */
@@ -18,6 +19,7 @@ const REPEATED_SIGNAL_MS = 1000;
 export async function startProcess(): Promise<never> {
   const context: CommandContext = {
     terminal: processTerminal(),
+    streams: processStreams,
     environment: Deno.env.toObject(),
     readTextFile: (path) => Deno.readTextFile(path),
     giveUp: async (...rights) => {

@@ -17,7 +17,7 @@ export class ProgressBar {
   #drawnAtMs: number;
   #drawn = false;
 
-  /** `total` is the amount of work, in any unit. Nothing is drawn during the first `REDRAW_MS`. */
+  /** `total` is the amount of work, in any unit; `Infinity` if unknown. Nothing is drawn in the first `REDRAW_MS`. */
   constructor(terminal: Terminal, clock: Pick<Clock, "monotonicMs">, total: number) {
     this.#terminal = terminal;
     this.#clock = clock;
@@ -33,6 +33,7 @@ export class ProgressBar {
     if (now - this.#drawnAtMs < REDRAW_MS) return;
     this.#drawnAtMs = now;
     this.#drawn = true;
+    if (this.#total === Infinity) return this.#terminal.err(`\r\x1b[2K${label}`);
     const share = this.#total === 0 ? 1 : Math.min(1, this.#done / this.#total);
     const full = Math.floor(share * BAR_CELLS);
     const bar = "█".repeat(full) + "░".repeat(BAR_CELLS - full);

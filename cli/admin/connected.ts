@@ -19,7 +19,10 @@ const DEFAULT_BOOTSTRAP = "localhost:9092";
 const DEFAULT_TIMEOUT_S = 15;
 
 /** Adds `--bootstrap`, the Kubernetes discovery options, `--timeout` and `--json` to a command. */
-export function connected<Args extends unknown[], Opts extends Record<string, unknown>>(command: Command<Args, Opts>) {
+export function connected<Args extends unknown[], Opts extends Record<string, unknown>>(
+  command: Command<Args, Opts>,
+  jsonHelp = "print JSON instead of tables",
+) {
   return command
     .option(
       "--bootstrap <HOST:PORT>",
@@ -29,7 +32,7 @@ export function connected<Args extends unknown[], Opts extends Record<string, un
     .option("--namespace <NAME>", "namespace of the cluster (default: the kubeconfig's, or the pod's)")
     .option("--kube-context <NAME>", "context of the kubeconfig (default: its current one)")
     .option("--timeout <SECONDS>", `how long to wait for a response (default: ${DEFAULT_TIMEOUT_S})`, positiveNumber)
-    .option("--json", "print JSON instead of tables");
+    .option("--json", jsonHelp);
 }
 
 /** Runs `run` with a client of the cluster that the options name. */

@@ -4,6 +4,7 @@
 
 import type { CommandContext } from "../../../cli/command_context.ts";
 import { runCommandLine } from "../../../cli/program.ts";
+import { processStreams } from "../../../cli/streams.ts";
 
 export interface Ran {
   readonly code: number;
@@ -21,6 +22,13 @@ export async function run(args: readonly string[], context: Partial<CommandConte
       err: (text) => void (err += text),
       outIsTerminal: false,
       errIsTerminal: false,
+    },
+    streams: {
+      ...processStreams,
+      write(bytes) {
+        out += new TextDecoder().decode(bytes);
+        return Promise.resolve(true);
+      },
     },
     environment: {},
     readTextFile: (path) => Promise.reject(new Error(`no file ${path}`)),

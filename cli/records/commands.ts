@@ -1,0 +1,66 @@
+/** `kaas produce` and `kaas consume`. */
+
+import { Command, Option } from "@commander-js/extra-typings";
+import { collect, connected, integerFrom } from "../admin/connected.ts";
+import type { CommandContext } from "../command_context.ts";
+
+export function produceCommand(context: CommandContext) {
+  const command = new Command("produce")
+    .description("Write records to a topic, one for each line of input.")
+    .argument("<TOPIC>", "name of the topic; created if missing, where the broker allows that")
+    .argument("[FILE...]", "files to read (default: standard input)")
+    .option("-k, --key <KEY>", "key of the records that have none")
+    .option("-H, --header <NAME=TEXT>", "a header for all records (repeatable)", collect)
+    .option("-p, --partition <N>", "partition (default: by key, as in Kafka's Java producer)", integerFrom(0))
+    .addOption(new Option("-f, --format <FORMAT>", "layout of the input (default: '%v\\n')").conflicts("json"))
+    .addOption(new Option("--whole", "each file is one record").conflicts(["format", "json"]))
+    .option("-Z, --tombstones", "write empty values as null")
+    .addOption(
+      new Option("-z, --compression <CODEC>", "compress the records")
+        .choices(["none", "gzip", "snappy", "lz4", "zstd"] as const),
+    );
+  return connected(command, "read JSON lines, as 'kaas consume --json' prints them")
+    .addHelpText(
+      "after",
+      `
+FORMAT: %k key, %v value, %h headers (a=1,b=2), %p partition, %T timestamp in ms; \\n \\r \\t \\0 \\\\ %%.
+Exits with 0 only if all records were acknowledged.
+  echo hello | kaas produce greetings
+  kaas produce orders -f '%k %v\\n' -H source=import orders.txt
+  kaas produce images --whole a.png b.png`,
+    )
+    .action(async (topic, files, options) => {
+      const { produce } = await import("./produce.ts");
+      await produce(context, topic, files, options);
+    });
+}
+
+export function consumeCommand(context: CommandContext) {
+  const command = new Command("consume")
+    .description("Print the records of topics, up to their current end.")
+    .argument("<TOPIC...>", "topics, or some of their partitions: orders:0,2")
+    .option("--from <POSITION>", "where to begin in each partition (default: start); 'end' implies --follow")
+    .addOption(new Option("--until <POSITION>", "stop before this position (default: end)").conflicts("follow"))
+    .option("-F, --follow", "wait for new records")
+    .option("-n, --count <N>", "stop after N records", integerFrom(1))
+    .option("-g, --group <GROUP>", "join this group, begin at its offsets if it has any, and commit what is printed")
+    .addOption(new Option("-f, --format <FORMAT>", "layout of the output (default: '%v\\n')").conflicts("json"))
+    .option("--uncommitted", "include the records of open and aborted transactions")
+    .option("--fail-if-empty", "exit with 1 if there was no record");
+  return connected(command, "print each record as one line of JSON")
+    .addHelpText(
+      "after",
+      `
+POSITION: start, end, an offset (42), offsets before the end (-10), or a time: now, today, yesterday,
+  '2 hours ago', 1h30m, 2026-01-31, 2026-01-31T12:00:00Z, @1769860800000. Times without a zone are local.
+FORMAT: %k key, %v value, %h headers, %t topic, %p partition, %o offset, %T timestamp in ms, %d date and time,
+  %K and %V sizes in bytes (-1 for null); \\n \\r \\t \\0 \\\\ %%.
+  kaas consume orders --from -10 --follow
+  kaas consume orders --from yesterday --until today -f '%d %k %v\\n'
+  kaas consume orders --json | kaas produce copy --json`,
+    )
+    .action(async (topics, options) => {
+      const { consume } = await import("./consume.ts");
+      await consume(context, topics, options);
+    });
+}

@@ -1,0 +1,106 @@
+/** Implements `kaas consume`. A group's offsets are committed only after their records were written to the output. */
+
+import { type ReadRecord, RecordReader } from "../../lib/client/record_reader.ts";
+import { sleep } from "../../lib/clock.ts";
+import { concatenate } from "../../lib/records/concatenate.ts";
+import { type ConnectedOptions, counted } from "../admin/connected.ts";
+import { topicsAndPartitions } from "../admin/topic_arguments.ts";
+import { existingTopics } from "../client/partitions.ts";
+import type { CommandContext } from "../command_context.ts";
+import { CommandFailure, UsageError } from "../exit.ts";
+import { ProgressBar } from "../progress_bar.ts";
+import type { Streams } from "../streams.ts";
+import { DEFAULT_FORMAT, formatPrinter, type Printer } from "./format.ts";
+import { GroupMember } from "./group_member.ts";
+import { jsonPrinter } from "./json_lines.ts";
+import { parsePosition } from "./position.ts";
+import { withLeaders } from "./with_leaders.ts";
+
+export interface ConsumeOptions extends ConnectedOptions {
+  readonly from?: string | undefined;
+  readonly until?: string | undefined;
+  readonly follow?: true | undefined;
+  readonly count?: number | undefined;
+  readonly group?: string | undefined;
+  readonly format?: string | undefined;
+  readonly uncommitted?: true | undefined;
+  readonly failIfEmpty?: true | undefined;
+}
+
+const UNASSIGNED_PAUSE_MS = 200;
+const WRITE_BYTES = 64 * 1024;
+
+export async function consume(context: CommandContext, names: readonly string[], options: ConsumeOptions) {
+  const { terminal, streams } = context;
+  const { group: groupId, count = Infinity, format = DEFAULT_FORMAT } = options;
+  const from = parsePosition("--from", options.from ?? "start", Date.now());
+  const follows = options.follow || (from === "end" && options.until === undefined);
+  const until = follows ? null : parsePosition("--until", options.until ?? "end", Date.now());
+  const output = new Output(streams, options.json ? jsonPrinter : formatPrinter(format), count);
+  if (groupId !== undefined && names.some((name) => name.includes(":"))) {
+    throw new UsageError(["--group: the group assigns the partitions; name whole topics"]);
+  }
+  await withLeaders(context, options, async (leaders, client) => {
+    const { clock } = leaders;
+    const reader = new RecordReader(leaders, options.uncommitted ? "read_uncommitted" : "read_committed");
+    const member = groupId === undefined
+      ? null
+      : new GroupMember({ client, reader, groupId, topics: await existingTopics(client, names), from, until });
+    let signal: string | null = null;
+    void context.nextStopSignal().then((name) => signal = name);
+    if (member === null) await reader.assign(await topicsAndPartitions(client, names, "TOPIC"), from, until);
+    const bar = new ProgressBar(terminal, clock, member === null ? Math.min(reader.remaining, count) : Infinity);
+    const assignedByMs = follows ? Infinity : clock.monotonicMs() + client.timeoutMs;
+    try {
+      while (signal === null && output.count < count) {
+        await member?.keepUp();
+        if (reader.ranges.length === 0) {
+          if (clock.monotonicMs() > assignedByMs) {
+            throw new CommandFailure(`group ${groupId} has no partition to spare`);
+          }
+          await sleep(clock, UNASSIGNED_PAUSE_MS);
+          continue;
+        }
+        const before = output.count;
+        if (!await output.print(await reader.poll())) return;
+        await member?.commit();
+        if (!follows && reader.isDone) return;
+        // In a pipe, the next program may be writing to the same terminal.
+        if (terminal.errIsTerminal && streams.outIsFile()) {
+          bar.advance(output.count - before, counted(output.count, "record"));
+        }
+      }
+      if (signal !== null && !follows) throw new CommandFailure(`stopped by ${signal} before the end`);
+    } finally {
+      bar.end();
+      await member?.leave();
+    }
+  });
+  if (output.count > 0) return;
+  if (options.failIfEmpty) throw new CommandFailure("no records");
+  if (terminal.errIsTerminal && !follows) terminal.err("No records. --follow waits for new ones.\n");
+}
+
+/** Prints up to `limit` records. */
+class Output {
+  count = 0;
+
+  constructor(private readonly streams: Streams, private readonly printer: Printer, private readonly limit: number) {}
+
+  /** Returns false if nobody reads the output any longer. */
+  async print(records: Iterable<ReadRecord>): Promise<boolean> {
+    const pieces: Uint8Array[] = [];
+    let bytes = 0;
+    for (const record of records) {
+      for (const piece of this.printer(record)) {
+        pieces.push(piece);
+        bytes += piece.length;
+      }
+      if (++this.count === this.limit) break;
+      if (bytes < WRITE_BYTES) continue;
+      if (!await this.streams.write(concatenate(pieces.splice(0)))) return false;
+      bytes = 0;
+    }
+    return await this.streams.write(concatenate(pieces));
+  }
+}

@@ -1,0 +1,117 @@
+/** The `--format` of records, such as `%k %v\n`, for output and input. Keys and values pass through as bytes. */
+
+import { Buffer } from "node:buffer";
+import type { ReadRecord } from "../../lib/client/record_reader.ts";
+import type { NewRecord } from "../../lib/client/record_writer.ts";
+import { UsageError } from "../exit.ts";
+
+export const DEFAULT_FORMAT = "%v\\n";
+
+/** Turns a record into pieces of output. */
+export type Printer = (record: ReadRecord) => Uint8Array[];
+
+/** How input is cut into records. */
+export interface InputLayout {
+  /** What ends a record; null for the end of the file. */
+  readonly terminator: Uint8Array | null;
+  /** @throws {SyntaxError} */
+  parse(bytes: Buffer): NewRecord;
+}
+
+const ESCAPES: Readonly<Record<string, string>> = {
+  "\\n": "\n",
+  "\\r": "\r",
+  "\\t": "\t",
+  "\\0": "\0",
+  "\\\\": "\\",
+  "%%": "%",
+};
+
+const printed: Readonly<Record<string, (record: ReadRecord) => Uint8Array | string | number | bigint | null>> = {
+  "%k": ({ key }) => key,
+  "%v": ({ value }) => value,
+  "%h": ({ headers }) => headers.map(({ key, value }) => value === null ? key : `${key}=${Buffer.from(value)}`).join(),
+  "%t": ({ topic }) => topic,
+  "%p": ({ partition }) => partition,
+  "%o": ({ offset }) => offset,
+  "%T": ({ timestamp }) => timestamp,
+  "%d": ({ timestamp }) => timestamp < 0 ? null : new Date(Number(timestamp)).toJSON(),
+  "%K": ({ key }) => key?.length ?? -1,
+  "%V": ({ value }) => value?.length ?? -1,
+};
+
+const parsed: Readonly<Record<string, (bytes: Buffer) => NewRecord>> = {
+  "%k": (key) => ({ key: key.length === 0 ? null : key }),
+  "%v": (value) => ({ value }),
+  "%h": (bytes) => ({ headers: bytes.length === 0 ? [] : `${bytes}`.split(",").map(parseHeader) }),
+  "%p": (bytes) => ({ partition: integerOf(`${bytes}`) }),
+  "%T": (bytes) => ({ timestamp: integerOf(`${bytes}`) }),
+};
+
+/** What kcat calls the value and its size. */
+const ALIASES: Readonly<Record<string, string>> = { "%s": "%v", "%S": "%V" };
+
+/** @throws {UsageError} */
+export function formatPrinter(format: string): Printer {
+  const { fields, literals } = compile(format, printed);
+  return (record) => {
+    const pieces: Uint8Array[] = [literals[0]];
+    fields.forEach((field, at) => {
+      const value = field(record);
+      pieces.push(value instanceof Uint8Array ? value : Buffer.from(`${value ?? ""}`), literals[at + 1]);
+    });
+    return pieces;
+  };
+}
+
+/** A field ends at the first occurrence of the text after it. The last one ends at a newline by default. @throws {UsageError} */
+export function formatLayout(format: string): InputLayout {
+  const { fields, literals } = compile(format, parsed);
+  const terminator = literals.pop()!;
+  const [prefix, ...separators] = literals;
+  if (fields.length === 0 || separators.some(({ length }) => length === 0)) {
+    throw new UsageError(["--format: expected fields with text between them, such as '%k %v\\n'"]);
+  }
+  return {
+    terminator: terminator.length === 0 ? Buffer.from("\n") : terminator,
+    parse(bytes) {
+      const record: NewRecord = {};
+      let start = prefix.length;
+      if (start > 0 && bytes.indexOf(prefix) !== 0) throw new SyntaxError(`does not match the format ${format}`);
+      fields.forEach((field, at) => {
+        const end = at < separators.length ? bytes.indexOf(separators[at], start) : bytes.length;
+        if (end < 0) throw new SyntaxError(`does not match the format ${format}`);
+        Object.assign(record, field(bytes.subarray(start, end)));
+        start = end + (separators.at(at)?.length ?? 0);
+      });
+      return record;
+    },
+  };
+}
+
+/** Parses `NAME=TEXT`. A name alone has a null value. */
+export function parseHeader(text: string): { key: string; value: string | null } {
+  const [key, ...rest] = text.split("=");
+  return { key, value: rest.length === 0 ? null : rest.join("=") };
+}
+
+/** Returns the fields of a format, and the text before, between and after them. */
+function compile<Field>(format: string, known: Readonly<Record<string, Field>>) {
+  const fields: Field[] = [];
+  const texts = [""];
+  for (const [token] of format.matchAll(/[%\\].?|./gsu)) {
+    const field = known[ALIASES[token] ?? token];
+    if (field !== undefined) texts[fields.push(field)] = "";
+    else if (token in ESCAPES || !/^[%\\]/.test(token)) texts[fields.length] += ESCAPES[token] ?? token;
+    else {
+      const expected = [...Object.keys(known), ...Object.keys(ESCAPES)].join(" ");
+      throw new UsageError([`--format: ${token} is not accepted, expected one of ${expected}`]);
+    }
+  }
+  return { fields, literals: texts.map((text) => Buffer.from(text)) };
+}
+
+function integerOf(text: string): number {
+  if (/^\d{1,15}$/.test(text)) return Number(text);
+  throw new SyntaxError(`${JSON.stringify(text)} is not a number`);
+}

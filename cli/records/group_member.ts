@@ -1,0 +1,122 @@
+/**
+ * Makes a reader a member of a consumer group (KIP-848). Heartbeats are sent between polls, so a member whose output
+ * blocks for a session timeout loses its partitions, and joins again.
+ */
+
+import { nameOf, type PartitionKey } from "../../lib/client/leaders.ts";
+import type { Position, Range, RecordReader } from "../../lib/client/record_reader.ts";
+import { ErrorCode } from "../../lib/errors.ts";
+import {
+  consumerGroupHeartbeatRequest,
+  consumerGroupHeartbeatResponse,
+} from "../../lib/protocol/messages/consumer_group_heartbeat.ts";
+import { offsetCommitRequest, offsetCommitResponse } from "../../lib/protocol/messages/offset_commit.ts";
+import { type ClusterClient, Refused, type TopicMetadata } from "../client/cluster_client.ts";
+import { committedOffsets } from "../client/groups.ts";
+
+export interface GroupMemberOptions {
+  readonly client: ClusterClient;
+  readonly reader: RecordReader;
+  readonly groupId: string;
+  readonly topics: readonly TopicMetadata[];
+  /** Where to begin in partitions without a committed offset. */
+  readonly from: Position;
+  readonly until: Position | null;
+}
+
+const JOINING = 0;
+const LEAVING = -1;
+const REBALANCE_TIMEOUT_MS = 300_000;
+const EXPELLED: readonly number[] = [
+  ErrorCode.UNKNOWN_MEMBER_ID,
+  ErrorCode.FENCED_MEMBER_EPOCH,
+  ErrorCode.STALE_MEMBER_EPOCH,
+];
+
+/** Its methods throw {@link Refused}. */
+export class GroupMember {
+  readonly #memberId = crypto.randomUUID();
+  readonly #committed = new WeakMap<Range, number>();
+  #epoch = JOINING;
+  #dueMs = 0;
+
+  constructor(private readonly options: GroupMemberOptions) {}
+
+  /** Sends a heartbeat if one is due, and gives the reader the assigned partitions. Commit first. */
+  async keepUp(): Promise<void> {
+    const { reader, groupId, topics } = this.options;
+    if (performance.now() < this.#dueMs && reader.ranges.length > 0) return;
+    const { errorCode, errorMessage, memberEpoch, heartbeatIntervalMs, assignment } = await this.#heartbeat();
+    if (EXPELLED.includes(errorCode)) return this.#startOver();
+    if (errorCode !== ErrorCode.NONE) throw new Refused(`group ${groupId}`, errorCode, errorMessage);
+    this.#epoch = memberEpoch;
+    this.#dueMs = performance.now() + heartbeatIntervalMs;
+    if (assignment === null) return;
+    await this.#follow(topics.flatMap(({ name, topicId }) => {
+      const partitions = assignment.topicPartitions.find((one) => one.topicId === topicId)?.partitions ?? [];
+      return partitions.map((partition) => ({ topic: name!, partition }));
+    }));
+  }
+
+  /** Commits the reader's positions. */
+  async commit(): Promise<void> {
+    const { client, reader, groupId } = this.options;
+    const moved = reader.ranges.filter((range) => this.#committed.get(range) !== range.offset);
+    if (moved.length === 0) return;
+    const topics = this.#byTopic(moved, ({ partition, offset }) => (
+      { partitionIndex: partition, committedOffset: offset, committedMetadata: "" }
+    ));
+    const request = { groupId, memberId: this.#memberId, generationIdOrMemberEpoch: this.#epoch, topics };
+    const codeOf = (reply: { topics: { partitions: { errorCode: number }[] }[] }) =>
+      reply.topics.flatMap((one) => one.partitions).find((one) => one.errorCode)?.errorCode ?? ErrorCode.NONE;
+    const code = codeOf(await client.coordinator(groupId, offsetCommitRequest, offsetCommitResponse, request, codeOf));
+    if (EXPELLED.includes(code)) return this.#startOver();
+    if (code !== ErrorCode.NONE) throw new Refused(`group ${groupId}`, code);
+    for (const range of moved) this.#committed.set(range, range.offset);
+  }
+
+  /** Leaves the group. If that fails, the session times out instead. */
+  async leave(): Promise<void> {
+    this.#epoch = LEAVING;
+    await this.#heartbeat().catch(() => {});
+  }
+
+  #heartbeat() {
+    const { client, reader, groupId, topics } = this.options;
+    return client.coordinator(groupId, consumerGroupHeartbeatRequest, consumerGroupHeartbeatResponse, {
+      groupId,
+      memberId: this.#memberId,
+      memberEpoch: this.#epoch,
+      rebalanceTimeoutMs: REBALANCE_TIMEOUT_MS,
+      subscribedTopicNames: topics.map(({ name }) => name!),
+      topicPartitions: this.#byTopic(reader.ranges, ({ partition }) => partition),
+    }, ({ errorCode }) => errorCode);
+  }
+
+  async #follow(assigned: readonly PartitionKey[]): Promise<void> {
+    const { client, reader, groupId, from, until } = this.options;
+    const added = new Map(assigned.map((key) => [nameOf(key), key]));
+    const revoked = reader.ranges.filter((range) => !added.delete(nameOf(range)));
+    for (const range of revoked) reader.unassign(range);
+    // The next owner waits for the heartbeat that confirms this.
+    if (revoked.length > 0) this.#dueMs = 0;
+    if (added.size === 0) return;
+    const offsets = new Map((await committedOffsets(client, groupId)).map((one) => [nameOf(one), Number(one.offset)]));
+    await reader.assign(Array.from(added, ([name, key]) => ({ ...key, offset: offsets.get(name) })), from, until);
+  }
+
+  #startOver(): void {
+    const { reader, groupId, until } = this.options;
+    if (until !== null) {
+      throw new Refused(`group ${groupId}`, ErrorCode.UNKNOWN_MEMBER_ID, "the session expired before the last commit");
+    }
+    this.#epoch = JOINING;
+    for (const range of reader.ranges) reader.unassign(range);
+  }
+
+  #byTopic<T>(ranges: readonly Range[], entryOf: (range: Range) => T) {
+    return this.options.topics.map(({ name, topicId }) => (
+      { name: name!, topicId, partitions: ranges.filter(({ topic }) => topic === name).map(entryOf) }
+    )).filter(({ partitions }) => partitions.length > 0);
+  }
+}

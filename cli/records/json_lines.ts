@@ -1,0 +1,47 @@
+/** Records as lines of JSON. Bytes that are not UTF-8 are written as `{"base64": "…"}`, so that nothing is lost. */
+
+import { Buffer, isUtf8 } from "node:buffer";
+import { exactJson, parseExactJson } from "../../lib/int64.ts";
+import type { InputLayout, Printer } from "./format.ts";
+
+const NEWLINE = Buffer.from("\n");
+
+export const jsonPrinter: Printer = (record) => {
+  const headers = record.headers.map(({ key, value }) => ({ key, value: toJson(value) }));
+  return [
+    Buffer.from(exactJson({ ...record, key: toJson(record.key), value: toJson(record.value), headers })),
+    NEWLINE,
+  ];
+};
+
+/** Reads what {@link jsonPrinter} prints, except for topic, partition and offset. Only `value` is required. */
+export const jsonLayout: InputLayout = {
+  terminator: NEWLINE,
+  parse(bytes) {
+    const { key = null, value, headers = [], timestamp } = Object(parseExactJson(`${bytes}`));
+    if (timestamp !== undefined && !Number.isSafeInteger(timestamp) && typeof timestamp !== "bigint") {
+      throw new SyntaxError('"timestamp" must be in ms since 1970');
+    }
+    if (!Array.isArray(headers) || headers.some((header) => typeof header?.key !== "string")) {
+      throw new SyntaxError('"headers" must be a list of {"key": …, "value": …}');
+    }
+    return {
+      timestamp,
+      key: fromJson("key", key),
+      value: fromJson("value", value),
+      headers: headers.map(({ key, value }) => ({ key, value: fromJson("value", value) })),
+    };
+  },
+};
+
+function toJson(bytes: Uint8Array | null) {
+  if (bytes === null) return null;
+  return isUtf8(bytes) ? `${Buffer.from(bytes)}` : { base64: bytes.toBase64() };
+}
+
+function fromJson(name: string, json: unknown): Uint8Array | string | null {
+  if (json === null || typeof json === "string") return json;
+  const { base64 } = Object(json);
+  if (typeof base64 === "string") return Uint8Array.fromBase64(base64);
+  throw new SyntaxError(`"${name}" must be a string, null or {"base64": …}`);
+}

@@ -1,0 +1,44 @@
+/** Positions in a partition as people write them: `start`, `42`, `-10`, `yesterday`, `2 hours ago`, `2026-01-31`. */
+
+import type { Position } from "../../lib/client/record_reader.ts";
+import { UsageError } from "../exit.ts";
+
+const UNITS_MS: readonly [RegExp, number][] = [
+  [/^(s|secs?|seconds?)$/, 1000],
+  [/^(m|mins?|minutes?)$/, 60_000],
+  [/^(h|hours?)$/, 3_600_000],
+  [/^(d|days?)$/, 86_400_000],
+  [/^(w|weeks?)$/, 604_800_000],
+];
+
+/** Parses the value of `flag`. Days begin at local midnight. @throws {UsageError} */
+export function parsePosition(flag: string, given: string, nowMs: number): Position {
+  const text = given.trim().toLowerCase();
+  if (["start", "beginning", "earliest"].includes(text)) return "start";
+  if (["end", "latest"].includes(text)) return "end";
+  if (/^\d+$/.test(text)) return { offset: Number(text) };
+  if (/^-\d+$/.test(text)) return { last: Number(text.slice(1)) };
+  const timeMs = timeOf(text, nowMs);
+  if (Number.isSafeInteger(timeMs)) return { timeMs };
+  throw new UsageError([
+    `${flag}: ${JSON.stringify(given)} is not accepted, expected start, end, 42, -10, yesterday, 2h or 2026-01-31`,
+  ]);
+}
+
+/** Returns ms since 1970, or NaN. */
+function timeOf(text: string, nowMs: number): number {
+  if (text === "now") return nowMs;
+  if (text === "today") return new Date(nowMs).setHours(0, 0, 0, 0);
+  if (text === "yesterday") return new Date(nowMs).setHours(-24, 0, 0, 0);
+  if (/^@\d+$/.test(text)) return Number(text.slice(1));
+  const [, day, time = "00:00"] = /^(\d{4}-\d\d-\d\d)(?:[t ](.+))?$/.exec(text) ?? [];
+  // Date would take 30 February for a day in March.
+  if (day !== undefined) {
+    return new Date(day).toJSON()?.startsWith(day) ? Date.parse(`${day}T${time.toUpperCase()}`) : NaN;
+  }
+  if (!/^-?(\d+ ?[a-z]+ ?)+( ago)?$/.test(text)) return NaN;
+  return text.matchAll(/(\d+) ?([a-z]+)/g).reduce(
+    (timeMs, [, count, unit]) => timeMs - Number(count) * (UNITS_MS.find(([name]) => name.test(unit))?.[1] ?? NaN),
+    nowMs,
+  );
+}

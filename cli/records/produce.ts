@@ -1,0 +1,146 @@
+/** Implements `kaas produce`. Whatever input has arrived is written at once, and acknowledged before more is read. */
+
+import { Buffer } from "node:buffer";
+import { type NewRecord, RecordWriter } from "../../lib/client/record_writer.ts";
+import { type Clock, sleep, systemRandom } from "../../lib/clock.ts";
+import { isRetriable, KafkaError } from "../../lib/errors.ts";
+import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
+import { ZERO_UUID } from "../../lib/protocol/schema.ts";
+import { Compression } from "../../lib/records/batch.ts";
+import { type ConnectedOptions, counted } from "../admin/connected.ts";
+import type { ClusterClient } from "../client/cluster_client.ts";
+import type { CommandContext } from "../command_context.ts";
+import { CommandFailure } from "../exit.ts";
+import { ProgressBar } from "../progress_bar.ts";
+import type { Input } from "../streams.ts";
+import { sizeText } from "../text_table.ts";
+import { DEFAULT_FORMAT, formatLayout, type InputLayout, parseHeader } from "./format.ts";
+import { jsonLayout } from "./json_lines.ts";
+import { withLeaders } from "./with_leaders.ts";
+
+export interface ProduceOptions extends ConnectedOptions {
+  readonly key?: string | undefined;
+  readonly header?: readonly string[] | undefined;
+  readonly partition?: number | undefined;
+  readonly format?: string | undefined;
+  readonly whole?: true | undefined;
+  readonly tombstones?: true | undefined;
+  readonly compression?: keyof typeof Compression | undefined;
+}
+
+/** The default of `socket.request.max.bytes`. */
+const MAX_RECORD_BYTES = 100 * 1024 * 1024;
+const CREATION_TRIES = 20;
+const CREATION_PAUSE_MS = 100;
+
+const wholeLayout: InputLayout = { terminator: null, parse: (value) => ({ value }) };
+
+export async function produce(
+  context: CommandContext,
+  topic: string,
+  files: readonly string[],
+  options: ProduceOptions,
+): Promise<void> {
+  const { terminal, streams } = context;
+  const layout = layoutOf(options);
+  const inputs = await Promise.all((files.length === 0 ? ["-"] : files).map(streams.input));
+  const isTyped = inputs.some(({ isTerminal }) => isTerminal);
+  const count = await withLeaders(context, options, async (leaders, client) => {
+    await createIfMissing(client, leaders.clock, topic);
+    await leaders.partitionsOf(topic);
+    if (isTyped) terminal.err("Type one record per line. Ctrl-D ends.\n");
+    const writer = new RecordWriter(leaders, systemRandom, topic, Compression[options.compression ?? "none"]);
+    const bar = new ProgressBar(terminal, leaders.clock, inputs.reduce((sum, { size }) => sum + size, 0));
+    try {
+      for (const input of inputs) {
+        for await (const { records, bytes } of readRecords(input, layout)) {
+          await writer.write(records);
+          if (!isTyped) bar.advance(bytes, counted(writer.acknowledged, "record"));
+        }
+      }
+      return writer.acknowledged;
+    } catch (error) {
+      if (!(error instanceof CommandFailure || error instanceof KafkaError)) throw error;
+      throw new CommandFailure(`${error.message} (${counted(writer.acknowledged, "record")} acknowledged)`);
+    } finally {
+      bar.end();
+    }
+  });
+  if (terminal.errIsTerminal) terminal.err(`Wrote ${counted(count, "record")} to ${topic}.\n`);
+}
+
+/** Returns the layout of the input. Its records are completed from the flags. */
+function layoutOf(options: ProduceOptions): InputLayout {
+  const { format = DEFAULT_FORMAT, json, whole } = options;
+  const { terminator, parse } = json ? jsonLayout : whole ? wholeLayout : formatLayout(format);
+  const common = (options.header ?? []).map(parseHeader);
+  return {
+    terminator,
+    parse(bytes) {
+      const { key, value, headers, timestamp, partition = options.partition } = parse(bytes);
+      return {
+        partition,
+        timestamp,
+        key: key ?? options.key,
+        value: options.tombstones && value?.length === 0 ? null : value,
+        headers: headers?.concat(common) ?? common,
+      };
+    },
+  };
+}
+
+/** A topic that is still being created looks like one that the broker will not create, so this waits only briefly. */
+async function createIfMissing(client: ClusterClient, clock: Clock, name: string): Promise<void> {
+  for (let tries = 0; tries < CREATION_TRIES; tries++) {
+    const { topics: [{ errorCode }] } = await client.any(metadataRequest, metadataResponse, {
+      topics: [{ name, topicId: ZERO_UUID }],
+      allowAutoTopicCreation: true,
+      includeTopicAuthorizedOperations: false,
+    });
+    if (!isRetriable(errorCode)) return;
+    await sleep(clock, CREATION_PAUSE_MS);
+  }
+}
+
+/** Yields records as they arrive, with their size in the input. @throws {CommandFailure} after the last good record */
+async function* readRecords(input: Input, { terminator, parse }: InputLayout) {
+  let count = 0;
+  for await (const pieces of split(input, terminator)) {
+    const bytes = pieces.reduce((sum, { length }) => sum + length + (terminator?.length ?? 0), 0);
+    const records: NewRecord[] = [];
+    let problem: string | null = null;
+    try {
+      for (const piece of pieces) records.push(parse(piece));
+    } catch (error) {
+      if (!(error instanceof SyntaxError)) throw error;
+      problem = error.message;
+    }
+    yield { records, bytes };
+    count += records.length;
+    if (problem !== null) throw new CommandFailure(`${input.name}, record ${count + 1}: ${problem}`);
+  }
+}
+
+/** Cuts the input at each terminator. The last piece needs none. */
+async function* split(input: Input, terminator: Uint8Array | null): AsyncGenerator<Buffer[]> {
+  let held: Uint8Array[] = [];
+  let heldBytes = 0;
+  for await (const chunk of input.chunks) {
+    held.push(chunk);
+    heldBytes += chunk.length;
+    if (heldBytes > MAX_RECORD_BYTES) {
+      throw new CommandFailure(`${input.name}: a record is larger than ${sizeText(MAX_RECORD_BYTES)}`);
+    }
+    if (terminator === null || !chunk.includes(terminator.at(-1)!)) continue;
+    const bytes = Buffer.concat(held);
+    const pieces: Buffer[] = [];
+    let start = 0;
+    for (let end; (end = bytes.indexOf(terminator, start)) >= 0; start = end + terminator.length) {
+      pieces.push(bytes.subarray(start, end));
+    }
+    held = [bytes.subarray(start)];
+    heldBytes = bytes.length - start;
+    yield pieces;
+  }
+  if (heldBytes > 0 || terminator === null) yield [Buffer.concat(held)];
+}

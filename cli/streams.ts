@@ -1,0 +1,59 @@
+/** Bytes that a command reads and writes. Unlike with messages on the terminal, failures matter here. */
+
+import { fstatSync } from "node:fs";
+import { errorText } from "../lib/observability/logger.ts";
+import { CommandFailure } from "./exit.ts";
+
+/** A file or standard input. It is opened when its chunks are read. */
+export interface Input {
+  readonly name: string;
+  /** In bytes; `Infinity` if unknown. */
+  readonly size: number;
+  readonly isTerminal: boolean;
+  readonly chunks: AsyncIterable<Uint8Array>;
+}
+
+/** Failures are thrown as {@link CommandFailure}. */
+export interface Streams {
+  /** `-` is standard input. */
+  readonly input: (path: string) => Promise<Input>;
+  /** Writes to standard output. Returns false if its reader has gone, as `head` does. */
+  readonly write: (bytes: Uint8Array) => Promise<boolean>;
+  readonly outIsFile: () => boolean;
+}
+
+const CHUNK_BYTES = 1024 * 1024;
+
+/** The streams of this process. */
+export const processStreams: Streams = {
+  async input(path) {
+    const chunks = chunksOf(path);
+    if (path === "-") return { name: "standard input", size: Infinity, isTerminal: Deno.stdin.isTerminal(), chunks };
+    const { isFile, size } = await Deno.stat(path).catch((error) => unreadable(path, error));
+    return { name: path, size: isFile ? size : Infinity, isTerminal: false, chunks };
+  },
+  async write(bytes) {
+    try {
+      for (let at = 0; at < bytes.length;) at += await Deno.stdout.write(bytes.subarray(at));
+      return true;
+    } catch (error) {
+      if (error instanceof Deno.errors.BrokenPipe) return false;
+      throw new CommandFailure(`cannot write the output: ${errorText(error)}`);
+    }
+  },
+  outIsFile: () => fstatSync(1).isFile(),
+};
+
+async function* chunksOf(path: string): AsyncGenerator<Uint8Array> {
+  try {
+    using file = path === "-" ? null : await Deno.open(path);
+    const buffer = new Uint8Array(CHUNK_BYTES);
+    for (let count; (count = await (file ?? Deno.stdin).read(buffer)) !== null;) yield buffer.slice(0, count);
+  } catch (error) {
+    unreadable(path, error);
+  }
+}
+
+function unreadable(path: string, error: unknown): never {
+  throw new CommandFailure(`cannot read ${path}: ${errorText(error)}`);
+}
