@@ -4,7 +4,9 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
+import { certificatesCommand } from "./admin/certificates.ts";
 import { importStrimziCommand } from "./admin/import_strimzi.ts";
+import { usersCommand } from "./admin/users.ts";
 import type { CommandContext, EndWith } from "./command_context.ts";
 import { brokersCommand, clusterCommand, drainCommand, partitionsCommand, rebalanceCommand } from "./admin/cluster.ts";
 import { configsCommand } from "./admin/configs.ts";
@@ -30,6 +32,8 @@ export function adminCommand(context: CommandContext, endWith: EndWith) {
     .addCommand(partitionsCommand(context))
     .addCommand(drainCommand(context))
     .addCommand(rebalanceCommand(context))
+    .addCommand(usersCommand(context))
+    .addCommand(certificatesCommand(context))
     .addCommand(importStrimziCommand(context))
     .addCommand(checkVolumeCommand(context, endWith))
     .addCommand(repairCommand(context))

@@ -7,6 +7,7 @@
 import { Command } from "@commander-js/extra-typings";
 import type { RunningBroker } from "../lib/broker/start_broker.ts";
 import { systemClock } from "../lib/clock.ts";
+import { ListenerSecurity } from "../lib/config/listener_security.ts";
 import { spareDescriptor } from "../lib/disk/machine.ts";
 import { createLogger, errorText, type Logger } from "../lib/observability/logger.ts";
 import { isControllerOnly, type StartSettings } from "./broker_settings.ts";
@@ -85,6 +86,7 @@ function sayStarted(broker: RunningBroker, settings: StartSettings, logger: Logg
       `${name}://${host.includes(":") ? `[${host}]` : host}:${port}`
     )
       .join(","),
+    ...openListenersWarning(broker, settings),
     data: settings.dataFolder,
     ...(broker.healthPort === null ? {} : { health: broker.healthPort }),
     topics: broker.topicCount,
@@ -92,4 +94,12 @@ function sayStarted(broker: RunningBroker, settings: StartSettings, logger: Logg
     ...reportKafkaSettings(settings, logger),
     startMs: Math.round(performance.now()),
   });
+}
+
+/** Names the listeners that serve other machines without asking who they are. */
+function openListenersWarning({ listeners }: RunningBroker, { config }: StartSettings): { warning?: string } {
+  const open = listeners.filter(({ name, host }) =>
+    !/^(localhost|127\.[\d.]+|::1)$/i.test(host) && new ListenerSecurity(config, name).admitsAnonymous
+  ).map(({ name }) => name).join(" or ");
+  return open === "" ? {} : { warning: `anyone on the network can use listener ${open} without logging in` };
 }

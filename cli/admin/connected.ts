@@ -7,9 +7,10 @@ import { UsageError } from "../exit.ts";
 import { type Column, textTable } from "../text_table.ts";
 import type { KubePlace } from "./kube_bootstrap.ts";
 import { exactJson, type Int64 } from "../../lib/int64.ts";
+import { addLoginOptions, type LoginOptions, securityOf } from "./login.ts";
 
 /** Options of every command that connects to brokers. */
-export interface ConnectedOptions extends KubePlace {
+export interface ConnectedOptions extends KubePlace, LoginOptions {
   readonly bootstrap?: string | undefined;
   readonly timeout?: number | undefined;
   readonly json?: true | undefined;
@@ -18,12 +19,12 @@ export interface ConnectedOptions extends KubePlace {
 const DEFAULT_BOOTSTRAP = "localhost:9092";
 const DEFAULT_TIMEOUT_S = 15;
 
-/** Adds `--bootstrap`, the Kubernetes discovery options, `--timeout` and `--json` to a command. */
+/** Adds `--bootstrap`, the Kubernetes discovery and log-in options, `--timeout` and `--json` to a command. */
 export function connected<Args extends unknown[], Opts extends Record<string, unknown>>(
   command: Command<Args, Opts>,
   jsonHelp = "print JSON instead of tables",
 ) {
-  return command
+  const result = command
     .option(
       "--bootstrap <HOST:PORT>",
       `comma-separated bootstrap brokers (default: ${DEFAULT_BOOTSTRAP}; environment: KAAS_BOOTSTRAP)`,
@@ -33,6 +34,8 @@ export function connected<Args extends unknown[], Opts extends Record<string, un
     .option("--kube-context <NAME>", "context of the kubeconfig (default: its current one)")
     .option("--timeout <SECONDS>", `how long to wait for a response (default: ${DEFAULT_TIMEOUT_S})`, positiveNumber)
     .option("--json", jsonHelp);
+  addLoginOptions(command);
+  return result;
 }
 
 /** Runs `run` with a client of the cluster that the options name. */
@@ -43,8 +46,9 @@ export async function withCluster<T>(
 ): Promise<T> {
   const timeoutMs = (options.timeout ?? DEFAULT_TIMEOUT_S) * 1000;
   const bootstrap = await bootstrapOf(context, options, timeoutMs);
+  const security = await securityOf(context, options);
   await context.giveUp("env", "write", "sys");
-  const client = new ClusterClient({ bootstrap, timeoutMs });
+  const client = new ClusterClient({ bootstrap, timeoutMs, security });
   try {
     return await run(client);
   } finally {

@@ -11,6 +11,7 @@ import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/m
 import { type Message, type ValueOf, ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { CommandFailure } from "../exit.ts";
 import { Connection, ConnectionFailure } from "./connection.ts";
+import type { ClientSecurity } from "./security.ts";
 
 export type Metadata = ValueOf<typeof metadataResponse>;
 export type TopicMetadata = Metadata["topics"][number];
@@ -45,10 +46,18 @@ const RETRY_PAUSE_MS = 100;
 export class ClusterClient {
   readonly #bootstrap: readonly HostAndPort[];
   readonly #timeoutMs: number;
+  readonly #security: ClientSecurity;
   readonly #connections = new Map<string, Connection>();
   #metadata: Metadata | null = null;
 
-  constructor({ bootstrap, timeoutMs }: { readonly bootstrap: readonly HostAndPort[]; readonly timeoutMs: number }) {
+  constructor(
+    { bootstrap, timeoutMs, security = {} }: {
+      readonly bootstrap: readonly HostAndPort[];
+      readonly timeoutMs: number;
+      readonly security?: ClientSecurity;
+    },
+  ) {
+    this.#security = security;
     this.#bootstrap = bootstrap;
     this.#timeoutMs = timeoutMs;
   }
@@ -204,7 +213,7 @@ export class ClusterClient {
     const key = `${host}:${port}`;
     const kept = this.#connections.get(key);
     if (kept?.isOpen) return kept;
-    const connection = await Connection.open(host, port, this.#timeoutMs);
+    const connection = await Connection.open(host, port, this.#timeoutMs, this.#security);
     this.#connections.set(key, connection);
     return connection;
   }

@@ -1,12 +1,17 @@
 /** An admin client connection. Sends one request at a time, in the highest version that both sides support. */
 
+import { errorName } from "../../lib/errors.ts";
 import { decode, encode } from "../../lib/protocol/codec.ts";
 import { requestHeaderVersion, responseHeaderVersion, writeRequestHeader } from "../../lib/protocol/header.ts";
 import { apiVersionsRequest, apiVersionsResponse } from "../../lib/protocol/messages/api_versions.ts";
 import { offsetCommitRequest } from "../../lib/protocol/messages/offset_commit.ts";
 import { offsetFetchRequest } from "../../lib/protocol/messages/offset_fetch.ts";
+import { saslAuthenticateRequest, saslAuthenticateResponse } from "../../lib/protocol/messages/sasl_authenticate.ts";
+import { saslHandshakeRequest, saslHandshakeResponse } from "../../lib/protocol/messages/sasl_handshake.ts";
 import type { Message } from "../../lib/protocol/schema.ts";
 import { Writer } from "../../lib/protocol/writer.ts";
+import { CommandFailure } from "../exit.ts";
+import type { ClientSecurity } from "./security.ts";
 
 /** A request failed because of a network error, a timeout or a protocol mismatch. */
 export class ConnectionFailure extends Error {
@@ -19,6 +24,8 @@ type ServedVersions = ReadonlyMap<number, { readonly minVersion: number; readonl
 /** Highest versions that identify topics by name. Later versions use topic ids. */
 const byName: Readonly<Record<number, number>> = { [offsetCommitRequest.apiKey]: 9, [offsetFetchRequest.apiKey]: 9 };
 const CLIENT_ID = "kaas-admin";
+/** The share of its lifetime after which a session is renewed. */
+const RENEWAL_SHARE = 0.8;
 const LENGTH_BYTES = 4;
 /** A larger response size means that the peer is not a Kafka broker. */
 const MAX_REPLY_BYTES = 256 * 1024 * 1024;
@@ -28,19 +35,27 @@ export class Connection {
   #nextCorrelationId = 1;
   #served: ServedVersions = new Map();
   #closed = false;
+  /** When the session must be renewed (KIP-368). */
+  #renewalMs = Infinity;
 
-  private constructor(private readonly socket: Deno.TcpConn, readonly address: string) {}
+  private constructor(
+    private readonly socket: Deno.Conn,
+    readonly address: string,
+    private readonly security: ClientSecurity,
+  ) {}
 
-  /** Connects and fetches the supported API versions. @throws {ConnectionFailure} */
-  static async open(host: string, port: number, timeoutMs: number): Promise<Connection> {
+  /** Connects, fetches the API versions and logs in. @throws {ConnectionFailure} @throws {CommandFailure} */
+  static async open(host: string, port: number, timeoutMs: number, security: ClientSecurity = {}): Promise<Connection> {
     const address = host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
-    let socket: Deno.TcpConn;
+    let socket: Deno.Conn;
     try {
-      socket = await within(timeoutMs, Deno.connect({ hostname: host, port }), (late) => late.close());
+      const target = { hostname: host, port };
+      const connecting = security.tls ? Deno.connectTls({ ...security.tls, ...target }) : Deno.connect(target);
+      socket = await within<Deno.Conn>(timeoutMs, connecting, (late) => late.close());
     } catch (error) {
       throw new ConnectionFailure(`cannot reach ${address}: ${reason(error)}`);
     }
-    const connection = new Connection(socket, address);
+    const connection = new Connection(socket, address, security);
     const own = { clientSoftwareName: CLIENT_ID, clientSoftwareVersion: "1" };
     const { errorCode, apiKeys } = await connection.#exchange(
       apiVersionsRequest,
@@ -51,6 +66,7 @@ export class Connection {
     );
     if (errorCode !== 0) throw new ConnectionFailure(`${address} rejected ApiVersions (error ${errorCode})`);
     connection.#served = new Map(apiKeys.map(({ apiKey, ...versions }) => [apiKey, versions]));
+    await connection.#logIn(timeoutMs);
     return connection;
   }
 
@@ -64,7 +80,7 @@ export class Connection {
   }
 
   /** Sends a request and returns its response. @throws {ConnectionFailure} a failed exchange closes the connection */
-  call<Input, Value>(
+  async call<Input, Value>(
     request: Message<unknown, Input>,
     response: Message<Value, unknown>,
     value: Input,
@@ -74,13 +90,53 @@ export class Connection {
     if (version === null) {
       throw new ConnectionFailure(`${this.address} does not support ${request.name.replace(/Request$/, "")}`);
     }
-    return this.#exchange(request, response, version, value, timeoutMs);
+    if (performance.now() >= this.#renewalMs) await this.#logIn(timeoutMs);
+    return await this.#exchange(request, response, version, value, timeoutMs);
   }
 
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
     this.socket.close();
+  }
+
+  /** Runs SASL, if it is configured. @throws {CommandFailure} if the broker refuses, since a retry would not help */
+  async #logIn(timeoutMs: number): Promise<void> {
+    if (this.security.sasl === undefined) return;
+    this.#renewalMs = Infinity;
+    try {
+      const { logIn } = await import("../../lib/sasl/client.ts");
+      const credentials = await this.security.sasl();
+      const { errorCode, mechanisms } = await this.call(
+        saslHandshakeRequest,
+        saslHandshakeResponse,
+        credentials,
+        timeoutMs,
+      );
+      if (errorCode !== 0) throw new Error(`the listener offers ${mechanisms.join(", ") || "no SASL"}`);
+      await logIn(credentials, async (message) => {
+        const authBytes = new TextEncoder().encode(message);
+        const reply = await this.call(saslAuthenticateRequest, saslAuthenticateResponse, { authBytes }, timeoutMs);
+        if (reply.errorCode !== 0) throw new Error(reply.errorMessage ?? errorName(reply.errorCode));
+        this.#renewalMs = performance.now() + (Number(reply.sessionLifetimeMs) * RENEWAL_SHARE || Infinity);
+        return new TextDecoder().decode(reply.authBytes);
+      });
+    } catch (error) {
+      this.close();
+      throw error instanceof ConnectionFailure
+        ? error
+        : new CommandFailure(`cannot log in at ${this.address}: ${reason(error)}`);
+    }
+  }
+
+  /** Guesses why the broker has closed a new connection. */
+  #hint(): string {
+    const { tls, sasl } = this.security;
+    if (this.#served.size === 0) {
+      return tls ? "; does it use TLS, and accept this client certificate?" : "; does it need --tls?";
+    }
+    const wasSecondRequest = this.#nextCorrelationId === 3;
+    return wasSecondRequest && !sasl ? "; does it need --username?" : "";
   }
 
   #versionOf(request: Message<unknown, unknown>): number | null {
@@ -119,7 +175,9 @@ export class Connection {
       for (let sent = 0; sent < chunk.length;) sent += await this.socket.write(chunk.subarray(sent));
     }
     const length = new DataView((await this.#read(LENGTH_BYTES)).buffer).getInt32(0);
-    if (length < 4 || length > MAX_REPLY_BYTES) throw new ConnectionFailure(`${this.address} is not a Kafka broker`);
+    if (length < 4 || length > MAX_REPLY_BYTES) {
+      throw new ConnectionFailure(`${this.address} is not a Kafka broker${this.#hint()}`);
+    }
     const frame = await this.#read(length);
     const answered = new DataView(frame.buffer).getInt32(0);
     if (answered !== correlationId) throw new ConnectionFailure(`${this.address} responded out of order`);
@@ -130,7 +188,7 @@ export class Connection {
     const bytes = new Uint8Array(length);
     for (let filled = 0; filled < length;) {
       const read = await this.socket.read(bytes.subarray(filled));
-      if (read === null) throw new ConnectionFailure(`${this.address} closed the connection`);
+      if (read === null) throw new ConnectionFailure(`${this.address} closed the connection${this.#hint()}`);
       filled += read;
     }
     return bytes;

@@ -1,7 +1,8 @@
 /** The inputs that all parts of a broker share. */
 import type { Authorizer } from "../authorization/authorizer.ts";
 import type { Clock, Random } from "../clock.ts";
-import type { BrokerFacts } from "../cluster/broker_record.ts";
+import type { BrokerFacts, BrokerRecord } from "../cluster/broker_record.ts";
+import type { LeaseWatch } from "../cluster/lease_watch.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
 import type { Disk } from "../disk/disk.ts";
 import type { MachineIdentity, MachineLocks } from "../disk/machine.ts";
@@ -33,7 +34,7 @@ export interface ClusterNodeOptions {
   /** URL of this broker's health checks; null if it has none. */
   readonly health?: string | null;
   /** Creates the connections to the other brokers. */
-  connect(cluster: Cluster): Pick<BrokerConnections, "call" | "close">;
+  connect(cluster: Cluster, brokers: LeaseWatch<BrokerRecord>): Pick<BrokerConnections, "call" | "close">;
   readonly cleaning: CleaningExecutor;
   readonly batchWorker: BatchWorker;
 }

@@ -1,4 +1,5 @@
 /** The last part of a broker: it connects the listeners to the request handlers. */
+import type { Authentication } from "../authentication/authentication.ts";
 import type { AclStore } from "../authorization/acl_store.ts";
 import type { ConfigStore } from "../config/broker_config_store.ts";
 import type { Broker } from "../handlers/shared/served_broker.ts";
@@ -31,6 +32,7 @@ export interface ServingOptions {
   readonly configStore: ConfigStore;
   readonly quotaStore: QuotaStore;
   readonly aclStore: AclStore | null;
+  readonly authentication: Authentication;
   readonly listeners: readonly BrokerListener[];
   readonly counters: NetworkCounters;
 }
@@ -39,7 +41,7 @@ export interface ServingOptions {
 export function servingPart(
   { disk, guard, clock, random, logger, config, batchWorker, authorizer }: ClusterNodeOptions,
   node: ClusterNode,
-  { clusterId, folders, configStore, quotaStore, aclStore, listeners, counters }: ServingOptions,
+  { clusterId, folders, configStore, quotaStore, aclStore, authentication, listeners, counters }: ServingOptions,
 ): Part {
   const { partitions, links, membership: session } = node;
   const { nodeId } = session;
@@ -57,6 +59,7 @@ export function servingPart(
     quotas,
     authorizer,
     aclStore,
+    authentication,
     clock,
     random,
     disk,
@@ -88,6 +91,7 @@ export function servingPart(
         spent: (context, ms) => quotas.spent(context, ms),
       }),
       ...{ clock, logger, counters },
+      loginOf: (connection) => authentication.loginOf(connection),
       maxRequestBytes: config.get("socket.request.max.bytes"),
     }),
     connectionLimitsOf(config),

@@ -53,7 +53,7 @@ export async function sessionPart(options: ClusterNodeOptions): Promise<SessionP
   const assignment = new AssignmentView(membership.name, before);
   const requests = new ControllerRequests(membership);
   const cluster = new ClusterView(nodeId, brokers, assignment, requests, clock);
-  const links = options.connect(cluster);
+  const links = options.connect(cluster, brokers);
   const stop = async () => {
     links.close();
     await membership.leave();

@@ -10,7 +10,13 @@ const partitionAt = z.object({ topic: z.string(), partition: z.int(), epoch: z.i
 const recordSchema = z.looseObject({
   nodeId: z.int().nonnegative(),
   rack: z.string().nullable(),
-  listeners: z.array(z.looseObject({ name: z.string(), host: z.string(), port: z.int() })),
+  listeners: z.array(z.looseObject({
+    name: z.string(),
+    host: z.string(),
+    port: z.int(),
+    /** Marks the listener at which other brokers log in. Earlier versions have none. */
+    interBroker: z.enum(["plain", "tls"]).optional(),
+  })),
   /** URL of its health checks; null if it has none. */
   health: z.string().nullable().optional(),
   /** Whether the broker asks to be drained. */
@@ -50,4 +56,9 @@ export function brokerName(nodeId: number): string {
 /** The inverse of {@link brokerName}. Returns -1 for any other name, such as that of a dedicated controller. */
 export function nodeIdOf(name: string): number {
   return Number(/^kaas-(\d+)$/.exec(name)?.[1] ?? -1);
+}
+
+/** Returns the listener at which other brokers reach a broker. */
+export function listenerForBrokers(record: BrokerFacts | undefined): BrokerFacts["listeners"][number] | null {
+  return record?.listeners.find(({ interBroker }) => interBroker) ?? record?.listeners[0] ?? null;
 }

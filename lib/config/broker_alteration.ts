@@ -2,9 +2,11 @@
 
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../errors.ts";
 import { type Alteration, applyAlteration, type OwnValues } from "./alteration.ts";
+import { type ListenerSettingName, scopedSetting } from "./authentication_settings.ts";
 import type { BrokerConfig } from "./broker_config.ts";
 import type { AlteredLayer } from "./broker_config_store.ts";
 import { cordonProblem } from "./data_folder_settings.ts";
+import { listenerSecurities } from "./listener_security.ts";
 import { type Setting, unknownSetting } from "./setting.ts";
 import { brokerSetting, type BrokerSettingName, explainUnknownBrokerSetting } from "./settings.ts";
 import { missingFeatureOf } from "./unused_settings.ts";
@@ -27,10 +29,32 @@ export function alterBroker(
   return problem === null ? altered : refuse(ErrorCode.INVALID_REQUEST, problem);
 }
 
+/** Takes out the changes that set a key store or trust store to what it is. That is how Kafka's tools ask for a reload. */
+export function withoutTlsReloads(
+  config: BrokerConfig,
+  alteration: Alteration,
+): { rest: Alteration; reloadsTls: boolean } {
+  let reloadsTls = false;
+  const remains = ({ name, value }: { name: string; value: string | null }) => {
+    const scoped = /\.ssl\.(key|trust)store\.(location|type)$/.test(name) && scopedSetting(name);
+    const isSame = scoped && value !== null &&
+      listenerSecurities(config).some((listener) =>
+        listener.uses(scoped.scope, scoped.setting.name) &&
+        listener.get(scoped.setting.name as ListenerSettingName) === value
+      );
+    if (isSame) reloadsTls = true;
+    return !isSame;
+  };
+  const rest = alteration.kind === "incremental"
+    ? { ...alteration, changes: alteration.changes.filter(remains) }
+    : { ...alteration, entries: alteration.entries.filter(remains) };
+  return { rest, reloadsTls };
+}
+
 function alterable(name: string, layer: AlteredLayer): Setting | Refusal {
-  const setting = brokerSetting(name);
+  const setting = brokerSetting(name) ?? scopedSetting(name)?.setting;
   if (setting === undefined) {
-    // Kafka stores any name, for plug-ins. But nobody should believe that a missing feature, such as TLS, is now on.
+    // Kafka stores any name, for plug-ins. But nobody should believe that a missing feature is now on.
     return missingFeatureOf(name.replace(/^listener\.name\.[^.]+\./, "")) === null
       ? unknownSetting(name)
       : refuse(ErrorCode.INVALID_CONFIG, explainUnknownBrokerSetting(name));

@@ -7,9 +7,18 @@ import { decode, encode } from "../protocol/codec.ts";
 import { requestHeaderVersion, responseHeaderVersion, writeRequestHeader } from "../protocol/header.ts";
 import type { AnyMessage, InputOf, Message, ValueOf } from "../protocol/schema.ts";
 import { Writer } from "../protocol/writer.ts";
+import type { Socket } from "./connection.ts";
 
 /** Far larger than any inter-broker response. */
 const MAX_REPLY_BYTES = 64 * 1024 * 1024;
+
+/** Where a broker is reached. */
+export interface InterBrokerAddress {
+  readonly host: string;
+  readonly port: number;
+  /** Absent if the broker is of a version that knows no log-in. */
+  readonly interBroker?: "plain" | "tls";
+}
 
 interface Waiting {
   readonly response: AnyMessage;
@@ -24,12 +33,22 @@ export class BrokerConnection {
   #sending: Promise<unknown> = Promise.resolve();
   #isClosed = false;
 
-  private constructor(private readonly socket: Deno.TcpConn, private readonly clientId: string) {
+  /** @param serverCertificate DER; null without TLS */
+  private constructor(
+    private readonly socket: Socket,
+    private readonly clientId: string,
+    readonly serverCertificate: Uint8Array | null = null,
+  ) {
     void this.#receive();
   }
 
   /** Connects. @throws {Error} if the connection fails */
-  static async open(address: { readonly host: string; readonly port: number }, clientId: string) {
+  static async open(address: InterBrokerAddress, clientId: string, signal: AbortSignal) {
+    if (address.interBroker === "tls") {
+      const { connectToBroker } = await import("./connection_to_broker.ts");
+      const { socket, serverCertificate } = await connectToBroker(address.host, address.port, signal);
+      return new BrokerConnection(socket, clientId, serverCertificate);
+    }
     const socket = await Deno.connect({ hostname: address.host, port: address.port });
     socket.setNoDelay(true);
     return new BrokerConnection(socket, clientId);

@@ -26,6 +26,7 @@ import {
   writeResponseHeader,
 } from "../protocol/header.ts";
 import { apiVersionsRequest, unsupportedApiVersions } from "../protocol/messages/api_versions.ts";
+import { saslAuthenticateRequest } from "../protocol/messages/sasl_authenticate.ts";
 import { type AnyMessage, defaultOf, isPresent } from "../protocol/schema.ts";
 import type { Writer } from "../protocol/writer.ts";
 import {
@@ -38,6 +39,7 @@ import {
   type Reply,
   type RequestContext,
 } from "./handler.ts";
+import type { SaslReply } from "./login.ts";
 
 /** An exchange's view of its connection. */
 export interface ExchangeOwner {
@@ -84,6 +86,9 @@ export class Exchange implements RequestContext {
   readonly correlationId: number;
   readonly clientId: string | null;
   readonly bodyOffset: number;
+  readonly principal: Principal;
+  /** Whether request and response are SASL tokens without a header. */
+  isBareToken = false;
 
   constructor(readonly owner: ExchangeOwner, readonly handler: AnyHandler, header: RequestHeader) {
     this.apiKey = header.apiKey;
@@ -92,6 +97,7 @@ export class Exchange implements RequestContext {
     this.correlationId = header.correlationId;
     this.clientId = header.clientId;
     this.bodyOffset = header.bodyOffset;
+    this.principal = owner.principal;
   }
 
   get listener(): ListenerInfo {
@@ -100,10 +106,6 @@ export class Exchange implements RequestContext {
 
   get clientHost(): string {
     return this.owner.clientHost;
-  }
-
-  get principal(): Principal {
-    return this.owner.principal;
   }
 
   get connectionId(): number {
@@ -173,6 +175,13 @@ export class Dispatcher {
     return exchange;
   }
 
+  /** Creates the exchange for a frame that holds only a SASL token. */
+  openBareToken(owner: ExchangeOwner): Exchange {
+    const { apiKey } = saslAuthenticateRequest;
+    const header = { apiKey, apiVersion: 0, correlationId: 0, clientId: null, bodyOffset: 0 };
+    return Object.assign(new Exchange(owner, this.#handlers[apiKey]!, header), { isBareToken: true });
+  }
+
   /** Runs the handler of an exchange that {@link open} left pending. */
   run(exchange: Exchange, frame: Uint8Array): void {
     const meter = this.#meter;
@@ -186,7 +195,9 @@ export class Dispatcher {
     const { handler } = exchange;
     let request: unknown;
     try {
-      request = decodeFront(handler.request, exchange.apiVersion, frame, exchange.bodyOffset);
+      request = exchange.isBareToken
+        ? { authBytes: frame }
+        : decodeFront(handler.request, exchange.apiVersion, frame, exchange.bodyOffset);
     } catch (error) {
       if (!(error instanceof MalformedFrame)) return this.#fail(exchange, error);
       this.#refuse("connection closed: malformed request", exchange, exchange.owner, handler.request, error.message);
@@ -218,8 +229,11 @@ export class Dispatcher {
     const { handler: { response }, responseVersion } = exchange;
     writer.beginFrame();
     try {
-      writeResponseHeader(writer, exchange.correlationId, responseHeaderVersion(response, responseVersion));
-      encode(response, responseVersion, exchange.response, writer);
+      if (exchange.isBareToken) writer.raw((exchange.response as SaslReply).authBytes);
+      else {
+        writeResponseHeader(writer, exchange.correlationId, responseHeaderVersion(response, responseVersion));
+        encode(response, responseVersion, exchange.response, writer);
+      }
       writer.endFrame();
       return true;
     } catch (error) {

@@ -14,6 +14,7 @@ import { type ErrorCode, errorName } from "../errors.ts";
 import type { Principal } from "../principal.ts";
 import type { Message } from "../protocol/schema.ts";
 import type { ConnectionWaits } from "./connection_waits.ts";
+import type { Login } from "./login.ts";
 
 /** A listener as advertised to clients. */
 export interface ListenerInfo {
@@ -28,6 +29,8 @@ export interface ConnectionState {
   softwareName: string | null;
   softwareVersion: string | null;
   readonly waits: ConnectionWaits;
+  /** Absent if the request did not come through a listener. */
+  login?: Login;
 }
 
 /** A request's header and connection. */

@@ -8,6 +8,7 @@
 
 import { type Clock, sleep } from "../clock.ts";
 import type { Logger } from "../observability/logger.ts";
+import type { Socket } from "./connection.ts";
 import type { ConnectionRegistry } from "./connection_registry.ts";
 import type { ListenerInfo } from "./handler.ts";
 import { listenOn } from "./listener_sockets.ts";
@@ -29,7 +30,16 @@ export interface ListenerAddress {
 }
 
 /** The subset of a listening socket that is used here. */
-export type Acceptor = Pick<Deno.TcpListener, "accept" | "close" | "addr">;
+export interface Acceptor {
+  readonly addr: { readonly port: number };
+  accept(): Promise<AcceptedSocket>;
+  close(): void;
+}
+
+/** A socket that has just been accepted. */
+export interface AcceptedSocket extends Socket, Partial<Pick<Deno.TcpConn, "setNoDelay" | "setKeepAlive">> {
+  readonly remoteAddr: { readonly hostname: string };
+}
 
 type AcceptServices = { readonly clock: Clock; readonly logger: Logger };
 
@@ -74,7 +84,7 @@ export class BrokerListener {
     let pauseMs = 0;
     let complainedAtMs = -Infinity;
     while (!signal.aborted) {
-      let socket: Deno.TcpConn;
+      let socket: AcceptedSocket;
       try {
         socket = await acceptor.accept();
       } catch (error) {
@@ -100,10 +110,10 @@ export class BrokerListener {
     for (const acceptor of this.#acceptors) acceptor.close();
   }
 
-  #admit(socket: Deno.TcpConn, registry: ConnectionRegistry): void {
+  #admit(socket: AcceptedSocket, registry: ConnectionRegistry): void {
     try {
-      socket.setNoDelay(true);
-      socket.setKeepAlive(true);
+      socket.setNoDelay?.(true);
+      socket.setKeepAlive?.(true);
     } catch {
       // The client has already disconnected; the first read will detect it.
     }
@@ -112,6 +122,6 @@ export class BrokerListener {
 }
 
 /** Returns the host of an address, with IPv4-mapped IPv6 addresses converted to IPv4. */
-function hostOf({ hostname }: Deno.NetAddr): string {
+function hostOf({ hostname }: AcceptedSocket["remoteAddr"]): string {
   return hostname.replace(/^::ffff:(?=\d+\.\d+\.\d+\.\d+$)/, "");
 }

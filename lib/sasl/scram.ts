@@ -17,7 +17,6 @@ export const scramMechanismNames = Object.keys(scramMechanisms) as ScramMechanis
 /** Kafka's limits. The minimum is also the default. */
 export const MIN_ITERATIONS = 4096;
 export const MAX_ITERATIONS = 16384;
-export const SALT_BYTES = 24;
 
 /** What a server keeps instead of a password. All strings are base64. */
 export interface ScramCredential {
@@ -47,13 +46,18 @@ export function scramMechanismOf(code: number): ScramMechanism | undefined {
 export async function saltPassword(
   mechanism: ScramMechanism,
   password: string,
-  salt: Uint8Array = randomBytes(SALT_BYTES),
+  salt: Uint8Array = saltFrom(randomBytes(32)),
   iterations = MIN_ITERATIONS,
 ): Promise<SaltedPassword> {
   const key = await crypto.subtle.importKey("raw", new TextEncoder().encode(password), "PBKDF2", false, ["deriveBits"]);
   const bits = scramMechanisms[mechanism].bytes * 8;
   const algorithm = { name: "PBKDF2", hash: `SHA-${bits}`, salt: new Uint8Array(salt), iterations };
   return { salt, iterations, saltedPassword: new Uint8Array(await crypto.subtle.deriveBits(algorithm, key, bits)) };
+}
+
+/** Turns random bytes into a salt that looks like those of Kafka's tools, so that a made-up one does not stand out. */
+export function saltFrom(bytes: Buffer): Buffer {
+  return Buffer.from(BigInt.asUintN(130, BigInt(`0x${bytes.toString("hex")}`)).toString(36));
 }
 
 /** Derives the credential to store. */

@@ -38,6 +38,10 @@ export function onCluster(operation: AclOperation, alternative = operation): Acc
   return (access) => access.holds(alternative, "cluster") ? ErrorCode.NONE : access.check(operation, "cluster");
 }
 
+/** Requires the secret of brokers, also without an authorizer. */
+export const brokersOnly: AccessRule = (_access, _request, { principal }) =>
+  principal.isBroker ? ErrorCode.NONE : ErrorCode.CLUSTER_AUTHORIZATION_FAILED;
+
 /** Requires Alter on the cluster, in trial mode too. For changes of ACLs and users. */
 export const administrator: AccessRule = (access) =>
   access.strictlyAllows("Alter", "cluster") ? ErrorCode.NONE : ErrorCode.CLUSTER_AUTHORIZATION_FAILED;

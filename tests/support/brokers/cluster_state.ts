@@ -1,5 +1,6 @@
 /** Topics, settings and quotas of one process, put together as a broker does. */
 
+import { UserStore } from "../../../lib/authentication/user_store.ts";
 import { type Clock, type Random, systemRandom } from "../../../lib/clock.ts";
 import { BrokerConfig } from "../../../lib/config/broker_config.ts";
 import { ConfigStore } from "../../../lib/config/broker_config_store.ts";
@@ -45,6 +46,7 @@ export async function loadState(place: StatePlace, config = BrokerConfig.of()) {
   return {
     config,
     lock: options.lock,
+    authentication: { users: new UserStore(options), tokens: null, reloadTls: () => Promise.resolve([]) },
     configStore,
     quotaStore,
     store,

@@ -26,7 +26,7 @@ Deno.test("What no client could use is a problem that names the setting", () => 
     [{ listeners: "A://h:1,A://h:2" }, /^listeners: A is listed twice/],
     [{ listeners: "A://h:1,B://h:1" }, /^listeners: A and B both use h:1$/],
     [{ listeners: "A://h:65536" }, /^listeners: port 65536 of A is not accepted, expected 0 to 65535$/],
-    [{ listeners: "SASL_SSL://h:1" }, /^listeners: SASL_SSL asks for SASL_SSL .* only PLAINTEXT is supported$/],
+    [{ listeners: "SASL_SSL://h:1" }, /^listeners: SASL_SSL uses SASL_SSL and needs ssl.keystore.location/],
     [{ "advertised.listeners": "B://h:1" }, /^advertised\.listeners: no listener is named B, expected PLAINTEXT$/],
     [
       { "advertised.listeners": "PLAINTEXT://0.0.0.0:1" },

@@ -1,0 +1,78 @@
+/** Implements `kaas admin certificates`. */
+
+import { join } from "node:path";
+import { readIfExists } from "../../../lib/disk/atomic_replace.ts";
+import { realDisk } from "../../../lib/disk/real_disk.ts";
+import { errorText } from "../../../lib/observability/logger.ts";
+import { issueCertificate, type KeyPair } from "../../../lib/tls/issuing.ts";
+import { certificatesIn, identityIn, storeAsPem } from "../../../lib/tls/key_stores.ts";
+import { principalMapper } from "../../../lib/tls/principal_names.ts";
+import type { CommandContext } from "../../command_context.ts";
+import { CommandFailure, UsageError } from "../../exit.ts";
+import { say, table } from "../connected.ts";
+import { readPassword } from "../login.ts";
+
+export async function create(
+  context: CommandContext,
+  folder: string,
+  { host: hosts = ["localhost", "127.0.0.1", "::1"], client = [], days }: {
+    host?: string[];
+    client?: string[];
+    days: number;
+  },
+): Promise<void> {
+  const unfit = client.find((name) => !/^\w[\w.@-]*$/.test(name) || name === "ca" || name === "broker");
+  if (unfit !== undefined) throw new UsageError([`--client: ${JSON.stringify(unfit)} cannot be the name of its file`]);
+  await context.giveUp("env", "net", "sys");
+  const nowMs = Date.now();
+  /** Returns the content of a file, and creates it first if it is missing. */
+  const ensure = async (name: string, what: string, make: () => Promise<string>) => {
+    const path = join(folder, name);
+    const present = await readIfExists(realDisk, path);
+    const text = present === null ? await make() : new TextDecoder().decode(present);
+    if (present === null) {
+      await Deno.writeTextFile(path, text, { createNew: true, mode: name.endsWith(".crt") ? 0o644 : 0o600 });
+    }
+    context.terminal.out(`${present === null ? "Created" : "Kept"} ${path}: ${what}\n`);
+    return text;
+  };
+  const issue = (commonName: string, issuer: KeyPair | null, hosts: string[] = []) => () =>
+    issueCertificate({ commonName, issuer, hosts, nowMs, days }).then(({ cert, key }) => cert + key);
+  try {
+    await Deno.mkdir(folder, { recursive: true });
+    const authority = identityIn(
+      await ensure("ca.pem", "the authority with its key", issue("kaas trial CA", null)),
+      null,
+      nowMs,
+    );
+    await ensure("ca.crt", "the trust store of clients and brokers", () => Promise.resolve(authority.cert));
+    await ensure("broker.pem", "the key store of brokers", issue("broker", authority, hosts));
+    for (const name of client) await ensure(`${name}.pem`, `the key store of User:CN=${name}`, issue(name, authority));
+  } catch (error) {
+    throw new CommandFailure(`${folder}: ${errorText(error, { forPeople: true })}`);
+  }
+}
+
+export async function show(
+  context: CommandContext,
+  file: string,
+  options: { rules: string; passwordFile?: string; json?: true },
+): Promise<void> {
+  await context.giveUp("env", "net", "write", "sys");
+  const password = options.passwordFile === undefined ? null : await readPassword(options.passwordFile);
+  try {
+    const nameOf = principalMapper(options.rules);
+    const rows = certificatesIn(storeAsPem(await Deno.readFile(file), password)).map(
+      ({ subject, issuer, notAfterMs }) => {
+        const name = nameOf(subject);
+        return { principal: name && `User:${name}`, subject, issuer, expires: new Date(notAfterMs).toISOString() };
+      },
+    );
+    const cells = rows.map((
+      row,
+    ) => [row.principal ?? "refused: no rule matches", row.subject, row.issuer, row.expires]);
+    say(context, options, rows, () => table(["PRINCIPAL", "SUBJECT", "ISSUER", "EXPIRES"], cells));
+  } catch (error) {
+    throw new CommandFailure(`${file}: ${errorText(error, { forPeople: true })}`);
+  }
+}

@@ -1,0 +1,111 @@
+/** How commands log in: by flags, else by `KAAS_CLIENT_*` variables, else by a `client.properties` of Kafka's. */
+
+import { pathToFileURL } from "node:url";
+import { Option } from "@commander-js/extra-typings";
+import { errorText } from "../../lib/observability/logger.ts";
+import type { ClientSecurity, ClientSettings } from "../client/security.ts";
+import type { CommandContext } from "../command_context.ts";
+import { CommandFailure, UsageError } from "../exit.ts";
+import { parseProperties } from "../kafka/properties.ts";
+import { processTerminal } from "../terminal.ts";
+
+/** Flag, description and environment variable of each option. */
+const loginFlags = {
+  commandConfig: ["--command-config <FILE>", "Kafka's client.properties", "CONFIG"],
+  username: ["--username <NAME>", "log in as this user", "USERNAME"],
+  loginPasswordFile: [
+    "--login-password-file <FILE>",
+    "that user's password; else KAAS_CLIENT_PASSWORD, or it is asked for",
+    "PASSWORD_FILE",
+  ],
+  saslMechanism: ["--sasl-mechanism <NAME>", "SCRAM-SHA-512 by default, SCRAM-SHA-256 or PLAIN", "SASL_MECHANISM"],
+  tokenFile: ["--token-file <FILE>", "log in with this OAuth token", "TOKEN_FILE"],
+  tls: ["--tls", "use TLS; the other --tls flags imply it", "TLS"],
+  tlsCa: ["--tls-ca <FILE>", "also trust these certificate authorities", "TLS_CA"],
+  tlsCert: ["--tls-cert <FILE>", "client certificate and its key, PEM", "TLS_CERT"],
+  tlsKey: ["--tls-key <FILE>", "the key, if it has a file of its own", "TLS_KEY"],
+} as const;
+
+export type LoginOptions = { readonly [K in keyof typeof loginFlags]?: string | true };
+
+/** Adds the options to a command. */
+export function addLoginOptions(command: { addOption(option: Option): unknown }): void {
+  for (const [flag, doc, variable] of Object.values(loginFlags)) {
+    command.addOption(new Option<"">(flag as "", `${doc} (KAAS_CLIENT_${variable})`).helpGroup("Logging in:"));
+  }
+}
+
+/** Reads what the options name, and asks for a password that is missing. @throws {UsageError} */
+export async function securityOf(context: CommandContext, options: LoginOptions): Promise<ClientSecurity> {
+  try {
+    const settings = await settingsOf(context, options);
+    if (settings["security.protocol"] === "PLAINTEXT") return {};
+    const { clientSecurity } = await import("../client/security.ts");
+    return await clientSecurity(settings);
+  } catch (error) {
+    throw new UsageError([`cannot log in: ${errorText(error, { forPeople: true })}`]);
+  }
+}
+
+async function settingsOf({ environment }: CommandContext, options: LoginOptions): Promise<ClientSettings> {
+  const given = (name: keyof LoginOptions) =>
+    (options[name] ?? environment[`KAAS_CLIENT_${loginFlags[name][2]}`])?.toString() || undefined;
+  const [file, user, passwordFile, tokenFile] = [
+    given("commandConfig"),
+    given("username"),
+    given("loginPasswordFile"),
+    given("tokenFile"),
+  ];
+  const settings: ClientSettings = {};
+  for (const [name, { value }] of parseProperties(file ? await Deno.readTextFile(file) : "")) settings[name] = value;
+  const overrides = {
+    "sasl.mechanism": given("saslMechanism") ?? (tokenFile && !options.username ? "OAUTHBEARER" : undefined),
+    "sasl.username": user,
+    "sasl.password": passwordFile ? await readPassword(passwordFile) : environment.KAAS_CLIENT_PASSWORD,
+    "sasl.oauthbearer.token.endpoint.url": tokenFile && pathToFileURL(tokenFile).href,
+    "ssl.truststore.location": given("tlsCa"),
+    "ssl.keystore.location": given("tlsCert"),
+    "ssl.keystore.key.location": given("tlsKey"),
+  };
+  for (const [name, value] of Object.entries(overrides)) if (value) settings[name] = value;
+  if (user && settings["sasl.mechanism"] !== "OAUTHBEARER") {
+    settings["sasl.password"] ??= await askPassword(`Password of ${user}`, "--login-password-file");
+  }
+  let protocol = (settings["security.protocol"] ?? "PLAINTEXT").toUpperCase();
+  if ((given("tls") ?? "false") !== "false" || given("tlsCa") || given("tlsCert") || given("tlsKey")) {
+    protocol = protocol.replace("PLAINTEXT", "SSL");
+  }
+  if (user || tokenFile) protocol = protocol.replace(/^(SASL_)?/, "SASL_");
+  return { ...settings, "security.protocol": protocol };
+}
+
+/** Reads a password from a file, or from stdin if `path` is `-`. A final newline is not part of it. */
+export async function readPassword(path: string): Promise<string> {
+  const reading = path === "-" ? new Response(Deno.stdin.readable).text() : Deno.readTextFile(path);
+  return await reading.then((text) => text.replace(/\r?\n$/, ""), (error) => {
+    throw new UsageError([`cannot read ${path}: ${error.message}`]);
+  });
+}
+
+/** Asks on the terminal, without echo. @throws {UsageError} that recommends `flag`, if there is no terminal */
+export async function askPassword(question: string, flag: string): Promise<string> {
+  if (!Deno.stdin.isTerminal()) throw new UsageError([`there is no terminal to ask for the password; use ${flag}`]);
+  const { err } = processTerminal();
+  const [byte, decoder] = [new Uint8Array(1), new TextDecoder()];
+  const typed: string[] = [];
+  Deno.stdin.setRaw(true);
+  try {
+    err(`${question}: `);
+    while (await Deno.stdin.read(byte) !== null) {
+      const key = decoder.decode(byte, { stream: true });
+      if (key === "\r" || key === "\n") return typed.join("");
+      if (key === "\x03" || key === "\x04") break;
+      if (key === "\x7f" || key === "\b") typed.pop();
+      else typed.push(...key);
+    }
+    throw new CommandFailure("interrupted");
+  } finally {
+    Deno.stdin.setRaw(false);
+    err("\n");
+  }
+}

@@ -1,0 +1,27 @@
+/** `kaas admin users`: the users that log in with a password. */
+
+import { Command } from "@commander-js/extra-typings";
+import type { CommandContext } from "../command_context.ts";
+import { connected } from "./connected.ts";
+
+export function usersCommand(context: CommandContext) {
+  const actions = () => import("./actions/users_actions.ts");
+  const command = (name: string, description: string) =>
+    connected(new Command(name).description(description))
+      .option("--data <DIR>", "work on this data folder, without a broker and without logging in");
+  const withPassword = (name: "create" | "set-password", description: string) =>
+    command(name, description)
+      .argument("<NAME>", "name of the user")
+      .option("--password-file <FILE>", "the new password; - for stdin (default: ask)")
+      .action(async (user, options) => (await actions()).setPassword(context, options, user, name === "create"));
+  return new Command("users")
+    .description("Manage the users that log in with SCRAM or PLAIN.")
+    .addCommand(command("list", "List users.").action(async (options) => (await actions()).list(context, options)))
+    .addCommand(withPassword("create", "Create a user."))
+    .addCommand(withPassword("set-password", "Change a user's password, and close the user's connections."))
+    .addCommand(
+      command("delete", "Delete a user, and close the user's connections. ACLs and delegation tokens stay.")
+        .argument("<NAME>", "name of the user")
+        .action(async (user, options) => (await actions()).remove(context, options, user)),
+    );
+}

@@ -1,0 +1,28 @@
+/** Lets a command change cluster state directly on the volume. This is safe while brokers run, and before their first start. */
+import { keepAlive, systemClock, systemRandom } from "../../lib/clock.ts";
+import { BrokerConfig } from "../../lib/config/broker_config.ts";
+import { DiskError } from "../../lib/disk/disk.ts";
+import { realDisk } from "../../lib/disk/real_disk.ts";
+import { createLogger } from "../../lib/observability/logger.ts";
+import { ChangeLock } from "../../lib/state/change_lock.ts";
+import type { StateOptions } from "../../lib/state/state_file.ts";
+import type { CommandContext } from "../command_context.ts";
+import { CommandFailure } from "../exit.ts";
+
+/** Runs `run` with the options of the state files in a data folder. @throws {CommandFailure} */
+export async function withVolumeState<T>(
+  context: CommandContext,
+  dataFolder: string,
+  run: (state: StateOptions) => Promise<T>,
+): Promise<T> {
+  await context.giveUp("env", "net");
+  const [disk, clock, random] = [realDisk, systemClock, systemRandom];
+  const logger = createLogger({ level: "warn", format: "text", clock, write: context.terminal.err });
+  const expiryMs = BrokerConfig.of().get("broker.session.timeout.ms");
+  const lock = new ChangeLock({ disk, clock, random, logger, dataFolder, holder: `admin-${random.uuid()}`, expiryMs });
+  try {
+    return await keepAlive(run({ disk, clock, logger, lock, dataFolder }).finally(() => lock.stop()));
+  } catch (error) {
+    throw error instanceof DiskError ? new CommandFailure(error.message) : error;
+  }
+}

@@ -1,0 +1,74 @@
+/**
+ * The secret by which brokers and controllers know one another: `DATA/__cluster/secret.json`. The first process that needs
+ * it creates it. They log in with SCRAM, so the secret is never sent and both sides prove that they have it.
+ *
+ * Over TLS, the SCRAM key also depends on the server's certificate. A man in the middle presents another one and fails, so
+ * brokers need neither a trust store nor matching host names.
+ */
+
+import { z } from "zod";
+import { finishesWithin } from "../clock.ts";
+import { ignoreDiskError } from "../disk/disk.ts";
+import type { BrokerConnection } from "../network/broker_connection.ts";
+import { saslAuthenticateRequest, saslAuthenticateResponse } from "../protocol/messages/sasl_authenticate.ts";
+import { saslHandshakeRequest, saslHandshakeResponse } from "../protocol/messages/sasl_handshake.ts";
+import { scramLogIn } from "../sasl/client.ts";
+import { hmac, MIN_ITERATIONS, randomText, type SaltedPassword } from "../sasl/scram.ts";
+import { StateFile, type StateOptions } from "../state/state_file.ts";
+
+/** The SASL mechanism of brokers. It is never listed, and shares no names with users. */
+export const BROKER_MECHANISM = "KAAS-BROKER";
+export const BROKER_SCRAM = "SCRAM-SHA-256";
+
+/** On a slower volume, a log-in goes ahead with the secret that is known. */
+const REREAD_MS = 100;
+
+const fileSchema = z.looseObject({ secret: z.string().min(32) });
+
+export class ClusterSecret {
+  readonly #file: StateFile<{ secret: string | null }>;
+  #secret: string | null = null;
+  #reading: Promise<void> | null = null;
+
+  constructor(private readonly options: StateOptions) {
+    this.#file = new StateFile<{ secret: string | null }>(options, {
+      name: "secret.json",
+      isPrivate: true,
+      initial: { secret: null },
+      fallback: { secret: null },
+      parse: (json) => fileSchema.parse(json),
+      apply: ({ secret }) => this.#secret = secret,
+    });
+  }
+
+  /** Returns a key for one purpose. The file is read again, since it may have been replaced. @throws {Error} */
+  async derive(purpose: string): Promise<Uint8Array> {
+    const reading = this.#reading ??= this.#readOrCreate().catch(ignoreDiskError).finally(() => this.#reading = null);
+    await (this.#secret === null ? reading : finishesWithin(this.options.clock, REREAD_MS, reading));
+    if (this.#secret === null) throw new Error("__cluster/secret.json can neither be read nor created");
+    return hmac(BROKER_SCRAM, this.#secret, purpose);
+  }
+
+  /** Returns the SCRAM key of brokers for a connection. The certificate is null without TLS. @throws {Error} */
+  async brokerKey(serverCertificate: Uint8Array | null): Promise<SaltedPassword> {
+    const saltedPassword = hmac(BROKER_SCRAM, await this.derive("brokers"), serverCertificate ?? "");
+    return { saltedPassword, salt: new Uint8Array(), iterations: MIN_ITERATIONS };
+  }
+
+  /** Logs in at another broker. @throws {Error} */
+  async logIn(connection: BrokerConnection): Promise<void> {
+    const key = await this.brokerKey(connection.serverCertificate);
+    await connection.call(saslHandshakeRequest, saslHandshakeResponse, 1, { mechanism: BROKER_MECHANISM });
+    await scramLogIn(BROKER_SCRAM, "broker", async (message) => {
+      const authBytes = new TextEncoder().encode(message);
+      const reply = await connection.call(saslAuthenticateRequest, saslAuthenticateResponse, 2, { authBytes });
+      if (reply === null || reply.errorCode !== 0) throw new Error("the other broker refused the log-in");
+      return new TextDecoder().decode(reply.authBytes);
+    }, () => key);
+  }
+
+  async #readOrCreate(): Promise<void> {
+    await this.#file.load();
+    if (this.#secret === null) await this.#file.alter(({ secret }) => ({ secret: secret ?? randomText() }));
+  }
+}

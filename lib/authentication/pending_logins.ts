@@ -1,0 +1,74 @@
+/** Bounds what the clients of one listener can cost before they have logged in. */
+
+import { othersTurn } from "../clock.ts";
+
+/** Enough for everything but an unusually large OAuth token. */
+const SMALL_FRAME_BYTES = 16 * 1024;
+/** How many clients may send larger frames at once. */
+const MAX_LARGE_SENDERS = 64;
+/** Log-in steps that run before the clients that are already in get their turn. */
+const STEPS_PER_TURN = 2;
+
+interface Pending {
+  readonly clientHost: string;
+  close(reason: string): void;
+}
+
+export class PendingLogins {
+  readonly #byHost = new Map<string, Set<Pending>>();
+  readonly #largeSenders = new Set<Pending>();
+  readonly #waiting = new Map<Pending, () => void>();
+  #count = 0;
+  #isPacing = false;
+
+  constructor(private readonly maxCount: number, private readonly maxFrameBytes: number) {}
+
+  /** Adds a connection. If there are too many, the address with the most loses its oldest, so a flood locks nobody else out. */
+  add(connection: Pending): void {
+    if (this.#count >= this.maxCount) {
+      const [oldest] = this.#byHost.values().reduce((most, own) => own.size > most.size ? own : most);
+      oldest.close("max.unauthenticated.connections is reached");
+    }
+    const { clientHost } = connection;
+    this.#byHost.set(clientHost, (this.#byHost.get(clientHost) ?? new Set<Pending>()).add(connection));
+    this.#count++;
+  }
+
+  /** Removes a connection that has logged in or closed, and ends its wait for a turn. */
+  delete(connection: Pending): void {
+    const own = this.#byHost.get(connection.clientHost);
+    if (own?.delete(connection)) this.#count--;
+    if (own?.size === 0) this.#byHost.delete(connection.clientHost);
+    this.#largeSenders.delete(connection);
+    this.#release(connection);
+  }
+
+  admitsFrame(connection: Pending, bytes: number): boolean {
+    if (bytes > this.maxFrameBytes) return false;
+    if (bytes <= SMALL_FRAME_BYTES) return true;
+    if (this.#largeSenders.size < MAX_LARGE_SENDERS) this.#largeSenders.add(connection);
+    return this.#largeSenders.has(connection);
+  }
+
+  /** Resolves when the connection may take its next step. */
+  turn(connection: Pending): Promise<void> {
+    return new Promise((resolve) => {
+      this.#waiting.set(connection, resolve);
+      if (!this.#isPacing) void this.#pace();
+    });
+  }
+
+  async #pace(): Promise<void> {
+    this.#isPacing = true;
+    while (this.#waiting.size > 0) {
+      for (const connection of this.#waiting.keys().take(STEPS_PER_TURN)) this.#release(connection);
+      await othersTurn();
+    }
+    this.#isPacing = false;
+  }
+
+  #release(connection: Pending): void {
+    this.#waiting.get(connection)?.();
+    this.#waiting.delete(connection);
+  }
+}

@@ -1,0 +1,84 @@
+/**
+ * Binds a broker's listeners, and finds those of the others. The code for TLS is loaded only if a listener needs it.
+ */
+
+import { type BrokerFacts, type BrokerRecord, listenerForBrokers } from "../cluster/broker_record.ts";
+import type { LeaseWatch } from "../cluster/lease_watch.ts";
+import type { BrokerConfig } from "../config/broker_config.ts";
+import { interBrokerListener, listenerSecurities } from "../config/listener_security.ts";
+import type { InterBrokerAddress } from "../network/broker_connection.ts";
+import { BrokerListener, type ListenerAddress } from "../network/listener.ts";
+import { planListeners } from "../network/listener_plan.ts";
+import type { Cluster } from "../partitions/cluster_view.ts";
+import type { ListenerTls, TlsEnvironment } from "../tls/listener_tls.ts";
+
+/** The listeners of a broker, and the TLS files of those that have TLS. */
+export interface BoundListeners {
+  readonly listeners: BrokerListener[];
+  readonly tls: ListenerTls[];
+}
+
+/** Binds all listeners, or none. @throws {Error} if a setting or file is not usable, or an address is in use */
+export async function bindListeners(
+  config: BrokerConfig,
+  hostname: string,
+  environment: TlsEnvironment,
+): Promise<BoundListeners> {
+  const plan = planListeners(config, hostname);
+  if ("problems" in plan) throw new Error(plan.problems.join("; "));
+  const tls: ListenerTls[] = [];
+  for (const security of listenerSecurities(config).filter(({ hasTls }) => hasTls)) {
+    const { ListenerTls } = await import("../tls/listener_tls.ts");
+    tls.push(await ListenerTls.load(security, environment));
+  }
+  const listeners: BrokerListener[] = [];
+  for (const address of plan) {
+    const { name, hostname, port } = address;
+    try {
+      listeners.push(await bind(config, address, tls.find(({ security }) => security.name === name)));
+    } catch (error) {
+      for (const listener of listeners) listener.close();
+      throw new Error(`listener ${name} cannot listen on ${hostname}:${port}`, { cause: error });
+    }
+  }
+  return { listeners, tls };
+}
+
+/** Returns the listeners as the broker's record lists them. */
+export function recordedListeners(
+  config: BrokerConfig,
+  listeners: readonly BrokerListener[],
+): BrokerFacts["listeners"] {
+  const interBroker = interBrokerListener(config)!;
+  return listeners.map(({ info: { name, advertisedHost: host, advertisedPort: port } }) => ({
+    ...{ name, host, port },
+    ...name === interBroker.name && { interBroker: interBroker.hasTls ? "tls" : "plain" },
+  }));
+}
+
+async function bind(config: BrokerConfig, address: ListenerAddress, tls?: ListenerTls): Promise<BrokerListener> {
+  const backlog = config.get("socket.listen.backlog.size");
+  if (tls === undefined) return BrokerListener.bind(address, backlog);
+  const { listenWithTls } = await import("../network/listener_with_tls.ts");
+  const admitsBrokers = interBrokerListener(config)?.name === address.name;
+  return new BrokerListener(address, ...await listenWithTls(address, backlog, tls, admitsBrokers));
+}
+
+/** Returns where another broker is reached; null if it is not alive. */
+export function addressOfBroker(
+  cluster: Cluster,
+  brokers: LeaseWatch<BrokerRecord>,
+  id: number,
+): InterBrokerAddress | null {
+  const listener = listenerForBrokers(brokers.sightings().find(({ record }) => record.nodeId === id)?.record);
+  const address = listener && cluster.addresses(listener.name).find(({ nodeId }) => nodeId === id);
+  return address ? { ...address, interBroker: listener.interBroker } : null;
+}
+
+/** Returns whether a live broker of a version without the secret calls the others at this listener. */
+export function hasOldBrokers(brokers: LeaseWatch<BrokerRecord>, name: string): boolean {
+  return brokers.sightings().some(({ record, alive }) => {
+    const listener = listenerForBrokers(record);
+    return alive && listener?.name === name && !listener.interBroker;
+  });
+}

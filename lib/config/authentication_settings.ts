@@ -1,0 +1,188 @@
+/**
+ * Broker settings for TLS and SASL. None can be altered at runtime, so that no client can point a broker at a file or URL.
+ */
+
+import {
+  atLeast,
+  boolean,
+  type Check,
+  int,
+  list,
+  long,
+  matching,
+  named,
+  oneOf,
+  optionalString,
+  password,
+  type Setting,
+  someOf,
+  string,
+} from "./setting.ts";
+
+const accepted = { effect: "accepted" } as const;
+const byContent = "No effect: PEM and PKCS#12 are recognized by their content. JKS files are refused.";
+const bySecret = "No effect: brokers identify each other by a secret on the volume.";
+const anyRenewal = "No effect: a renewed certificate may have other names.";
+
+/** The SASL mechanisms for clients. */
+export const saslMechanisms = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"];
+
+const mechanisms: Check = {
+  ...someOf(...saslMechanisms),
+  wanted: `some of ${saslMechanisms.join(", ")}; kaas does not have Kerberos (GSSAPI)`,
+};
+
+/** The settings that can also be given for one listener. */
+export const listenerSettings = named({
+  "connections.max.reauth.ms": long(
+    0,
+    atLeast(0),
+    "Time after which a SASL client must authenticate again (KIP-368); 0 for no limit but a token's expiry.",
+  ),
+  "sasl.enabled.mechanisms": list(
+    ["SCRAM-SHA-256", "SCRAM-SHA-512"],
+    mechanisms,
+    "Mechanisms of SASL listeners. Kafka's default is GSSAPI.",
+  ),
+  "sasl.jaas.config": password('Additional users for PLAIN, as user_NAME="PASSWORD" options. The rest is ignored.'),
+  "sasl.oauthbearer.clock.skew.seconds": int(30, atLeast(0), "Tolerance for the times in an OAuth token."),
+  "sasl.oauthbearer.expected.audience": list(
+    [],
+    null,
+    "An OAuth token must be for one of these. Required for OAUTHBEARER.",
+  ),
+  "sasl.oauthbearer.expected.issuer": optionalString(null, "Issuer of OAuth tokens. Required for OAUTHBEARER."),
+  "sasl.oauthbearer.expected.scope": list([], null, "An OAuth token must have all these scopes. Not a Kafka setting."),
+  "sasl.oauthbearer.jwks.endpoint.refresh.ms": long(
+    3600000,
+    atLeast(100),
+    "Interval between reads of the issuer's keys.",
+  ),
+  "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms": long(
+    10000,
+    atLeast(1),
+    "Minimum interval between reads of the issuer's keys after a failure, or for tokens with an unknown key.",
+  ),
+  "sasl.oauthbearer.jwks.endpoint.url": optionalString(
+    matching(/^(https?|file):\//, "an https:, http: or file: URL"),
+    "Location of the issuer's public keys. Required for OAUTHBEARER.",
+  ),
+  "sasl.oauthbearer.scope.claim.name": string("scope", null, "Claim that holds an OAuth token's scopes."),
+  "sasl.oauthbearer.sub.claim.name": string("sub", null, "Claim that holds an OAuth token's user name."),
+  "sasl.server.callback.handler.class": {
+    ...optionalString(
+      matching(
+        /^org\.apache\.kafka\.[\w.]+\.OAuthBearerValidatorCallbackHandler$/,
+        "Kafka's OAuthBearerValidatorCallbackHandler",
+      ),
+      "No effect: OAuth tokens are always validated. kaas loads no Java classes.",
+      accepted,
+    ),
+    type: "class" as const,
+  },
+  "sasl.server.max.receive.size": int(524288, atLeast(1), "Maximum size of a request before the client has logged in."),
+  "ssl.cipher.suites": list([], null, "If not empty, a connection that negotiates another cipher suite is closed."),
+  "ssl.client.auth": string(
+    "none",
+    oneOf("none", "requested", "required"),
+    "Whether clients present certificates. As in Kafka, a SASL_SSL listener follows only a value set for it by name.",
+  ),
+  "ssl.crl.location": optionalString(
+    null,
+    "File of certificate revocation lists, PEM or DER. Reloaded when it changes. Not a Kafka setting.",
+  ),
+  "ssl.enabled.protocols": list(["TLSv1.2", "TLSv1.3"], someOf("TLSv1.2", "TLSv1.3"), "Allowed versions of TLS."),
+  "ssl.key.password": password("Password of an encrypted PEM key."),
+  "ssl.keystore.certificate.chain": password("The broker's certificate chain as PEM text, instead of a file."),
+  "ssl.keystore.key": password("The broker's private key as PEM text, instead of a file."),
+  "ssl.keystore.key.location": optionalString(
+    null,
+    "PEM file of the private key, if ssl.keystore.location holds only certificates. Not a Kafka setting.",
+  ),
+  "ssl.keystore.location": optionalString(
+    null,
+    "File of the broker's certificate chain and private key, PEM or PKCS#12. Reloaded when it changes.",
+  ),
+  "ssl.keystore.password": password("Password of a PKCS#12 key store."),
+  "ssl.keystore.type": string("JKS", null, byContent, accepted),
+  "ssl.principal.mapping.rules": string(
+    "DEFAULT",
+    null,
+    "Rules that turn a certificate's subject into a user name. A certificate that matches none is refused.",
+  ),
+  "ssl.truststore.certificates": password("The authorities of client certificates as PEM text, instead of a file."),
+  "ssl.truststore.location": optionalString(
+    null,
+    "File of the authorities of client certificates, PEM or PKCS#12. Reloaded when it changes.",
+  ),
+  "ssl.truststore.password": password("Password of a PKCS#12 trust store."),
+  "ssl.truststore.type": string("JKS", null, byContent, accepted),
+});
+
+export type ListenerSettingName = keyof typeof listenerSettings;
+
+/** All settings for TLS and SASL, by name. */
+export const authenticationSettings = {
+  ...listenerSettings,
+  ...named({
+    "connection.authentication.timeout.ms": int(
+      30000,
+      atLeast(1),
+      "Time that a client has for its TLS handshake and log-in. Not a Kafka setting.",
+    ),
+    "connection.failed.authentication.delay.ms": int(100, atLeast(0), "Delay of the response to a failed log-in."),
+    "delegation.token.expiry.check.interval.ms": long(
+      3600000,
+      atLeast(1),
+      "No effect: expired tokens are removed when a token is created.",
+      accepted,
+    ),
+    "delegation.token.expiry.time.ms": long(
+      86400000,
+      atLeast(1),
+      "Time within which a delegation token must be renewed.",
+    ),
+    "delegation.token.max.lifetime.ms": long(604800000, atLeast(1), "Maximum lifetime of a delegation token."),
+    "delegation.token.secret.key": password("Enables delegation tokens. It must be the same on all brokers."),
+    "inter.broker.listener.name": optionalString(
+      null,
+      "Listener at which other brokers reach this one. If unset, the first one.",
+    ),
+    "max.unauthenticated.connections": int(
+      2048,
+      atLeast(1),
+      "Connections of a listener that may be logging in at once. Beyond it, the address with the most loses its oldest. " +
+        "Not a Kafka setting.",
+    ),
+    "sasl.mechanism.controller.protocol": string("GSSAPI", null, bySecret, accepted),
+    "sasl.mechanism.inter.broker.protocol": string("GSSAPI", null, bySecret, accepted),
+    "security.inter.broker.protocol": string(
+      "PLAINTEXT",
+      oneOf("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"),
+      "Unless it is PLAINTEXT, the default of inter.broker.listener.name.",
+    ),
+    "ssl.allow.dn.changes": boolean(false, anyRenewal, accepted),
+    "ssl.allow.san.changes": boolean(false, anyRenewal, accepted),
+    "ssl.endpoint.identification.algorithm": string("https", null, bySecret, accepted),
+    "ssl.protocol": string("TLSv1.3", null, "No effect: ssl.enabled.protocols lists the versions.", accepted),
+  }),
+};
+
+/** A name of the form `listener.name.<scope>.<setting>`. */
+export interface ScopedSetting {
+  /** See {@link scopeOf}. */
+  readonly scope: string;
+  readonly setting: Setting;
+}
+
+/** Returns `<listener>` or `<listener>.<mechanism>`, spelled so that names from the environment compare equal. */
+export function scopeOf(...parts: string[]): string {
+  return parts.join(".").toLowerCase().replaceAll(/[-_]/g, ".");
+}
+
+/** Splits the name of a setting for one listener. Returns undefined for any other name. */
+export function scopedSetting(name: string): ScopedSetting | undefined {
+  const rest = /^listener\.name\.(.+)$/.exec(name)?.[1] ?? "";
+  const setting = Object.values(listenerSettings).find((setting) => rest.endsWith(`.${setting.name}`));
+  return setting && { scope: scopeOf(rest.slice(0, -setting.name.length - 1)), setting };
+}

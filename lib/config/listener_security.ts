@@ -1,0 +1,117 @@
+/** What the settings say about the security of listeners. Pure: no file is read here. */
+
+import { type ListenerSettingName, saslMechanisms, scopeOf } from "./authentication_settings.ts";
+import type { BrokerConfig } from "./broker_config.ts";
+import type { BrokerSettingValue } from "./settings.ts";
+
+const protocols = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
+
+/** The security settings of one listener. */
+export class ListenerSecurity {
+  readonly protocol: string;
+  readonly hasTls: boolean;
+  readonly hasSasl: boolean;
+
+  constructor(private readonly config: BrokerConfig, readonly name: string) {
+    const key = name.toUpperCase();
+    const mapped = config.get("listener.security.protocol.map").toUpperCase().split(",")
+      .map((pair) => pair.split(":").map((part) => part.trim()))
+      .find(([listener]) => listener === key);
+    // Custom names need no entry in the map.
+    this.protocol = mapped ? mapped[1] ?? "" : protocols.includes(key) ? key : "PLAINTEXT";
+    this.hasTls = this.protocol.endsWith("SSL");
+    this.hasSasl = this.protocol.startsWith("SASL");
+  }
+
+  /** Returns the value for a mechanism of this listener, or else for the listener, or else for the broker. */
+  get<K extends ListenerSettingName>(name: K, mechanism = ""): BrokerSettingValue<K> {
+    const own = this.#own(name, mechanism) ?? this.#own(name);
+    return (own ?? this.config.get(name)) as BrokerSettingValue<K>;
+  }
+
+  /** Returns whether the first of two alternatives applies. A value for this listener wins over one for the broker. */
+  prefers(first: ListenerSettingName, second: ListenerSettingName): boolean {
+    return Boolean(this.#own(first) || (!this.#own(second) && this.get(first)));
+  }
+
+  /** The enabled SASL mechanisms. */
+  get mechanisms(): readonly string[] {
+    return this.hasSasl ? this.get("sasl.enabled.mechanisms") : [];
+  }
+
+  /** `none`, `requested` or `required`. SASL_SSL ignores the broker's value (KIP-684). */
+  get clientAuth(): string {
+    if (!this.hasTls) return "none";
+    return this.hasSasl ? String(this.#own("ssl.client.auth") ?? "none") : this.get("ssl.client.auth");
+  }
+
+  /** Whether a client can be served without proving who it is. */
+  get admitsAnonymous(): boolean {
+    return !this.hasSasl && this.clientAuth !== "required";
+  }
+
+  /** Returns what is missing or wrong. */
+  problems(): string[] {
+    const needs: string[] = [];
+    const need = (mechanism: string, ...names: ListenerSettingName[]) => {
+      if (!names.some((name) => String(this.get(name, mechanism) ?? ""))) needs.push(names.join(" or "));
+    };
+    if (!protocols.includes(this.protocol)) {
+      needs.push(`one of ${protocols.join(", ")} in listener.security.protocol.map`);
+    }
+    if (this.hasTls) need("", "ssl.keystore.location", "ssl.keystore.key");
+    if (this.hasTls) need("", "ssl.enabled.protocols");
+    if (this.clientAuth !== "none") need("", "ssl.truststore.location", "ssl.truststore.certificates");
+    if (this.hasSasl) need("", "sasl.enabled.mechanisms");
+    if (this.mechanisms.includes("OAUTHBEARER")) {
+      for (const name of ["jwks.endpoint.url", "expected.audience", "expected.issuer"] as const) {
+        need("OAUTHBEARER", `sasl.oauthbearer.${name}`);
+      }
+    }
+    return needs.map((what) => `listeners: ${this.name} uses ${this.protocol} and needs ${what}`);
+  }
+
+  /** Returns whether a setting with this scope is read for this listener. */
+  uses(scope: string, setting: string): boolean {
+    if (!(setting.startsWith("ssl.") ? this.hasTls : this.hasSasl)) return false;
+    const isPerMechanism = /^connections\.|^sasl\.(jaas|oauthbearer|server\.callback)\./.test(setting);
+    return scope === scopeOf(this.name) ||
+      (isPerMechanism && saslMechanisms.some((mechanism) => scope === scopeOf(this.name, mechanism)));
+  }
+
+  #own(name: string, ...mechanism: string[]) {
+    return this.config.scoped.get(scopeOf(this.name, ...mechanism))?.get(name);
+  }
+}
+
+/** Returns the security settings of each listener that serves clients, in order. */
+export function listenerSecurities(config: BrokerConfig): ListenerSecurity[] {
+  const quorum = config.get("controller.listener.names").map((name) => name.toUpperCase());
+  return config.get("listeners").map((entry) => new ListenerSecurity(config, entry.split(":")[0]))
+    .filter(({ name }) => !quorum.includes(name.toUpperCase()));
+}
+
+/** Returns the listener at which other brokers reach this one; undefined if the one that is named does not exist. */
+export function interBrokerListener(config: BrokerConfig): ListenerSecurity | undefined {
+  const protocol = config.get("security.inter.broker.protocol");
+  const wanted = config.get("inter.broker.listener.name") ?? (protocol === "PLAINTEXT" ? null : protocol);
+  return listenerSecurities(config).find(({ name }) => wanted === null || scopeOf(name) === scopeOf(wanted));
+}
+
+/** Returns the problems of all listeners. A setting that no listener reads is one: it was meant to protect something. */
+export function securityProblems(config: BrokerConfig): string[] {
+  const listeners = listenerSecurities(config);
+  const problems = listeners.flatMap((listener) => listener.problems());
+  if (listeners.length > 0 && interBrokerListener(config) === undefined) {
+    problems.push(`inter.broker.listener.name: expected ${listeners.map(({ name }) => name).join(" or ")}`);
+  }
+  for (const [scope, values] of config.scoped) {
+    if (config.get("controller.listener.names").some((name) => `${scope}.`.startsWith(scopeOf(name, "")))) continue;
+    for (const name of values.keys().filter((name) => !listeners.some((listener) => listener.uses(scope, name)))) {
+      problems.push(
+        `listener.name.${scope}.${name}: no listener uses it; check listeners and listener.security.protocol.map`,
+      );
+    }
+  }
+  return problems;
+}

@@ -1,0 +1,191 @@
+/**
+ * Listening sockets with TLS. A socket is accepted before its handshake, so that connection limits apply first. Each
+ * handshake uses the listener's current key.
+ */
+
+import { once } from "node:events";
+import { type AddressInfo, createServer, type Socket as TcpSocket } from "node:net";
+import {
+  createSecureContext,
+  type DetailedPeerCertificate,
+  type SecureContext,
+  type SecureVersion,
+  TLSSocket,
+} from "node:tls";
+import type { ListenerTls } from "../tls/listener_tls.ts";
+import type { AcceptedSocket, Acceptor, ListenerAddress } from "./listener.ts";
+import { listenOn } from "./listener_sockets.ts";
+import type { TlsSession } from "./login.ts";
+import { StreamSocket } from "./stream_socket.ts";
+
+/** Further certificates of a client are ignored. */
+const MAX_CHAIN_LENGTH = 8;
+/** Sockets that may wait for the broker to start. */
+const MAX_WAITING = 4096;
+
+/**
+ * Binds an address.
+ * @param admitsBrokers whether a handshake without a client certificate must be able to finish
+ * @throws {Error} if binding fails, or the runtime cannot enforce the settings
+ */
+export async function listenWithTls(
+  { hostname, port }: ListenerAddress,
+  backlog: number,
+  tls: ListenerTls,
+  admitsBrokers: boolean,
+): Promise<Acceptor[]> {
+  // Plain sockets find out which addresses the host stands for.
+  const results = await Promise.allSettled(
+    listenOn(hostname, port).map((probe) => {
+      probe.close();
+      return bindTls(probe.addr, backlog, tls, admitsBrokers);
+    }),
+  );
+  const acceptors = results.flatMap((result) => result.status === "fulfilled" ? [result.value] : []);
+  const failure = results.find((result) => result.status === "rejected");
+  if (failure === undefined) return acceptors;
+  for (const acceptor of acceptors) acceptor.close();
+  throw failure.reason;
+}
+
+async function bindTls(
+  { hostname, port }: Deno.NetAddr,
+  backlog: number,
+  tls: ListenerTls,
+  admitsBrokers: boolean,
+): Promise<Acceptor> {
+  if (!("getPeerX509Certificate" in TLSSocket.prototype)) {
+    return bindBasicTls({ hostname, port, tcpBacklog: backlog }, tls);
+  }
+  const handshakes = new Handshakes(tls, admitsBrokers);
+  const waiting: TcpSocket[] = [];
+  let arrival = Promise.withResolvers<Error | null>();
+  const server = createServer({ pauseOnConnect: true, allowHalfOpen: true }, (socket) => {
+    socket.on("error", () => socket.destroy());
+    if (waiting.push(socket) > MAX_WAITING) waiting.shift()!.destroy();
+    arrival.resolve(null);
+  });
+  await once(server.listen({ host: hostname, port, backlog }), "listening");
+  server.on("error", (error) => arrival.resolve(error));
+  return {
+    addr: server.address() as AddressInfo,
+    async accept() {
+      while (waiting.length === 0) {
+        arrival = Promise.withResolvers();
+        const error = await arrival.promise;
+        if (error !== null) throw error;
+      }
+      return handshakes.socketOf(waiting.shift()!);
+    },
+    close() {
+      server.close();
+      for (const socket of waiting.splice(0)) socket.destroy();
+      arrival.resolve(new Error("the listener is closed"));
+    },
+  };
+}
+
+/** The TLS handshakes of one listener. */
+class Handshakes {
+  #current: Pick<ListenerTls, "identity" | "authorities"> & { context: SecureContext } | null = null;
+
+  constructor(private readonly tls: ListenerTls, private readonly admitsBrokers: boolean) {}
+
+  socketOf(tcp: TcpSocket): AcceptedSocket {
+    let stream: StreamSocket | undefined;
+    return {
+      remoteAddr: { hostname: tcp.remoteAddress ?? "" },
+      setNoDelay: (enabled) => tcp.setNoDelay(enabled),
+      setKeepAlive: (enabled) => tcp.setKeepAlive(enabled),
+      secure: async () => {
+        if (tcp.destroyed) throw new Error("the connection is closed");
+        const { clientAuth } = this.tls.security;
+        const serverCertificate = this.tls.identity.certificate.der;
+        const socket = new TLSSocket(tcp, {
+          isServer: true,
+          secureContext: this.#context(),
+          requestCert: clientAuth !== "none",
+          // Only so that a client without a certificate gets an alert that says so.
+          rejectUnauthorized: clientAuth === "required" && !this.admitsBrokers,
+        });
+        stream = new StreamSocket(socket);
+        await new Promise((resolve, reject) => {
+          const closed = () => reject(new Error("the connection is closed"));
+          socket.once("secure", resolve).once("error", reject).once("end", closed).once("close", closed);
+        });
+        return { serverCertificate, ...this.#sessionOf(socket) };
+      },
+      read: (into) => stream!.read(into),
+      write: (bytes) => stream!.write(bytes),
+      close: () => stream ? stream.close() : tcp.destroy(),
+    };
+  }
+
+  #context(): SecureContext {
+    const { identity, authorities, security } = this.tls;
+    if (this.#current?.identity !== identity || this.#current.authorities !== authorities) {
+      const versions = security.get("ssl.enabled.protocols").toSorted() as SecureVersion[];
+      const context = createSecureContext({
+        cert: identity.cert,
+        key: identity.key,
+        ca: authorities.map(({ pem }) => pem),
+        minVersion: versions[0],
+        maxVersion: versions.at(-1),
+      });
+      this.#current = { identity, authorities, context };
+    }
+    return this.#current.context;
+  }
+
+  #sessionOf(socket: TLSSocket): Omit<TlsSession, "serverCertificate"> {
+    const { security } = this.tls;
+    const suites = security.get("ssl.cipher.suites");
+    const { standardName } = socket.getCipher();
+    if (suites.length > 0 && !suites.includes(standardName)) {
+      throw new Error(`${standardName} is not in ssl.cipher.suites`);
+    }
+    // A session resumed from another listener can bring certificates that this one has not asked for.
+    let next = security.clientAuth === "none" ? null : socket.getPeerCertificate(true);
+    const chain = new Set<DetailedPeerCertificate>();
+    for (; next?.raw && !chain.has(next) && chain.size < MAX_CHAIN_LENGTH; next = next.issuerCertificate) {
+      chain.add(next);
+    }
+    return { clientChain: Array.from(chain, ({ raw }) => raw), serverName: socket.servername || null };
+  }
+}
+
+/** For runtimes whose `node:tls` cannot serve, such as Deno 2.6. It only encrypts, and binds again for a new key. */
+function bindBasicTls(address: Deno.ListenTlsOptions, tls: ListenerTls): Acceptor {
+  const { security } = tls;
+  if (
+    security.clientAuth !== "none" || security.get("ssl.cipher.suites").length > 0 ||
+    security.get("ssl.enabled.protocols").length < 2
+  ) {
+    throw new Error(
+      `ssl.client.auth, ssl.cipher.suites and ssl.enabled.protocols need Deno 2.9, and this is ${Deno.version.deno}`,
+    );
+  }
+  const listen = (port: number) => {
+    const { cert, key, certificate } = tls.identity;
+    return { listener: Deno.listenTls({ ...address, port, cert, key }), serverCertificate: certificate.der };
+  };
+  let bound: ReturnType<typeof listen> | null = listen(address.port!);
+  const { addr } = bound.listener;
+  const close = () => {
+    bound?.listener.close();
+    bound = null;
+  };
+  tls.onRenewal(close);
+  return {
+    addr,
+    close,
+    async accept() {
+      const { listener, serverCertificate } = bound ??= listen(addr.port);
+      const socket = await listener.accept().catch((error) => {
+        throw bound === null ? new Deno.errors.ConnectionAborted() : error;
+      });
+      const secure = () => socket.handshake().then(() => ({ clientChain: [], serverCertificate, serverName: null }));
+      return Object.assign(socket, { secure });
+    },
+  };
+}

@@ -1,0 +1,72 @@
+/** The client side of SASL mechanisms. */
+
+import {
+  credentialOf,
+  fromBase64,
+  hmac,
+  MAX_ITERATIONS,
+  MIN_ITERATIONS,
+  randomText,
+  type SaltedPassword,
+  saltPassword,
+  type ScramMechanism,
+  xor,
+} from "./scram.ts";
+
+/** What a client logs in with. For a delegation token, the user is its id and the password its HMAC in base64. */
+export type SaslCredentials =
+  | {
+    readonly mechanism: "PLAIN" | ScramMechanism;
+    readonly user: string;
+    readonly password: string;
+    readonly isDelegationToken?: boolean;
+  }
+  | { readonly mechanism: "OAUTHBEARER"; readonly token: string };
+
+/** Sends a message and resolves to the server's. Rejects if the server refuses it. */
+export type SendSasl = (message: string) => Promise<string>;
+
+/** Runs the exchange that follows SaslHandshake. @throws {Error} */
+export async function logIn(credentials: SaslCredentials, send: SendSasl): Promise<void> {
+  if (credentials.mechanism === "OAUTHBEARER") {
+    const challenge = await send(`n,,\x01auth=Bearer ${credentials.token}\x01\x01`);
+    if (challenge !== "") throw new Error("the token was refused");
+    return;
+  }
+  const { mechanism, user, password, isDelegationToken } = credentials;
+  if (mechanism === "PLAIN") return void await send(`\0${user}\0${password}`);
+  await scramLogIn(
+    mechanism,
+    user,
+    send,
+    (salt, iterations) => saltPassword(mechanism, password, salt, iterations),
+    isDelegationToken,
+  );
+}
+
+/** Runs SCRAM. @throws {Error} also if the server does not prove that it has the credential */
+export async function scramLogIn(
+  mechanism: ScramMechanism,
+  user: string,
+  send: SendSasl,
+  hash: (salt: Uint8Array, iterations: number) => SaltedPassword | Promise<SaltedPassword>,
+  isDelegationToken = false,
+): Promise<void> {
+  const ownNonce = randomText();
+  const name = user.replaceAll("=", "=3D").replaceAll(",", "=2C");
+  const bare = `n=${name},r=${ownNonce}${isDelegationToken ? ",tokenauth=true" : ""}`;
+  const serverFirst = await send(`n,,${bare}`);
+  const [, nonce, salt, iterations] = /^r=([^,]+),s=([^,]*),i=(\d+)/.exec(serverFirst) ?? [];
+  if (!nonce?.startsWith(ownNonce) || Number(iterations) < MIN_ITERATIONS || Number(iterations) > MAX_ITERATIONS) {
+    throw new Error("the server's SCRAM challenge is invalid");
+  }
+  const salted = await hash(fromBase64(salt), Number(iterations));
+  const { storedKey, serverKey } = credentialOf(mechanism, salted);
+  const withoutProof = `c=${btoa("n,,")},r=${nonce}`;
+  const sign = (key: string) => hmac(mechanism, fromBase64(key), `${bare},${serverFirst},${withoutProof}`);
+  const proof = xor(hmac(mechanism, salted.saltedPassword, "Client Key"), sign(storedKey));
+  const serverFinal = await send(`${withoutProof},p=${proof.toString("base64")}`);
+  if (serverFinal !== `v=${sign(serverKey).toString("base64")}`) {
+    throw new Error("the server's SCRAM signature is wrong");
+  }
+}

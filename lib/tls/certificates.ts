@@ -1,0 +1,165 @@
+/**
+ * Validates client certificates (RFC 5280). The runtime's verdict cannot be used: it ignores revocation lists, and
+ * accepts a session that was established at another listener.
+ */
+
+import { Buffer } from "node:buffer";
+import { X509Certificate } from "node:crypto";
+import { type Asn1, contentOf, hasTag, membersOf, oidOf, parseDer, pemBlocks, toDer, toPem } from "./der.ts";
+import { commonNameOf, distinguishedName } from "./principal_names.ts";
+
+const KEY_USAGE = "2.5.29.15";
+const ALTERNATIVE_NAMES = "2.5.29.17";
+const BASIC_CONSTRAINTS = "2.5.29.19";
+const NAME_CONSTRAINTS = "2.5.29.30";
+const POLICIES = "2.5.29.32";
+const EXTENDED_KEY_USAGE = "2.5.29.37";
+const UNDERSTOOD = [KEY_USAGE, ALTERNATIVE_NAMES, BASIC_CONSTRAINTS, POLICIES, EXTENDED_KEY_USAGE];
+/** Client authentication, and any purpose. */
+const CLIENT_PURPOSES = ["1.3.6.1.5.5.7.3.2", "2.5.29.37.0"];
+/** RSA with MD2, MD5 and SHA-1, and ECDSA with SHA-1. */
+const WEAK_SIGNATURES = ["1.2.840.113549.1.1.2", "1.2.840.113549.1.1.4", "1.2.840.113549.1.1.5", "1.2.840.10045.4.1"];
+const DIGITAL_SIGNATURE = 0x80;
+const CERTIFICATE_SIGNING = 0x04;
+
+/** A parsed certificate. */
+export class Certificate {
+  readonly pem: string;
+  readonly subject: string;
+  readonly commonName: string | null;
+  readonly issuer: string;
+  /** Its entry in a set of {@link revokedIds}. */
+  readonly id: string;
+  readonly notBeforeMs: number;
+  readonly notAfterMs: number;
+  /** SubjectPublicKeyInfo. */
+  readonly publicKey: Buffer;
+  readonly #native: X509Certificate;
+  readonly #isVersion3: boolean;
+  readonly #signatureAlgorithm: string;
+  readonly #extensions = new Map<string, { readonly isCritical: boolean; readonly der: Buffer }>();
+
+  /** @throws {Error} if it is malformed */
+  constructor(readonly der: Uint8Array) {
+    const fields = membersOf(membersOf(parseDer(der))[0]);
+    const version = hasTag(fields[0], 0) ? contentOf(membersOf(fields.shift())[0]).toString("hex") : "00";
+    const [serial, algorithm, issuer, , subject, publicKey, ...rest] = fields;
+    this.pem = toPem("CERTIFICATE", der);
+    this.#native = new X509Certificate(this.pem);
+    this.#isVersion3 = version === "02";
+    this.#signatureAlgorithm = oidOf(membersOf(algorithm)[0]);
+    this.subject = distinguishedName(subject);
+    this.commonName = commonNameOf(subject);
+    this.issuer = distinguishedName(issuer);
+    this.id = idOf(this.issuer, serial);
+    this.notBeforeMs = Date.parse(this.#native.validFrom);
+    this.notAfterMs = Date.parse(this.#native.validTo);
+    this.publicKey = toDer(publicKey);
+    const extensions = rest.filter((field) => hasTag(field, 3)).flatMap(membersOf).flatMap(membersOf);
+    for (const [type, ...values] of extensions.map(membersOf)) {
+      const isCritical = values.length > 1 && contentOf(values[0])[0] !== 0;
+      this.#extensions.set(oidOf(type), { isCritical, der: contentOf(values.at(-1)) });
+    }
+  }
+
+  isValidAt(nowMs: number): boolean {
+    return this.notBeforeMs <= nowMs && nowMs <= this.notAfterMs;
+  }
+
+  isSignedBy(issuer: Certificate): boolean {
+    try {
+      return this.issuer === issuer.subject && this.#native.verify(issuer.#native.publicKey);
+    } catch {
+      return false;
+    }
+  }
+
+  /** Returns why it cannot be in a client's chain at `depth`, where 0 is the client's own; null if it can. */
+  problemAt(depth: number, isTrusted: boolean): string | null {
+    // For a version 1 certificate, the runtime does not check that the client has the key.
+    if (!this.#isVersion3) return isTrusted && depth > 0 ? null : "is not of X.509 version 3";
+    if (!isTrusted && WEAK_SIGNATURES.includes(this.#signatureAlgorithm)) return "has a weak signature";
+    for (const [type, { isCritical }] of this.#extensions) {
+      if (type === NAME_CONSTRAINTS || (isCritical && !UNDERSTOOD.includes(type))) {
+        return `has the unsupported extension ${type}`;
+      }
+    }
+    const [usage, purposes, constraints] = [KEY_USAGE, EXTENDED_KEY_USAGE, BASIC_CONSTRAINTS]
+      .map((type) => this.#extensions.get(type)).map((extension) => extension && parseDer(extension.der));
+    if (purposes && !membersOf(purposes).some((purpose) => CLIENT_PURPOSES.includes(oidOf(purpose)))) {
+      return "is not for clients";
+    }
+    if (usage && !(contentOf(usage)[1] & (depth === 0 ? DIGITAL_SIGNATURE : CERTIFICATE_SIGNING))) {
+      return "may not sign";
+    }
+    if (depth === 0) return null;
+    const [isAuthority, pathLength] = constraints ? membersOf(constraints) : [];
+    if (!isAuthority || !hasTag(isAuthority, "BOOLEAN") || !contentOf(isAuthority)[0]) return "is not an authority";
+    const maxDepth = pathLength ? parseInt(contentOf(pathLength).toString("hex"), 16) + 1 : Infinity;
+    return depth <= maxDepth ? null : "has too many authorities below it";
+  }
+}
+
+/** Whom a listener trusts. */
+export interface Trust {
+  readonly authorities: readonly Certificate[];
+  readonly revoked: ReadonlySet<string>;
+}
+
+/**
+ * Returns the path from a client's certificate, the first of `presented`, to a trusted one. It continues through
+ * trusted certificates, so that revoking any of them counts.
+ * @throws {Error} with the reason, if there is no valid path
+ */
+export function verifiedPath(presented: readonly Certificate[], trust: Trust, nowMs: number): Certificate[] {
+  const candidates = [...trust.authorities, ...presented].filter((one) => one.isValidAt(nowMs));
+  const path: Certificate[] = [];
+  for (let next: Certificate | undefined = presented[0]; next !== undefined;) {
+    const certificate: Certificate = next;
+    const isTrusted = isIn(trust.authorities, certificate);
+    const problem = trust.revoked.has(certificate.id)
+      ? "is revoked"
+      : certificate.isValidAt(nowMs)
+      ? certificate.problemAt(path.length, isTrusted)
+      : "has expired or is not valid yet";
+    if (problem !== null) throw new Error(`certificate ${certificate.subject} ${problem}`);
+    path.push(certificate);
+    if (isTrusted && certificate.issuer === certificate.subject) break;
+    next = candidates.find((one) =>
+      (!isTrusted || isIn(trust.authorities, one)) && !isIn(path, one) && certificate.isSignedBy(one)
+    );
+  }
+  if (!isIn(trust.authorities, path[path.length - 1])) {
+    throw new Error(`certificate ${presented[0].subject} is not from a trusted authority`);
+  }
+  return path;
+}
+
+/** Returns whether a verified path holds under the present trust. An authority that was renewed with its key does. */
+export function isStillTrusted(path: readonly Certificate[], { authorities, revoked }: Trust): boolean {
+  const last = path[path.length - 1];
+  return !path.some(({ id }) => revoked.has(id)) &&
+    authorities.some((one) => one.subject === last.subject && one.publicKey.equals(last.publicKey));
+}
+
+/** Returns the certificates that revocation lists name. Like a trust store, the file is trusted as it is. */
+export function revokedIds(file: Uint8Array): Set<string> {
+  const blocks = pemBlocks(Buffer.from(file).toString("latin1"), "X509 CRL").map(({ der }) => der);
+  return new Set((blocks.length > 0 ? blocks : [file]).flatMap((der) => {
+    const fields = membersOf(membersOf(parseDer(der))[0]);
+    if (!fields.some((field) => hasTag(field, "UTCTIME") || hasTag(field, "GENERALIZEDTIME"))) {
+      throw new Error("it is not a revocation list");
+    }
+    const [, name, entries] = fields.filter((field) => hasTag(field, "SEQUENCE"));
+    const issuer = distinguishedName(name);
+    return entries ? membersOf(entries).map((entry) => idOf(issuer, membersOf(entry)[0])) : [];
+  }));
+}
+
+function idOf(issuer: string, serial: Asn1): string {
+  return `${contentOf(serial).toString("hex")} ${issuer.toLowerCase()}`;
+}
+
+function isIn(certificates: readonly Certificate[], { pem }: Certificate): boolean {
+  return certificates.some((one) => one.pem === pem);
+}

@@ -1,0 +1,85 @@
+/** Reads key stores and trust stores, PEM or PKCS#12. No error quotes their content or a password. */
+
+// @ts-types="npm:@types/node-forge@1.3.14"
+import forge from "node-forge";
+import { Buffer } from "node:buffer";
+import { createPrivateKey, createPublicKey, type KeyObject } from "node:crypto";
+import { Certificate } from "./certificates.ts";
+import { parseDer, pemBlocks, toDer, toPem } from "./der.ts";
+import type { KeyPair } from "./issuing.ts";
+
+/** A key pair that has been checked. */
+export interface Identity extends KeyPair {
+  readonly certificate: Certificate;
+}
+
+/** The first bytes of JKS and JCEKS files. */
+const JAVA_MAGIC = ["feedfeed", "cececece"];
+/** The runtime fails every handshake with a shorter key. */
+const MIN_RSA_BITS = 2048;
+
+/** Returns the content of a store as PEM. @throws {Error} */
+export function storeAsPem(file: Uint8Array, password: string | null): string {
+  const bytes = Buffer.from(file);
+  if (JAVA_MAGIC.includes(bytes.toString("hex", 0, 4))) {
+    throw new Error(
+      "JKS is not supported; convert it: " +
+        "keytool -importkeystore -srckeystore FILE.jks -destkeystore FILE.p12 -deststoretype PKCS12",
+    );
+  }
+  if (bytes.includes("-----BEGIN ")) return bytes.toString();
+  const { pki, pkcs12 } = forge;
+  try {
+    const bags = pkcs12.pkcs12FromAsn1(parseDer(bytes), password ?? "").safeContents.flatMap((one) => one.safeBags);
+    // The library parses RSA keys and their certificates, and leaves others as they are.
+    return bags.map(({ type, cert, key, asn1 }) =>
+      type === pki.oids.certBag
+        ? toPem("CERTIFICATE", toDer(cert ? pki.certificateToAsn1(cert) : asn1))
+        : key
+        ? pki.privateKeyToPem(key)
+        : toPem("PRIVATE KEY", toDer(asn1))
+    ).join("");
+  } catch {
+    throw new Error("it is neither PEM nor PKCS#12, or its password is wrong");
+  }
+}
+
+/** Returns the certificates in PEM text. @throws {Error} if there are none */
+export function certificatesIn(pem: string): Certificate[] {
+  const certificates = pemBlocks(pem, "CERTIFICATE").map(({ der }) => new Certificate(der));
+  if (certificates.length === 0) throw new Error("it has no certificate");
+  return certificates;
+}
+
+/** Returns the key pair in PEM text. @throws {Error} unless the key has a certificate that is valid now */
+export function identityIn(pem: string, keyPassword: string | null, nowMs: number): Identity {
+  const certificates = certificatesIn(pem);
+  const key = privateKeyIn(pem, keyPassword);
+  if (key.asymmetricKeyType === "rsa" && key.asymmetricKeyDetails!.modulusLength! < MIN_RSA_BITS) {
+    throw new Error(`the key has fewer than ${MIN_RSA_BITS} bits`);
+  }
+  const publicKey = createPublicKey(key).export({ type: "spki", format: "der" });
+  const certificate = certificates.find((one) => one.publicKey.equals(publicKey));
+  if (certificate === undefined) throw new Error("the key does not belong to the certificate");
+  if (!certificate.isValidAt(nowMs)) throw new Error("the certificate has expired or is not valid yet");
+  return {
+    certificate,
+    cert: [...new Set([certificate, ...certificates].map((one) => one.pem))].join(""),
+    key: key.export({ type: "pkcs8", format: "pem" }).toString(),
+  };
+}
+
+function privateKeyIn(pem: string, password: string | null): KeyObject {
+  const [block] = pemBlocks(pem, "PRIVATE KEY");
+  if (block === undefined) throw new Error("it has no private key");
+  try {
+    if (block.text.includes("DEK-Info:")) return createPrivateKey({ key: block.text, passphrase: password ?? "" });
+    if (!block.label.startsWith("ENCRYPTED")) return createPrivateKey(toPem(block.label, block.der));
+    // The runtime lacks the older encryption schemes, which Java's keys use.
+    return createPrivateKey(
+      toPem("PRIVATE KEY", toDer(forge.pki.decryptPrivateKeyInfo(parseDer(block.der), password ?? ""))),
+    );
+  } catch {
+    throw new Error("the private key is malformed, or ssl.key.password is wrong");
+  }
+}
