@@ -17,7 +17,7 @@ const PER_SCOPE = 8;
 const MAX_SPARE_POOLS = 4;
 const TICK_MS = 100;
 /** An operation is slow after this many ticks. */
-const SLOW_TICKS = 3;
+const SLOW_TICKS = 2;
 
 /** One call to the volume. */
 export interface Operation<T> {
