@@ -95,7 +95,7 @@ export class GroupModel {
   }
 
   static async start(random: SeededRandom): Promise<GroupModel> {
-    const settings = { maxSize: MAX_SIZE, initialDelayMs: random.pick([0, 3_000]), expiryIntervalMs: 2 ** 40 };
+    const settings = { maxSize: MAX_SIZE, initialDelayMs: random.pick([0, 3_000, null]), expiryIntervalMs: 2 ** 40 };
     return new GroupModel(await GroupWorld.start({ settings, seed: random.below(2 ** 31) }), random);
   }
 
