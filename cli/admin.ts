@@ -34,6 +34,7 @@ export function adminCommand(context: CommandContext, endWith: EndWith) {
     .addCommand(rebalanceCommand(context))
     .addCommand(usersCommand(context))
     .addCommand(certificatesCommand(context))
+    .addCommand(importKafkaCommand(context))
     .addCommand(importStrimziCommand(context))
     .addCommand(checkVolumeCommand(context, endWith))
     .addCommand(repairCommand(context))

@@ -7,7 +7,7 @@ import type { CommandContext } from "./command_context.ts";
 import type { GivenSettings } from "./config_file.ts";
 import { UsageError } from "./exit.ts";
 import { propertiesSettings } from "./kafka/kafka_settings.ts";
-import { isProperties } from "./kafka/properties.ts";
+import { isProperties } from "../lib/kafka_import/properties.ts";
 import { environmentName, type OwnName, ownNames } from "./setting_names.ts";
 
 /** Adds a flag for each of these short names, plus `--set` and `--config`. */

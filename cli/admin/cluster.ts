@@ -91,7 +91,7 @@ export function rebalanceCommand(context: CommandContext) {
       )
         .choices(["count", "load"] as const),
     )
-    .option("--release", "clear manually assigned leaders, so that those partitions can move too")
+    .option("--release", "clear manually assigned leaders, and spread preferred leaders over all brokers")
     .option("--dry-run", "only show what would move")
     .option("--timeout <SECONDS>", "how long to wait until it is done (default: 60)", integerFrom(0))
     .addHelpText(

@@ -29,6 +29,7 @@ export function topicsCommand(context: CommandContext) {
       connected(new Command("create").description("Create topics."))
         .argument("<TOPIC...>", "names of topics")
         .option("--partitions <N>", "number of partitions (default: the broker's num.partitions)", integerFrom(1))
+        .option("--replication-factor <N>", "brokers that may lead each partition; there is one copy", integerFrom(1))
         .option("--config <NAME=VALUE>", "a setting of the topic (repeatable)", collect)
         .option("--if-not-exists", "do nothing if the topic exists")
         .addHelpText("after", "\n  kaas admin topics create orders --partitions 6 --config retention.ms=86400000")

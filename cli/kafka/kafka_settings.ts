@@ -7,7 +7,7 @@
 
 import type { GivenSetting, GivenSettings } from "../config_file.ts";
 import { explainUnknown, meaningOf } from "../setting_names.ts";
-import { parseProperties } from "./properties.ts";
+import { parseProperties } from "../../lib/kafka_import/properties.ts";
 
 /** Parses a properties file. `path` is used only in messages. */
 export function propertiesSettings(path: string, text: string): GivenSettings {

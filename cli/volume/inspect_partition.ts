@@ -81,7 +81,7 @@ async function placeOf(homePlace: string): Promise<string> {
     if (id === "missing") return homePlace;
     if (id === "damaged") throw new DamagedFileError(file.path);
     const folders = await DataFolders.known(realDisk, home, silentLogger);
-    return (await folders.locate(homePlace, id.value)).place;
+    return (await folders.locate(homePlace, id.value.topicId)).place;
   } catch (error) {
     if (!(error instanceof DamagedFileError)) throw error;
     throw new CommandFailure(errorText(error));

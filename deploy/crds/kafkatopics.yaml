@@ -84,7 +84,7 @@ spec:
                   minimum: 1
                   maximum: 32767
                   description: >-
-                    Accepted for the sake of other operators' resources, and without effect: each partition has one copy,
+                    The replication factor that a new topic reports; later changes have no effect. Each partition has one copy,
                     on the shared volume.
                 config:
                   type: object

@@ -25,8 +25,8 @@ const recordSchema = z.looseObject({
   assignmentVersion: z.int(),
   /** Partitions that it has closed, or that stalled under that leader epoch. Listed until they are reassigned. */
   given: z.array(partitionAt.extend({ why: z.enum(["closed", "stalled"]) })),
-  /** Leaders chosen manually through this broker. Listed until the assignment includes them. */
-  wishes: z.array(z.object({ topic: z.string(), partition: z.int(), broker: z.string() })),
+  /** Leaders and replica lists chosen manually through this broker. Listed until the assignment includes them. */
+  wishes: z.array(z.object({ topic: z.string(), partition: z.int(), broker: z.string(), replicas: z.array(z.string()).optional() })),
   /**
    * Topic changes made through this broker: their count, and the latest names. If the controller has missed more
    * changes than are named, it reloads all topics.

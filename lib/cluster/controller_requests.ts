@@ -2,11 +2,12 @@
 import { brokerName } from "./broker_record.ts";
 import type { Membership } from "./membership.ts";
 
-/** A broker that an operator chose to lead a partition. */
+/** The brokers that an operator chose to lead a partition. */
 export interface ChosenLeader {
   readonly topic: string;
   readonly partition: number;
-  readonly nodeId: number;
+  /** Node ids, the preferred leader first. */
+  readonly replicas: readonly number[];
 }
 
 /** Every method resolves when the request is written. The controller carries it out later. */
@@ -23,7 +24,8 @@ export class ControllerRequests {
 
   /** Requests leaders for partitions. */
   chooseLeaders(chosen: readonly ChosenLeader[]): Promise<void> {
-    const leaders = chosen.map(({ topic, partition, nodeId }) => ({ topic, partition, broker: brokerName(nodeId) }));
+    const leaders = chosen.map(({ topic, partition, replicas }) => ({
+topic, partition, broker: brokerName(replicas[0]), ...(replicas.length > 1 && { replicas: replicas.map(brokerName) }) }));
     return this.#send(this.membership.wish(leaders));
   }
 

@@ -9,6 +9,9 @@ import { listIfExists } from "../disk/list_if_exists.ts";
 import { listUncached } from "../disk/list_uncached.ts";
 import type { Logger } from "../observability/logger.ts";
 
+/** A file that is in a data folder while an import writes it. No topic can have this name. */
+export const UNFINISHED_IMPORT = "unfinished import";
+
 /** How long a node waits for a second one, in session timeouts. */
 const WAIT_SESSIONS = 3;
 const POLL_MS = 100;
@@ -22,11 +25,14 @@ interface Setup {
 
 /**
  * Checks, before anything is written, that no data folder belongs to Kafka. Kafka would not start on it again.
- * @throws {Error} if one does, unless kaas already has a cluster in it
+ * @throws {Error} if one does, unless kaas already has a cluster in it; or if an import into one is unfinished
  */
 export async function refuseKafkaFolders({ disk, logger, config }: Setup): Promise<void> {
   const stat = (path: string) => disk.stat(path).catch(() => null);
   for (const folder of dataFoldersOf(config)) {
+    if (await stat(`${folder}/${UNFINISHED_IMPORT}`) !== null) {
+      throw new Error(`the import into ${folder} has not finished; if it has failed, empty the folder and repeat it`);
+    }
     // A folder of that name is a topic.
     if ((await stat(`${folder}/meta.properties`))?.isFolder !== false) continue;
     const problem = `${folder} is a log folder of Apache Kafka: copy its topics to a new folder with ` +

@@ -12,6 +12,18 @@ export interface PartitionPlace {
   readonly movesTo: number | null;
   /** The leader that an operator chose, or null. */
   readonly chosen: number | null;
+  /** Absent with replication factor 1; see {@link replicasOf}. */
+  readonly replicas?: readonly number[] | undefined;
+}
+
+/** Returns the replicas that clients are told of, the preferred leader first. */
+export function replicasOf({ replicas, nodeId }: PartitionPlace): readonly number[] {
+  return replicas ?? [nodeId];
+}
+
+/** Returns the broker that a reassignment moves the partition to, or null. A move within its list is none. */
+export function reassignedTo({ replicas, nodeId, movesTo }: PartitionPlace): number | null {
+  return movesTo === null || replicas?.includes(nodeId) || replicas?.includes(movesTo) === false ? null : movesTo;
 }
 
 /** An assignment, indexed by partition and shard. Only `Leadership` updates it. */
@@ -19,7 +31,8 @@ export class AssignmentView {
   #assignment: Assignment | null = null;
   #entries = new Map<string, PartitionAssignment>();
   #shards = new Map<string, PartitionAssignment>();
-  #topics = new Map<string, AssignedTopic>();
+  /** By name in lower case. */
+  #topics = new Map<string, AssignedTopic[]>();
   #change = Promise.withResolvers<void>();
 
   /** `broker` is this broker's name; `initial` is the assignment found at start. */
@@ -38,14 +51,19 @@ export class AssignmentView {
 
   update(assignment: Assignment): void {
     this.#assignment = assignment;
-    this.#topics = new Map(assignment.topics?.map((topic) => [topic.name, topic]));
+    this.#topics = Map.groupBy(assignment.topics ?? [], ({ name }) => name.toLowerCase());
     this.#entries = new Map(assignment.partitions.map((entry) => [partitionKey(entry), entry]));
     this.#shards = new Map(assignment.coordinators?.map((entry) => [partitionKey(entry), entry]));
   }
 
   /** Returns the entry of a topic. */
   topicOf(name: string): AssignedTopic | undefined {
-    return this.#topics.get(name);
+    return this.topicsInAnyCase(name).find((topic) => topic.name === name);
+  }
+
+  /** Returns the topics that have the folder of this name on a volume that ignores case. */
+  topicsInAnyCase(name: string): readonly AssignedTopic[] {
+    return this.#topics.get(name.toLowerCase()) ?? [];
   }
 
   /** Returns the entry of a partition or shard. */
@@ -68,6 +86,7 @@ export class AssignmentView {
       leaderEpoch: epoch,
       movesTo: target === undefined ? null : nodeIdOf(target),
       chosen: preferred === undefined ? null : nodeIdOf(preferred),
+      replicas: entry.replicas?.map(nodeIdOf),
     };
   }
 

@@ -5,7 +5,8 @@
 
 import { array, bytes, int32, int64, int64Exact, int8, message, type Shape, string, struct, uuid } from "./schema.ts";
 
-function data<S extends Shape>(name: string, versions: string, flexible: string, shape: S) {
+/** Declares a record of an internal log. */
+export function data<S extends Shape>(name: string, versions: string, flexible: string, shape: S) {
   return message({ name, apiKey: -1, type: "data", versions, flexible }, shape);
 }
 

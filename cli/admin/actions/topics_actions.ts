@@ -17,9 +17,15 @@ interface DescribedPartition {
   readonly partition: number;
   readonly leader: number;
   readonly leaderEpoch: number;
+  readonly replicas: readonly number[];
   readonly logStartOffset: number | null;
   readonly logEndOffset: number | null;
 }
+
+const ONE_COPY = `
+There is one copy of each partition, on the shared volume. Replicas are the brokers that may lead it.
+If every rack has a replica, the rack-aware assignment of consumers no longer follows the leader.
+`;
 
 export async function list(
   context: CommandContext,
@@ -73,6 +79,7 @@ export async function describe(context: CommandContext, names: string[], options
           partition: one.partitionIndex,
           leader: one.leaderId,
           leaderEpoch: one.leaderEpoch,
+ replicas: one.replicaNodes,
           logStartOffset: starts.get(one.partitionIndex) ?? null,
           logEndOffset: ends.get(one.partitionIndex) ?? null,
         })),
@@ -81,16 +88,18 @@ export async function describe(context: CommandContext, names: string[], options
     say(context, options, described, (all) =>
       all.map(({ topic, topicId, configs, partitions }) => {
         const settings = Object.entries(configs).map(([name, value]) => `  ${name}=${value}\n`).join("");
+        const hasLists = partitions.some(({ replicas }) => replicas.length > 1);
         return `${topic}: ${counted(partitions.length, "partition")}, id ${topicId}\n${settings}\n` + table(
-          ["#PARTITION", "#LEADER", "#EPOCH", "#START", "#END"],
+          ["#PARTITION", "#LEADER", "#EPOCH", "#START", "#END", ...(hasLists ? ["REPLICAS"] : [])],
           partitions.map((one) => [
             one.partition,
             one.leader < 0 ? null : one.leader,
             one.leaderEpoch < 0 ? null : one.leaderEpoch,
             one.logStartOffset,
             one.logEndOffset,
+...(hasLists ? [one.replicas.join()] : []),
           ]),
-        );
+        ) + (hasLists ? ONE_COPY : "");
       }).join("\n"));
   });
 }
@@ -100,6 +109,7 @@ export async function create(
   names: string[],
   options: ConnectedOptions & {
     readonly partitions?: number | undefined;
+    readonly replicationFactor?: number | undefined;
     readonly config?: string[] | undefined;
     readonly ifNotExists?: true | undefined;
   },
@@ -114,7 +124,7 @@ export async function create(
       topics: names.map((name) => ({
         name,
         numPartitions: options.partitions ?? -1,
-        replicationFactor: -1,
+        replicationFactor: options.replicationFactor ?? -1,
         assignments: [],
         configs,
       })),

@@ -18,7 +18,7 @@ import { isInternalTopic } from "../../../topics/topic_name.ts";
 
 /** The next reconciliation step. */
 export type TopicAction =
-  | { readonly kind: "create"; readonly name: string; readonly partitions: number | null; readonly config: Settings }
+  | { readonly kind: "create"; readonly name: string; readonly partitions: number | null; readonly config: Settings; readonly replicas?: number }
   | { readonly kind: "grow"; readonly topic: ManagedTopic; readonly partitions: number }
   | { readonly kind: "configure"; readonly topic: ManagedTopic; readonly config: Settings }
   /** Delete the resource, because its topic was deleted. */
@@ -90,7 +90,8 @@ export function planTopicResource(input: TopicPlanInput): TopicChanges {
   const texts = spec.config === undefined ? null : settingTexts(spec.config);
   if (topic === null) {
     const partitions = spec.partitions ?? policy.partitions;
-    return plan({ kind: "create", name: topicName, partitions, config: texts ?? new Map() });
+    const replicas = spec.replicas === undefined ? {} : { replicas: spec.replicas };
+    return plan({ kind: "create", name: topicName, partitions, config: texts ?? new Map(), ...replicas });
   }
   const wanted = texts === null ? null : input.canonical(texts);
   const isRefused = wanted !== null && "reason" in wanted;

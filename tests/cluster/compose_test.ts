@@ -1,0 +1,82 @@
+/** The image's command, with the variables of compose files for Apache Kafka. Processes stand in for containers. */
+
+import assert from "node:assert/strict";
+
+const CLUSTER_ID = "c29tZS1jbHVzdGVyLWlkAA";
+
+/** Services in one temporary folder. */
+class Project implements AsyncDisposable {
+  readonly folder = Deno.makeTempDirSync({ prefix: "kaas-compose-" });
+  readonly #cleanup = new AsyncDisposableStack();
+
+  /** Starts a service. Resolves to the fields of its start line, or rejects with its output. */
+  async up(nodeId: number, variables: Record<string, string>): Promise<Record<string, string>> {
+    const [program, ...args] = kaasCommand();
+    const [, ...flags] = JSON.parse(/^CMD (\["broker".*)$/m.exec(readSource("Dockerfile"))![1]);
+    const env = {
+      CLUSTER_ID,
+      KAFKA_NODE_ID: String(nodeId),
+      KAFKA_PROCESS_ROLES: "broker,controller",
+      KAFKA_LISTENERS: "CONTROLLER://:1,PLAINTEXT_HOST://:0,PLAINTEXT://:0",
+      KAFKA_ADVERTISED_LISTENERS: "PLAINTEXT_HOST://outside:9092,PLAINTEXT://localhost:0",
+      KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT",
+      KAFKA_INTER_BROKER_LISTENER_NAME: "PLAINTEXT",
+      KAFKA_CONTROLLER_LISTENER_NAMES: "CONTROLLER",
+      KAFKA_CONTROLLER_QUORUM_VOTERS: "1@one:9093,2@two:9093",
+      KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR: "1",
+      KAFKA_SHARE_COORDINATOR_STATE_TOPIC_MIN_ISR: "1",
+      KAFKA_LOG_DIRS: this.folder,
+      ...variables,
+    };
+    const child = new Deno.Command(program, { args: [...args, ...flags], env, cwd: repositoryFolder, stdout: "piped", stderr: "piped" }).spawn();
+    let output = "";
+    let isRunning = true;
+    const ended = Promise.all([
+      child.status.then(() => isRunning = false),
+      ...[child.stdout, child.stderr].map(async (stream) => {
+        for await (const text of stream.pipeThrough(new TextDecoderStream())) output += text;
+      }),
+    ]);
+    this.#cleanup.defer(async () => {
+      if (isRunning) child.kill("SIGKILL");
+      await ended;
+    });
+    const startLine = () => /^.*kaas \w+ started.*\n/m.exec(output)?.[0];
+    await until(() => !isRunning || startLine() !== undefined, "the start line", 90_000);
+    if (isRunning) return JSON.parse(startLine()!);
+    await ended;
+    throw new Error(output);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#cleanup.disposeAsync();
+    await Deno.remove(this.folder, { recursive: true });
+  }
+}
+
+async function metadataOf({ listeners }: Record<string, string>) {
+  using client = await RawClient.connect(Number(/^PLAINTEXT_HOST:\/\/:(\d+),PLAINTEXT:\/\/:\d+$/.exec(listeners)![1]));
+  return await client.call(metadataRequest, metadataResponse, 12, { topics: [], includeTopicAuthorizedOperations: false });
+}
+
+Deno.test("A single node obeys its variables, and its start line says which", async () => {
+  await using project = new Project();
+  const line = await project.up(1, { KAFKA_CONTROLLER_QUORUM_VOTERS: "1@one:9093", KAFKA_PORT: "tcp://10.0.0.1:9092" });
+  assert.match(line.variablesUsed, /KAFKA_ADVERTISED_LISTENERS.*KAFKA_LOG_DIRS/);
+  assert.match(line.variablesNotUsed, /KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR,KAFKA_SHARE_COORDINATOR/);
+  const { brokers, clusterId } = await metadataOf(line);
+  assert.deepEqual([clusterId, brokers], [CLUSTER_ID, [{ nodeId: 1, host: "outside", port: 9092, rack: null }]]);
+});
+
+Deno.test("Nodes of all roles form one cluster on a shared folder; one with its own folder is refused", async () => {
+  await using project = new Project();
+  const [controller, broker] = await Promise.all([
+    project.up(1, { KAFKA_PROCESS_ROLES: "controller", KAFKA_LISTENERS: "CONTROLLER://:1", KAFKA_ADVERTISED_LISTENERS: "" }),
+    project.up(2, {}),
+    project.up(3, { KAFKA_PROCESS_ROLES: "broker" }),
+  ]);
+  assert.equal(controller.message, "kaas controller started");
+  await until(async () => (await metadataOf(broker)).brokers.map(({ nodeId }) => nodeId).join() === "2,3", "two brokers");
+  await using apart = new Project();
+  await assert.rejects(apart.up(2, { KAFKA_BROKER_SESSION_TIMEOUT_MS: "1000" }), new RegExp(`volumes: \\[kaas-data:${apart.folder}]`));
+});

@@ -1,0 +1,110 @@
+/** Files and variables that were written for Apache Kafka. */
+
+import assert from "node:assert/strict";
+import { UsageError } from "../../../cli/exit.ts";
+import { gatherSettings } from "../../../cli/start_options.ts";
+
+type Texts = Readonly<Record<string, string>>;
+
+function gather(flags: Record<string, unknown>, environment: Texts, files: Texts = {}) {
+  const readTextFile = (path: string) =>
+    path in files ? Promise.resolve(files[path]) : Promise.reject(new Deno.errors.NotFound(path));
+  return gatherSettings(flags, { environment, readTextFile } as CommandContext);
+}
+
+const fromFile = (text: string, environment: Texts = {}) => gather({ config: "f.yaml" }, environment, { "f.yaml": text });
+const inImage = (environment: Texts, files?: Texts) => gather({ container: true }, environment, files);
+
+/** Each listener as `bound > advertised`. */
+function addresses({ config }: StartSettings): string {
+  const plan = planListeners(config, "host");
+  assert.ok(Array.isArray(plan));
+  return plan.map((one) => `${one.hostname}:${one.port} > ${one.advertisedHost}:${one.advertisedPort ?? one.port}`).join();
+}
+
+async function problemsOf(gathering: Promise<unknown>): Promise<readonly string[]> {
+  const error = await gathering.catch((error) => error);
+  assert.ok(error instanceof UsageError, "expected problems");
+  return error.problems;
+}
+
+Deno.test("Properties are read as Java reads them", () => {
+  const text = "\uFEFF! x\r\n# y\\\n a = 1 \nb:2\nc 3\nd=x,\\\n   y\ne=C:\\\\\nf\\=g=\\u00e4=#\nh\na=4\ni=\\";
+  assert.deepEqual(
+    Array.from(parseProperties(text), ([name, { value, line }]) => `${line} ${name} ${value}`),
+    ["11 a 4", "4 b 2", "5 c 3", "6 d x,y", "8 e C:\\", "9 f=g ä=#", "10 h ", "12 i "],
+  );
+  assert.ok(isProperties(text));
+  for (const yaml of ["listen: A=h:1", "a : 1", "---\na: 1", "- a", "{a: 1}", ""]) assert.ok(!isProperties(yaml), yaml);
+});
+
+const common = `num.network.threads=3 num.io.threads=8 socket.send.buffer.bytes=102400 socket.receive.buffer.bytes=102400
+  socket.request.max.bytes=104857600 log.dirs=/logs num.partitions=2 num.recovery.threads.per.data.dir=1
+  offsets.topic.replication.factor=1 transaction.state.log.replication.factor=1 transaction.state.log.min.isr=1
+  log.retention.hours=168 log.segment.bytes=1073741824 log.retention.check.interval.ms=300000`;
+const zooKeeper = "broker.id=1 zookeeper.connect=localhost:2181 zookeeper.connection.timeout.ms=18000";
+const kraft = `process.roles=broker,controller node.id=1 listeners=PLAINTEXT://:9092,CONTROLLER://:9093
+  advertised.listeners=PLAINTEXT://localhost:9092,CONTROLLER://localhost:9093 controller.listener.names=CONTROLLER
+  inter.broker.listener.name=PLAINTEXT listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL`;
+const shares = "share.coordinator.state.topic.replication.factor=1 share.coordinator.state.topic.min.isr=1";
+
+for (
+  const [version, own, expected] of [
+    ["0.10", `${zooKeeper} port=9192 advertised.host.name=k quota.producer.default=1`, ":9192 > k:9192"],
+    ["2.8", `${zooKeeper} inter.broker.protocol.version=2.8 log.message.format.version=2.8`, "localhost:9092 > localhost:9092"],
+    ["3.9", `${kraft} controller.quorum.voters=1@localhost:9093`, ":9092 > localhost:9092"],
+    ["4", `${kraft} ${shares} controller.quorum.bootstrap.servers=localhost:9093`, ":9092 > localhost:9092"],
+  ]
+) {
+  Deno.test(`A server.properties for Kafka ${version} is accepted, and what is not used is explained`, async () => {
+    const settings = await fromFile(`${own} ${common}`.replace(/\s+/g, "\n"));
+    assert.equal(addresses(settings), expected);
+    assert.deepEqual([settings.dataFolder, settings.config.get("node.id")], ["/logs", 1]);
+    assert.deepEqual(settings.ignored.filter(({ reason }) => /^unknown setting(,|$)/.test(reason)), []);
+  });
+}
+
+Deno.test("A misspelled property is reported with its line, and all wrong values at once", async () => {
+  assert.deepEqual((await fromFile("\nnum.partitons=2")).ignored, [
+    { setting: "num.partitons", source: "f.yaml:2", reason: "unknown setting, did you mean num.partitions?" },
+  ]);
+  const problems = await problemsOf(fromFile("num.partitions=0\nlog.roll.ms=x\n\nlog.dirs=/a,/a/b"));
+  assert.deepEqual(problems.map((problem) => problem.split(" ")[0]), ["f.yaml:1:", "f.yaml:2:", "f.yaml:4:"]);
+});
+
+Deno.test("KAAS_* wins over KAFKA_*, that over a file, and that over the image's defaults", async () => {
+  const settings = await inImage({
+    ...{ KAAS_NUM_PARTITIONS: "2", KAFKA_NUM_PARTITIONS: "3", KAFKA_LOG_ROLL_MS: "5" },
+    ...{ KAFKA_NUM_IO_THREADS: "1", KAFKA_HEAP_OPTS: "-Xmx1g" },
+  }, { "/mnt/shared/config/server.properties": "log.roll.ms=6\nlog.dir=/logs" });
+  const { config, dataFolder, kafkaVariables } = settings;
+  assert.deepEqual([config.get("num.partitions"), config.get("log.roll.ms"), dataFolder], [2, 5, "/logs"]);
+  assert.deepEqual(kafkaVariables, {
+    used: ["KAFKA_LOG_ROLL_MS"],
+    unused: ["KAFKA_HEAP_OPTS", "KAFKA_NUM_IO_THREADS", "KAFKA_NUM_PARTITIONS"],
+  });
+});
+
+Deno.test("Variables of Kubernetes and of clients change nothing", async () => {
+  const settings = await inImage({
+    ...{ KAFKA_PORT: "tcp://10.0.0.1:1", KAFKA_PORT_1_TCP_PORT: "1", KAFKA_SERVICE_HOST: "h", KAFKA_DATA: "/x" },
+    ...{ KAFKA_LOG_LEVEL: "loud", KAFKA_SASL_USERNAME: "u", KAFKA_SECURITY_PROTOCOL: "SSL", KAFKA_NODE_ID: "" },
+  });
+  assert.deepEqual([addresses(settings), settings.dataFolder], [":9092 > localhost:9092", "/data"]);
+  assert.equal(settings.ignored.length, 4);
+});
+
+Deno.test("Without KAFKA_LISTENERS, a broker listens on the ports that it advertises", async () => {
+  const settings = await inImage({ KAFKA_ADVERTISED_LISTENERS: "A://k:1,B://[::1]:2,C://:3" });
+  assert.equal(addresses(settings), ":1 > k:1,:2 > ::1:2,:3 > host:3");
+});
+
+Deno.test("A security setting that kaas cannot obey stops the start, and its value is not shown", async () => {
+  for (const name of ["ssl.engine.factory.class", "listener.name.in.sasl.other", "config.providers"]) {
+    const problems = await problemsOf(fromFile(`listeners=SASL_PLAINTEXT://:1\n${name}=hidden`));
+    assert.ok(problems.some((problem) => problem.startsWith(`f.yaml:2: ${name}`)), name);
+    assert.doesNotMatch(problems.join(), /hidden/);
+  }
+  await problemsOf(inImage({ KAFKA_AUTHORIZER_CLASS_NAME: "org.example.Own" }));
+  await problemsOf(inImage({ KAFKA_PRINCIPAL_BUILDER_CLASS: "org.example.Own" }));
+});
