@@ -16,6 +16,7 @@ import { topicsCommand } from "./admin/topics.ts";
 import { transactionsCommand } from "./admin/transactions.ts";
 import { checkVolumeCommand } from "./volume/check_volume.ts";
 import { dumpSegmentCommand } from "./volume/dump_segment.ts";
+import { importKafkaCommand } from "./volume/import_kafka.ts";
 import { inspectPartitionCommand } from "./volume/inspect_partition.ts";
 import { repairCommand } from "./volume/repair.ts";
 

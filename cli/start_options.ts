@@ -6,6 +6,7 @@ import { resolveSettings, type StartSettings } from "./broker_settings.ts";
 import type { CommandContext } from "./command_context.ts";
 import type { GivenSettings } from "./config_file.ts";
 import { UsageError } from "./exit.ts";
+import { imageSecrets } from "./kafka/image_secrets.ts";
 import { propertiesSettings } from "./kafka/kafka_settings.ts";
 import { isProperties } from "../lib/kafka_import/properties.ts";
 import { environmentName, type OwnName, ownNames } from "./setting_names.ts";
@@ -48,6 +49,7 @@ export async function gatherSettings(
   const mounted = isContainer && path === undefined ? await readMounted(context) : null;
   const settings = resolveSettings({
     isContainer,
+    secrets: isContainer ? await imageSecrets(context) : [],
     flags: Object.fromEntries(ownNames.map(({ name }) => [name, flags[camelCase(name)] as string[] | undefined])),
     set: (flags.set as string[] | undefined) ?? [],
     environment: context.environment,

@@ -6,7 +6,7 @@ import { errorText } from "../../lib/observability/logger.ts";
 import type { ClientSecurity, ClientSettings } from "../client/security.ts";
 import type { CommandContext } from "../command_context.ts";
 import { CommandFailure, UsageError } from "../exit.ts";
-import { parseProperties } from "../kafka/properties.ts";
+import { parseProperties } from "../../lib/kafka_import/properties.ts";
 import { processTerminal } from "../terminal.ts";
 
 /** Flag, description and environment variable of each option. */

@@ -5,6 +5,7 @@
  * a name and starts too, unless the cluster would be less protected without the setting.
  */
 
+import { isBrokerSettingName } from "../../lib/config/settings.ts";
 import type { GivenSetting, GivenSettings } from "../config_file.ts";
 import { explainUnknown, meaningOf } from "../setting_names.ts";
 import { parseProperties } from "../../lib/kafka_import/properties.ts";
@@ -27,12 +28,11 @@ export function kafkaVariables(environment: Readonly<Record<string, string>>): G
   for (const [variable, value] of Object.entries(environment).sort()) {
     if (!variable.startsWith("KAFKA_") || serviceLink.test(`${variable}=${value}`)) continue;
     const name = variable.slice("KAFKA_".length).toLowerCase().replace(/_{1,3}/g, ({ length }) => "._-"[length - 1]);
-    // Only for this setting does the empty value have a meaning.
-    if (value === "" && !name.endsWith("ssl.endpoint.identification.algorithm")) continue;
+    if (value === "") continue;
     all.push({ name, values: [value.trim()], where: variable });
   }
   // KAFKA_DATA or KAFKA_LOG_LEVEL are meant for some other program.
-  return split(all, (name) => meaningOf(name)?.own === null);
+  return split(all, (name) => isBrokerSettingName(name) || meaningOf(name)?.own === null);
 }
 
 function split(all: readonly GivenSetting[], isKnown: (name: string) => boolean): GivenSettings {
@@ -54,6 +54,7 @@ const reasons: readonly (readonly [names: RegExp, reason: string])[] = [
   [/^quota\.(producer|consumer)\.default$/, "set default quotas with kafka-configs instead"],
   [/^control\.plane\./, "the controller reaches the brokers through the data folder"],
   [/^password\.encoder\./, "it encrypts what Kafka stores in ZooKeeper"],
+  [/^opts$/, "kaas does not run on a JVM; only the image reads a JAAS file, for its PLAIN users"],
   [/(^|\.)(opts|jmx|log4j)(\.|$)/, "kaas does not run on a JVM"],
 ];
 

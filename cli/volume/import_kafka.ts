@@ -2,6 +2,17 @@
 
 import { Command } from "@commander-js/extra-typings";
 import { basename, dirname, join, resolve, sep } from "node:path";
+import { systemClock, systemRandom } from "../../lib/clock.ts";
+import { DiskError } from "../../lib/disk/disk.ts";
+import { realDisk } from "../../lib/disk/real_disk.ts";
+import { KafkaError } from "../../lib/errors.ts";
+import type { ImportReport } from "../../lib/kafka_import/import_kafka.ts";
+import { errorText } from "../../lib/observability/logger.ts";
+import { counted, table } from "../admin/connected.ts";
+import type { CommandContext } from "../command_context.ts";
+import { CommandFailure, UsageError } from "../exit.ts";
+import { ProgressBar } from "../progress_bar.ts";
+import { sizeText } from "../text_table.ts";
 
 /** Creates the command. */
 export function importKafkaCommand({ terminal, environment, giveUp }: CommandContext) {

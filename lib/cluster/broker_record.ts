@@ -2,6 +2,7 @@
  * A broker's registration in its session lease, `DATA/__cluster/brokers/<node id>.json`: its addresses, whether it is
  * draining, and the partitions that need action from the controller.
  */
+
 import * as z from "zod";
 import { parseLease } from "./lease.ts";
 
@@ -26,7 +27,9 @@ const recordSchema = z.looseObject({
   /** Partitions that it has closed, or that stalled under that leader epoch. Listed until they are reassigned. */
   given: z.array(partitionAt.extend({ why: z.enum(["closed", "stalled"]) })),
   /** Leaders and replica lists chosen manually through this broker. Listed until the assignment includes them. */
-  wishes: z.array(z.object({ topic: z.string(), partition: z.int(), broker: z.string(), replicas: z.array(z.string()).optional() })),
+  wishes: z.array(
+    z.object({ topic: z.string(), partition: z.int(), broker: z.string(), replicas: z.array(z.string()).optional() }),
+  ),
   /**
    * Topic changes made through this broker: their count, and the latest names. If the controller has missed more
    * changes than are named, it reloads all topics.

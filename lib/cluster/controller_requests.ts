@@ -1,4 +1,5 @@
 /** A broker's requests to the controller. Each is written to the broker's lease; then the controller is woken. */
+
 import { brokerName } from "./broker_record.ts";
 import type { Membership } from "./membership.ts";
 
@@ -25,7 +26,11 @@ export class ControllerRequests {
   /** Requests leaders for partitions. */
   chooseLeaders(chosen: readonly ChosenLeader[]): Promise<void> {
     const leaders = chosen.map(({ topic, partition, replicas }) => ({
-topic, partition, broker: brokerName(replicas[0]), ...(replicas.length > 1 && { replicas: replicas.map(brokerName) }) }));
+      topic,
+      partition,
+      broker: brokerName(replicas[0]),
+      ...(replicas.length > 1 && { replicas: replicas.map(brokerName) }),
+    }));
     return this.#send(this.membership.wish(leaders));
   }
 

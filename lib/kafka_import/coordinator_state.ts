@@ -1,6 +1,17 @@
 /** Reads `__transaction_state` and `__consumer_offsets`, and writes the committed offsets to kaas's group journals. */
 
+import { GROUP_SHARDS, groupShardOf } from "../cluster/shard_layout.ts";
+import type { Disk } from "../disk/disk.ts";
+import { makeDurableFolder } from "../disk/durable_folder.ts";
+import { offsetEntry } from "../groups/group_store.ts";
+import { hasOffsetsTopicRecord } from "../groups/offsets_topic_records.ts";
+import { Journal } from "../journal/journal.ts";
 import type { ValueOf } from "../protocol/schema.ts";
+import { isControl, isTransactional, producerId, readInt16 } from "../records/batch.ts";
+import { readEndTransactionMarker } from "../records/control.ts";
+import { batchesOfReplica, dataRecords, type Reading } from "./kafka_log.ts";
+import type { Replica } from "./log_folders.ts";
+import { commitKey, commitValue, decodeRecord, transactionValue } from "./record_schemas.ts";
 
 const PREPARE_COMMIT = 2;
 
@@ -59,7 +70,13 @@ export async function writeCommits(disk: Disk, dataFolder: string, commits: read
   const common = { leaderEpoch: -1, committedAtMs: wallMs, expiresAtMs: -1, sequence: 0 };
   for (const [shard, own] of Map.groupBy(commits, ({ groupId }) => groupShardOf(groupId))) {
     const folder = `${dataFolder}/${GROUP_SHARDS}/${shard}`;
-    const journal = await Journal.open({ disk, folder, epoch: 0, isInFeed: hasOffsetsTopicRecord, wallMs: () => wallMs });
+    const journal = await Journal.open({
+      disk,
+      folder,
+      epoch: 0,
+      isInFeed: hasOffsetsTopicRecord,
+      wallMs: () => wallMs,
+    });
     const entries = own.map((one) => offsetEntry(one.groupId, one.topic, one.partition, { ...one, ...common }));
     await journal.append(entries).finally(() => journal.close());
   }

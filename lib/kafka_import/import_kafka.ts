@@ -7,7 +7,32 @@
  * - No broker starts on the data folder before everything in it is durable.
  */
 
-import type { Random } from "../clock.ts";
+import type { Clock, Random } from "../clock.ts";
+import { proposeClusterId, uuidText } from "../cluster/cluster_id.ts";
+import { BrokerConfig } from "../config/broker_config.ts";
+import { logConfigOf } from "../config/log_config_of_topic.ts";
+import { brokerSetting } from "../config/settings.ts";
+import {
+  effectiveSettings,
+  KEEP_RECORDS,
+  overridesToJson,
+  parseOverrides,
+  type TopicOverrides,
+} from "../config/topic_config.ts";
+import { brokerSynonyms } from "../config/topic_settings.ts";
+import { UNFINISHED_IMPORT } from "../controller/kafka_habits.ts";
+import type { Disk } from "../disk/disk.ts";
+import { makeDurableFolder } from "../disk/durable_folder.ts";
+import { listIfExists } from "../disk/list_if_exists.ts";
+import { createMarker } from "../disk/marker_file.ts";
+import { isRefusal } from "../errors.ts";
+import { isInternalTopic, OFFSETS_TOPIC, topicNameProblem } from "../topics/topic_name.ts";
+import { writeTopicFiles } from "../topics/topic_store.ts";
+import { type Commit, committingProducers, readCommits, writeCommits } from "./coordinator_state.ts";
+import { newestReplica, type Reading } from "./kafka_log.ts";
+import { type KafkaTopic, KraftMetadata } from "./kraft_metadata.ts";
+import { ImportError, type LogFolder, METADATA_TOPIC, readLogFolder, type Replica } from "./log_folders.ts";
+import { copyPartition } from "./partition_copy.ts";
 
 export interface ImportOptions {
   readonly disk: Disk;
@@ -70,7 +95,9 @@ class Import {
     const { disk, dataFolder } = this.options;
     const topics = await this.#findTopics();
     const logs = new Map<string, Replica[]>();
-    for (const topic of topics) await this.#attempt(topic.name, async () => logs.set(topic.name, await this.#logsOf(topic)));
+    for (const topic of topics) {
+      await this.#attempt(topic.name, async () => logs.set(topic.name, await this.#logsOf(topic)));
+    }
     await this.#attempt("__transaction_state", async () => {
       this.#committing = await committingProducers(this.#reading, logs.get("__transaction_state") ?? []);
     });
@@ -84,7 +111,10 @@ class Import {
     const copied = topics.filter(({ name }) => logs.has(name) && !isInternalTopic(name));
     const advance = this.options.onStart(bytesOf(copied.flatMap(({ name }) => logs.get(name)!)));
     for (const topic of copied) {
-      await this.#attempt(topic.name, () => this.#copy(topic, logs.get(topic.name)!, (bytes) => advance(bytes, topic.name)));
+      await this.#attempt(
+        topic.name,
+        () => this.#copy(topic, logs.get(topic.name)!, (bytes) => advance(bytes, topic.name)),
+      );
     }
     await this.#copyOffsets(logs.get(OFFSETS_TOPIC) ?? []);
     await disk.syncFolder(dataFolder);
@@ -139,7 +169,9 @@ class Import {
       const replicas = byPartition.get(index);
       if (replicas === undefined) throw new ImportError(`partition ${index} is in none of the folders`);
       if (lastLeader >= 0 && !replicas.some(({ nodeId }) => nodeId === lastLeader)) {
-        this.#report.missing.push(`${name}-${index} may lack records: add the folders of broker ${lastLeader}, its leader.`);
+        this.#report.missing.push(
+          `${name}-${index} may lack records: add the folders of broker ${lastLeader}, its leader.`,
+        );
       }
       return newestReplica(this.#reading, replicas);
     });
@@ -174,7 +206,9 @@ class Import {
     // Without the cluster's defaults, retention could delete what Kafka kept. Dynamic ones have the topic's units.
     for (const [name, [synonym]] of Object.entries(brokerSynonyms)) {
       const text = metadata.defaults.get(synonym.name);
-      if (text !== undefined && !texts.has(name) && brokerSetting(synonym.name)?.effect === "applied") texts.set(name, text);
+      if (text !== undefined && !texts.has(name) && brokerSetting(synonym.name)?.effect === "applied") {
+        texts.set(name, text);
+      }
     }
     if (texts.get("remote.storage.enable")?.toLowerCase() === "true") {
       this.#report.missing.push(`${topic} lacks the records that are only in tiered storage.`);

@@ -3,6 +3,23 @@
  * stand: Kafka's compaction leaves gaps anywhere.
  */
 
+import type { Disk } from "../disk/disk.ts";
+import {
+  baseOffset,
+  checkBatch,
+  HEADER_BYTES,
+  HEADER_BYTES_UP_TO_MAGIC,
+  isControl,
+  leaderEpoch,
+  magic,
+  nextOffset,
+  sizeInBytes,
+} from "../records/batch.ts";
+import { RecordsFault } from "../records/fault.ts";
+import { type BatchRecord, recordsOf } from "../records/record.ts";
+import { findBatchBehind, isPlausibleHeader } from "../storage/segment/batch_scan.ts";
+import { ImportError, type Replica } from "./log_folders.ts";
+
 const CHUNK_BYTES = 1024 * 1024;
 
 /** The file system, and where to say what a user should know. */
@@ -92,6 +109,8 @@ export async function newestReplica(reading: Reading, replicas: readonly Replica
     ends.push(end);
   }
   // A replica that retention has emptied has no epoch.
-  return ends.reduce((a, b) => (Math.min(a.epoch, b.epoch) >= 0 && b.epoch - a.epoch || b.offset - a.offset) > 0 ? b : a)
+  return ends.reduce((a, b) =>
+    (Math.min(a.epoch, b.epoch) >= 0 && b.epoch - a.epoch || b.offset - a.offset) > 0 ? b : a
+  )
     .replica;
 }

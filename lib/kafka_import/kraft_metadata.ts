@@ -1,5 +1,18 @@
 /** Replays Kafka's metadata log (KIP-631), from its newest snapshot on, for topics and their settings. */
 
+import type { Message } from "../protocol/schema.ts";
+import { batchesOfFile, batchesOfReplica, dataRecords, type Reading } from "./kafka_log.ts";
+import { ImportError, type Replica } from "./log_folders.ts";
+import {
+  configRecord,
+  decodeRecord,
+  partitionChangeRecord,
+  partitionRecord,
+  removeTopicRecord,
+  SAME_LEADER,
+  topicRecord,
+} from "./record_schemas.ts";
+
 /** A topic of the Kafka cluster. */
 export interface KafkaTopic {
   readonly name: string;
@@ -64,7 +77,11 @@ export class KraftMetadata {
       this.topics.delete(topicId);
     } else if (type === Type.partition) {
       const { topicId, partition, replicas, leader, leaderEpoch } = read(partitionRecord);
-      this.#topic(topicId).partitions[partition] = { replicationFactor: replicas.length, leaderEpoch, lastLeader: leader };
+      this.#topic(topicId).partitions[partition] = {
+        replicationFactor: replicas.length,
+        leaderEpoch,
+        lastLeader: leader,
+      };
     } else if (type === Type.partitionChange) {
       const { topicId, partition, replicas, leader } = read(partitionChangeRecord);
       const changed = this.#topic(topicId).partitions[partition];

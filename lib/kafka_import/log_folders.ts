@@ -1,5 +1,9 @@
 /** Finds the partitions in the log folders of Apache Kafka. Read-only. */
 
+import { readIfExists } from "../disk/atomic_replace.ts";
+import type { Disk } from "../disk/disk.ts";
+import { parseProperties } from "./properties.ts";
+
 /** What cannot be imported, and why. */
 export class ImportError extends Error {
   override readonly name = "ImportError";

@@ -3,6 +3,37 @@
  * leader epoch, and ends with the offset before the next segment. A takeover then makes the indexes and side files.
  */
 
+import type { Clock } from "../clock.ts";
+import { replaceFiles } from "../disk/atomic_replace.ts";
+import type { Disk, FileHandle } from "../disk/disk.ts";
+import { makeDurableFolder } from "../disk/durable_folder.ts";
+import { createMarker } from "../disk/marker_file.ts";
+import type { Int64 } from "../int64.ts";
+import { segmentStem } from "../partition_state.ts";
+import {
+  baseOffset,
+  isControl,
+  isTransactional,
+  lastOffset,
+  leaderEpoch,
+  MAX_OFFSET_DELTA,
+  maxTimestamp,
+  nextOffset,
+  NO_TIMESTAMP,
+  producerEpoch,
+  producerId,
+  setBaseOffset,
+  setLeaderEpoch,
+} from "../records/batch.ts";
+import { concatenate } from "../records/concatenate.ts";
+import { buildEndTransactionMarker } from "../records/control.ts";
+import { buildBatch } from "../records/record.ts";
+import type { LogConfig } from "../storage/log/log_config.ts";
+import { PartitionLog } from "../storage/partition_log.ts";
+import { manifestFile } from "../storage/side_files/manifest.ts";
+import { batchesOfReplica, type Reading } from "./kafka_log.ts";
+import { ImportError, type Replica } from "./log_folders.ts";
+
 const WRITE_BYTES = 1024 * 1024;
 
 /** What a copy needs besides the replica. */
@@ -36,7 +67,10 @@ export async function copyPartition(copying: Copying, replica: Replica, folder: 
     await writer.padTo(Math.max(replica.startOffset, replica.segments.at(-1)?.baseOffset ?? 0));
     for (const [producerId, producerEpoch] of open) {
       const result = copying.committing.has(producerId) ? "commit" : "abort";
-      const marker = buildEndTransactionMarker({ result, producerId, producerEpoch, coordinatorEpoch: 0 }, clock.wallMs());
+      const marker = buildEndTransactionMarker(
+        { result, producerId, producerEpoch, coordinatorEpoch: 0 },
+        clock.wallMs(),
+      );
       setBaseOffset(marker, 0, writer.endOffset);
       await writer.add(marker);
       if (result === "abort") copying.note(`An open transaction in ${replica.topic}-${replica.partition} was aborted.`);
@@ -52,7 +86,9 @@ export async function copyPartition(copying: Copying, replica: Replica, folder: 
   await replaceFiles(disk, [manifestFile(folder, manifest)]);
   const log = await PartitionLog.takeOver(disk, folder, { leaderEpoch: epoch, config, clock });
   await log.relinquish();
-  if (log.report.damages.length > 0) throw new ImportError(`the copy in ${folder} does not read back as it was written`);
+  if (log.report.damages.length > 0) {
+    throw new ImportError(`the copy in ${folder} does not read back as it was written`);
+  }
 }
 
 class SegmentWriter {

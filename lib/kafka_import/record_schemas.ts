@@ -1,11 +1,28 @@
 /** The records of Kafka's internal logs that an import reads. Tagged fields that it does not need are left out. */
 
-import { array, int16, int32, int64, int64Exact, int8, type Message, string, struct, uuid } from "../protocol/schema.ts";
+import {
+  array,
+  int16,
+  int32,
+  int64,
+  int64Exact,
+  int8,
+  type Message,
+  string,
+  struct,
+  uuid,
+} from "../protocol/schema.ts";
 import { data } from "../protocol/offsets_topic_schemas.ts";
-import { MalformedFrame, decodeFront } from "../protocol/codec.ts";
+import { decodeFront, MalformedFrame } from "../protocol/codec.ts";
+import { ImportError } from "./log_folders.ts";
 
 /** Decodes a record from byte `start` on. @throws {ImportError} if its version is unknown or it is malformed */
-export function decodeRecord<Value>(schema: Message<Value, unknown>, version: number, bytes: Uint8Array, start: number) {
+export function decodeRecord<Value>(
+  schema: Message<Value, unknown>,
+  version: number,
+  bytes: Uint8Array,
+  start: number,
+) {
   if (!schema.hasVersion(version)) throw new ImportError(`version ${version} of Kafka's ${schema.name} is not known`);
   try {
     return decodeFront(schema, version, bytes, start);
@@ -47,7 +64,11 @@ export const configRecord = data("ConfigRecord", "0", "0+", {
   value: string().nullable(),
 });
 
-export const commitKey = data("OffsetCommitKey", "0-1", "none", { groupId: string(), topic: string(), partition: int32() });
+export const commitKey = data("OffsetCommitKey", "0-1", "none", {
+  groupId: string(),
+  topic: string(),
+  partition: int32(),
+});
 
 export const commitValue = data("OffsetCommitValue", "0-4", "4+", {
   offset: int64Exact(),

@@ -1,4 +1,5 @@
 /** Lookups in the latest assignment that this broker has seen. */
+
 import { type AssignedTopic, type Assignment, type PartitionAssignment, partitionKey } from "../cluster/assignment.ts";
 import { nodeIdOf } from "../cluster/broker_record.ts";
 import { GROUP_SHARDS } from "../cluster/shard_layout.ts";

@@ -2,6 +2,12 @@
 
 import assert from "node:assert/strict";
 import { existsSync, readdirSync } from "node:fs";
+import { BrokerConfig } from "../../lib/config/broker_config.ts";
+import { realDisk } from "../../lib/disk/real_disk.ts";
+import { ErrorCode } from "../../lib/errors.ts";
+import { listenOn } from "../../lib/network/listener_sockets.ts";
+import { WireBroker, WireClient } from "../support/brokers/wire_broker.ts";
+import { RawClient } from "../support/clients/raw_client.ts";
 
 function lacksIpv6(): boolean {
   try {
@@ -42,7 +48,8 @@ const caselessDisk = new Proxy(realDisk, {
   get(disk, key) {
     const member = Reflect.get(disk, key);
     if (typeof member !== "function") return member;
-    return (...args: unknown[]) => member.apply(disk, args.map((one) => String(one)[0] === "/" ? asStored(String(one)) : one));
+    return (...args: unknown[]) =>
+      member.apply(disk, args.map((one) => String(one)[0] === "/" ? asStored(String(one)) : one));
   },
 });
 

@@ -2,6 +2,15 @@
 
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
+import { systemClock } from "../../lib/clock.ts";
+import { findCoordinatorRequest, findCoordinatorResponse } from "../../lib/protocol/messages/find_coordinator.ts";
+import { offsetCommitRequest, offsetCommitResponse } from "../../lib/protocol/messages/offset_commit.ts";
+import { offsetFetchRequest, offsetFetchResponse } from "../../lib/protocol/messages/offset_fetch.ts";
+import { ZERO_UUID } from "../../lib/protocol/schema.ts";
+import { WireClient } from "../support/brokers/wire_broker.ts";
+import { RawClient } from "../support/clients/raw_client.ts";
+import { clientCommand } from "../support/clients/toolchain.ts";
+import { TransactionalClient } from "../support/clients/transactional_client.ts";
 import { run } from "../unit/cli/support.ts";
 import { type BrokerProcess, lacksKafka, startBroker, until } from "../support/processes/broker_process.ts";
 import { kcat } from "../support/clients/kcat.ts";
@@ -54,9 +63,15 @@ async function fill(kafka: BrokerProcess): Promise<void> {
 
   for (const keyType of [0, 1]) {
     const request = { key: "x", keyType, coordinatorKeys: [] };
-    await succeeds(async () => (await client.call(findCoordinatorRequest, findCoordinatorResponse, 3, request)).errorCode);
+    await succeeds(async () =>
+      (await client.call(findCoordinatorRequest, findCoordinatorResponse, 3, request)).errorCode
+    );
   }
-  const producer = new TransactionalClient({ clock: systemClock, at: () => client, topicIdOf: () => ZERO_UUID }, "x", 2);
+  const producer = new TransactionalClient(
+    { clock: systemClock, at: () => client, topicIdOf: () => ZERO_UUID },
+    "x",
+    2,
+  );
   await succeeds(() => producer.init({ timeoutMs: 600_000 }));
   for (const [at, outcome] of ["committed", "aborted", "open"].entries()) {
     await succeeds(() => producer.produce("paid", 0, [outcome]));
@@ -67,7 +82,11 @@ async function fill(kafka: BrokerProcess): Promise<void> {
     const { topics } = await client.call(offsetCommitRequest, offsetCommitResponse, 8, {
       groupId: "reader",
       memberId: "",
-      topics: [{ name: "plain", topicId: ZERO_UUID, partitions: [{ partitionIndex: 0, committedOffset: 5, committedMetadata: "m" }] }],
+      topics: [{
+        name: "plain",
+        topicId: ZERO_UUID,
+        partitions: [{ partitionIndex: 0, committedOffset: 5, committedMetadata: "m" }],
+      }],
     });
     return topics[0].partitions[0].errorCode;
   });
@@ -118,7 +137,9 @@ Deno.test("Kafka's folder is refused as a data folder, and its import reads the 
   assert.deepEqual(expected.offsets.map(([{ partitions }]) => partitions[0].committedOffset), [4, 5]);
   assert.match((await importIt()).err, /is running/);
   await admin(kafka, "configs", "alter", "--all-brokers", "--set", "log.retention.ms=9999999999");
-  for (const { configs } of Object.values<{ configs: Record<string, string> }>(expected.topics)) configs["retention.ms"] ??= "9999999999";
+  for (const { configs } of Object.values<{ configs: Record<string, string> }>(expected.topics)) {
+    configs["retention.ms"] ??= "9999999999";
+  }
   await kafka.terminate();
 
   const before = listing(source);

@@ -1,6 +1,10 @@
 /** The image's command, with the variables of compose files for Apache Kafka. Processes stand in for containers. */
 
 import assert from "node:assert/strict";
+import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
+import { RawClient } from "../support/clients/raw_client.ts";
+import { kaasCommand, until } from "../support/processes/broker_process.ts";
+import { readSource, repositoryFolder } from "../support/source/source_files.ts";
 
 const CLUSTER_ID = "c29tZS1jbHVzdGVyLWlkAA";
 
@@ -28,7 +32,13 @@ class Project implements AsyncDisposable {
       KAFKA_LOG_DIRS: this.folder,
       ...variables,
     };
-    const child = new Deno.Command(program, { args: [...args, ...flags], env, cwd: repositoryFolder, stdout: "piped", stderr: "piped" }).spawn();
+    const child = new Deno.Command(program, {
+      args: [...args, ...flags],
+      env,
+      cwd: repositoryFolder,
+      stdout: "piped",
+      stderr: "piped",
+    }).spawn();
     let output = "";
     let isRunning = true;
     const ended = Promise.all([
@@ -56,7 +66,10 @@ class Project implements AsyncDisposable {
 
 async function metadataOf({ listeners }: Record<string, string>) {
   using client = await RawClient.connect(Number(/^PLAINTEXT_HOST:\/\/:(\d+),PLAINTEXT:\/\/:\d+$/.exec(listeners)![1]));
-  return await client.call(metadataRequest, metadataResponse, 12, { topics: [], includeTopicAuthorizedOperations: false });
+  return await client.call(metadataRequest, metadataResponse, 12, {
+    topics: [],
+    includeTopicAuthorizedOperations: false,
+  });
 }
 
 Deno.test("A single node obeys its variables, and its start line says which", async () => {
@@ -71,12 +84,22 @@ Deno.test("A single node obeys its variables, and its start line says which", as
 Deno.test("Nodes of all roles form one cluster on a shared folder; one with its own folder is refused", async () => {
   await using project = new Project();
   const [controller, broker] = await Promise.all([
-    project.up(1, { KAFKA_PROCESS_ROLES: "controller", KAFKA_LISTENERS: "CONTROLLER://:1", KAFKA_ADVERTISED_LISTENERS: "" }),
+    project.up(1, {
+      KAFKA_PROCESS_ROLES: "controller",
+      KAFKA_LISTENERS: "CONTROLLER://:1",
+      KAFKA_ADVERTISED_LISTENERS: "",
+    }),
     project.up(2, {}),
     project.up(3, { KAFKA_PROCESS_ROLES: "broker" }),
   ]);
   assert.equal(controller.message, "kaas controller started");
-  await until(async () => (await metadataOf(broker)).brokers.map(({ nodeId }) => nodeId).join() === "2,3", "two brokers");
+  await until(
+    async () => (await metadataOf(broker)).brokers.map(({ nodeId }) => nodeId).join() === "2,3",
+    "two brokers",
+  );
   await using apart = new Project();
-  await assert.rejects(apart.up(2, { KAFKA_BROKER_SESSION_TIMEOUT_MS: "1000" }), new RegExp(`volumes: \\[kaas-data:${apart.folder}]`));
+  await assert.rejects(
+    apart.up(2, { KAFKA_BROKER_SESSION_TIMEOUT_MS: "1000" }),
+    new RegExp(`volumes: \\[kaas-data:${apart.folder}]`),
+  );
 });

@@ -1,59 +1,90 @@
 /** Replica lists, as tools that manage topics see them. */
 
 import assert from "node:assert/strict";
+import { ErrorCode } from "../../lib/errors.ts";
+import {
+  alterPartitionReassignmentsRequest,
+  alterPartitionReassignmentsResponse,
+} from "../../lib/protocol/messages/alter_partition_reassignments.ts";
+import { describeLogDirsRequest, describeLogDirsResponse } from "../../lib/protocol/messages/describe_log_dirs.ts";
+import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
+import { ZERO_UUID } from "../../lib/protocol/schema.ts";
+import { clusterTest } from "../support/brokers/cluster_case.ts";
+import { until } from "../support/processes/broker_process.ts";
 import { run } from "../unit/cli/support.ts";
-import { Load } from "../support/brokers/cluster_load.ts";
+import { askAny, Load } from "../support/brokers/cluster_load.ts";
 
-clusterTest("A replication factor is reported as it was asked for, whoever leads", { brokerCount: 3 }, async (cluster) => {
-  const [first, , third] = cluster.brokers;
-  const admin = async (...args: string[]) => {
-    const { code, out, err } = await run(["admin", "topics", ...args, "--bootstrap", first.bootstrap]);
-    assert.equal(code, 0, err);
-    return out;
-  };
-  const partitions = async () => (await cluster.metadata(["t"], first)).topics[0].partitions;
-  const lists = async () => (await partitions()).map(({ replicaNodes }) => replicaNodes);
-  const becomes = (wanted: RegExp) =>
-    until(async () => {
-      const [one] = await partitions();
-      return wanted.test(`${one.leaderId} of ${one.replicaNodes}, in sync ${one.isrNodes}, offline ${one.offlineReplicas}`);
-    }, wanted.source);
-  await until(async () => (await cluster.metadata([], first)).brokers.length === 3, "three brokers");
-  const { brokers } = await cluster.metadata([], first);
-  const [a, b, c] = cluster.brokers.map(({ port }) => brokers.find((one) => one.port === port)!.nodeId);
-  const reassign = async (replicas: number[], allowReplicationFactorChange = true) => {
-    const { responses } = await askAny([first], alterPartitionReassignmentsRequest, alterPartitionReassignmentsResponse, 1, {
-      timeoutMs: 10_000,
-      allowReplicationFactorChange,
-      topics: [{ name: "t", partitions: [{ partitionIndex: 0, replicas }] }],
+clusterTest(
+  "A replication factor is reported as it was asked for, whoever leads",
+  { brokerCount: 3 },
+  async (cluster) => {
+    const [first, , third] = cluster.brokers;
+    const admin = async (...args: string[]) => {
+      const { code, out, err } = await run(["admin", "topics", ...args, "--bootstrap", first.bootstrap]);
+      assert.equal(code, 0, err);
+      return out;
+    };
+    const partitions = async () => (await cluster.metadata(["t"], first)).topics[0].partitions;
+    const lists = async () => (await partitions()).map(({ replicaNodes }) => replicaNodes);
+    const becomes = (wanted: RegExp) =>
+      until(async () => {
+        const [one] = await partitions();
+        return wanted.test(
+          `${one.leaderId} of ${one.replicaNodes}, in sync ${one.isrNodes}, offline ${one.offlineReplicas}`,
+        );
+      }, wanted.source);
+    await until(async () => (await cluster.metadata([], first)).brokers.length === 3, "three brokers");
+    const { brokers } = await cluster.metadata([], first);
+    const [a, b, c] = cluster.brokers.map(({ port }) => brokers.find((one) => one.port === port)!.nodeId);
+    const reassign = async (replicas: number[], allowReplicationFactorChange = true) => {
+      const { responses } = await askAny(
+        [first],
+        alterPartitionReassignmentsRequest,
+        alterPartitionReassignmentsResponse,
+        1,
+        {
+          timeoutMs: 10_000,
+          allowReplicationFactorChange,
+          topics: [{ name: "t", partitions: [{ partitionIndex: 0, replicas }] }],
+        },
+      );
+      return responses[0].partitions[0].errorCode;
+    };
+
+    await admin("create", "t", "--partitions", "2", "--replication-factor", "2", "--config", "min.insync.replicas=3");
+    assert.match(await admin("describe", "t"), /REPLICAS\n.* \d+,\d+\n[^]*one copy/);
+    const load = new Load(cluster, "t", 0);
+    assert.equal(await reassign([c, a, b], false), ErrorCode.INVALID_REPLICATION_FACTOR);
+    assert.equal(await reassign([c, c]), ErrorCode.INVALID_REPLICA_ASSIGNMENT);
+    assert.equal(await reassign([c, a, b]), ErrorCode.NONE);
+    const healthy = new RegExp(`^${c} of ${[c, a, b]}, in sync ${[c, a, b]}, offline $`);
+    await becomes(healthy);
+    await admin("alter", "t", "--partitions", "3");
+    const before = await lists();
+    assert.deepEqual(before.map(({ length }) => length), [3, 2, 3]);
+
+    await third.terminate();
+    await becomes(new RegExp(`^(${a}|${b}) of ${[c, a, b]}, in sync ${[a, b]}, offline ${c}$`));
+    const old = await askAny([first], metadataRequest, metadataResponse, 0, {
+      topics: [{ name: "t", topicId: ZERO_UUID }],
+      includeTopicAuthorizedOperations: false,
     });
-    return responses[0].partitions[0].errorCode;
-  };
+    assert.deepEqual(old.topics[0].partitions[0].replicaNodes, [a, b]);
+    await load.progress(5);
+    await third.restart();
+    await becomes(healthy);
+    assert.deepEqual(await lists(), before);
+    await until(async () => {
+      const replies = await Promise.all(
+        cluster.brokers.map((one) =>
+          askAny([one], describeLogDirsRequest, describeLogDirsResponse, 4, { topics: null })
+        ),
+      );
+      return replies.flatMap(({ results }) => results[0].topics).flatMap((one) => one.partitions).length === 3;
+    }, "each partition to be measured once");
 
-  await admin("create", "t", "--partitions", "2", "--replication-factor", "2", "--config", "min.insync.replicas=3");
-  assert.match(await admin("describe", "t"), /REPLICAS\n.* \d+,\d+\n[^]*one copy/);
-  const load = new Load(cluster, "t", 0);
-  assert.equal(await reassign([c, a, b], false), ErrorCode.INVALID_REPLICATION_FACTOR);
-  assert.equal(await reassign([c, c]), ErrorCode.INVALID_REPLICA_ASSIGNMENT);
-  assert.equal(await reassign([c, a, b]), ErrorCode.NONE);
-  const healthy = new RegExp(`^${c} of ${[c, a, b]}, in sync ${[c, a, b]}, offline $`);
-  await becomes(healthy);
-  await admin("alter", "t", "--partitions", "3");
-  const before = await lists();
-  assert.deepEqual(before.map(({ length }) => length), [3, 2, 3]);
-
-  await third.terminate();
-  await becomes(new RegExp(`^(${a}|${b}) of ${[c, a, b]}, in sync ${[a, b]}, offline ${c}$`));
-  await load.progress(5);
-  await third.restart();
-  await becomes(healthy);
-  assert.deepEqual(await lists(), before);
-  await until(async () => {
-    const replies = await Promise.all(cluster.brokers.map((one) => askAny([one], describeLogDirsRequest, describeLogDirsResponse, 4, { topics: null })));
-    return replies.flatMap(({ results }) => results[0].topics).flatMap((one) => one.partitions).length === 3;
-  }, "each partition to be measured once");
-
-  assert.equal(await reassign([b]), ErrorCode.NONE);
-  await becomes(new RegExp(`^${b} of ${b}, in sync ${b},`));
-  await load.verify();
-});
+    assert.equal(await reassign([b]), ErrorCode.NONE);
+    await becomes(new RegExp(`^${b} of ${b}, in sync ${b},`));
+    await load.verify();
+  },
+);

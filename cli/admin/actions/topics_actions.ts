@@ -79,7 +79,7 @@ export async function describe(context: CommandContext, names: string[], options
           partition: one.partitionIndex,
           leader: one.leaderId,
           leaderEpoch: one.leaderEpoch,
- replicas: one.replicaNodes,
+          replicas: one.replicaNodes,
           logStartOffset: starts.get(one.partitionIndex) ?? null,
           logEndOffset: ends.get(one.partitionIndex) ?? null,
         })),
@@ -97,7 +97,7 @@ export async function describe(context: CommandContext, names: string[], options
             one.leaderEpoch < 0 ? null : one.leaderEpoch,
             one.logStartOffset,
             one.logEndOffset,
-...(hasLists ? [one.replicas.join()] : []),
+            ...(hasLists ? [one.replicas.join()] : []),
           ]),
         ) + (hasLists ? ONE_COPY : "");
       }).join("\n"));

@@ -93,7 +93,9 @@ async function run(world: ClusterWorld, steps: number): Promise<void> {
         break;
       case 8:
       case 9:
-        if (process && process.node?.topics.get(topic) === undefined) world.createTopic(process, topic, PARTITIONS, 1 + random.below(3));
+        if (process && process.node?.topics.get(topic) === undefined) {
+          world.createTopic(process, topic, PARTITIONS, 1 + random.below(3));
+        }
         break;
       case 10:
         if (random.below(2) === 0) {

@@ -2,7 +2,16 @@
 
 import assert from "node:assert/strict";
 import { startBroker } from "../../../lib/broker/start_broker.ts";
-import { run } from "./support.ts";
+import { systemClock, systemRandom } from "../../../lib/clock.ts";
+import { BrokerConfig } from "../../../lib/config/broker_config.ts";
+import { realDisk } from "../../../lib/disk/real_disk.ts";
+import { importKafka } from "../../../lib/kafka_import/import_kafka.ts";
+import { silentLogger } from "../../../lib/observability/logger.ts";
+import { baseOffset, nextOffset, recordsCount } from "../../../lib/records/batch.ts";
+import { concatenate } from "../../../lib/records/concatenate.ts";
+import { type BatchInput, buildBatch } from "../../../lib/records/record.ts";
+import { WireBroker } from "../../support/brokers/wire_broker.ts";
+import { type Ran, run } from "./support.ts";
 
 /** For each broker, by partition and base offset, the pieces of its segments. */
 type Cluster = readonly Record<string, Record<number, Uint8Array[]>>[];
@@ -55,7 +64,13 @@ Deno.test("An import takes the newest replica, and keeps offsets across gaps of 
   const { code, out, err } = await importInto(wire, [{
     "lagging-0": { 0: [batch(0)] },
     "diverged-0": { 0: [batch(0), batch(1), batch(2)] },
-    "gaps-0": { 0: [batch(2), batch(4, { leaderEpoch: 3 })], 10: [], 20: [batch(23)], [far]: [batch(far)], [far + 9]: [] },
+    "gaps-0": {
+      0: [batch(2), batch(4, { leaderEpoch: 3 })],
+      10: [],
+      20: [batch(23)],
+      [far]: [batch(far)],
+      [far + 9]: [],
+    },
     "expired-0": { 70: [] },
   }, {
     "lagging-0": { 0: [batch(0), batch(1), batch(2).subarray(0, 40)] },
@@ -79,7 +94,9 @@ Deno.test("An import names the topics that it cannot take, and takes the others"
     "whole-0": { 0: [batch(0)] },
   }]);
   assert.equal(code, 1);
-  for (const line of [/^damaged .* at byte 0/m, /^old .* before Kafka 0\.11/m, /^partial .* partition 0/m]) assert.match(out, line);
+  for (const line of [/^damaged .* at byte 0/m, /^old .* before Kafka 0\.11/m, /^partial .* partition 0/m]) {
+    assert.match(out, line);
+  }
   assert.equal(wire.broker.topicCount, 1);
 });
 
@@ -87,7 +104,8 @@ Deno.test("An import completes a commit that Kafka had decided, and aborts other
   await using wire = await WireBroker.start();
   // Version 0 of the state of producer 7: PrepareCommit.
   const value = new Uint8Array(37).with(9, 7).with(16, 2);
-  const open = (offset: number, producerId: number) => batch(offset, { producerId, producerEpoch: 0, baseSequence: 0, isTransactional: true });
+  const open = (offset: number, producerId: number) =>
+    batch(offset, { producerId, producerEpoch: 0, baseSequence: 0, isTransactional: true });
   await importInto(wire, [{
     "__transaction_state-0": { 0: [batch(0, { records: [{ key: Uint8Array.of(0, 0, 0, 1, 120), value }] })] },
     "t-0": { 0: [open(0, 7), open(1, 8)] },

@@ -1,8 +1,13 @@
 /** Files and variables that were written for Apache Kafka. */
 
 import assert from "node:assert/strict";
+import type { StartSettings } from "../../../cli/broker_settings.ts";
+import type { CommandContext } from "../../../cli/command_context.ts";
 import { UsageError } from "../../../cli/exit.ts";
 import { gatherSettings } from "../../../cli/start_options.ts";
+import { ListenerSecurity } from "../../../lib/config/listener_security.ts";
+import { isProperties, parseProperties } from "../../../lib/kafka_import/properties.ts";
+import { planListeners } from "../../../lib/network/listener_plan.ts";
 
 type Texts = Readonly<Record<string, string>>;
 
@@ -12,20 +17,22 @@ function gather(flags: Record<string, unknown>, environment: Texts, files: Texts
   return gatherSettings(flags, { environment, readTextFile } as CommandContext);
 }
 
-const fromFile = (text: string, environment: Texts = {}) => gather({ config: "f.yaml" }, environment, { "f.yaml": text });
+const fromFile = (text: string, environment: Texts = {}) =>
+  gather({ config: "f.yaml" }, environment, { "f.yaml": text });
 const inImage = (environment: Texts, files?: Texts) => gather({ container: true }, environment, files);
 
 /** Each listener as `bound > advertised`. */
 function addresses({ config }: StartSettings): string {
   const plan = planListeners(config, "host");
   assert.ok(Array.isArray(plan));
-  return plan.map((one) => `${one.hostname}:${one.port} > ${one.advertisedHost}:${one.advertisedPort ?? one.port}`).join();
+  return plan.map((one) => `${one.hostname}:${one.port} > ${one.advertisedHost}:${one.advertisedPort ?? one.port}`)
+    .join();
 }
 
 async function problemsOf(gathering: Promise<unknown>): Promise<readonly string[]> {
   const error = await gathering.catch((error) => error);
   assert.ok(error instanceof UsageError, "expected problems");
-  return error.problems;
+  return error.lines;
 }
 
 Deno.test("Properties are read as Java reads them", () => {
@@ -38,7 +45,8 @@ Deno.test("Properties are read as Java reads them", () => {
   for (const yaml of ["listen: A=h:1", "a : 1", "---\na: 1", "- a", "{a: 1}", ""]) assert.ok(!isProperties(yaml), yaml);
 });
 
-const common = `num.network.threads=3 num.io.threads=8 socket.send.buffer.bytes=102400 socket.receive.buffer.bytes=102400
+const common =
+  `num.network.threads=3 num.io.threads=8 socket.send.buffer.bytes=102400 socket.receive.buffer.bytes=102400
   socket.request.max.bytes=104857600 log.dirs=/logs num.partitions=2 num.recovery.threads.per.data.dir=1
   offsets.topic.replication.factor=1 transaction.state.log.replication.factor=1 transaction.state.log.min.isr=1
   log.retention.hours=168 log.segment.bytes=1073741824 log.retention.check.interval.ms=300000`;
@@ -51,7 +59,11 @@ const shares = "share.coordinator.state.topic.replication.factor=1 share.coordin
 for (
   const [version, own, expected] of [
     ["0.10", `${zooKeeper} port=9192 advertised.host.name=k quota.producer.default=1`, ":9192 > k:9192"],
-    ["2.8", `${zooKeeper} inter.broker.protocol.version=2.8 log.message.format.version=2.8`, "localhost:9092 > localhost:9092"],
+    [
+      "2.8",
+      `${zooKeeper} inter.broker.protocol.version=2.8 log.message.format.version=2.8`,
+      "localhost:9092 > localhost:9092",
+    ],
     ["3.9", `${kraft} controller.quorum.voters=1@localhost:9093`, ":9092 > localhost:9092"],
     ["4", `${kraft} ${shares} controller.quorum.bootstrap.servers=localhost:9093`, ":9092 > localhost:9092"],
   ]
@@ -107,4 +119,29 @@ Deno.test("A security setting that kaas cannot obey stops the start, and its val
   }
   await problemsOf(inImage({ KAFKA_AUTHORIZER_CLASS_NAME: "org.example.Own" }));
   await problemsOf(inImage({ KAFKA_PRINCIPAL_BUILDER_CLASS: "org.example.Own" }));
+});
+
+Deno.test("The image finds key stores, passwords and PLAIN users where Kafka's image does", async () => {
+  const environment = {
+    KAFKA_LISTENERS: "SSL-IN://:1,SASL_OUT://:2,CONTROLLER://:3",
+    KAFKA_CONTROLLER_LISTENER_NAMES: "CONTROLLER",
+    KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: "SSL-IN:SSL,SASL_OUT:SASL_SSL,CONTROLLER:SASL_PLAINTEXT",
+    KAFKA_LISTENER_NAME_SASL__OUT_SASL_ENABLED_MECHANISMS: "PLAIN",
+    KAFKA_LISTENER_NAME_CONTROLLER_SASL_ENABLED_MECHANISMS: "PLAIN",
+    KAFKA_SSL_KEYSTORE_FILENAME: "store.p12",
+    KAFKA_SSL_KEYSTORE_CREDENTIALS: "word",
+    KAFKA_OPTS: "-Xmx1g -Djava.security.auth.login.config=/jaas",
+  };
+  const { config, ignored } = await inImage(environment, {
+    "/etc/kafka/secrets/word": "secret\n",
+    "/jaas": `Client { a.PlainLoginModule required user_x="1"; };
+      KafkaServer { a.PlainLoginModule required // user_y="2"
+        /* user_z="3" */ user_ann = "a//;}"; };`,
+  });
+  assert.deepEqual(ignored, []);
+  assert.equal(config.get("ssl.keystore.location"), "/etc/kafka/secrets/store.p12");
+  assert.equal(config.get("ssl.keystore.password"), "secret");
+  assert.equal(config.get("sasl.jaas.config"), 'a.PlainLoginModule required user_ann="a//;}";');
+  assert.deepEqual(new ListenerSecurity(config, "SASL_OUT").mechanisms, ["PLAIN"]);
+  assert.match((await problemsOf(inImage(environment))).join(), /KAFKA_SSL_KEYSTORE_CREDENTIALS/);
 });

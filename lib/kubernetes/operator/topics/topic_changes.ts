@@ -9,6 +9,7 @@
  *   unapplied edit, and is deleted with the topic;
  * - the partition count never decreases.
  */
+
 import type { KubeObject } from "../../api.ts";
 import { suspensionOf } from "../shared/cluster_resources.ts";
 import { type ConditionStatus, notReady, statusOf } from "../shared/conditions.ts";
@@ -18,7 +19,13 @@ import { isInternalTopic } from "../../../topics/topic_name.ts";
 
 /** The next reconciliation step. */
 export type TopicAction =
-  | { readonly kind: "create"; readonly name: string; readonly partitions: number | null; readonly config: Settings; readonly replicas?: number }
+  | {
+    readonly kind: "create";
+    readonly name: string;
+    readonly partitions: number | null;
+    readonly config: Settings;
+    readonly replicas?: number;
+  }
   | { readonly kind: "grow"; readonly topic: ManagedTopic; readonly partitions: number }
   | { readonly kind: "configure"; readonly topic: ManagedTopic; readonly config: Settings }
   /** Delete the resource, because its topic was deleted. */
