@@ -10,6 +10,8 @@ add.partitions.to.txn.retry.backoff.ms:
   least: 1
 advertised.listeners:
   type: "list"
+allow.everyone.if.no.acl.found:
+  type: "boolean"
 alter.config.policy.class.name:
   type: "class"
   wanted: "left out, because kaas supports only the default"
@@ -22,6 +24,16 @@ alter.log.dirs.replication.quota.window.size.seconds:
   type: "int"
   wanted: "at least 1"
   least: 1
+audit.log.level:
+  type: "string"
+  wanted: "one of off, denials, changes, all"
+  words: ["off", "denials", "changes", "all"]
+authorizer.class.name:
+  type: "string"
+  wanted: "one of StandardAuthorizer, org.apache.kafka.metadata.authorizer.StandardAuthorizer, kafka.security.authorizer.AclAuthorizer, kafka.security.auth.SimpleAclAuthorizer, "
+  words: ["StandardAuthorizer", "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "kafka.security.authorizer.AclAuthorizer", "kafka.security.auth.SimpleAclAuthorizer", ""]
+authorizer.trial.enable:
+  type: "boolean"
 auto.create.topics.enable:
   type: "boolean"
 auto.leader.rebalance.enable:
@@ -48,6 +60,8 @@ client.quota.callback.class:
   type: "class"
   wanted: "left out, because kaas supports only the default"
   words: [""]
+cluster.id:
+  type: "string"
 compression.gzip.level:
   type: "int"
   wanted: "-1 or from 1 to 9"
@@ -68,8 +82,20 @@ compression.zstd.level:
   wanted: "from -131072 to 22"
   least: -131072
   most: 22
+connection.authentication.timeout.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+connection.failed.authentication.delay.ms:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
 connections.max.idle.ms:
   type: "long"
+connections.max.reauth.ms:
+  type: "long"
+  wanted: "at least 0"
+  least: 0
 controlled.shutdown.enable:
   type: "boolean"
 controller.listener.names:
@@ -98,6 +124,20 @@ default.replication.factor:
   type: "int"
   wanted: "at least 1"
   least: 1
+delegation.token.expiry.check.interval.ms:
+  type: "long"
+  wanted: "at least 1"
+  least: 1
+delegation.token.expiry.time.ms:
+  type: "long"
+  wanted: "at least 1"
+  least: 1
+delegation.token.max.lifetime.ms:
+  type: "long"
+  wanted: "at least 1"
+  least: 1
+delegation.token.secret.key:
+  type: "password"
 delete.records.purgatory.purge.interval.requests:
   type: "int"
 delete.topic.enable:
@@ -403,6 +443,10 @@ max.request.partition.size.limit:
   type: "int"
   wanted: "at least 1"
   least: 1
+max.unauthenticated.connections:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
 message.max.bytes:
   type: "int"
   wanted: "at least 0"
@@ -561,6 +605,50 @@ request.timeout.ms:
   type: "int"
   wanted: "at least 1"
   least: 1
+sasl.enabled.mechanisms:
+  type: "list"
+  wanted: "some of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER; kaas does not have Kerberos (GSSAPI)"
+  words: ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"]
+sasl.jaas.config:
+  type: "password"
+sasl.mechanism.controller.protocol:
+  type: "string"
+sasl.mechanism.inter.broker.protocol:
+  type: "string"
+sasl.oauthbearer.clock.skew.seconds:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+sasl.oauthbearer.expected.audience:
+  type: "list"
+sasl.oauthbearer.expected.issuer:
+  type: "string"
+sasl.oauthbearer.expected.scope:
+  type: "list"
+sasl.oauthbearer.jwks.endpoint.refresh.ms:
+  type: "long"
+  wanted: "at least 100"
+  least: 100
+sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms:
+  type: "long"
+  wanted: "at least 1"
+  least: 1
+sasl.oauthbearer.jwks.endpoint.url:
+  type: "string"
+sasl.oauthbearer.scope.claim.name:
+  type: "string"
+sasl.oauthbearer.sub.claim.name:
+  type: "string"
+sasl.server.callback.handler.class:
+  type: "class"
+sasl.server.max.receive.size:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+security.inter.broker.protocol:
+  type: "string"
+  wanted: "one of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL"
+  words: ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]
 socket.connection.setup.timeout.max.ms:
   type: "long"
 socket.connection.setup.timeout.ms:
@@ -577,6 +665,52 @@ socket.request.max.bytes:
   least: 1
 socket.send.buffer.bytes:
   type: "int"
+ssl.allow.dn.changes:
+  type: "boolean"
+ssl.allow.san.changes:
+  type: "boolean"
+ssl.cipher.suites:
+  type: "list"
+ssl.client.auth:
+  type: "string"
+  wanted: "one of none, requested, required"
+  words: ["none", "requested", "required"]
+ssl.crl.location:
+  type: "string"
+ssl.enabled.protocols:
+  type: "list"
+  wanted: "a list of words out of TLSv1.2, TLSv1.3"
+  words: ["TLSv1.2", "TLSv1.3"]
+ssl.endpoint.identification.algorithm:
+  type: "string"
+ssl.key.password:
+  type: "password"
+ssl.keystore.certificate.chain:
+  type: "password"
+ssl.keystore.key:
+  type: "password"
+ssl.keystore.key.location:
+  type: "string"
+ssl.keystore.location:
+  type: "string"
+ssl.keystore.password:
+  type: "password"
+ssl.keystore.type:
+  type: "string"
+ssl.principal.mapping.rules:
+  type: "string"
+ssl.protocol:
+  type: "string"
+ssl.truststore.certificates:
+  type: "password"
+ssl.truststore.location:
+  type: "string"
+ssl.truststore.password:
+  type: "password"
+ssl.truststore.type:
+  type: "string"
+super.users:
+  type: "string"
 transaction.abort.timed.out.transaction.cleanup.interval.ms:
   type: "int"
   wanted: "at least 1"

@@ -27,7 +27,7 @@ Deno.test("The help of the broker names every flag with its default and its vari
   ) {
     assert.ok(out.includes(`${flag} <`), flag);
   }
-  assert.match(out.replace(/\s+/g, " "), /\(default: 127\.0\.0\.1:9092; environment: KAAS_LISTEN\)/);
+  assert.match(out.replace(/\s+/g, " "), /\(default: localhost:9092; environment: KAAS_LISTEN\)/);
 });
 
 Deno.test("A command line without a command prints the help on stderr and is wrong", async () => {
