@@ -173,10 +173,28 @@ spec:
                           own on the nodes.
                       tls:
                         type: boolean
-                        description: Accepted for the sake of other operators' resources; the brokers of this version have no TLS.
-                        x-kubernetes-validations:
-                          - rule: "!self"
-                            message: "the brokers of this version have no TLS"
+                        description: Whether connections are encrypted. Clients trust ca.crt of the Secret <cluster>-cluster-ca-cert.
+                      authentication:
+                        type: object
+                        description: How clients log in. Without it, they are the user ANONYMOUS.
+                        required: [type]
+                        properties:
+                          type:
+                            type: string
+                            enum: [scram-sha-256, scram-sha-512, tls, oauth]
+                            description: oauth needs the settings sasl.oauthbearer.* in config.
+                      configuration:
+                        type: object
+                        description: Details of TLS.
+                        properties:
+                          brokerCertChainAndKey:
+                            type: object
+                            description: A certificate of your own, instead of one that the controller issues.
+                            required: [secretName, certificate, key]
+                            properties:
+                              secretName: { type: string, minLength: 1, description: Name of the Secret. }
+                              certificate: { type: string, minLength: 1, description: Its key for the PEM chain. }
+                              key: { type: string, minLength: 1, description: Its key for the PEM private key. }
                       nodePort:
                         type: integer
                         format: int32
@@ -223,6 +241,30 @@ spec:
                         message: "bootstrap is for listeners for the outside"
                       - rule: "(self.type == 'nodeport') == has(self.nodePort)"
                         message: "nodePort is needed by, and only by, nodeport listeners"
+                      - rule: "has(self.tls) && self.tls || !has(self.configuration) && (!has(self.authentication) || self.authentication.type != 'tls')"
+                        message: "certificates need tls: true"
+                authorization:
+                  type: object
+                  description: Enforces ACLs. Without it, every client may do everything.
+                  required: [type]
+                  properties:
+                    type: { type: string, enum: [simple], description: By access control lists. }
+                    superUsers:
+                      type: array
+                      description: Users who may do everything, such as admin or CN=admin.
+                      items: { type: string, pattern: "^[^;]+$" }
+                      - rule: "has(self.tls) && self.tls || !has(self.configuration) && (!has(self.authentication) || self.authentication.type != 'tls')"
+                        message: "certificates need tls: true"
+                authorization:
+                  type: object
+                  description: Enforces ACLs. Without it, every client may do everything.
+                  required: [type]
+                  properties:
+                    type: { type: string, enum: [simple], description: By access control lists. }
+                    superUsers:
+                      type: array
+                      description: Users who may do everything, such as admin or CN=admin.
+                      items: { type: string, pattern: "^[^;]+$" }
                 config:
                   type: object
                   description: >-

@@ -39,8 +39,8 @@ spec:
       schema:
         openAPIV3Schema:
           description: >-
-            A user of the KafkaCluster that the label kaas.dev/cluster names. The condition Enforced says what of it the
-            brokers of this version enforce, and what they do not.
+            A user of the KafkaCluster that the label kaas.dev/cluster names. The condition Enforced says whether the
+            brokers are set up to enforce it.
           type: object
           required: [spec]
           properties:
@@ -106,7 +106,7 @@ spec:
                           host:
                             type: string
                             default: "*"
-                            description: The address that the rule is for; all with *.
+                            description: The address or CIDR range that the rule is for; all with *.
                           resource:
                             type: object
                             description: What the rule is about.
@@ -163,7 +163,7 @@ spec:
                                 - All
                 template:
                   type: object
-                  description: Accepted for the sake of Strimzi's resources, and without effect, because no Secret is created.
+                  description: secret.metadata.labels and secret.metadata.annotations are added to the user's Secret.
                   x-kubernetes-preserve-unknown-fields: true
                 quotas:
                   type: object
@@ -207,6 +207,12 @@ spec:
                 username:
                   type: string
                   description: The name that brokers know the user by.
+                secret:
+                  type: string
+                  description: The Secret with the password or certificate.
+                secret:
+                  type: string
+                  description: The Secret with the password or certificate.
                 observedGeneration:
                   type: integer
                   format: int64
@@ -214,7 +220,7 @@ spec:
                 conditions:
                   type: array
                   description: >-
-                    Ready is True when the resource makes sense. Enforced is True when brokers enforce all of it, and says
+                    Ready is True when the user is stored. Enforced is True when brokers enforce all of it, and says
                     what they do not enforce otherwise.
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]

@@ -42,6 +42,7 @@ export async function sessionPart(options: ClusterNodeOptions): Promise<SessionP
     rack: config.get("broker.rack"),
     listeners,
     health: options.health,
+    security: securityFeatures(options),
     durationMs,
     newIncarnation: () => random.uuid(),
   });
@@ -65,4 +66,10 @@ export async function sessionPart(options: ClusterNodeOptions): Promise<SessionP
 function ordinalOf(hostname: string): number | null {
   const ordinal = /-(\d{1,4})$/.exec(hostname);
   return ordinal === null ? null : Number(ordinal[1]);
+}
+
+/** Returns what the operator needs to tell whether a KafkaUser is enforced. */
+function securityFeatures({ config, authorizer }: ClusterNodeOptions): string[] {
+  const logins = listenerSecurities(config).flatMap(({ hasSasl, mechanisms, clientAuth }) => hasSasl || clientAuth === "none" ? mechanisms : "tls");
+  return [...new Set(logins.map((name) => name.toLowerCase())), ...authorizer.mode === "enforcing" ? ["acls"] : []];
 }

@@ -20,6 +20,8 @@ const recordSchema = z.looseObject({
   })),
   /** URL of its health checks; null if it has none. */
   health: z.string().nullable().optional(),
+  /** How clients can log in (`tls`, or a SASL mechanism in lower case), and `acls` if those are enforced. */
+  security: z.array(z.string()).optional(),
   /** Whether the broker asks to be drained. */
   draining: z.boolean(),
   /** Version of the assignment that it has applied. */

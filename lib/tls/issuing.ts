@@ -53,6 +53,14 @@ export async function issueCertificate(
   return { cert: pki.certificateToPem(cert).replaceAll("\r", ""), key };
 }
 
+/** Packs a key pair of {@link issueCertificate} as a PKCS#12 key store, with a cipher that every Java version reads. */
+export function toPkcs12({ cert, key }: KeyPair, friendlyName: string, password: string): Uint8Array {
+  const { pki, pkcs12, asn1, util } = forge;
+  const options = { algorithm: "3des", friendlyName } as const;
+  const store = pkcs12.toPkcs12Asn1(pki.privateKeyFromPem(key), pki.certificateFromPem(cert), password, options);
+  return util.binary.raw.decode(asn1.toDer(store).getBytes());
+}
+
 function newKey(): Promise<string> {
   return new Promise((resolve, reject) =>
     generateKeyPair("rsa", {

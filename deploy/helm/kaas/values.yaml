@@ -17,8 +17,11 @@ brokersBy: chart
 
 # Listeners, as in a KafkaCluster; needs brokersBy: operator. By default there is one internal listener on port 9092.
 #   - { name: plain, port: 9092 }
-#   - { name: outside, port: 9094, type: loadbalancer }
+#   - { name: outside, port: 9094, type: loadbalancer, tls: true, authentication: { type: scram-sha-512 } }
 listeners: []
+
+# Enforces ACLs, as in a KafkaCluster; needs brokersBy: operator. For example { type: simple, superUsers: [admin] }.
+authorization: {}
 
 topicOperator:
   # Whether topics that clients create appear as KafkaTopics.

@@ -68,6 +68,10 @@
   {{- end }}
 {{- end }}
 
+{{- if and .Values.authorization (not $isOperated) }}
+  {{- fail "authorization: needs brokersBy=operator, like the listeners at which users log in" }}
+{{- end }}
+
 {{- with .Values.listeners }}
   {{- if not $isOperated }}
     {{- fail "listeners: needs brokersBy=operator, because each broker's Service and address must follow scaling" }}
@@ -82,6 +86,8 @@
       {{- fail (printf "listeners: %s: nodePort is needed by, and only by, nodeport listeners" .name) }}
     {{- else if and (eq $type "internal") (pick . "advertisedHost" "bootstrap") }}
       {{- fail (printf "listeners: %s: advertisedHost and bootstrap are for external listeners" .name) }}
+    {{- else if and (not .tls) (or (hasKey . "configuration") (eq (dig "authentication" "type" "" .) "tls")) }}
+      {{- fail (printf "listeners: %s: certificates need tls: true" .name) }}
     {{- end }}
   {{- end }}
   {{- if not $hasInternal }}

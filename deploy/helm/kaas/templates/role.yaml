@@ -20,7 +20,11 @@ rules:
   - apiGroups: [kaas.dev]
     resources: [kafkatopics]
     verbs: [get, list, watch, create, update, delete]
-  # Users: an annotation marks those whose quotas are set.
+  # Passwords and certificates of users and brokers. Let nothing else that is secret live in this namespace.
+  - apiGroups: [""]
+    resources: [secrets]
+    verbs: [get, create, update, delete]
+  # Users: finalizers of earlier versions are removed.
   - apiGroups: [kaas.dev]
     resources: [kafkausers]
     verbs: [list, watch, update]

@@ -15,8 +15,9 @@ export function specProblems(context: OperatorContext, spec: ClusterSpec): strin
   const volumeNames = volumes.map(({ name }) => name);
   return [
     ...settingProblems(context, spec),
+    ...securitySettings(spec).keys().filter((name) => name in spec.config).map((name) => `spec.config: ${name} follows from spec.listeners or spec.authorization`),
     ...reserved("pod.metadata.labels", Object.keys(labels), [...Object.keys(selectorOf("")), CLUSTER_LABEL]),
-    ...reserved("pod.volumes", volumeNames, ["data"]),
+    ...reserved("pod.volumes", volumeNames, ["data", CERTIFICATES_VOLUME]),
     ...reserved("container.env", env.map(({ name }) => name), reservedVariables),
     ...volumeMounts.filter(({ name }) => name !== "data" && !volumeNames.includes(name)).map(({ name }) =>
       `spec.template.container.volumeMounts: ${name} is not in spec.template.pod.volumes`
@@ -31,7 +32,7 @@ function settingProblems({ cluster, checkSettings }: OperatorContext, spec: Clus
     const [, name, value] = /^--([^=]+)=(.*)$/s.exec(flag)!;
     (flags[name] ??= []).push(value.replaceAll("$(POD_INDEX)", "0").replaceAll(/\$\(\w+\)/g, "pod"));
   }
-  const set = Array.from(settingTexts(spec.config), ([name, value]) => `${name}=${value}`);
+  const set = brokerSettingsOf(spec).map(([name, value]) => `${name}=${value}`);
   // Values that refer to something else are known only in the pod.
   const environment = Object.fromEntries(
     spec.template.container.env.map(({ name, value = "" }) => [name, value.includes("$(") ? "" : value]),

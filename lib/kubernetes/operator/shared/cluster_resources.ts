@@ -3,7 +3,7 @@
  *
  * These resources have no finalizer, which would block their deletion once the controller is uninstalled. Instead, every
  * controller watches for deletions, also on standby, so that a failover misses none. A deletion that no controller
- * observed has no effect on the cluster.
+ * observed leaves its topic in the cluster.
  */
 import type { KubeApi, KubeObject, ResourceKind } from "../../api.ts";
 import { ResourceWatch } from "../../watch.ts";

@@ -1,0 +1,147 @@
+/**
+ * Puts the credentials, ACLs and quotas of KafkaUsers into the stores that brokers read.
+ *
+ * `DATA/__cluster/configs/kafka_users.json` records which of the three each resource manages. A part is recorded before
+ * it is set, and forgotten after it is removed, so a user loses its access even if no controller saw its deletion.
+ * Parts that a resource never had are not touched.
+ */
+
+import * as z from "zod";
+
+/** In the order in which they are set: a user can log in only after its limits are in place. */
+const parts = ["acls", "quotas", "login"] as const;
+
+const claimSchema = z.looseObject({
+  resource: z.string(),
+  username: z.string(),
+  parts: z.array(z.enum(parts)),
+  isSuspended: z.boolean(),
+});
+const fileSchema = z.looseObject({ version: z.literal(1), users: z.array(claimSchema) });
+const NO_CLAIMS = { version: 1 as const, users: [] };
+
+type Claim = z.infer<typeof claimSchema>;
+
+/** What a resource asks for. An absent part is not managed. */
+export interface WantedUser {
+  readonly username: string;
+  readonly acls?: readonly Acl[];
+  readonly quotas?: QuotaValues;
+  /** While the password cannot be read, it is null and the credential stays. */
+  readonly login?: { readonly mechanism: ScramMechanism; readonly password: string | null };
+}
+
+/** Changes are durable when they resolve. Methods throw `DiskError`, or `KafkaError` if a store refuses. */
+export class ManagedUsers {
+  readonly #file: StateFile<z.infer<typeof fileSchema>>;
+  #claims = new Map<string, Claim>();
+  #stores: { acls: AclStore; quotas: QuotaStore; users: UserStore } | null = null;
+
+  constructor(private readonly options: StateOptions) {
+    this.#file = new StateFile<z.infer<typeof fileSchema>>(options, {
+      name: "kafka_users.json",
+      initial: NO_CLAIMS,
+      fallback: NO_CLAIMS,
+      parse: (json) => fileSchema.parse(json),
+      apply: ({ users }) => this.#claims = new Map(users.map((claim) => [claim.resource, claim])),
+    });
+  }
+
+  /** Rereads the volume, which clients may have changed. Returns the names of the resources that manage something. */
+  async refresh(): Promise<string[]> {
+    this.#stores = null;
+    await this.#file.load();
+    return [...this.#claims.keys()];
+  }
+
+  /** Applies a resource, and removes what it no longer asks for. */
+  async set(resource: string, wanted: WantedUser): Promise<void> {
+    const { username } = wanted;
+    const managed = parts.filter((part) => wanted[part] !== undefined);
+    const before = await this.#claimOf(resource);
+    if (before !== undefined) await this.#release(before, before.username === username ? managed : []);
+    await this.#record(resource, managed.length > 0 ? { resource, username, parts: managed, isSuspended: false } : undefined);
+    for (const part of managed) await this.#put(part, wanted);
+  }
+
+  /** Leaves a resource's user as it is, even if the resource is deleted, until it is {@link set} again. */
+  async suspend(resource: string): Promise<void> {
+    const claim = await this.#claimOf(resource);
+    await this.#record(resource, claim && { ...claim, isSuspended: true });
+  }
+
+  /** Removes what a resource has managed. */
+  async remove(resource: string): Promise<void> {
+    const claim = await this.#claimOf(resource);
+    if (claim?.isSuspended === false) await this.#release(claim, []);
+    await this.#record(resource, undefined);
+  }
+
+  async #claimOf(resource: string): Promise<Claim | undefined> {
+    await this.#file.load();
+    return this.#claims.get(resource);
+  }
+
+  async #record(resource: string, claim: Claim | undefined): Promise<void> {
+    if (JSON.stringify(claim) === JSON.stringify(this.#claims.get(resource))) return;
+    const others = (users: Claim[]) => users.filter((one) => one.resource !== resource);
+    throwIf(await this.#file.alter((file) => ({ ...file, users: others(file.users).concat(claim ?? []) })));
+  }
+
+  async #release({ username, parts }: Claim, kept: Claim["parts"]): Promise<void> {
+    for (const part of parts.filter((part) => !kept.includes(part)).reverse()) {
+      // No resync follows a removal, so it must see the latest state.
+      this.#stores = null;
+      await this.#put(part, { username });
+    }
+  }
+
+  async #put(part: typeof parts[number], wanted: WantedUser): Promise<void> {
+    const { acls, quotas, users } = this.#stores ??= await this.#load();
+    const change = part === "acls" ? aclChange(acls, wanted) : part === "quotas" ? quotaChange(quotas, wanted) : await loginChange(users, wanted);
+    if (change === null) return;
+    throwIf(await change());
+    this.options.logger.info("user changed by a KafkaUser", { audit: "change", user: wanted.username, part });
+  }
+
+  async #load() {
+    const users = new UserStore(this.options);
+    await users.reload();
+    return { users, acls: await AclStore.load(this.options), quotas: await QuotaStore.load(this.options) };
+  }
+}
+
+/** Null if the store already has what is wanted. */
+type Change = (() => Promise<Refusal | null>) | null;
+
+function aclChange(store: AclStore, { username, acls = [] }: WantedUser): Change {
+  const { id } = userPrincipal(username);
+  const present = new Set(store.acls.filter(({ principal }) => principal === id).map(aclKey));
+  if (present.symmetricDifference(new Set(acls.map(aclKey))).size === 0) return null;
+  return () => store.alter((all) => [...all.filter(({ principal }) => principal !== id), ...acls]);
+}
+
+function quotaChange(store: QuotaStore, { username: user, quotas = new Map() }: WantedUser): Change {
+  const present = store.table.valuesOf({ user });
+  if (quotaKinds.every((kind) => present.get(kind) === quotas.get(kind))) return null;
+  const changes = quotaKinds.map((key) => ({ key, value: quotas.get(key) ?? 0, remove: !quotas.has(key) }));
+  return () => store.alter((table) => table.altered({ user }, changes));
+}
+
+async function loginChange(store: UserStore, { username: name, login }: WantedUser): Promise<Change> {
+  if (login?.password === null) return null;
+  const changes: CredentialChange[] = [];
+  for (const mechanism of scramMechanismNames) {
+    const present = store.credential(name, mechanism);
+    if (mechanism !== login?.mechanism) {
+      if (present !== null) changes.push({ name, mechanism, credential: null });
+    } else if (present === null || !await isPasswordOf(mechanism, present, login.password)) {
+      changes.push({ name, mechanism, credential: credentialOf(mechanism, await saltPassword(mechanism, login.password)) });
+    }
+  }
+  return changes.length === 0 ? null : () => store.alter(() => changes);
+}
+
+function throwIf(refusal: Refusal | null): void {
+  if (refusal !== null) throw new KafkaError(refusal.errorCode, refusal.message);
+}
