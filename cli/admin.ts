@@ -27,6 +27,7 @@ export function adminCommand(context: CommandContext, endWith: EndWith) {
     .addCommand(groupsCommand(context))
     .addCommand(transactionsCommand(context))
     .addCommand(configsCommand(context))
+    .addCommand(aclsCommand(context, endWith))
     .addCommand(deleteRecordsCommand(context))
     .addCommand(clusterCommand(context))
     .addCommand(brokersCommand(context))

@@ -253,18 +253,6 @@ spec:
                       type: array
                       description: Users who may do everything, such as admin or CN=admin.
                       items: { type: string, pattern: "^[^;]+$" }
-                      - rule: "has(self.tls) && self.tls || !has(self.configuration) && (!has(self.authentication) || self.authentication.type != 'tls')"
-                        message: "certificates need tls: true"
-                authorization:
-                  type: object
-                  description: Enforces ACLs. Without it, every client may do everything.
-                  required: [type]
-                  properties:
-                    type: { type: string, enum: [simple], description: By access control lists. }
-                    superUsers:
-                      type: array
-                      description: Users who may do everything, such as admin or CN=admin.
-                      items: { type: string, pattern: "^[^;]+$" }
                 config:
                   type: object
                   description: >-

@@ -210,9 +210,6 @@ spec:
                 secret:
                   type: string
                   description: The Secret with the password or certificate.
-                secret:
-                  type: string
-                  description: The Secret with the password or certificate.
                 observedGeneration:
                   type: integer
                   format: int64

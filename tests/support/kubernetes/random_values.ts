@@ -25,6 +25,7 @@ const samples: Record<string, Manifest[]> = {
   extraVolumeMounts: [[{ name: "scratch", mountPath: "/scratch" }], [{ name: "data", mountPath: "/other" }]],
   valueFrom: [undefined],
   externalFrom: [[{ ipBlock: { cidr: "10.0.0.0/8" } }]],
+  authorization: [{}, {}, {}, { type: "simple", superUsers: ["CN=admin"] }],
   nodePort: [30_000],
 };
 

@@ -1,0 +1,106 @@
+/** The actions of `kaas admin acls`. */
+
+import { type ConnectedOptions, counted, say, table, withCluster } from "../connected.ts";
+
+interface AclOptions extends ConnectedOptions {
+  readonly data?: string;
+  readonly topic?: string[];
+  readonly group?: string[];
+  readonly transactionalId?: string[];
+  readonly onCluster?: true;
+  readonly prefix?: true;
+  readonly read?: true;
+  readonly write?: true;
+  readonly describe?: true;
+  readonly operation?: string[];
+  readonly host?: string;
+  readonly deny?: true;
+}
+
+export async function add(context: CommandContext, user: string, permission: Acl["permission"], options: AclOptions) {
+  const { host = WILDCARD } = options;
+  const acls = actsOf(options).map((act): Acl => ({ principal: principalOf(user), host, ...act, permission }));
+  const problems = acls.flatMap((acl) => aclProblem(acl) ?? []);
+  if (host !== WILDCARD && parseRange(host) === null) throw new UsageError(["--host: expected an IP address or a CIDR range"]);
+  if (acls.some(({ name }) => name.includes(WILDCARD) && (name !== WILDCARD || options.prefix))) {
+    problems.push("* is a wildcard only on its own; for names with a common start, give that start and --prefix");
+  }
+  if (problems.length > 0) throw new UsageError([...new Set(problems)]);
+  await withAcls(context, options, (source) => source.create(acls));
+  say(context, options, acls, aclTable);
+}
+
+export async function list(context: CommandContext, user: string | undefined, options: AclOptions) {
+  const filters = filtersOf(options, { principal: user && principalOf(user), patternType: "match" });
+  const all = await withAcls(context, options, (source) => source.list());
+  say(context, options, all.filter((acl) => filters.some((filter) => selects(filter, acl))), aclTable);
+}
+
+export async function remove(context: CommandContext, user: string, options: AclOptions) {
+  const filters = filtersOf(options, { principal: principalOf(user), permission: options.deny ? "Deny" : "Allow" });
+  const removed = await withAcls(context, options, (source) => source.remove(filters));
+  if (removed.length === 0) throw new CommandFailure("no ACL matches; see kaas admin acls list");
+  say(context, options, removed, (acls) => `removed ${counted(acls.length, "ACL")}\n${aclTable(acls)}`);
+}
+
+export async function test(context: CommandContext, user: string, options: AclOptions): Promise<ExitCode> {
+  const acts = actsOf(options);
+  const subject = { principal: principalOf(user), host: options.host ?? "" };
+  if (options.host !== undefined && parseAddress(options.host) === null) throw new UsageError(["--host: expected an IP address"]);
+  const [acls, policy] = await withAcls(context, options, async (source) => [await source.list(), await source.policy()] as const);
+  const note = (text: string) => context.terminal.err(`note: ${text}\n`);
+  if (policy === null) note("the brokers' super.users and allow.everyone.if.no.acl.found are not known here");
+  if (policy?.isTrial) note("the brokers are in trial mode, and allow what the ACLs deny");
+  if (!options.host && acls.some(({ host }) => host !== WILDCARD)) note("rules for particular hosts count only with --host");
+  const rules = new AclTable(acls, policy ?? { superUsers: [], allowsWithoutAcl: false });
+  const verdicts = acts.map(({ operation, type, name }) => ({ operation, type, name, ...rules.explain(subject, operation, type, name) }));
+  say(context, options, verdicts, () =>
+    verdicts.map(({ operation, type, name, isAllowed, rule }) => `${operation} on ${type} ${name} is ${isAllowed ? "allowed" : "denied"}: ${rule}\n`).join(""));
+  return verdicts.every(({ isAllowed }) => isAllowed) ? exitCode.ok : exitCode.failure;
+}
+
+function withAcls<T>(context: CommandContext, options: AclOptions, run: (source: AclSource) => Promise<T>): Promise<T> {
+  return options.data === undefined
+    ? withCluster(context, options, (client) => run(servedAcls(client)))
+    : withState(options.data, async (state) => run(storedAcls(await AclStore.load(state))));
+}
+
+function principalOf(user: string): string {
+  return user.startsWith("User:") ? user : `User:${user}`;
+}
+
+function resourcesOf(options: AclOptions): Pick<Acl, "type" | "name" | "patternType">[] {
+  const patternType = options.prefix ? "prefix" : "literal";
+  const named = (["topic", "group", "transactionalId"] as const)
+    .flatMap((type) => (options[type] ?? []).map((name) => ({ type, name, patternType } as const)));
+  return options.onCluster ? [...named, { type: "cluster", name: CLUSTER, patternType: "literal" }] : named;
+}
+
+function operationsOf(options: AclOptions): AclOperation[] {
+  const flags = (["read", "write", "describe"] as const).filter((flag) => options[flag]);
+  return [...flags, ...options.operation ?? []].map((text) => {
+    const operation = spelled(operationCodes, text);
+    if (operation !== undefined) return operation;
+    throw new UsageError([`--operation: ${text} is unknown, expected one of ${Object.keys(operationCodes).join(", ")}`]);
+  });
+}
+
+/** Returns each operation on each resource. */
+function actsOf(options: AclOptions) {
+  const acts = resourcesOf(options).flatMap((resource) => operationsOf(options).map((operation) => ({ ...resource, operation })));
+  if (acts.length === 0) throw new UsageError(["name a resource and an operation, such as --topic orders --read"]);
+  return acts;
+}
+
+/** Like {@link actsOf}, but what is not given matches everything. */
+function filtersOf(options: AclOptions, common: AclFilter): AclFilter[] {
+  const orAny = (filters: AclFilter[]) => filters.length > 0 ? filters : [{}];
+  const operations = orAny(operationsOf(options).map((operation) => ({ operation })));
+  const base: AclFilter = { host: options.host, patternType: options.prefix && "prefix" };
+  return orAny(resourcesOf(options)).flatMap((resource) => operations.map((one) => ({ ...base, ...resource, ...one, ...common })));
+}
+
+function aclTable(acls: readonly Acl[]): string {
+  const rows = acls.map((acl) => [acl.principal, acl.permission, acl.type, acl.patternType, acl.name, acl.operation, acl.host]);
+  return table(["PRINCIPAL", "PERMISSION", "RESOURCE", "PATTERN", "NAME", "OPERATION", "HOST"], rows.sort());
+}
