@@ -94,7 +94,7 @@ export function servingPart(
       loginOf: (connection) => authentication.loginOf(connection),
       maxRequestBytes: config.get("socket.request.max.bytes"),
     }),
-    connectionLimitsOf(config),
+    { ...connectionLimitsOf(config), ...connectionRates(broker) },
   );
   if (guard) guard.descriptors.clients = registry;
   return {
@@ -110,6 +110,17 @@ export function servingPart(
       await node.groups.stop();
       links.close();
       await registry.finish(FINISH_MS);
+    },
+  };
+}
+
+function connectionRates({ quotas, authorizer: { audit } }: Broker): Partial<ConnectionLimits> {
+  return {
+    accepted: () => quotas.accepted(),
+    isTooFrequent(clientHost) {
+      const rate = quotas.connecting(clientHost);
+      if (rate !== null) audit.denied("connection refused", { clientHost }, {}, () => `connection_creation_rate=${rate}`);
+      return rate !== null;
     },
   };
 }

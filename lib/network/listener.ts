@@ -99,7 +99,8 @@ export class BrokerListener {
         continue;
       }
       pauseMs = 0;
-      this.#admit(socket, registry);
+      const waitMs = this.#admit(socket, registry);
+      if (waitMs > 0) await sleep(clock, waitMs, signal).catch(() => {});
     }
   }
 
@@ -110,14 +111,14 @@ export class BrokerListener {
     for (const acceptor of this.#acceptors) acceptor.close();
   }
 
-  #admit(socket: AcceptedSocket, registry: ConnectionRegistry): void {
+  #admit(socket: AcceptedSocket, registry: ConnectionRegistry): number {
     try {
       socket.setNoDelay?.(true);
       socket.setKeepAlive?.(true);
     } catch {
       // The client has already disconnected; the first read will detect it.
     }
-    registry.admit(socket, { listener: this.info, clientHost: hostOf(socket.remoteAddr) });
+    return registry.admit(socket, { listener: this.info, clientHost: hostOf(socket.remoteAddr) });
   }
 }
 

@@ -62,7 +62,7 @@ export async function test(context: CommandContext, user: string, options: AclOp
 function withAcls<T>(context: CommandContext, options: AclOptions, run: (source: AclSource) => Promise<T>): Promise<T> {
   return options.data === undefined
     ? withCluster(context, options, (client) => run(servedAcls(client)))
-    : withState(options.data, async (state) => run(storedAcls(await AclStore.load(state))));
+    : withVolumeState(context, options.data, async (state) => run(storedAcls(await AclStore.load(state))));
 }
 
 function principalOf(user: string): string {

@@ -102,3 +102,15 @@ Deno.test("Finishing closes connections that owe nothing at once, the others whe
   await finished;
   assert.equal(await waiting.receiveFrame(), null);
 });
+
+Deno.test("Beyond max.connection.creation.rate, a new client waits while the others are served", async () => {
+  const config = BrokerConfig.of({ "max.connection.creation.rate": 1, "quota.window.num": 2 });
+  const quotas = new ClientQuotas({ clock: new SimulatedClock(), config, table: () => QuotaTable.empty });
+  await using broker = toyBroker({}, { limits: { accepted: () => quotas.accepted() } });
+  const others = [await broker.connect(), await broker.connect()];
+  const waiting = broker.connect();
+  for (let round = 0; round < 10; round++) assert.ok(await isServed(others[round % 2]));
+  assert.equal(broker.registry.connections.size, 2);
+  broker.clock.advance(1000);
+  assert.ok(await isServed(await waiting));
+});

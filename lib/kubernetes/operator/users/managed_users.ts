@@ -101,7 +101,7 @@ export class ManagedUsers {
     const change = part === "acls" ? aclChange(acls, wanted) : part === "quotas" ? quotaChange(quotas, wanted) : await loginChange(users, wanted);
     if (change === null) return;
     throwIf(await change());
-    this.options.logger.info("user changed by a KafkaUser", { audit: "change", user: wanted.username, part });
+    this.options.logger.unfiltered().info("user changed by a KafkaUser", { audit: "change", user: wanted.username, part });
   }
 
   async #load() {
