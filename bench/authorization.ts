@@ -11,6 +11,9 @@ import assert from "node:assert/strict";
 import { parseArgs } from "node:util";
 import { LooseClient } from "../tests/support/clients/loose_client.ts";
 import { batchOf, WireClient } from "../tests/support/brokers/wire_broker.ts";
+import { Brokers, type MeasuredBroker } from "./brokers.ts";
+import { putResults } from "./results.ts";
+import { cpuSeconds, median } from "./tools.ts";
 
 const PARTITIONS = [0, 1, 2, 3, 4, 5];
 const RECORDS = 16;
@@ -45,7 +48,11 @@ async function measure({ port, pid }: MeasuredBroker, topic: string): Promise<nu
 const brokers = await Brokers.open({ kafka: "" });
 try {
   const settings = ["authorizer.class.name=StandardAuthorizer", "allow.everyone.if.no.acl.found=true"];
-  const all = [await brokers.kaas("open"), await brokers.kaas("open-again"), await brokers.kaas("acls", undefined, settings)];
+  const all = [
+    await brokers.kaas("open"),
+    await brokers.kaas("open-again"),
+    await brokers.kaas("acls", undefined, settings),
+  ];
   using admin = await LooseClient.connect(all[2].port);
   const others = Array.from({ length: 9999 }, (_, at) => ({ principal: `User:u${at}`, name: `t${at % 1000}` }));
   await admin.grant({ principal: "User:ANONYMOUS", patternType: "prefix", operation: "All" }, ...others);

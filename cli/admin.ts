@@ -4,6 +4,7 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
+import { aclsCommand } from "./admin/acls.ts";
 import { certificatesCommand } from "./admin/certificates.ts";
 import { importStrimziCommand } from "./admin/import_strimzi.ts";
 import { usersCommand } from "./admin/users.ts";

@@ -1,6 +1,7 @@
 /** `kaas admin acls`: who may do what. */
 
 import { Command } from "@commander-js/extra-typings";
+import type { CommandContext, EndWith } from "../command_context.ts";
 import { collect, connected } from "./connected.ts";
 
 const actions = () => import("./actions/acls_actions.ts");

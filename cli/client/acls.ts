@@ -1,5 +1,19 @@
 /** Reads and changes ACLs, through a broker or on the volume. */
 
+import { type Acl, type AclFilter, selects } from "../../lib/authorization/acl.ts";
+import type { AclStore } from "../../lib/authorization/acl_store.ts";
+import { type AclPolicy, superUsersOf } from "../../lib/authorization/acl_table.ts";
+import { aclFromWire, aclToWire, filterToWire } from "../../lib/authorization/acl_wire.ts";
+import { ErrorCode } from "../../lib/errors.ts";
+import {
+  createAclsRequest,
+  createAclsResponse,
+  deleteAclsRequest,
+  deleteAclsResponse,
+  describeAclsRequest,
+  describeAclsResponse,
+} from "../../lib/protocol/messages/acls.ts";
+import { type ClusterClient, Refused } from "./cluster_client.ts";
 import { describeConfigs, ResourceType } from "./configs.ts";
 
 /** Changes are durable when they resolve. Every method throws {@link Refused}. */
@@ -17,7 +31,9 @@ export function servedAcls(client: ClusterClient): AclSource {
   return {
     async list() {
       const { resources } = accepted(await client.any(describeAclsRequest, describeAclsResponse, filterToWire({})));
-      return resources.flatMap((resource) => resource.acls.flatMap((acl) => aclFromWire({ ...resource, ...acl }) ?? []));
+      return resources.flatMap((resource) =>
+        resource.acls.flatMap((acl) => aclFromWire({ ...resource, ...acl }) ?? [])
+      );
     },
     async create(acls) {
       const creations = acls.map(aclToWire).map((acl) => ({ ...acl, resourcePatternType: acl.patternType }));
@@ -25,7 +41,9 @@ export function servedAcls(client: ClusterClient): AclSource {
     },
     async remove(filters) {
       const reply = await client.any(deleteAclsRequest, deleteAclsResponse, { filters: filters.map(filterToWire) });
-      return reply.filterResults.flatMap((result) => accepted(result).matchingAcls).flatMap((acl) => aclFromWire(acl) ?? []);
+      return reply.filterResults.flatMap((result) => accepted(result).matchingAcls).flatMap((acl) =>
+        aclFromWire(acl) ?? []
+      );
     },
     async policy() {
       const [nodeId] = await client.nodeIds();

@@ -6,7 +6,7 @@ import type { Broker } from "../handlers/shared/served_broker.ts";
 import { handlersOf } from "../handlers/table.ts";
 import type { Part } from "../lifecycle.ts";
 import { connectionServices, type NetworkCounters } from "../network/connection.ts";
-import { connectionLimitsOf, ConnectionRegistry } from "../network/connection_registry.ts";
+import { type ConnectionLimits, connectionLimitsOf, ConnectionRegistry } from "../network/connection_registry.ts";
 import { Dispatcher } from "../network/dispatcher.ts";
 import type { BrokerListener } from "../network/listener.ts";
 import { AwaitedRetries } from "../partitions/awaited_retries.ts";
@@ -119,7 +119,9 @@ function connectionRates({ quotas, authorizer: { audit } }: Broker): Partial<Con
     accepted: () => quotas.accepted(),
     isTooFrequent(clientHost) {
       const rate = quotas.connecting(clientHost);
-      if (rate !== null) audit.denied("connection refused", { clientHost }, {}, () => `connection_creation_rate=${rate}`);
+      if (rate !== null) {
+        audit.denied("connection refused", { clientHost }, {}, () => `connection_creation_rate=${rate}`);
+      }
       return rate !== null;
     },
   };

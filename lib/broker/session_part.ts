@@ -4,6 +4,7 @@ import type { BrokerRecord } from "../cluster/broker_record.ts";
 import { ControllerRequests } from "../cluster/controller_requests.ts";
 import type { LeaseWatch } from "../cluster/lease_watch.ts";
 import { Membership } from "../cluster/membership.ts";
+import { listenerSecurities } from "../config/listener_security.ts";
 import { type VolumeView, watchBrokers } from "../controller/create_controller.ts";
 import type { Part } from "../lifecycle.ts";
 import type { BrokerConnections } from "../network/broker_connections.ts";
@@ -70,6 +71,8 @@ function ordinalOf(hostname: string): number | null {
 
 /** Returns what the operator needs to tell whether a KafkaUser is enforced. */
 function securityFeatures({ config, authorizer }: ClusterNodeOptions): string[] {
-  const logins = listenerSecurities(config).flatMap(({ hasSasl, mechanisms, clientAuth }) => hasSasl || clientAuth === "none" ? mechanisms : "tls");
+  const logins = listenerSecurities(config).flatMap(({ hasSasl, mechanisms, clientAuth }) =>
+    hasSasl || clientAuth === "none" ? mechanisms : "tls"
+  );
   return [...new Set(logins.map((name) => name.toLowerCase())), ...authorizer.mode === "enforcing" ? ["acls"] : []];
 }

@@ -1,6 +1,24 @@
 /** The actions of `kaas admin acls`. */
 
+import {
+  type Acl,
+  type AclFilter,
+  type AclOperation,
+  aclProblem,
+  CLUSTER,
+  operationCodes,
+  selects,
+  spelled,
+  WILDCARD,
+} from "../../../lib/authorization/acl.ts";
+import { AclStore } from "../../../lib/authorization/acl_store.ts";
+import { AclTable } from "../../../lib/authorization/acl_table.ts";
+import { parseAddress, parseRange } from "../../../lib/ip_address.ts";
+import { type AclSource, servedAcls, storedAcls } from "../../client/acls.ts";
+import type { CommandContext } from "../../command_context.ts";
+import { CommandFailure, type ExitCode, exitCode, UsageError } from "../../exit.ts";
 import { type ConnectedOptions, counted, say, table, withCluster } from "../connected.ts";
+import { withVolumeState } from "../volume_state.ts";
 
 interface AclOptions extends ConnectedOptions {
   readonly data?: string;
@@ -21,7 +39,9 @@ export async function add(context: CommandContext, user: string, permission: Acl
   const { host = WILDCARD } = options;
   const acls = actsOf(options).map((act): Acl => ({ principal: principalOf(user), host, ...act, permission }));
   const problems = acls.flatMap((acl) => aclProblem(acl) ?? []);
-  if (host !== WILDCARD && parseRange(host) === null) throw new UsageError(["--host: expected an IP address or a CIDR range"]);
+  if (host !== WILDCARD && parseRange(host) === null) {
+    throw new UsageError(["--host: expected an IP address or a CIDR range"]);
+  }
   if (acls.some(({ name }) => name.includes(WILDCARD) && (name !== WILDCARD || options.prefix))) {
     problems.push("* is a wildcard only on its own; for names with a common start, give that start and --prefix");
   }
@@ -46,16 +66,36 @@ export async function remove(context: CommandContext, user: string, options: Acl
 export async function test(context: CommandContext, user: string, options: AclOptions): Promise<ExitCode> {
   const acts = actsOf(options);
   const subject = { principal: principalOf(user), host: options.host ?? "" };
-  if (options.host !== undefined && parseAddress(options.host) === null) throw new UsageError(["--host: expected an IP address"]);
-  const [acls, policy] = await withAcls(context, options, async (source) => [await source.list(), await source.policy()] as const);
+  if (options.host !== undefined && parseAddress(options.host) === null) {
+    throw new UsageError(["--host: expected an IP address"]);
+  }
+  const [acls, policy] = await withAcls(
+    context,
+    options,
+    async (source) => [await source.list(), await source.policy()] as const,
+  );
   const note = (text: string) => context.terminal.err(`note: ${text}\n`);
   if (policy === null) note("the brokers' super.users and allow.everyone.if.no.acl.found are not known here");
   if (policy?.isTrial) note("the brokers are in trial mode, and allow what the ACLs deny");
-  if (!options.host && acls.some(({ host }) => host !== WILDCARD)) note("rules for particular hosts count only with --host");
+  if (!options.host && acls.some(({ host }) => host !== WILDCARD)) {
+    note("rules for particular hosts count only with --host");
+  }
   const rules = new AclTable(acls, policy ?? { superUsers: [], allowsWithoutAcl: false });
-  const verdicts = acts.map(({ operation, type, name }) => ({ operation, type, name, ...rules.explain(subject, operation, type, name) }));
-  say(context, options, verdicts, () =>
-    verdicts.map(({ operation, type, name, isAllowed, rule }) => `${operation} on ${type} ${name} is ${isAllowed ? "allowed" : "denied"}: ${rule}\n`).join(""));
+  const verdicts = acts.map(({ operation, type, name }) => ({
+    operation,
+    type,
+    name,
+    ...rules.explain(subject, operation, type, name),
+  }));
+  say(
+    context,
+    options,
+    verdicts,
+    () =>
+      verdicts.map(({ operation, type, name, isAllowed, rule }) =>
+        `${operation} on ${type} ${name} is ${isAllowed ? "allowed" : "denied"}: ${rule}\n`
+      ).join(""),
+  );
   return verdicts.every(({ isAllowed }) => isAllowed) ? exitCode.ok : exitCode.failure;
 }
 
@@ -81,13 +121,17 @@ function operationsOf(options: AclOptions): AclOperation[] {
   return [...flags, ...options.operation ?? []].map((text) => {
     const operation = spelled(operationCodes, text);
     if (operation !== undefined) return operation;
-    throw new UsageError([`--operation: ${text} is unknown, expected one of ${Object.keys(operationCodes).join(", ")}`]);
+    throw new UsageError([
+      `--operation: ${text} is unknown, expected one of ${Object.keys(operationCodes).join(", ")}`,
+    ]);
   });
 }
 
 /** Returns each operation on each resource. */
 function actsOf(options: AclOptions) {
-  const acts = resourcesOf(options).flatMap((resource) => operationsOf(options).map((operation) => ({ ...resource, operation })));
+  const acts = resourcesOf(options).flatMap((resource) =>
+    operationsOf(options).map((operation) => ({ ...resource, operation }))
+  );
   if (acts.length === 0) throw new UsageError(["name a resource and an operation, such as --topic orders --read"]);
   return acts;
 }
@@ -97,10 +141,14 @@ function filtersOf(options: AclOptions, common: AclFilter): AclFilter[] {
   const orAny = (filters: AclFilter[]) => filters.length > 0 ? filters : [{}];
   const operations = orAny(operationsOf(options).map((operation) => ({ operation })));
   const base: AclFilter = { host: options.host, patternType: options.prefix && "prefix" };
-  return orAny(resourcesOf(options)).flatMap((resource) => operations.map((one) => ({ ...base, ...resource, ...one, ...common })));
+  return orAny(resourcesOf(options)).flatMap((resource) =>
+    operations.map((one) => ({ ...base, ...resource, ...one, ...common }))
+  );
 }
 
 function aclTable(acls: readonly Acl[]): string {
-  const rows = acls.map((acl) => [acl.principal, acl.permission, acl.type, acl.patternType, acl.name, acl.operation, acl.host]);
+  const rows = acls.map((
+    acl,
+  ) => [acl.principal, acl.permission, acl.type, acl.patternType, acl.name, acl.operation, acl.host]);
   return table(["PRINCIPAL", "PERMISSION", "RESOURCE", "PATTERN", "NAME", "OPERATION", "HOST"], rows.sort());
 }

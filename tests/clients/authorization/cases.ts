@@ -4,6 +4,8 @@
  * These exist: `topic`, `group` with an offset, `group-live` with a consumer of `topic`, and `txn-open` with `topic` in
  * its transaction. Rights are granted on the prefixes `topic`, `group` and `txn`.
  */
+import { filterToWire } from "../../../lib/authorization/acl_wire.ts";
+import { batchOf } from "../../support/brokers/wire_broker.ts";
 
 export interface Case {
   readonly api: string;
@@ -46,20 +48,33 @@ function configCases(api: string): Case[] {
 
 export const cases: readonly Case[] = [
   one("Produce", { acks: -1, timeoutMs, topicData: both({ partitionData: batch({}) }) }, undefined, [3, 13]),
-  one("Produce", {
-    ...{ ...producer, acks: -1, timeoutMs },
-    topicData: both({ partitionData: batch({ producerId: 4711, producerEpoch: 0, baseSequence: 0, transactional: true }) }),
-  }, "in a transaction", [3, 13]),
+  one(
+    "Produce",
+    {
+      ...{ ...producer, acks: -1, timeoutMs },
+      topicData: both({
+        partitionData: batch({ producerId: 4711, producerEpoch: 0, baseSequence: 0, transactional: true }),
+      }),
+    },
+    "in a transaction",
+    [3, 13],
+  ),
   one("Fetch", { topics }),
   one("Fetch", { replicaId: 7, topics: topics.slice(1) }, "as a replica", [4, 12]),
   one("ListOffsets", { replicaId: -1, topics }),
-  one("Metadata", { topics: names, allowAutoTopicCreation: false, includeTopicAuthorizedOperations: true }, "by name", [4, 13]),
+  one("Metadata", { topics: names, allowAutoTopicCreation: false, includeTopicAuthorizedOperations: true }, "by name", [
+    4,
+    13,
+  ]),
   one("Metadata", { topics: both({ name: null }) }, "by id", [12, 13]),
   one("Metadata", { topics: null, includeClusterAuthorizedOperations: true }, "all topics", [1, 10]),
   one("Metadata", { topics: [{ name: "topic that is invalid" }] }, "creating a topic"),
   one("OffsetCommit", { groupId: "group", topics }),
   one("OffsetFetch", { groupId: "group", topics, groups: [{ groupId: "group", topics }] }),
-  one("OffsetFetch", { groupId: "group", topics: null, groups: [{ groupId: "group", topics: null }] }, "all topics", [2, 10]),
+  one("OffsetFetch", { groupId: "group", topics: null, groups: [{ groupId: "group", topics: null }] }, "all topics", [
+    2,
+    10,
+  ]),
   one("FindCoordinator", { key: "group", coordinatorKeys: ["group"] }, "group"),
   one("FindCoordinator", { keyType: 1, key: "txn", coordinatorKeys: ["txn"] }, "transaction", [1, 6]),
   one("JoinGroup", { ...member, sessionTimeoutMs: 10_000, protocols: [{ name: "range" }] }),
@@ -70,22 +85,41 @@ export const cases: readonly Case[] = [
   one("ListGroups", {}),
   one("SaslHandshake", { mechanism: "PLAIN" }),
   one("ApiVersions", { clientSoftwareName: "test", clientSoftwareVersion: "1" }),
-  one("CreateTopics", { validateOnly: true, topics: both({ numPartitions: 1, replicationFactor: 1 }) }, undefined, [2, 4]),
-  one("CreateTopics", { validateOnly: true, topics: both({ numPartitions: 1, replicationFactor: 1 }) }, "with settings in the response", [5, 7]),
-  one("DeleteTopics", { timeoutMs, topicNames: [DOOMED, missing.name], topics: [{ name: DOOMED }, names[1]] }, "by name"),
+  one("CreateTopics", { validateOnly: true, topics: both({ numPartitions: 1, replicationFactor: 1 }) }, undefined, [
+    2,
+    4,
+  ]),
+  one(
+    "CreateTopics",
+    { validateOnly: true, topics: both({ numPartitions: 1, replicationFactor: 1 }) },
+    "with settings in the response",
+    [5, 7],
+  ),
+  one(
+    "DeleteTopics",
+    { timeoutMs, topicNames: [DOOMED, missing.name], topics: [{ name: DOOMED }, names[1]] },
+    "by name",
+  ),
   one("DeleteTopics", { timeoutMs, topics: [{ topicId: DOOMED_ID }, { topicId: missing.topicId }] }, "by id", [6, 6]),
   one("DeleteRecords", { timeoutMs, topics }),
   one("InitProducerId", { transactionalId: null }, "idempotent"),
   one("InitProducerId", { transactionalId: "txn", transactionTimeoutMs: timeoutMs }, "transactional"),
   one("OffsetForLeaderEpoch", { topics }),
-  one("AddPartitionsToTxn", { v3AndBelowTransactionalId: "txn-missing", v3AndBelowTopics: both({ partitions: [0] }) }, "from a producer", [0, 3]),
+  one(
+    "AddPartitionsToTxn",
+    { v3AndBelowTransactionalId: "txn-missing", v3AndBelowTopics: both({ partitions: [0] }) },
+    "from a producer",
+    [0, 3],
+  ),
   one("AddPartitionsToTxn", { transactions: [{ ...producer, topics: numbered }] }, "from a broker", [4, 5]),
   one("AddOffsetsToTxn", { ...producer, groupId: "group" }),
   one("EndTxn", producer),
   one("WriteTxnMarkers", { markers: [{ producerId: 4712, topics }] }),
   one("TxnOffsetCommit", { ...producer, groupId: "group", topics }),
   one("DescribeAcls", { ...filter }),
-  one("CreateAcls", { creations: [acl, { ...acl, resourceName: "" }, { ...acl, resourceType: 4 }, { ...acl, principal: "x" }] }),
+  one("CreateAcls", {
+    creations: [acl, { ...acl, resourceName: "" }, { ...acl, resourceType: 4 }, { ...acl, principal: "x" }],
+  }),
   one("DeleteAcls", { filters: [filter] }),
   ...configCases("DescribeConfigs"),
   ...configCases("AlterConfigs"),
@@ -93,7 +127,10 @@ export const cases: readonly Case[] = [
   one("DescribeLogDirs", { topics: numbered }),
   one("SaslAuthenticate", {}),
   one("CreatePartitions", { timeoutMs, validateOnly: true, topics: both({ count: 2, assignments: null }) }),
-  one("CreateDelegationToken", { ownerPrincipalType: "User", ownerPrincipalName: "owner-2" }, "for another user", [3, 3]),
+  one("CreateDelegationToken", { ownerPrincipalType: "User", ownerPrincipalName: "owner-2" }, "for another user", [
+    3,
+    3,
+  ]),
   one("RenewDelegationToken", {}),
   one("ExpireDelegationToken", {}),
   one("DescribeDelegationToken", { owners: [stranger] }, "of another user"),

@@ -5,9 +5,18 @@
  */
 
 import assert from "node:assert/strict";
+import { errorName } from "../../../lib/errors.ts";
+import { type Loose, LooseClient, plainUsers, servedApis } from "../../support/clients/loose_client.ts";
 import { acls, leastOf, rightSets, users } from "./rights.ts";
 import { type Case, cases, DOOMED, DOOMED_ID, TOPIC_ID } from "./cases.ts";
-import { freePort, lacksKafka, startBroker } from "../../support/processes/broker_process.ts";
+import {
+  brokerIsKaas,
+  brokersAreOwned,
+  freePort,
+  lacksKafka,
+  startBroker,
+  until,
+} from "../../support/processes/broker_process.ts";
 
 const DOCUMENT = new URL("../../../docs/authorization.md", import.meta.url);
 /** Names that a response must not reveal without the right. */
@@ -46,7 +55,10 @@ class Side {
     await side.admin.grant(...acls);
     await side.#createResources();
     for (const user of users) side.clients.push(cleanup.use(await LooseClient.connect(secured, user)));
-    await side.clients.at(-1)!.call("CreateDelegationToken", { ownerPrincipalType: "User", ownerPrincipalName: "owner" });
+    await side.clients.at(-1)!.call("CreateDelegationToken", {
+      ownerPrincipalType: "User",
+      ownerPrincipalName: "owner",
+    });
     return side;
   }
 
@@ -76,7 +88,12 @@ class Side {
     await this.#createTopic(DOOMED, DOOMED_ID);
     for (const keyType of [0, 1]) await this.#succeed("FindCoordinator", { keyType, key: "any" }, 3);
     await this.#succeed("OffsetCommit", { groupId: "group", topics: [{ name: "topic", partitions: [{}] }] }, 8);
-    const joining = { memberId: "m", rebalanceTimeoutMs: 600_000, subscribedTopicNames: ["topic"], topicPartitions: [] };
+    const joining = {
+      memberId: "m",
+      rebalanceTimeoutMs: 600_000,
+      subscribedTopicNames: ["topic"],
+      topicPartitions: [],
+    };
     await this.#succeed("ConsumerGroupHeartbeat", { groupId: "group-live", ...joining }, 1);
     const transaction = { transactionalId: "txn-open", transactionTimeoutMs: 600_000 };
     const producer = await this.#succeed("InitProducerId", transaction, 4);
@@ -85,7 +102,11 @@ class Side {
   }
 
   async #createTopic(name: string, label: string): Promise<void> {
-    const created = await this.#succeed("CreateTopics", { topics: [{ name, numPartitions: 1, replicationFactor: 1 }] }, 7);
+    const created = await this.#succeed(
+      "CreateTopics",
+      { topics: [{ name, numPartitions: 1, replicationFactor: 1 }] },
+      7,
+    );
     const topicId = this.#ids[label] = created.topics[0].topicId;
     await this.#succeed("Fetch", { topics: [{ topicId, partitions: [{}] }] }, 13);
   }
@@ -104,7 +125,9 @@ function factsOf(value: unknown, path = ""): string[] {
   if (typeof value === "object" && value !== null && !(value instanceof Uint8Array)) {
     return Object.entries(value).flatMap(([key, part]) => factsOf(part, path === "" ? key : `${path}.${key}`));
   }
-  return /(errorCode|authorizedOperations)$/i.test(path) || secrets.includes(value as string) ? [`${path}=${value}`] : [];
+  return /(errorCode|authorizedOperations)$/i.test(path) || secrets.includes(value as string)
+    ? [`${path}=${value}`]
+    : [];
 }
 
 function errorsIn(facts: readonly string[]): number[] {
@@ -116,7 +139,9 @@ function rowOf({ api, when }: Case, answers: readonly string[][]): string {
   const outcomes = answers.map((facts) => facts.filter((fact) => !/operations=/i.test(fact)).join());
   const needed = leastOf(rightSets.filter((_, index) => outcomes[index] === outcomes.at(-1)));
   const errors = errorsIn(answers.flat()).filter((code) => errorName(code).endsWith("AUTHORIZATION_FAILED")).sort();
-  return `| ${api}${when ? `, ${when}` : ""} | ${needed} | ${errors.join(", ") || (needed === "none" ? "" : "left out")} |\n`;
+  return `| ${api}${when ? `, ${when}` : ""} | ${needed} | ${
+    errors.join(", ") || (needed === "none" ? "" : "left out")
+  } |\n`;
 }
 
 function versionsOf({ api, versions: [first, last] = [0, Infinity] }: Case, apiKeys: Loose[]): number[] {

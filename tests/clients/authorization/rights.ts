@@ -1,4 +1,5 @@
 /** The sets of rights that every request is tried with, and which of them a request turns out to need. */
+import type { Acl, AclOperation, ResourceKind } from "../../../lib/authorization/acl.ts";
 
 type Right = `${AclOperation} ${ResourceKind}`;
 export type Rights = readonly Right[];
@@ -54,7 +55,8 @@ export const acls = rightSets.flatMap((rights, index) =>
 /** Describes those of the sufficient sets that include no other one. */
 export function leastOf(sufficient: readonly Rights[]): string {
   const implied = (right: Right) => right.replace(/^(Read|Write|Delete|Alter)/, "Describe");
-  const includes = (more: Rights, less: Rights) => less.every((right) => more.some((one) => one === right || implied(one) === right));
+  const includes = (more: Rights, less: Rights) =>
+    less.every((right) => more.some((one) => one === right || implied(one) === right));
   return sufficient.filter((set) => !sufficient.some((other) => other !== set && includes(set, other)))
     .map((set) => set.join(" + ") || "none").join(", or ");
 }

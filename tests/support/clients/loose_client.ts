@@ -1,12 +1,20 @@
 /** Sends requests by the name of their API, with only the fields that matter to a test. */
 
 import assert from "node:assert/strict";
+import { type Acl, type AclFilter, CLUSTER } from "../../../lib/authorization/acl.ts";
+import { aclToWire, filterToWire } from "../../../lib/authorization/acl_wire.ts";
+import type { Broker } from "../../../lib/handlers/shared/served_broker.ts";
+import { handlersOf } from "../../../lib/handlers/table.ts";
+import { defaultOf, type FieldSpec, type MemberSpec } from "../../../lib/protocol/schema.ts";
+import { RawClient } from "./raw_client.ts";
 
 // deno-lint-ignore no-explicit-any
 export type Loose = any;
 
 /** The handlers of all APIs, by name, for their messages. */
-export const servedApis = new Map(handlersOf({} as Broker).map((one) => [one.request.name.replace(/Request$/, ""), one]));
+export const servedApis = new Map(
+  handlersOf({} as Broker).map((one) => [one.request.name.replace(/Request$/, ""), one]),
+);
 
 /** One connection. */
 export class LooseClient {

@@ -1,9 +1,20 @@
 /** Decisions, and the warnings at the start. */
 
 import assert from "node:assert/strict";
+import { type Acl, aclProblem } from "../../../lib/authorization/acl.ts";
+import { Authorizer } from "../../../lib/authorization/authorizer.ts";
+import { authorizationWarnings } from "../../../lib/authorization/start_warnings.ts";
+import { BrokerConfig } from "../../../lib/config/broker_config.ts";
+import { BROKER_PRINCIPAL, userPrincipal } from "../../../lib/principal.ts";
+import { noAuthorizer } from "../../support/brokers/no_authorizer.ts";
+import { aclOf } from "../../support/clients/loose_client.ts";
 
 function authorizerOf(acls: Partial<Acl>[] | null, settings = {}): Authorizer {
-  const config = BrokerConfig.of({ "authorizer.class.name": "StandardAuthorizer", "super.users": "User:root", ...settings });
+  const config = BrokerConfig.of({
+    "authorizer.class.name": "StandardAuthorizer",
+    "super.users": "User:root",
+    ...settings,
+  });
   const authorizer = new Authorizer(config, noAuthorizer.audit);
   if (acls !== null) authorizer.use(acls.map(aclOf));
   return authorizer;
@@ -21,7 +32,10 @@ Deno.test("Deny wins over Allow, only Allow implies Describe, and patterns and p
   assert.equal(decided({ name: "top" }), "Read,Describe");
   assert.equal(decided({ name: "*", principal: "User:*", operation: "All" }), "Read,Describe");
   assert.equal(decided({ name: "top" }, { patternType: "prefix", permission: "Deny" }), "Describe");
-  assert.equal(decided({ name: "top", patternType: "prefix" }, { name: "*", operation: "Describe", permission: "Deny" }), "Read");
+  assert.equal(
+    decided({ name: "top", patternType: "prefix" }, { name: "*", operation: "Describe", permission: "Deny" }),
+    "Read",
+  );
   assert.equal(decided({}, { name: "*", patternType: "prefix" }, { name: "tops", patternType: "prefix" }), "");
   assert.equal(decided({ name: "top", type: "group" }, { name: "top", principal: "User:Alice" }), "");
 });
@@ -29,14 +43,22 @@ Deno.test("Deny wins over Allow, only Allow implies Describe, and patterns and p
 Deno.test("A host is an address in any spelling, or a range of one address family", () => {
   const clients = ["10.1.2.3", "::ffff:10.1.2.3", "10.1.4.0", "::1", "fe80::1%eth0"];
   const matches = {
-    "10.1.2.3": [0, 1], "10.1.0.0/22": [0, 1], "0.0.0.0/0": [0, 1, 2], "0:0:0:0:0:0:0:1": [3], "FE80::/10": [4], "::/0": [3, 4], "localhost": [],
+    "10.1.2.3": [0, 1],
+    "10.1.0.0/22": [0, 1],
+    "0.0.0.0/0": [0, 1, 2],
+    "0:0:0:0:0:0:0:1": [3],
+    "FE80::/10": [4],
+    "::/0": [3, 4],
+    "localhost": [],
   };
   for (const [host, expected] of Object.entries(matches)) {
     const authorizer = authorizerOf([{ host }]);
     const allowed = clients.filter((client) => accessOf(authorizer, "alice", client).allows("Read", "topic", "t"));
     assert.deepEqual(allowed, expected.map((at) => clients[at]), host);
   }
-  for (const host of ["10.0.0.0/33", "10.0.0/8", "::/129", "10.0.0.0/", "/8"]) assert.ok(aclProblem(aclOf({ host })), host);
+  for (const host of ["10.0.0.0/33", "10.0.0/8", "::/129", "10.0.0.0/", "/8"]) {
+    assert.ok(aclProblem(aclOf({ host })), host);
+  }
 });
 
 Deno.test("allow.everyone.if.no.acl.found opens only resources without any ACL, and only once the ACLs are read", () => {
@@ -47,14 +69,23 @@ Deno.test("allow.everyone.if.no.acl.found opens only resources without any ACL, 
 
 Deno.test("No Deny binds super users and brokers, and no user's name makes a broker", () => {
   const authorizer = authorizerOf([{ principal: "User:*", permission: "Deny" }]);
-  const principals = [BROKER_PRINCIPAL, ...["root", BROKER_PRINCIPAL.name, BROKER_PRINCIPAL.id].map((name) => userPrincipal(name))];
-  const allowed = principals.map((principal) => authorizer.accessOf({ principal, clientHost: "" }, "").allows("Read", "topic", "t"));
+  const principals = [
+    BROKER_PRINCIPAL,
+    ...["root", BROKER_PRINCIPAL.name, BROKER_PRINCIPAL.id].map((name) => userPrincipal(name)),
+  ];
+  const allowed = principals.map((principal) =>
+    authorizer.accessOf({ principal, clientHost: "" }, "").allows("Read", "topic", "t")
+  );
   assert.deepEqual(allowed, [true, true, false, false]);
 });
 
 Deno.test("A right on any topic needs an Allow that no Deny covers entirely", () => {
   const holds = (...acls: Partial<Acl>[]) => accessOf(authorizerOf(acls)).holdsOnAnyTopic("Read");
-  assert.deepEqual([holds(), holds({}), holds({}, { permission: "Deny", patternType: "prefix" })], [false, true, false]);
+  assert.deepEqual([holds(), holds({}), holds({}, { permission: "Deny", patternType: "prefix" })], [
+    false,
+    true,
+    false,
+  ]);
   assert.ok(holds({ patternType: "prefix" }, { permission: "Deny" }));
 });
 

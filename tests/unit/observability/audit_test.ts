@@ -1,6 +1,10 @@
 /** The levels and limits of the audit trail. */
 
 import assert from "node:assert/strict";
+import { Audit, auditLevels } from "../../../lib/observability/audit.ts";
+import { userPrincipal } from "../../../lib/principal.ts";
+import { SimulatedClock } from "../../simulation/machine/simulated_clock.ts";
+import { loggedLines } from "../network/toy_broker.ts";
 
 function trail(level: string) {
   const [clock, { logged, logger }] = [new SimulatedClock(), loggedLines()];

@@ -3,6 +3,10 @@
  * Brokers reload its files when they change, so a renewal restarts nothing.
  */
 
+import type { KubeObject } from "../../api.ts";
+import type { ClusterSpec } from "../shared/kinds.ts";
+import type { OperatorContext } from "../shared/operator_context.ts";
+import { dataOf, keyPairProblem, secretData, SecretError, secretProblem, Secrets } from "../shared/secrets.ts";
 import { bootstrapName, external, type ExternalService, type Listener } from "./listeners.ts";
 
 export const CERTIFICATES_VOLUME = "kaas-certificates";
@@ -21,11 +25,17 @@ export function securitySettings({ listeners, authorization }: ClusterSpec): Map
       set("ssl.client.auth", "required");
       set("ssl.truststore.location", `${FOLDER}/${CLIENTS_CA}`);
     } else if (authentication !== undefined) {
-      set("sasl.enabled.mechanisms", authentication.type === "oauth" ? "OAUTHBEARER" : authentication.type.toUpperCase());
+      set(
+        "sasl.enabled.mechanisms",
+        authentication.type === "oauth" ? "OAUTHBEARER" : authentication.type.toUpperCase(),
+      );
     }
   }
   if (settings.size > 0) {
-    settings.set("listener.security.protocol.map", listeners.map((one) => `${one.name.toUpperCase()}:${protocolOf(one)}`).join());
+    settings.set(
+      "listener.security.protocol.map",
+      listeners.map((one) => `${one.name.toUpperCase()}:${protocolOf(one)}`).join(),
+    );
   }
   if (authorization !== undefined) {
     settings.set("authorizer.class.name", "StandardAuthorizer");
@@ -61,8 +71,13 @@ export class BrokerCertificates {
   async reconcile(owner: KubeObject, spec: ClusterSpec, services: readonly ExternalService[]): Promise<string | null> {
     const secured = spec.listeners.filter(({ tls }) => tls);
     const hosts = this.#hosts(spec, services);
-    const now = { inputs: JSON.stringify([owner.metadata.uid, secured, hosts]), atMs: this.context.clock.monotonicMs() };
-    if (secured.length === 0 || (now.inputs === this.#last.inputs && now.atMs < this.#last.atMs + CHECK_MS)) return null;
+    const now = {
+      inputs: JSON.stringify([owner.metadata.uid, secured, hosts]),
+      atMs: this.context.clock.monotonicMs(),
+    };
+    if (secured.length === 0 || (now.inputs === this.#last.inputs && now.atMs < this.#last.atMs + CHECK_MS)) {
+      return null;
+    }
     const problem = await this.#write(owner, secured, hosts).then(() => null, secretProblem);
     if (problem === null) this.#last = now;
     return problem;
@@ -93,7 +108,9 @@ export class BrokerCertificates {
   /** Returns the names under which clients reach the brokers, except the addresses of nodes. */
   #hosts(spec: ClusterSpec, services: readonly ExternalService[]): string[] {
     const { api: { namespace }, cluster } = this.context;
-    const inside = [bootstrapName(cluster), `*.${cluster}-brokers`].flatMap((name) => [`${name}.${namespace}.svc`, `${name}.${namespace}.svc.cluster.local`]);
+    const inside = [bootstrapName(cluster), `*.${cluster}-brokers`].flatMap((
+      name,
+    ) => [`${name}.${namespace}.svc`, `${name}.${namespace}.svc.cluster.local`]);
     const nodeIds = [...Array(spec.replicas).keys(), ...services.flatMap(({ nodeId }) => nodeId ?? [])];
     const outside = external(spec).flatMap(({ advertisedHost, bootstrap }) => [
       bootstrap?.host,

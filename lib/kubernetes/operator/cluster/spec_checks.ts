@@ -1,7 +1,8 @@
 /** Finds mistakes in a KafkaCluster that the API server would accept, but that would keep brokers from running. Pure. */
-import { CLUSTER_LABEL, type ClusterSpec, settingTexts } from "../shared/kinds.ts";
+import { CLUSTER_LABEL, type ClusterSpec } from "../shared/kinds.ts";
 import type { OperatorContext } from "../shared/operator_context.ts";
-import { brokerFlags, selectorOf } from "./broker_pods.ts";
+import { brokerFlags, brokerSettingsOf, selectorOf } from "./broker_pods.ts";
+import { CERTIFICATES_VOLUME, securitySettings } from "./listener_security.ts";
 
 const reservedVariables = ["POD_NAME", "POD_NAMESPACE", "POD_INDEX", "HOST_IP", "KAAS_NODE_ID"];
 
@@ -15,7 +16,9 @@ export function specProblems(context: OperatorContext, spec: ClusterSpec): strin
   const volumeNames = volumes.map(({ name }) => name);
   return [
     ...settingProblems(context, spec),
-    ...securitySettings(spec).keys().filter((name) => name in spec.config).map((name) => `spec.config: ${name} follows from spec.listeners or spec.authorization`),
+    ...securitySettings(spec).keys().filter((name) => name in spec.config).map((name) =>
+      `spec.config: ${name} follows from spec.listeners or spec.authorization`
+    ),
     ...reserved("pod.metadata.labels", Object.keys(labels), [...Object.keys(selectorOf("")), CLUSTER_LABEL]),
     ...reserved("pod.volumes", volumeNames, ["data", CERTIFICATES_VOLUME]),
     ...reserved("container.env", env.map(({ name }) => name), reservedVariables),

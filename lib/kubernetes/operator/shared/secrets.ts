@@ -7,7 +7,12 @@
 
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
+import { errorText } from "../../../observability/logger.ts";
+import { type CertificateRequest, issueCertificate, type KeyPair } from "../../../tls/issuing.ts";
+import { identityIn } from "../../../tls/key_stores.ts";
+import { KubeError, type KubeObject } from "../../api.ts";
 import { CLUSTER_LABEL, secrets } from "./kinds.ts";
+import type { OperatorContext } from "./operator_context.ts";
 
 const [AUTHORITY_DAYS, CERTIFICATE_DAYS] = [3650, 365];
 const RENEWAL_MS = 30 * 86_400_000;

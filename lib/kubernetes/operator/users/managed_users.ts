@@ -7,6 +7,21 @@
  */
 
 import * as z from "zod";
+import { type CredentialChange, UserStore } from "../../../authentication/user_store.ts";
+import { type Acl, aclKey } from "../../../authorization/acl.ts";
+import { AclStore } from "../../../authorization/acl_store.ts";
+import { KafkaError, type Refusal } from "../../../errors.ts";
+import { userPrincipal } from "../../../principal.ts";
+import { QuotaStore } from "../../../quotas/quota_store.ts";
+import { quotaKinds, type QuotaValues } from "../../../quotas/quota_table.ts";
+import {
+  credentialOf,
+  isPasswordOf,
+  saltPassword,
+  type ScramMechanism,
+  scramMechanismNames,
+} from "../../../sasl/scram.ts";
+import { StateFile, type StateOptions } from "../../../state/state_file.ts";
 
 /** In the order in which they are set: a user can log in only after its limits are in place. */
 const parts = ["acls", "quotas", "login"] as const;
@@ -60,7 +75,10 @@ export class ManagedUsers {
     const managed = parts.filter((part) => wanted[part] !== undefined);
     const before = await this.#claimOf(resource);
     if (before !== undefined) await this.#release(before, before.username === username ? managed : []);
-    await this.#record(resource, managed.length > 0 ? { resource, username, parts: managed, isSuspended: false } : undefined);
+    await this.#record(
+      resource,
+      managed.length > 0 ? { resource, username, parts: managed, isSuspended: false } : undefined,
+    );
     for (const part of managed) await this.#put(part, wanted);
   }
 
@@ -98,10 +116,18 @@ export class ManagedUsers {
 
   async #put(part: typeof parts[number], wanted: WantedUser): Promise<void> {
     const { acls, quotas, users } = this.#stores ??= await this.#load();
-    const change = part === "acls" ? aclChange(acls, wanted) : part === "quotas" ? quotaChange(quotas, wanted) : await loginChange(users, wanted);
+    const change = part === "acls"
+      ? aclChange(acls, wanted)
+      : part === "quotas"
+      ? quotaChange(quotas, wanted)
+      : await loginChange(users, wanted);
     if (change === null) return;
     throwIf(await change());
-    this.options.logger.unfiltered().info("user changed by a KafkaUser", { audit: "change", user: wanted.username, part });
+    this.options.logger.unfiltered().info("user changed by a KafkaUser", {
+      audit: "change",
+      user: wanted.username,
+      part,
+    });
   }
 
   async #load() {
@@ -136,7 +162,11 @@ async function loginChange(store: UserStore, { username: name, login }: WantedUs
     if (mechanism !== login?.mechanism) {
       if (present !== null) changes.push({ name, mechanism, credential: null });
     } else if (present === null || !await isPasswordOf(mechanism, present, login.password)) {
-      changes.push({ name, mechanism, credential: credentialOf(mechanism, await saltPassword(mechanism, login.password)) });
+      changes.push({
+        name,
+        mechanism,
+        credential: credentialOf(mechanism, await saltPassword(mechanism, login.password)),
+      });
     }
   }
   return changes.length === 0 ? null : () => store.alter(() => changes);

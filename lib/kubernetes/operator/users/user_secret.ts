@@ -2,6 +2,12 @@
  * The Secret of a KafkaUser, which has its name. For SCRAM it holds `password` and `sasl.jaas.config`; for `tls`,
  * `ca.crt`, `user.crt`, `user.key`, `user.p12` and `user.password`. A Secret of somebody else is never changed.
  */
+import { randomText } from "../../../sasl/scram.ts";
+import { type KeyPair, toPkcs12 } from "../../../tls/issuing.ts";
+import type { KubeObject } from "../../api.ts";
+import { secrets, type UserSpec } from "../shared/kinds.ts";
+import type { OperatorContext } from "../shared/operator_context.ts";
+import { belongsTo, dataOf, secretData, Secrets, secretText } from "../shared/secrets.ts";
 
 /**
  * Makes the Secret match the spec. Returns the user's password, or null if it has none.
@@ -32,11 +38,17 @@ export async function reconcileSecret(
   // A password that Strimzi has made stays valid, so that clients need no change.
   const isStrimzis = isForeign && present.metadata.labels?.["strimzi.io/kind"] === user.kind;
   const source = authentication.password?.valueFrom.secretKeyRef ?? (isStrimzis ? { name, key: "password" } : null);
-  const password = source ? await store.require(source.name, source.key) : secretText(present, "password") || randomText();
+  const password = source
+    ? await store.require(source.name, source.key)
+    : secretText(present, "password") || randomText();
   if (source?.name === name || isStrimzis) return password;
   const login = `username=${JSON.stringify(name)} password=${JSON.stringify(password)}`;
   const jaas = `org.apache.kafka.common.security.scram.ScramLoginModule required ${login};`;
-  await store.write(name, present, user, { data: secretData({ password, "sasl.jaas.config": jaas }), labels, annotations });
+  await store.write(name, present, user, {
+    data: secretData({ password, "sasl.jaas.config": jaas }),
+    labels,
+    annotations,
+  });
   return password;
 }
 
