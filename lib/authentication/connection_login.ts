@@ -169,7 +169,10 @@ export class ConnectionLogin implements Login {
     const { security, pending } = this.shared;
     const attempt = this.#attempt;
     if (attempt === null) {
-      if (this.#session === null) await this.#fail(new LoginFailure("SaslAuthenticate came before SaslHandshake"));
+      if (this.#session === null) {
+        await this.#fail(new LoginFailure("SaslAuthenticate came before SaslHandshake"));
+        this.connection.close("authentication failed");
+      }
       return refusal(ErrorCode.ILLEGAL_SASL_STATE, "no SASL exchange is in progress");
     }
     const { mechanism } = attempt;

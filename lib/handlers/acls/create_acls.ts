@@ -1,4 +1,5 @@
 /** CreateAcls (0–3): adds the valid ACLs of a request together. Responds once they are durable and in force here. */
+
 import { type Acl, aclProblem, aclText } from "../../authorization/acl.ts";
 import { aclFromWire } from "../../authorization/acl_wire.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../errors.ts";

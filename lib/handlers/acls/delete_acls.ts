@@ -1,4 +1,5 @@
 /** DeleteAcls (0–3): removes the ACLs that match any filter. Responds once that is durable and in force here. */
+
 import { type Acl, aclText, selects } from "../../authorization/acl.ts";
 import { aclToWire, filterFromWire } from "../../authorization/acl_wire.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../errors.ts";

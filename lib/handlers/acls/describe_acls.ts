@@ -1,4 +1,5 @@
 /** DescribeAcls (0–3): the ACLs that match a filter, by resource pattern. Version 0 sees only literal patterns. */
+
 import { selects } from "../../authorization/acl.ts";
 import { aclToWire, filterFromWire } from "../../authorization/acl_wire.ts";
 import { ErrorCode } from "../../errors.ts";

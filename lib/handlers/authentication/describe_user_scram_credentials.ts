@@ -6,8 +6,8 @@ import {
   describeUserScramCredentialsResponse,
 } from "../../protocol/messages/describe_user_scram_credentials.ts";
 import type { InputOf, ValueOf } from "../../protocol/schema.ts";
-import type { Handler } from "../../network/handler.ts";
 import { scramMechanismNames, scramMechanisms } from "../../sasl/scram.ts";
+import type { CheckingHandler } from "../shared/guard.ts";
 import { repeatedKeys } from "../shared/repeated_keys.ts";
 import type { Broker } from "../shared/served_broker.ts";
 
@@ -16,10 +16,19 @@ type Response = InputOf<typeof describeUserScramCredentialsResponse>;
 
 export function describeUserScramCredentialsHandler(
   broker: Pick<Broker, "authentication">,
-): Handler<Request, Response> {
+): CheckingHandler<Request, Response> {
   return {
     request: describeUserScramCredentialsRequest,
     response: describeUserScramCredentialsResponse,
+    denied({ users }, errorCode) {
+      const results = (users ?? []).map(({ name }) => ({
+        user: name,
+        errorCode,
+        errorMessage: null,
+        credentialInfos: [],
+      }));
+      return { throttleTimeMs: 0, errorCode, errorMessage: null, results };
+    },
     handle({ users }) {
       const store = broker.authentication.users;
       const names = new Set(users?.length ? users.map(({ name }) => name) : store.names());

@@ -4,6 +4,7 @@
  * These exist: `topic`, `group` with an offset, `group-live` with a consumer of `topic`, and `txn-open` with `topic` in
  * its transaction. Rights are granted on the prefixes `topic`, `group` and `txn`.
  */
+
 import { filterToWire } from "../../../lib/authorization/acl_wire.ts";
 import { batchOf } from "../../support/brokers/wire_broker.ts";
 
@@ -30,7 +31,7 @@ const names = [{ name: topic.name }, { name: missing.name }];
 const member = { groupId: "group", memberId: "nobody", protocolType: "consumer", protocolName: "range" };
 const producer = { transactionalId: "txn-missing", producerId: 4711 };
 const timeoutMs = 30_000;
-const batch = (options: object) => [{ records: batchOf(["v"], options) }];
+const batch = (options: Parameters<typeof batchOf>[1]) => [{ records: batchOf(["v"], options) }];
 const acl = { resourceType: 2, resourceName: "other", principal: "User:x", host: "*", operation: 3, permissionType: 3 };
 const filter = filterToWire({ name: "nothing" });
 const stranger = { principalType: "User", principalName: "owner" };
@@ -53,7 +54,7 @@ export const cases: readonly Case[] = [
     {
       ...{ ...producer, acks: -1, timeoutMs },
       topicData: both({
-        partitionData: batch({ producerId: 4711, producerEpoch: 0, baseSequence: 0, transactional: true }),
+        partitionData: batch({ producerId: 4711, producerEpoch: 0, baseSequence: 0, isTransactional: true }),
       }),
     },
     "in a transaction",

@@ -72,7 +72,8 @@ class Side {
       if (api === "DeleteTopics" && facts.includes("responses.errorCode=0")) await this.#createTopic(DOOMED, DOOMED_ID);
       return facts;
     };
-    const isExclusive = api === "DeleteTopics" || api === "InitProducerId";
+    // Kafka lets concurrent requests for one transactional id displace each other.
+    const isExclusive = api === "DeleteTopics" || "transactionalId" in fields;
     return await (isExclusive ? Array.fromAsync(this.clients, ask) : Promise.all(this.clients.map(ask)));
   }
 

@@ -1,4 +1,5 @@
 /** The sets of rights that every request is tried with, and which of them a request turns out to need. */
+
 import type { Acl, AclOperation, ResourceKind } from "../../../lib/authorization/acl.ts";
 
 type Right = `${AclOperation} ${ResourceKind}`;

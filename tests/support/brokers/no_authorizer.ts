@@ -1,4 +1,5 @@
 /** Authorization for tests that are about something else. */
+
 import { Authorizer } from "../../../lib/authorization/authorizer.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { BrokerConfig } from "../../../lib/config/broker_config.ts";

@@ -2,6 +2,7 @@
  * The Secret of a KafkaUser, which has its name. For SCRAM it holds `password` and `sasl.jaas.config`; for `tls`,
  * `ca.crt`, `user.crt`, `user.key`, `user.p12` and `user.password`. A Secret of somebody else is never changed.
  */
+
 import { randomText } from "../../../sasl/scram.ts";
 import { type KeyPair, toPkcs12 } from "../../../tls/issuing.ts";
 import type { KubeObject } from "../../api.ts";
