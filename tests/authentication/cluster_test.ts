@@ -1,0 +1,129 @@
+/** Brokers among themselves. */
+
+import assert from "node:assert/strict";
+import { until } from "../support/processes/broker_process.ts";
+import { run } from "../unit/cli/support.ts";
+
+const PARTITIONS = 6;
+
+/** Creates or removes the ACL that lets bob describe the cluster. */
+async function setAcl(client: RawClient, isAllowed: boolean): Promise<void> {
+  const right = { operation: 8, permissionType: 3 };
+  const creation = { ...right, resourceType: 4, resourceName: "kafka-cluster", principal: "User:bob", host: "*" };
+  const filter = { ...right, resourceTypeFilter: 4, resourceNameFilter: null, principalFilter: null, hostFilter: null };
+  if (isAllowed) await client.call(createAclsRequest, createAclsResponse, 3, { creations: [creation] });
+  else await client.call(deleteAclsRequest, deleteAclsResponse, 3, { filters: [filter] });
+}
+
+securityTest("Three brokers with TLS and SCRAM, under a transactional producer", async (pki, t) => {
+  await using stack = new AsyncDisposableStack();
+  const dataFolder = pki.path("data");
+  const faults = canInjectFaults ? stack.use(new InjectedFaults()) : null;
+  for (const name of ["alice", "bob"]) {
+    await run(["admin", "users", "create", name, "--data", dataFolder, "--password-file", pki.write("password", PASSWORD)]);
+  }
+  const settings = {
+    "inter.broker.listener.name": "SASL_SSL",
+    "authorizer.class.name": "StandardAuthorizer",
+    "super.users": "User:alice",
+    "broker.session.timeout.ms": "30000",
+  };
+  const brokers = await Array.fromAsync([0, 1, 2], async () => stack.use(await SecuredBroker.start(pki, ["SASL_SSL"], settings, { dataFolder, environment: faults?.environment })));
+  const environment = { KAAS_CLIENT_USERNAME: "alice", KAAS_CLIENT_PASSWORD: PASSWORD, KAAS_CLIENT_TLS_CA: pki.path("ca.crt") };
+  const admin = async (command: string) => assert.equal((await brokers[0].admin(command, "SASL_SSL", environment)).err, "");
+  const connectAll = (name: string) => Promise.all(brokers.map(async (one) => stack.use(await loggedIn(one.connectTls("SASL_SSL"), scram(name)))));
+  await admin(`topics create orders --partitions ${PARTITIONS}`);
+  const bootstrap = brokers.map((one) => one.address("SASL_SSL")).join();
+  const config = javaSettings({ bootstrap, ca: pki.path("ca.crt"), ...scram() });
+  const java = stack.adopt(ClientProcess.start("kafka-clients-4.3", bootstrap)!, (client) => client.close());
+  // Each transaction needs calls between the brokers.
+  const writing = java.write({ topic: "orders", partitions: PARTITIONS, transactionalId: "writer", config });
+  const progress = (before = writing.events.length) => writing.until(() => writing.events.length > before);
+  await progress();
+  const [alices, bobs] = [await connectAll("alice"), await connectAll("bob")];
+
+  await t.step("a renewed certificate cuts no connection", async () => {
+    pki.issue("broker");
+    for (const broker of brokers) await broker.logged(/TLS files reloaded/);
+    for (const bob of bobs) assert.ok(await isServed(bob));
+  });
+  const mayDescribe = async (client: RawClient) => (await client.call(describeUserScramCredentialsRequest, describeUserScramCredentialsResponse, 0, { users: null })).errorCode === 0;
+  await t.step("ACLs reach the open connections of all brokers", async () => {
+    for (const isAllowed of [true, false]) {
+      await setAcl(alices[Number(isAllowed)], isAllowed);
+      for (const bob of bobs) await until(async () => await mayDescribe(bob) === isAllowed, "the ACL");
+    }
+  });
+  await t.step({
+    name: "while the volume hangs, the same clients get in and the same stay out",
+    ignore: faults === null,
+    async fn() {
+      faults!.start("hang", dataFolder);
+      using _ = { [Symbol.dispose]: () => faults!.end() };
+      await new Promise((resolve) => setTimeout(resolve, 700));
+      for (const broker of brokers) {
+        assert.ok(await getsIn(broker.connectTls("SASL_SSL"), { ...scram("bob"), mechanism: "PLAIN" }));
+        assert.ok(!await getsIn(broker.connectTls("SASL_SSL"), scram("bob", "wrong")));
+      }
+      for (const bob of await connectAll("bob")) assert.ok(!await mayDescribe(bob));
+    },
+  });
+  await t.step("a deleted user loses all connections, and a super user is no broker", async () => {
+    await admin("users delete bob");
+    for (const bob of bobs) await bob.closedByBroker();
+    for (const alice of alices) assert.ok(!await passesAsBroker(alice));
+  });
+  await t.step("a rolling restart, which also replaces the secret, loses no record", async () => {
+    for (const name of ["secret.json", "secret.json.copy"]) await Deno.remove(`${dataFolder}/__cluster/${name}`);
+    for (const { process } of brokers) {
+      assert.equal(await process.terminate(), 0);
+      await process.restart();
+      await progress();
+    }
+    const { offsets } = await java.stop(writing);
+    await Promise.all(offsets.map(async (acked, partition) => {
+      const committed = { ...config, "isolation.level": "read_committed" };
+      const read = await java.consumeKeys({ topic: "orders", partition, from: 0, count: acked.length, config: committed });
+      assert.deepEqual(read, acked.map((offset, round) => ({ offset, key: String(round) })));
+    }));
+  });
+}, "kafka-clients-4.3");
+
+securityTest("Who passes as a broker", async (pki, t) => {
+  await using broker = await SecuredBroker.start(pki, ["SSL"], { "node.id": "0", "inter.broker.listener.name": "SSL", "ssl.client.auth": "required" });
+  const { dataFolder } = broker.process;
+  const logInAt = async (port: number, dataFolder: string) => {
+    const state = stateOptions({ disk: realDisk, clock: systemClock, dataFolder, nodeId: 9 });
+    const address = { host: "127.0.0.1", port, interBroker: "tls" } as const;
+    const connection = await BrokerConnection.open(address, "test", new AbortController().signal);
+    await keepAlive(new ClusterSecret(state).logIn(connection)).finally(() => (connection.close(), state.lock.stop()));
+  };
+
+  await t.step("one with the volume's secret, even without a certificate", async () => {
+    await logInAt(broker.ports.SSL, dataFolder);
+    await assert.rejects(logInAt(broker.ports.SSL, pki.folder), /refused the log-in/);
+  });
+  await t.step("not a man in the middle who relays the log-in", async () => {
+    using listener = Deno.listenTls({ hostname: "127.0.0.1", port: 0, cert: pki.read("alice.crt"), key: pki.read("alice.key") });
+    const relaying = listener.accept().then(async (victim) => {
+      const { connection } = await broker.connectTls("SSL", "alice");
+      await Promise.allSettled([victim.readable.pipeTo(connection.writable), connection.readable.pipeTo(victim.writable)]);
+    });
+    await assert.rejects(logInAt(listener.addr.port, dataFolder), /refused the log-in/);
+    await broker.logged(/User:CN=alice.*KAAS-BROKER.*wrong password/);
+    await relaying;
+  });
+  await t.step("an anonymous client, only while a broker without the secret is alive", async () => {
+    using client = await broker.connect("PLAINTEXT");
+    assert.ok(!await passesAsBroker(client));
+    const old = await keepAlive(Membership.join({
+      ...{ disk: realDisk, clock: systemClock, logger: silentLogger, machine: machineIdentity(), locks: machineLocks },
+      ...{ dataFolder, nodeId: 1, preferredNodeId: null, rack: null, durationMs: 10_000 },
+      listeners: [{ name: "PLAINTEXT", host: "127.0.0.1", port: 1 }],
+      newIncarnation: () => crypto.randomUUID(),
+    }));
+    await until(() => passesAsBroker(client), "the old broker to be seen");
+    await old.leave();
+    await until(async () => !await passesAsBroker(client), "the old broker to be gone");
+  });
+});

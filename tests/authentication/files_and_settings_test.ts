@@ -1,0 +1,87 @@
+/** Key stores, principal names and settings, without a broker. */
+
+import assert from "node:assert/strict";
+import { run } from "../unit/cli/support.ts";
+
+securityTest("Key stores are read in every format, and bad ones are refused", (pki) => {
+  const read = (file: string, password = PASSWORD) => identityIn(storeAsPem(Deno.readFileSync(pki.path(file)), password), password, Date.now());
+  const pass = `-passout pass:${PASSWORD}`;
+  pki.issue("rsa", { key: "rsa:2048" });
+  for (const name of ["broker", "rsa"]) {
+    const { cert, key } = read(`${name}.pem`);
+    const check = () => {
+      assert.deepEqual([read("store").cert, read("store").key], [cert, key]);
+      assert.throws(() => read("store", "wrong"), /password is wrong/);
+    };
+    for (const form of ["pkcs8 -topk8", "pkcs8 -topk8 -v1 PBE-SHA1-3DES", "pkey -traditional -aes256"]) {
+      pki.write("store", pki.openssl(`${form} -in ${name}.key ${pass}`) + cert);
+      check();
+    }
+    for (const form of ["-export", "-export -legacy"]) {
+      pki.openssl(`pkcs12 ${form} -in ${name}.pem -out store ${pass}`);
+      check();
+    }
+    assert.equal(identityIn((cert + key).replaceAll("\n", " "), null, Date.now()).key, key);
+  }
+  assert.throws(() => identityIn(pki.read("broker.pem"), null, Date.now() + 1e9), /expired/);
+  assert.throws(() => read("broker.crt"), /no private key/);
+  assert.throws(() => certificatesIn(pki.read("ca.crt") + pki.read("alice.crt").slice(0, 99)), /incomplete/);
+  assert.throws(() => storeAsPem(Uint8Array.of(0xfe, 0xed, 0xfe, 0xed), null), /keytool -importkeystore/);
+  pki.openssl(`crl -in ${pki.revoke("alice")} -outform DER -out der`);
+  assert.deepEqual([...revokedIds(Deno.readFileSync(pki.path("der")))], [read("alice.pem").certificate.id]);
+  assert.throws(() => revokedIds(read("alice.pem").certificate.der), /not a revocation list/);
+});
+
+securityTest("A subject is spelled as Java spells it", (pki) => {
+  const subjects = [
+    "/C=NL/O=Acme, Inc./OU=Team A+OU=Team B/CN=alice",
+    "/DC=org/UID=7/street=Main/ST=Zürich/L=東京/emailAddress=a@example.org/serialNumber=12",
+    '/CN=  #a=b\\+c<d>;"e"\\\\  /O=x#y',
+  ];
+  const all = subjects.map((subject) => (pki.issue("one", { subject }), pki.read("one.crt"))).join("");
+  const classes = `${installedFolder("kafka-clients-4.3")}/classes`;
+  const java = pki.run("java", "-cp", classes, "kaas.tests.Subjects", pki.write("all", all));
+  assert.equal(certificatesIn(all).map(({ subject }) => `${subject}\n`).join(""), java);
+}, "kafka-clients-4.3");
+
+Deno.test("The first mapping rule that matches the whole subject names the user", () => {
+  const cases = [
+    ["RULE:^CN=(.*?),OU=(.*)$/$1@$2/L, DEFAULT", "CN=Al,OU=Ops", "al@ops"],
+    ["RULE:CN=(\\w+)/$1/,DEFAULT", "CN=al,O=x", "CN=al,O=x"],
+    ["RULE:CN=a|CN=b/root/", "CN=ab", null],
+    ["RULE:CN=(x*).*/$1/,DEFAULT", "CN=al", null],
+    ["RULE:(?i)cn\\=(?<name>.*)\\/b/${name}\\/c/U", "CN=a/b", "A/C"],
+    ["DEFAULT", "", null],
+  ] as const;
+  for (const [rules, subject, name] of cases) assert.equal(principalMapper(rules)(subject), name, rules);
+  for (const rules of ["", "RULE:a/b", "DEFAULT,other", "RULE:(/b/", "RULE:\\Qa\\E/b/"]) assert.throws(() => principalMapper(rules));
+});
+
+Deno.test("Settings that would leave a listener less protected than meant are refused", () => {
+  const cases = [
+    ["listeners=SSL://:1 listener.security.protocol.map=A:PLAINTEXT", /needs ssl.keystore.location/],
+    ["listeners=outer://:1 listener.security.protocol.map=OUTER:SSL", /needs ssl.keystore.location/],
+    ["listeners=A://:1 listener.security.protocol.map=A:TLS", /needs one of PLAINTEXT/],
+    ["listeners=SSL://:1 ssl.keystore.location=a ssl.client.auth=required", /needs ssl.truststore/],
+    ["listeners=SSL://:1 ssl.keystore.location=a listener.name.sll.ssl.client.auth=required", /no listener uses it/],
+    ["listeners=A://:1 listener.name.a.sasl.enabled.mechanisms=PLAIN", /no listener uses it/],
+    ["listeners=SASL_PLAINTEXT://:1 sasl.enabled.mechanisms=OAUTHBEARER", /endpoint.url.*audience.*issuer/],
+    ["sasl.enabled.mechanisms=PLAIN,GSSAPI", /Kerberos/],
+    ["sasl.kerberos.service.name=kafka", /Kerberos/],
+    ["sasl.server.callback.handler.class=com.example.Ldap", /not accepted/],
+    ["inter.broker.listener.name=NONE", /expected PLAINTEXT/],
+  ] as const;
+  for (const [set, problem] of cases) assert.match(checkSettings({ flags: {}, environment: {}, set: set.split(" ") }).join(), problem);
+  const environment = { KAAS_LISTENER_NAME_SASL_SSL_SSL_KEYSTORE_LOCATION: "a", KAAS_CLIENT_USERNAME: "alice" };
+  assert.deepEqual(checkSettings({ flags: {}, environment, set: ["listeners=SASL_SSL://:1"] }), []);
+});
+
+securityTest("kaas admin certificates makes what openssl accepts, and shows principals", async (pki) => {
+  const certificates = async (...args: string[]) => (await run(["admin", "certificates", ...args])).out;
+  await certificates("create", pki.path("own"), "--host", "kaas.example");
+  assert.match(await certificates("create", pki.path("own"), "--client", "bob"), /^Kept.*ca.pem.*Created.*User:CN=bob/s);
+  pki.openssl("verify -x509_strict -CAfile own/ca.crt -purpose sslserver -verify_hostname kaas.example own/broker.pem");
+  pki.openssl("verify -x509_strict -CAfile own/ca.crt -purpose sslclient own/bob.pem");
+  assert.equal(Deno.statSync(pki.path("own/bob.pem")).mode! & 0o777, 0o600);
+  assert.match(await certificates("show", pki.path("own/bob.pem"), "--rules", "RULE:CN=(.*)/$1/U"), /User:BOB +CN=bob/);
+});

@@ -1,0 +1,232 @@
+/** Passwords, users, and what a client may do before it has logged in. */
+
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { createHash, createHmac, pbkdf2Sync } from "node:crypto";
+import { startBroker, until } from "../support/processes/broker_process.ts";
+import { getsIn, handshake, isServed, loggedIn, scram, step, tryLogIn } from "../support/security/sasl_steps.ts";
+
+const SASL = "SASL_PLAINTEXT";
+const plain = (user: string, password = PASSWORD) => ({ mechanism: "PLAIN", user, password }) as const;
+const sign = (key: Uint8Array, text: string) => createHmac("sha512", key).update(text).digest();
+
+/** SCRAM-SHA-512, independently of kaas's. */
+function keysOf(salt: string) {
+  const salted = pbkdf2Sync(PASSWORD, Buffer.from(salt, "base64"), 4096, 64, "sha512");
+  const clientKey = sign(salted, "Client Key");
+  return { clientKey, storedKey: createHash("sha512").update(clientKey).digest(), serverKey: sign(salted, "Server Key") };
+}
+
+/** Sends a last message of the test's choice, with the right proof for it. Returns the error code. */
+async function finishWith(broker: SecuredBroker, last: (nonce: string) => string): Promise<number> {
+  using client = await broker.connect(SASL);
+  await handshake(client, "SCRAM-SHA-512");
+  const { text } = await step(client, "n,,n=alice,r=own");
+  const [, nonce, salt] = /^r=(.*),s=(.*),i=4096$/.exec(text)!;
+  const { clientKey, storedKey } = keysOf(salt);
+  const proof = sign(storedKey, `n=alice,r=own,${text},${last(nonce)}`).map((byte, at) => byte ^ clientKey[at]);
+  return (await step(client, `${last(nonce)},p=${Buffer.from(proof).toString("base64")}`)).errorCode;
+}
+
+securityTest("Passwords", async (pki, t) => {
+  await using broker = await SecuredBroker.start(pki, [SASL], {
+    "listener.name.sasl_plaintext.plain.sasl.jaas.config": `M required user_carol="${PASSWORD}" /* user_dave="${PASSWORD}" */;`,
+  });
+  const admits = (credentials: SaslCredentials) => getsIn(broker.connect(SASL), credentials);
+
+  await t.step("a finished exchange is not a passed one, and the answer does not say why", async () => {
+    for (const mechanism of ["PLAIN", ...scramMechanismNames] as const) {
+      assert.ok(await admits({ ...scram(), mechanism }));
+      const [wrong, unknown] = await Promise.all([scram("alice", `${PASSWORD}!`), scram(PASSWORD)].map(async (one) => {
+        using client = await broker.connect(SASL);
+        return { ...await tryLogIn(client, { ...one, mechanism }), isServed: await isServed(client) };
+      }));
+      assert.deepEqual([wrong.errorCode, wrong.isServed, wrong], [58, false, unknown]);
+    }
+    await broker.logged(/authentication failed.*"user":"alice","reason":"wrong password"/);
+    await broker.logged(/logged in.*User:alice.*PLAIN/);
+  });
+  await t.step("the last message must repeat the nonce and the header", async () => {
+    assert.equal(await finishWith(broker, (nonce) => `c=biws,r=${nonce}`), 0);
+    assert.equal(await finishWith(broker, (nonce) => `c=biws,r=own${nonce}`), 0);
+    assert.equal(await finishWith(broker, () => "c=biws,r=own"), 58);
+    assert.equal(await finishWith(broker, (nonce) => `c=eSws,r=${nonce}`), 58);
+  });
+  await t.step("names are escaped and passwords are not; both may be unnormalized", async () => {
+    await broker.createUser("é,b=2C", `${PASSWORD},=2Cé`);
+    assert.ok(await admits(scram("é,b=2C", `${PASSWORD},=2Cé`)));
+    assert.ok(await admits(plain("e\u0301,b=2C", `${PASSWORD},=2Ce\u0301`)));
+    assert.ok(!await admits(scram("é,b,", `${PASSWORD},=2Cé`)));
+  });
+  await t.step("PLAIN also knows the users of sasl.jaas.config", async () => {
+    const tries = [plain("carol"), plain("carol", "other"), plain("dave"), scram("carol")];
+    assert.deepEqual(await Promise.all(tries.map(admits)), [true, false, false, false]);
+  });
+  await t.step("nobody acts as another user", async () => {
+    for (const [mechanism, message] of [["PLAIN", `root\0alice\0${PASSWORD}`], ["SCRAM-SHA-256", "n,a=root,n=alice,r=x"]]) {
+      using client = await broker.connect(SASL);
+      await handshake(client, mechanism);
+      assert.equal((await step(client, message)).errorCode, 58);
+    }
+  });
+  await t.step("after handshake v0, tokens have no header", async () => {
+    for (const password of [PASSWORD, "wrong"]) {
+      using client = await broker.connect(SASL);
+      await handshake(client, "SCRAM-SHA-512", 0);
+      await logIn(scram("alice", password), async (message) => {
+        await client.sendBytes(Uint8Array.of(0, 0, message.length >> 8, message.length, ...Buffer.from(message)));
+        return Buffer.from(await client.receiveFrame() ?? []).toString();
+      }).catch(() => assert.equal(password, "wrong"));
+      assert.equal(await isServed(client), password === PASSWORD);
+    }
+  });
+  await t.step("an unknown user has a salt that looks real and survives a restart", async () => {
+    const saltOf = async (name: string) => {
+      using client = await broker.connect(SASL);
+      await handshake(client, "SCRAM-SHA-256");
+      return atob(/,s=(.*),i=4096$/.exec((await step(client, `n,,n=${name},r=x`)).text)![1]);
+    };
+    const salts = await Promise.all(["nobody", "other", "alice"].map(saltOf));
+    assert.equal(new Set(salts.filter((salt) => /^[0-9a-z]{19,26}$/.test(salt))).size, 3);
+    await broker.process.kill();
+    await broker.process.restart();
+    assert.equal(await saltOf("nobody"), salts[0]);
+    assert.ok(await admits(scram()));
+  });
+});
+
+securityTest("Sessions and users", async (pki, t) => {
+  await using broker = await SecuredBroker.start(pki, [SASL, "SSL"], {
+    "listener.name.sasl_plaintext.scram-sha-256.connections.max.reauth.ms": "200",
+    "ssl.client.auth": "required",
+  });
+  await broker.createUser("bob");
+
+  await t.step("re-authentication keeps the user and the mechanism", async () => {
+    const again = (credentials: SaslCredentials) => getsIn(loggedIn(broker.connect(SASL)), credentials);
+    const tries = [scram(), scram("bob"), scram("alice", "wrong"), plain("alice")];
+    assert.deepEqual(await Promise.all(tries.map(again)), [true, false, false, false]);
+  });
+  await t.step("a session that is not renewed ends", async () => {
+    using client = await broker.connect(SASL);
+    assert.equal((await tryLogIn(client, { ...scram(), mechanism: "SCRAM-SHA-256" })).sessionLifetimeMs, 200);
+    await handshake(client, "SCRAM-SHA-256");
+    await until(async () => !await isServed(client), "the session to end");
+  });
+  await t.step("a new password closes only that user's connections", async () => {
+    using alice = await loggedIn(broker.connect(SASL));
+    using bob = await loggedIn(broker.connect(SASL), scram("bob"));
+    await broker.admin(`users set-password bob --password-file ${pki.write("next", `${PASSWORD}2\n`)}`);
+    await bob.closedByBroker();
+    assert.ok(await isServed(alice));
+    assert.ok(await getsIn(broker.connect(SASL), scram("bob", `${PASSWORD}2`)));
+    await broker.logged(/credential set.*"user":"bob"/);
+  });
+  await t.step("each user of a request has its own result", async () => {
+    using client = await broker.connect("PLAINTEXT");
+    const good = { mechanism: 1, ...await saltPassword("SCRAM-SHA-256", PASSWORD) };
+    const flaws = { "": {}, few: { iterations: 4095 }, many: { iterations: 16385 }, odd: { mechanism: 3 }, bob: {}, fine: {} };
+    const { results } = await client.call(alterUserScramCredentialsRequest, alterUserScramCredentialsResponse, 0, {
+      deletions: [{ name: "nobody", mechanism: 1 }, { name: "bob", mechanism: 2 }],
+      upsertions: Object.entries(flaws).map(([name, flaw]) => ({ name, ...good, ...flaw })),
+    });
+    const codes = Object.fromEntries(results.map(({ user, errorCode }) => [user, errorCode]));
+    assert.deepEqual(codes, { nobody: 91, bob: 92, "": 93, few: 93, many: 93, odd: 33, fine: 0 });
+    assert.match((await broker.admin("users list")).out, /bob +SCRAM-SHA-256,SCRAM-SHA-512\nfine +SCRAM-SHA-256\n$/);
+    assert.ok(await getsIn(broker.connect(SASL), plain("fine")));
+  });
+  const file = `${broker.process.dataFolder}/__cluster/credentials.json`;
+  await t.step("the Rust implementation's users are served, and kept when others change", async () => {
+    const [salt, { storedKey, serverKey }] = [btoa("pepper"), keysOf(btoa("pepper"))];
+    const keys = { salt, storedKey: storedKey.toString("base64"), serverKey: serverKey.toString("base64"), iterations: 4096 };
+    const users = [
+      { username: "rusty", authType: "scram-sha-512", scram: keys, quotas: { requestPercentage: 50 } },
+      { username: "certified", authType: "tls", tlsCN: "alice" },
+    ];
+    await Deno.writeTextFile(`${file}.new`, JSON.stringify({ version: 1, users }));
+    await Deno.rename(`${file}.new`, file);
+    await broker.createUser("new");
+    assert.ok(await getsIn(broker.connect(SASL), scram("rusty")));
+    assert.ok(await getsIn(broker.connectTls("SSL", "alice")));
+    await broker.logged(/logged in.*User:certified/);
+    assert.deepEqual(JSON.parse(await Deno.readTextFile(file)).users.slice(0, 2), users);
+    for (const path of [file, `${file}.copy`]) assert.equal((await Deno.stat(path)).mode! & 0o777, 0o600);
+    assertNoSecret(await Deno.readTextFile(file));
+  });
+  await t.step("with damaged files, nobody gets in", async () => {
+    await broker.process.kill();
+    for (const path of [file, `${file}.copy`]) await Deno.writeTextFile(path, `{"${PASSWORD}`);
+    await broker.process.restart();
+    assert.ok(!await getsIn(broker.connect(SASL), scram("rusty")));
+  });
+});
+
+securityTest("Before the log-in", async (pki, t) => {
+  await using broker = await SecuredBroker.start(pki, [SASL, "SSL"], {
+    "max.unauthenticated.connections": "3",
+    "connection.authentication.timeout.ms": "3600000",
+  });
+
+  await t.step("no other API is served, not even halfway through SASL", async () => {
+    for (let apiKey = 0; apiKey < 100; apiKey++) {
+      if ([17, 18, 36].includes(apiKey)) continue;
+      using client = await broker.connect(SASL);
+      if (apiKey % 2 === 1) await handshake(client, "SCRAM-SHA-256").then(() => step(client, "n,,n=alice,r=x"));
+      await client.sendBytes(Uint8Array.of(0, 0, 0, 64, 0, apiKey, ...new Uint8Array(62)));
+      assert.equal(await client.receiveFrame(), null, `API ${apiKey}`);
+    }
+  });
+  await t.step("a large frame is refused by its length, and accepted afterwards", async () => {
+    using early = await broker.connect(SASL);
+    await early.sendBytes(Uint8Array.of(0, 8, 0, 1));
+    await early.closedByBroker();
+    using late = await loggedIn(broker.connect(SASL));
+    const wire = new WireClient(late);
+    await wire.createTopic("large");
+    await wire.append("large", batchOf(["x".repeat(900_000)]));
+  });
+  await t.step("waiting connections displace one another, and not those that are in", async () => {
+    using stack = new DisposableStack();
+    const inside = stack.use(await loggedIn(broker.connect(SASL)));
+    for (const listener of [SASL, "SSL"]) {
+      const oldest = stack.use(await broker.connect(listener));
+      for (let more = 0; more < 3; more++) stack.use(await broker.connect(listener));
+      await oldest.closedByBroker();
+    }
+    assert.ok(await isServed(inside));
+    assert.ok(await getsIn(broker.connect(SASL), scram()));
+  });
+  await t.step("Kerberos is refused by name", async () => {
+    using client = await broker.connect(SASL);
+    assert.deepEqual(await handshake(client, "GSSAPI"), { errorCode: 33, mechanisms: ["PLAIN", ...scramMechanismNames] });
+    await client.closedByBroker();
+    await broker.logged(/Kerberos/);
+  });
+  await t.step("a client at the wrong listener is recognized", async () => {
+    assert.ok(!await getsIn(broker.connectTls("PLAINTEXT")));
+    await broker.logged(/wrong listener.*the client uses TLS","meant":"SSL"/);
+    assert.ok(!await getsIn(broker.connect("SSL")));
+    await broker.logged(/wrong listener.*does not use TLS","meant":"PLAINTEXT,SASL_PLAINTEXT"/);
+    using client = await broker.connect("PLAINTEXT");
+    assert.equal((await handshake(client, "PLAIN")).errorCode, ErrorCode.ILLEGAL_SASL_STATE);
+  });
+});
+
+securityTest("The time for a log-in is bounded, and a delayed failure holds up nobody else", async (pki) => {
+  await using broker = await SecuredBroker.start(pki, [SASL, "SSL"], {
+    "connection.authentication.timeout.ms": "500",
+    "connection.failed.authentication.delay.ms": "3600000",
+  });
+  using silent = await broker.connect("SSL");
+  using guessing = await broker.connect(SASL);
+  await assert.rejects(tryLogIn(guessing, plain("alice", "wrong")));
+  assert.ok(await getsIn(broker.connect("PLAINTEXT")));
+  await silent.closedByBroker();
+});
+
+securityTest("The start line names a listener that other machines can use without logging in", async () => {
+  const broker = await startBroker({ flags: ["--listen", "OPEN=0.0.0.0:0", "--listen", `${SASL}=0.0.0.0:0`] });
+  await broker.terminate();
+  await broker.stop();
+  assert.match(broker.logs(), /broker started.*anyone on the network can use listener OPEN without logging in/);
+});
