@@ -17,6 +17,7 @@ const groups = [
   ["tests/binary"],
   ["tests/cluster"],
   ["tests/kubernetes"],
+  ["tests/authentication"],
   ["tests/fuzz"],
   ["tests/oracle"],
   ["tests/clients"],

@@ -232,12 +232,13 @@ export class ConnectionLogin implements Login {
 
   #begin(session: Session): void {
     if (this.#closed.signal.aborted) return;
+    const again = this.#session !== null || undefined;
     this.#session = session;
     this.#leavePending();
     if (session === ANONYMOUS_SESSION || session.proof.principal.isBroker) return;
     this.shared.revocable.add(this);
     const byToken = session.proof.principal.byToken || undefined;
-    this.shared.audit.loggedIn(this.#actor(), { mechanism: session.mechanism ?? "TLS", byToken });
+    this.shared.audit.loggedIn(this.#actor(), { mechanism: session.mechanism ?? "TLS", byToken, again });
   }
 
   /** Resolves when the failure may be answered. No further request starts. */

@@ -1,6 +1,7 @@
 /** Real clients, Kafka's tools and kaas's own client log in with every mechanism, at every kind of listener. */
 
 import assert from "node:assert/strict";
+import { Connection } from "../../cli/client/connection.ts";
 import { protocolOf } from "../support/security/client_logins.ts";
 
 const clients = ["kafka-clients-4.3", "kafka-clients-2.0", "confluent", "franz-go", "sarama", "kafkajs", "platformatic", "kafka-python"] as const;

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -33,6 +32,11 @@ func codeOf(err error) (int, bool) {
 
 func run(request *driver.Request, events driver.Events) (any, error) {
 	switch request.Op {
+	case "logIn":
+		driver.Current = request.Login
+		return driver.Fields{}, nil
+	case "visit":
+		return request.Login.Visit(), nil
 	case "produce":
 		return produce(request, events)
 	case "consume":
@@ -73,10 +77,11 @@ func run(request *driver.Request, events driver.Events) (any, error) {
 }
 
 func brokers() []string {
-	return strings.Split(os.Args[1], ",")
+	return strings.Split(driver.Current.Bootstrap, ",")
 }
 
 func newClient(options ...kgo.Opt) (*kgo.Client, error) {
+	options = append(options, loginOptions(driver.Current)...)
 	return kgo.NewClient(append([]kgo.Opt{
 		kgo.SeedBrokers(brokers()...),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }),

@@ -57,6 +57,7 @@ type Request struct {
 	Commit           string            `json:"commit"`
 	CommitOffset     *int64            `json:"commitOffset"`
 	Metadata         string            `json:"metadata"`
+	Login            Login             `json:"login"`
 
 	TransactionalID      string        `json:"transactionalId"`
 	TransactionTimeoutMs int           `json:"transactionTimeoutMs"`

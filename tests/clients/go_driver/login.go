@@ -12,7 +12,7 @@ import (
 // Login says where and how to log in; see tests/support/security/client_logins.ts.
 type Login struct {
 	Bootstrap, CA, Cert, Key, Mechanism, User, Password, ServerName string
-	TLS12 bool
+	TLS12                                                           bool
 }
 
 // Current is what the command logIn has set.

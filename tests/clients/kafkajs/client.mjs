@@ -6,7 +6,7 @@
 
 import { createRequire } from "node:module";
 import { zstdCompressSync, zstdDecompressSync } from "node:zlib";
-import { decode, encode, generated, serve } from "../node/driver.mjs";
+import { decode, encode, generated, serve, tlsOf } from "../node/driver.mjs";
 
 const [folder, bootstrap] = process.argv.slice(2);
 const require = createRequire(`${folder}/`);
@@ -39,13 +39,20 @@ const codecs = {
   zstd: CompressionTypes.ZSTD,
 };
 
-const kafka = new Kafka({
+let place, kafka;
+logIn({ bootstrap });
+
+function logIn(login) {
+  const { mechanism, user: username, password } = login;
+  const sasl = mechanism && { mechanism, username, password, oauthBearerProvider: () => ({ value: password }) };
+  place = { brokers: login.bootstrap.split(","), ssl: tlsOf(login), sasl };
+  kafka = new Kafka({
+  ...place,
   clientId: "kafkajs",
-  brokers: bootstrap.split(","),
   logCreator: silent,
   logLevel: logLevel.NOTHING,
   retry: { initialRetryTime: 100, maxRetryTime: 500, retries: 60 },
-});
+});}
 
 async function produce(request, emit) {
   const producer = kafka.producer({
@@ -114,7 +121,7 @@ async function withLeader(request, use) {
   const cluster = new Cluster({
     logger: createLogger({ level: logLevel.NOTHING, logCreator: silent }),
     socketFactory: require("kafkajs/src/network/socketFactory")(),
-    brokers: bootstrap.split(","),
+    ...place,
     clientId: "kafkajs",
     connectionTimeout: 5000,
     requestTimeout: 90_000,
@@ -512,4 +519,4 @@ function codeOf(error) {
   return null;
 }
 
-serve(run, codeOf);
+serve((request, emit) => request.op === "logIn" ? logIn(request.login) : run(request, emit), codeOf);

@@ -1,5 +1,6 @@
 // What the JavaScript clients share: JSON lines in and out, and the records that `generate` describes.
 
+import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 
 /** Serves commands from stdin until it ends. `codeOf` finds the broker's error code in an error, or null. */
@@ -33,4 +34,9 @@ export function generated({ prefix, count, valueBytes = 0, partitions = 1 }) {
     key: Buffer.from(`${prefix}-${i}`).toString("base64"),
     value: Buffer.from(`${prefix}-${i}`.padEnd(valueBytes, ".")).toString("base64"),
   }));
+}
+
+/** Returns the TLS options for the command logIn; undefined without TLS. */
+export function tlsOf({ ca, cert, key }) {
+  return ca && { ca: readFileSync(ca), ...cert && { cert: readFileSync(cert), key: readFileSync(key) } };
 }

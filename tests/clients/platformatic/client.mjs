@@ -2,7 +2,7 @@
 // Arguments: the folder whose node_modules holds the client, and the bootstrap address.
 
 import { createRequire } from "node:module";
-import { decode, encode, generated, serve } from "../node/driver.mjs";
+import { decode, encode, generated, serve, tlsOf } from "../node/driver.mjs";
 
 const [folder, bootstrap] = process.argv.slice(2);
 const require = createRequire(`${folder}/`);
@@ -16,6 +16,12 @@ const base = {
   retryDelay: 250,
   metadataMaxAge: 2_000,
 };
+
+function logIn(login) {
+  const { mechanism, user: username, password } = login;
+  const sasl = mechanism && { mechanism, ...mechanism === "OAUTHBEARER" ? { token: password } : { username, password } };
+  Object.assign(base, { bootstrapBrokers: [login.bootstrap], tls: tlsOf(login), sasl });
+}
 
 async function produce(request, emit) {
   const producer = new Producer({
@@ -308,4 +314,4 @@ function codeOf(error) {
   return null;
 }
 
-serve(run, codeOf);
+serve((request, emit) => request.op === "logIn" ? logIn(request.login) : run(request, emit), codeOf);

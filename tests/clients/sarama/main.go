@@ -4,7 +4,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"os"
 	"sort"
 	"time"
 
@@ -37,6 +36,9 @@ func codeOf(err error) (int, bool) {
 
 func run(request *driver.Request, events driver.Events) (any, error) {
 	switch request.Op {
+	case "logIn":
+		driver.Current = request.Login
+		return driver.Fields{}, nil
 	case "produce":
 		return produce(request, events)
 	case "consume":
@@ -67,6 +69,7 @@ func config() *sarama.Config {
 	config.Metadata.Retry.Max = 60
 	config.Metadata.Retry.Backoff = 250 * time.Millisecond
 	config.Net.ReadTimeout = 90 * time.Second
+	logIn(config, driver.Current)
 	return config
 }
 
@@ -99,7 +102,7 @@ func produce(request *driver.Request, events driver.Events) (any, error) {
 		config.Producer.Idempotent = true
 		config.Net.MaxOpenRequests = 1
 	}
-	producer, err := sarama.NewAsyncProducer([]string{os.Args[1]}, config)
+	producer, err := sarama.NewAsyncProducer([]string{driver.Current.Bootstrap}, config)
 	if err != nil {
 		return nil, err
 	}
@@ -162,7 +165,7 @@ func lookUp(client sarama.Client, request *driver.Request, place driver.Place) (
 }
 
 func offset(request *driver.Request) (any, error) {
-	client, err := sarama.NewClient([]string{os.Args[1]}, config())
+	client, err := sarama.NewClient([]string{driver.Current.Bootstrap}, config())
 	if err != nil {
 		return nil, err
 	}
@@ -186,7 +189,7 @@ func consume(request *driver.Request, events driver.Events) (any, error) {
 		config.Consumer.Fetch.Default = request.MaxBytes
 	}
 	config.Consumer.Return.Errors = true
-	client, err := sarama.NewClient([]string{os.Args[1]}, config)
+	client, err := sarama.NewClient([]string{driver.Current.Bootstrap}, config)
 	if err != nil {
 		return nil, err
 	}
@@ -231,7 +234,7 @@ func consume(request *driver.Request, events driver.Events) (any, error) {
 
 // consumeTopic reads all partitions of a topic at once; each record is told as [partition, offset, key].
 func consumeTopic(request *driver.Request, events driver.Events) (any, error) {
-	consumer, err := sarama.NewConsumer([]string{os.Args[1]}, config())
+	consumer, err := sarama.NewConsumer([]string{driver.Current.Bootstrap}, config())
 	if err != nil {
 		return nil, err
 	}
@@ -287,7 +290,7 @@ func read(record *sarama.ConsumerMessage) driver.Record {
 }
 
 func administer(request *driver.Request) (any, error) {
-	admin, err := sarama.NewClusterAdmin([]string{os.Args[1]}, config())
+	admin, err := sarama.NewClusterAdmin([]string{driver.Current.Bootstrap}, config())
 	if err != nil {
 		return nil, err
 	}

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"os"
 	"time"
 
 	"github.com/IBM/sarama"
@@ -80,7 +79,7 @@ func member(request *driver.Request, events driver.Events) (any, error) {
 	if strategy, known := strategies[request.Strategy]; known {
 		config.Consumer.Group.Rebalance.GroupStrategies = []sarama.BalanceStrategy{strategy()}
 	}
-	group, err := sarama.NewConsumerGroup([]string{os.Args[1]}, request.GroupID, config)
+	group, err := sarama.NewConsumerGroup([]string{driver.Current.Bootstrap}, request.GroupID, config)
 	if err != nil {
 		return nil, err
 	}
@@ -109,7 +108,7 @@ func milliseconds(value, otherwise int) time.Duration {
 }
 
 func committed(request *driver.Request) (any, error) {
-	client, err := sarama.NewClient([]string{os.Args[1]}, config())
+	client, err := sarama.NewClient([]string{driver.Current.Bootstrap}, config())
 	if err != nil {
 		return nil, err
 	}

@@ -24,12 +24,17 @@ export class RawClient {
   #start = 0;
   #end = 0;
 
-  private constructor(readonly connection: Deno.TcpConn, public clientId: string | null) {}
+  private constructor(readonly connection: Deno.Conn<Deno.NetAddr>, public clientId: string | null) {}
 
   static async connect(port: number, { hostname = "127.0.0.1", clientId = "raw-client" as string | null } = {}) {
     const connection = await Deno.connect({ hostname, port });
     connection.setNoDelay(true);
     return new RawClient(connection, clientId);
+  }
+
+  /** The handshake happens with the first request. */
+  static async connectTls(options: Deno.ConnectTlsOptions & Partial<Deno.TlsCertifiedKeyPem>) {
+    return new RawClient(await Deno.connectTls({ hostname: "127.0.0.1", ...options }), "raw-client");
   }
 
   /** Sends a request and gives its correlation id. */
@@ -113,7 +118,7 @@ export class RawClient {
     try {
       return await this.connection.read(this.#buffer.subarray(this.#end)) ?? 0;
     } catch (error) {
-      if (error instanceof Deno.errors.ConnectionReset) return 0;
+      if (error instanceof Deno.errors.ConnectionReset || error instanceof Deno.errors.UnexpectedEof) return 0;
       throw error;
     }
   }

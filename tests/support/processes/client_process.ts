@@ -146,6 +146,7 @@ export interface CopyCommand {
 export interface WriteCommand {
   readonly topic: string;
   readonly partitions: number;
+  readonly config?: Readonly<Record<string, unknown>>;
   readonly everyMs?: number;
   readonly idempotent?: boolean;
   /** Each round is a transaction. */

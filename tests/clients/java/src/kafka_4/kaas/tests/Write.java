@@ -76,6 +76,7 @@ final class Write {
     properties.put("linger.ms", 0);
     if (request.has("transactionalId")) properties.put("transactional.id", request.text("transactionalId", ""));
     else properties.put("enable.idempotence", request.flag("idempotent"));
+    request.addConfig(properties);
     return properties;
   }
 }
