@@ -7,6 +7,13 @@
 
 import assert from "node:assert/strict";
 import { parseArgs } from "node:util";
+import { scramLogIn } from "../lib/sasl/client.ts";
+import { type SaltedPassword, saltPassword } from "../lib/sasl/scram.ts";
+import { batchOf, WireClient } from "../tests/support/brokers/wire_broker.ts";
+import { RawClient } from "../tests/support/clients/raw_client.ts";
+import { Pki } from "../tests/support/security/pki.ts";
+import { handshake, step } from "../tests/support/security/sasl_steps.ts";
+import { PASSWORD } from "../tests/support/security/secured_broker.ts";
 import { run } from "../tests/unit/cli/support.ts";
 import { Brokers, freePort, kaasCommand, type MeasuredBroker } from "./brokers.ts";
 import { cpuSeconds, findTools, median, output, pause } from "./tools.ts";
@@ -56,17 +63,27 @@ async function start(brokers: Brokers, pki: Pki, name: string): Promise<Contesta
   const listeners = [`listeners=${served},CONTROLLER://127.0.0.1:${port + 10_000}`, `advertised.listeners=${served}`];
   const map = `listener.security.protocol.map=CONTROLLER:PLAINTEXT,${served.replace(/(\w+):[^,]+/g, "$1:$1")}`;
   const broker = name === "kaas"
-    ? await brokers.kaas(name, [...kaasCommand(), ...own.flatMap((one) => ["--listen", one.replace("://", "=")])], settings)
+    ? await brokers.kaas(
+      name,
+      [...kaasCommand(), ...own.flatMap((one) => ["--listen", one.replace("://", "=")])],
+      settings,
+    )
     : await brokers.kafka(name, "default", [...settings, ...listeners, map], port);
   const password = ["--password-file", pki.write("password", PASSWORD)];
-  assert.equal((await run(["admin", "users", "create", "alice", ...password, "--bootstrap", `127.0.0.1:${broker.port}`])).err, "");
+  assert.equal(
+    (await run(["admin", "users", "create", "alice", ...password, "--bootstrap", `127.0.0.1:${broker.port}`])).err,
+    "",
+  );
   await pause(500);
   return { ...broker, ports };
 }
 
 async function throughput({ pid, ports }: Contestant, ca: string, topic: string): Promise<Figures> {
   using stack = new DisposableStack();
-  const wires = await Array.fromAsync({ length: CONNECTIONS }, async () => new WireClient(stack.use(await connect(ports.SASL_SSL, ca))));
+  const wires = await Array.fromAsync(
+    { length: CONNECTIONS },
+    async () => new WireClient(stack.use(await connect(ports.SASL_SSL, ca))),
+  );
   await wires[0].createTopic(topic, {}, CONNECTIONS);
   await pause(500);
   const batch = batchOf(Array(1000).fill("x".repeat(1000)));
@@ -97,7 +114,8 @@ async function logins(listener: string, port: number, topic: string, ca?: string
   const args = ["run", "-A", import.meta.filename!, "--storm", String(port), "--logins", values.logins];
   const beganMs = Date.now();
   let isOver = false;
-  const storm = pause(1000).then(() => output("nice", ["-n19", Deno.execPath(), ...args, ...ca ? ["--ca", ca] : []])).finally(() => isOver = true);
+  const storm = pause(1000).then(() => output("nice", ["-n19", Deno.execPath(), ...args, ...ca ? ["--ca", ca] : []]))
+    .finally(() => isOver = true);
   while (!isOver) {
     const startMs = performance.now();
     await wire.append(topic, batchOf(["x"]));
@@ -105,7 +123,10 @@ async function logins(listener: string, port: number, topic: string, ca?: string
     await pause(1);
   }
   const p99 = (fromMs: number, toMs: number) => {
-    const sorted = samples.filter(({ atMs, ms }) => atMs >= fromMs && atMs - ms <= toMs).map(({ ms }) => ms).sort((a, b) => a - b);
+    const sorted = samples.filter(({ atMs, ms }) => atMs >= fromMs && atMs - ms <= toMs).map(({ ms }) => ms).sort((
+      a,
+      b,
+    ) => a - b);
     return sorted[Math.floor(sorted.length * 0.99)];
   };
   const [fromMs, toMs] = JSON.parse(await storm);
@@ -121,7 +142,10 @@ async function main(): Promise<void> {
   const pki = stack.use(new Pki());
   const brokers = stack.adopt(await Brokers.open(await findTools()), (brokers) => brokers.stop());
   const names = values["without-kafka"] ? ["kaas"] : ["kafka", "kaas"];
-  const all = await Array.fromAsync(names, async (name) => ({ ...await start(brokers, pki, name), rounds: [] as Figures[] }));
+  const all = await Array.fromAsync(
+    names,
+    async (name) => ({ ...await start(brokers, pki, name), rounds: [] as Figures[] }),
+  );
   for (let round = 0; round <= Number(values.rounds); round++) {
     for (const broker of all) {
       const [topic, ca] = [`round-${round}`, pki.path("ca.crt")];

@@ -10,6 +10,7 @@ import { z } from "zod";
 import { finishesWithin } from "../clock.ts";
 import { ignoreDiskError } from "../disk/disk.ts";
 import type { BrokerConnection } from "../network/broker_connection.ts";
+import { errorText } from "../observability/logger.ts";
 import { saslAuthenticateRequest, saslAuthenticateResponse } from "../protocol/messages/sasl_authenticate.ts";
 import { saslHandshakeRequest, saslHandshakeResponse } from "../protocol/messages/sasl_handshake.ts";
 import { scramLogIn } from "../sasl/client.ts";
@@ -25,9 +26,13 @@ const REREAD_MS = 100;
 
 const fileSchema = z.looseObject({ secret: z.string().min(32) });
 
+/** Not worth a log line: brokers stop and restart. */
+class Disconnected extends Error {}
+
 export class ClusterSecret {
   readonly #file: StateFile<{ secret: string | null }>;
   #secret: string | null = null;
+  #isFailing = false;
   #reading: Promise<void> | null = null;
 
   constructor(private readonly options: StateOptions) {
@@ -57,12 +62,26 @@ export class ClusterSecret {
 
   /** Logs in at another broker. @throws {Error} */
   async logIn(connection: BrokerConnection): Promise<void> {
+    try {
+      await this.#logIn(connection);
+      this.#isFailing = false;
+    } catch (error) {
+      if (!this.#isFailing && !(error instanceof Disconnected)) {
+        this.#isFailing = true;
+        this.options.logger.warn("cannot log in at another broker", { error: errorText(error) });
+      }
+      throw error;
+    }
+  }
+
+  async #logIn(connection: BrokerConnection): Promise<void> {
     const key = await this.brokerKey(connection.serverCertificate);
     await connection.call(saslHandshakeRequest, saslHandshakeResponse, 1, { mechanism: BROKER_MECHANISM });
     await scramLogIn(BROKER_SCRAM, "broker", async (message) => {
       const authBytes = new TextEncoder().encode(message);
       const reply = await connection.call(saslAuthenticateRequest, saslAuthenticateResponse, 2, { authBytes });
-      if (reply === null || reply.errorCode !== 0) throw new Error("the other broker refused the log-in");
+      if (reply === null) throw new Disconnected("the other broker closed the connection");
+      if (reply.errorCode !== 0) throw new Error("the other broker refused the log-in");
       return new TextDecoder().decode(reply.authBytes);
     }, () => key);
   }

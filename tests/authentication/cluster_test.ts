@@ -1,7 +1,31 @@
 /** Brokers among themselves. */
 
 import assert from "node:assert/strict";
+import { ClusterSecret } from "../../lib/authentication/cluster_secret.ts";
+import { keepAlive, systemClock } from "../../lib/clock.ts";
+import { Membership } from "../../lib/cluster/membership.ts";
+import { machineIdentity, machineLocks } from "../../lib/disk/machine.ts";
+import { realDisk } from "../../lib/disk/real_disk.ts";
+import { BrokerConnection } from "../../lib/network/broker_connection.ts";
+import { silentLogger } from "../../lib/observability/logger.ts";
+import {
+  createAclsRequest,
+  createAclsResponse,
+  deleteAclsRequest,
+  deleteAclsResponse,
+} from "../../lib/protocol/messages/acls.ts";
+import {
+  describeUserScramCredentialsRequest,
+  describeUserScramCredentialsResponse,
+} from "../../lib/protocol/messages/describe_user_scram_credentials.ts";
+import { stateOptions } from "../support/brokers/cluster_state.ts";
+import type { RawClient } from "../support/clients/raw_client.ts";
 import { until } from "../support/processes/broker_process.ts";
+import { ClientProcess } from "../support/processes/client_process.ts";
+import { javaSettings } from "../support/security/client_logins.ts";
+import { getsIn, isServed, loggedIn, passesAsBroker, scram } from "../support/security/sasl_steps.ts";
+import { PASSWORD, SecuredBroker, securityTest } from "../support/security/secured_broker.ts";
+import { canInjectFaults, InjectedFaults } from "../support/volumes/injected_faults.ts";
 import { run } from "../unit/cli/support.ts";
 
 const PARTITIONS = 6;
@@ -20,7 +44,16 @@ securityTest("Three brokers with TLS and SCRAM, under a transactional producer",
   const dataFolder = pki.path("data");
   const faults = canInjectFaults ? stack.use(new InjectedFaults()) : null;
   for (const name of ["alice", "bob"]) {
-    await run(["admin", "users", "create", name, "--data", dataFolder, "--password-file", pki.write("password", PASSWORD)]);
+    await run([
+      "admin",
+      "users",
+      "create",
+      name,
+      "--data",
+      dataFolder,
+      "--password-file",
+      pki.write("password", PASSWORD),
+    ]);
   }
   const settings = {
     "inter.broker.listener.name": "SASL_SSL",
@@ -28,10 +61,22 @@ securityTest("Three brokers with TLS and SCRAM, under a transactional producer",
     "super.users": "User:alice",
     "broker.session.timeout.ms": "30000",
   };
-  const brokers = await Array.fromAsync([0, 1, 2], async () => stack.use(await SecuredBroker.start(pki, ["SASL_SSL"], settings, { dataFolder, environment: faults?.environment })));
-  const environment = { KAAS_CLIENT_USERNAME: "alice", KAAS_CLIENT_PASSWORD: PASSWORD, KAAS_CLIENT_TLS_CA: pki.path("ca.crt") };
-  const admin = async (command: string) => assert.equal((await brokers[0].admin(command, "SASL_SSL", environment)).err, "");
-  const connectAll = (name: string) => Promise.all(brokers.map(async (one) => stack.use(await loggedIn(one.connectTls("SASL_SSL"), scram(name)))));
+  const brokers = await Array.fromAsync(
+    [0, 1, 2],
+    async () =>
+      stack.use(
+        await SecuredBroker.start(pki, ["SASL_SSL"], settings, { dataFolder, environment: faults?.environment }),
+      ),
+  );
+  const environment = {
+    KAAS_CLIENT_USERNAME: "alice",
+    KAAS_CLIENT_PASSWORD: PASSWORD,
+    KAAS_CLIENT_TLS_CA: pki.path("ca.crt"),
+  };
+  const admin = async (command: string) =>
+    assert.equal((await brokers[0].admin(command, "SASL_SSL", environment)).err, "");
+  const connectAll = (name: string) =>
+    Promise.all(brokers.map(async (one) => stack.use(await loggedIn(one.connectTls("SASL_SSL"), scram(name)))));
   await admin(`topics create orders --partitions ${PARTITIONS}`);
   const bootstrap = brokers.map((one) => one.address("SASL_SSL")).join();
   const config = javaSettings({ bootstrap, ca: pki.path("ca.crt"), ...scram() });
@@ -47,7 +92,9 @@ securityTest("Three brokers with TLS and SCRAM, under a transactional producer",
     for (const broker of brokers) await broker.logged(/TLS files reloaded/);
     for (const bob of bobs) assert.ok(await isServed(bob));
   });
-  const mayDescribe = async (client: RawClient) => (await client.call(describeUserScramCredentialsRequest, describeUserScramCredentialsResponse, 0, { users: null })).errorCode === 0;
+  const mayDescribe = async (client: RawClient) =>
+    (await client.call(describeUserScramCredentialsRequest, describeUserScramCredentialsResponse, 0, { users: null }))
+      .errorCode === 0;
   await t.step("ACLs reach the open connections of all brokers", async () => {
     for (const isAllowed of [true, false]) {
       await setAcl(alices[Number(isAllowed)], isAllowed);
@@ -83,14 +130,24 @@ securityTest("Three brokers with TLS and SCRAM, under a transactional producer",
     const { offsets } = await java.stop(writing);
     await Promise.all(offsets.map(async (acked, partition) => {
       const committed = { ...config, "isolation.level": "read_committed" };
-      const read = await java.consumeKeys({ topic: "orders", partition, from: 0, count: acked.length, config: committed });
+      const read = await java.consumeKeys({
+        topic: "orders",
+        partition,
+        from: 0,
+        count: acked.length,
+        config: committed,
+      });
       assert.deepEqual(read, acked.map((offset, round) => ({ offset, key: String(round) })));
     }));
   });
 }, "kafka-clients-4.3");
 
 securityTest("Who passes as a broker", async (pki, t) => {
-  await using broker = await SecuredBroker.start(pki, ["SSL"], { "node.id": "0", "inter.broker.listener.name": "SSL", "ssl.client.auth": "required" });
+  await using broker = await SecuredBroker.start(pki, ["SSL"], {
+    "node.id": "0",
+    "inter.broker.listener.name": "SSL",
+    "ssl.client.auth": "required",
+  });
   const { dataFolder } = broker.process;
   const logInAt = async (port: number, dataFolder: string) => {
     const state = stateOptions({ disk: realDisk, clock: systemClock, dataFolder, nodeId: 9 });
@@ -104,10 +161,18 @@ securityTest("Who passes as a broker", async (pki, t) => {
     await assert.rejects(logInAt(broker.ports.SSL, pki.folder), /refused the log-in/);
   });
   await t.step("not a man in the middle who relays the log-in", async () => {
-    using listener = Deno.listenTls({ hostname: "127.0.0.1", port: 0, cert: pki.read("alice.crt"), key: pki.read("alice.key") });
+    using listener = Deno.listenTls({
+      hostname: "127.0.0.1",
+      port: 0,
+      cert: pki.read("alice.crt"),
+      key: pki.read("alice.key"),
+    });
     const relaying = listener.accept().then(async (victim) => {
       const { connection } = await broker.connectTls("SSL", "alice");
-      await Promise.allSettled([victim.readable.pipeTo(connection.writable), connection.readable.pipeTo(victim.writable)]);
+      await Promise.allSettled([
+        victim.readable.pipeTo(connection.writable),
+        connection.readable.pipeTo(victim.writable),
+      ]);
     });
     await assert.rejects(logInAt(listener.addr.port, dataFolder), /refused the log-in/);
     await broker.logged(/User:CN=alice.*KAAS-BROKER.*wrong password/);

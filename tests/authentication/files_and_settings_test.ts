@@ -1,10 +1,17 @@
 /** Key stores, principal names and settings, without a broker. */
 
 import assert from "node:assert/strict";
+import { checkSettings } from "../../cli/broker_settings.ts";
+import { revokedIds } from "../../lib/tls/certificates.ts";
+import { certificatesIn, identityIn, storeAsPem } from "../../lib/tls/key_stores.ts";
+import { principalMapper } from "../../lib/tls/principal_names.ts";
+import { installedFolder } from "../support/clients/toolchain.ts";
+import { PASSWORD, securityTest } from "../support/security/secured_broker.ts";
 import { run } from "../unit/cli/support.ts";
 
 securityTest("Key stores are read in every format, and bad ones are refused", (pki) => {
-  const read = (file: string, password = PASSWORD) => identityIn(storeAsPem(Deno.readFileSync(pki.path(file)), password), password, Date.now());
+  const read = (file: string, password = PASSWORD) =>
+    identityIn(storeAsPem(Deno.readFileSync(pki.path(file)), password), password, Date.now());
   const pass = `-passout pass:${PASSWORD}`;
   pki.issue("rsa", { key: "rsa:2048" });
   for (const name of ["broker", "rsa"]) {
@@ -54,7 +61,9 @@ Deno.test("The first mapping rule that matches the whole subject names the user"
     ["DEFAULT", "", null],
   ] as const;
   for (const [rules, subject, name] of cases) assert.equal(principalMapper(rules)(subject), name, rules);
-  for (const rules of ["", "RULE:a/b", "DEFAULT,other", "RULE:(/b/", "RULE:\\Qa\\E/b/"]) assert.throws(() => principalMapper(rules));
+  for (const rules of ["", "RULE:a/b", "DEFAULT,other", "RULE:(/b/", "RULE:\\Qa\\E/b/"]) {
+    assert.throws(() => principalMapper(rules));
+  }
 });
 
 Deno.test("Settings that would leave a listener less protected than meant are refused", () => {
@@ -71,7 +80,9 @@ Deno.test("Settings that would leave a listener less protected than meant are re
     ["sasl.server.callback.handler.class=com.example.Ldap", /not accepted/],
     ["inter.broker.listener.name=NONE", /expected PLAINTEXT/],
   ] as const;
-  for (const [set, problem] of cases) assert.match(checkSettings({ flags: {}, environment: {}, set: set.split(" ") }).join(), problem);
+  for (const [set, problem] of cases) {
+    assert.match(checkSettings({ flags: {}, environment: {}, set: set.split(" ") }).join(), problem);
+  }
   const environment = { KAAS_LISTENER_NAME_SASL_SSL_SSL_KEYSTORE_LOCATION: "a", KAAS_CLIENT_USERNAME: "alice" };
   assert.deepEqual(checkSettings({ flags: {}, environment, set: ["listeners=SASL_SSL://:1"] }), []);
 });
@@ -79,7 +90,10 @@ Deno.test("Settings that would leave a listener less protected than meant are re
 securityTest("kaas admin certificates makes what openssl accepts, and shows principals", async (pki) => {
   const certificates = async (...args: string[]) => (await run(["admin", "certificates", ...args])).out;
   await certificates("create", pki.path("own"), "--host", "kaas.example");
-  assert.match(await certificates("create", pki.path("own"), "--client", "bob"), /^Kept.*ca.pem.*Created.*User:CN=bob/s);
+  assert.match(
+    await certificates("create", pki.path("own"), "--client", "bob"),
+    /^Kept.*ca.pem.*Created.*User:CN=bob/s,
+  );
   pki.openssl("verify -x509_strict -CAfile own/ca.crt -purpose sslserver -verify_hostname kaas.example own/broker.pem");
   pki.openssl("verify -x509_strict -CAfile own/ca.crt -purpose sslclient own/bob.pem");
   assert.equal(Deno.statSync(pki.path("own/bob.pem")).mode! & 0o777, 0o600);

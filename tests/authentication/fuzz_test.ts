@@ -2,6 +2,16 @@
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
+import { saslMechanisms } from "../../lib/config/authentication_settings.ts";
+import { createTopicsRequest } from "../../lib/protocol/messages/create_topics.ts";
+import { saslAuthenticateRequest } from "../../lib/protocol/messages/sasl_authenticate.ts";
+import { saslHandshakeRequest } from "../../lib/protocol/messages/sasl_handshake.ts";
+import { Certificate, verifiedPath } from "../../lib/tls/certificates.ts";
+import { certificatesIn } from "../../lib/tls/key_stores.ts";
+import { SeededRandom } from "../simulation/machine/seeded_random.ts";
+import { requestFrame } from "../support/clients/raw_client.ts";
+import { getsIn, isServed, loggedIn, scram } from "../support/security/sasl_steps.ts";
+import { PASSWORD, SecuredBroker, securityTest } from "../support/security/secured_broker.ts";
 
 const seed = Number(Deno.env.get("KAAS_FUZZ_SEED") ?? 1);
 const seconds = Number(Deno.env.get("KAAS_FUZZ_SECONDS") ?? 3);
@@ -19,7 +29,8 @@ function mutated(random: SeededRandom, original: Uint8Array): Uint8Array {
   const at = random.below(original.length);
   const inserted = random.pick([
     () => Uint8Array.of(random.below(256)),
-    () => Buffer.from(random.pick(["", ",", "=", "\0", "\x01", ",p=", "\u0301"]).repeat(random.pick([1, 1, 3, 30_000]))),
+    () =>
+      Buffer.from(random.pick(["", ",", "=", "\0", "\x01", ",p=", "\u0301"]).repeat(random.pick([1, 1, 3, 30_000]))),
     () => original.subarray(random.below(original.length)),
   ])();
   return Buffer.concat([original.subarray(0, at), inserted, original.subarray(at + random.pick([0, 1, 1, 1, 1e6]))]);
@@ -32,7 +43,14 @@ function conversation(random: SeededRandom): Uint8Array {
   const sometimes = (chance: number, bytes: Uint8Array) => random.chance(chance) ? mutated(random, bytes) : bytes;
   const frames = [
     requestFrame(saslHandshakeRequest, random.pick([0, 1, 1, 1]), { mechanism }, header),
-    ...messages.map((message) => requestFrame(saslAuthenticateRequest, random.below(3), { authBytes: sometimes(0.6, Buffer.from(message)) }, header)),
+    ...messages.map((message) =>
+      requestFrame(
+        saslAuthenticateRequest,
+        random.below(3),
+        { authBytes: sometimes(0.6, Buffer.from(message)) },
+        header,
+      )
+    ),
   ];
   const topics = [{ name: "intruder", numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] }];
   return Buffer.concat([
@@ -65,10 +83,17 @@ securityTest(`Mutated log-ins and handshakes get nobody in (seed ${seed})`, asyn
   await Promise.all(Array.from({ length: 8 }, async () => {
     for (const random = seeds.fork(); performance.now() < endMs;) {
       const kind = random.pick(["plain", "plain", "encrypted", "hello"]);
-      using client = await (kind === "encrypted" ? broker.connectTls("SASL_SSL") : broker.connect(kind === "plain" ? "SASL_PLAINTEXT" : "SASL_SSL"));
-      const [bytes, staysToTheEnd] = [kind === "hello" ? mutated(random, hello) : conversation(random), random.chance(0.8)];
+      using client = await (kind === "encrypted"
+        ? broker.connectTls("SASL_SSL")
+        : broker.connect(kind === "plain" ? "SASL_PLAINTEXT" : "SASL_SSL"));
+      const [bytes, staysToTheEnd] = [
+        kind === "hello" ? mutated(random, hello) : conversation(random),
+        random.chance(0.8),
+      ];
       await client.sendBytes(bytes).then(async () => {
-        if (!staysToTheEnd) return;
+        if (!staysToTheEnd) {
+          return;
+        }
         await client.connection.closeWrite();
         while (await client.connection.read(new Uint8Array(4096)) !== null);
       }).catch(() => {});

@@ -3,8 +3,17 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { createHash, createHmac, pbkdf2Sync } from "node:crypto";
+import { ErrorCode } from "../../lib/errors.ts";
+import {
+  alterUserScramCredentialsRequest,
+  alterUserScramCredentialsResponse,
+} from "../../lib/protocol/messages/alter_user_scram_credentials.ts";
+import { logIn, type SaslCredentials } from "../../lib/sasl/client.ts";
+import { saltPassword, scramMechanismNames } from "../../lib/sasl/scram.ts";
+import { batchOf, WireClient } from "../support/brokers/wire_broker.ts";
 import { startBroker, until } from "../support/processes/broker_process.ts";
 import { getsIn, handshake, isServed, loggedIn, scram, step, tryLogIn } from "../support/security/sasl_steps.ts";
+import { assertNoSecret, PASSWORD, SecuredBroker, securityTest } from "../support/security/secured_broker.ts";
 
 const SASL = "SASL_PLAINTEXT";
 const plain = (user: string, password = PASSWORD) => ({ mechanism: "PLAIN", user, password }) as const;
@@ -14,7 +23,11 @@ const sign = (key: Uint8Array, text: string) => createHmac("sha512", key).update
 function keysOf(salt: string) {
   const salted = pbkdf2Sync(PASSWORD, Buffer.from(salt, "base64"), 4096, 64, "sha512");
   const clientKey = sign(salted, "Client Key");
-  return { clientKey, storedKey: createHash("sha512").update(clientKey).digest(), serverKey: sign(salted, "Server Key") };
+  return {
+    clientKey,
+    storedKey: createHash("sha512").update(clientKey).digest(),
+    serverKey: sign(salted, "Server Key"),
+  };
 }
 
 /** Sends a last message of the test's choice, with the right proof for it. Returns the error code. */
@@ -30,7 +43,8 @@ async function finishWith(broker: SecuredBroker, last: (nonce: string) => string
 
 securityTest("Passwords", async (pki, t) => {
   await using broker = await SecuredBroker.start(pki, [SASL], {
-    "listener.name.sasl_plaintext.plain.sasl.jaas.config": `M required user_carol="${PASSWORD}" /* user_dave="${PASSWORD}" */;`,
+    "listener.name.sasl_plaintext.plain.sasl.jaas.config":
+      `M required user_carol="${PASSWORD}" /* user_dave="${PASSWORD}" */;`,
   });
   const admits = (credentials: SaslCredentials) => getsIn(broker.connect(SASL), credentials);
 
@@ -63,7 +77,9 @@ securityTest("Passwords", async (pki, t) => {
     assert.deepEqual(await Promise.all(tries.map(admits)), [true, false, false, false]);
   });
   await t.step("nobody acts as another user", async () => {
-    for (const [mechanism, message] of [["PLAIN", `root\0alice\0${PASSWORD}`], ["SCRAM-SHA-256", "n,a=root,n=alice,r=x"]]) {
+    for (
+      const [mechanism, message] of [["PLAIN", `root\0alice\0${PASSWORD}`], ["SCRAM-SHA-256", "n,a=root,n=alice,r=x"]]
+    ) {
       using client = await broker.connect(SASL);
       await handshake(client, mechanism);
       assert.equal((await step(client, message)).errorCode, 58);
@@ -125,7 +141,14 @@ securityTest("Sessions and users", async (pki, t) => {
   await t.step("each user of a request has its own result", async () => {
     using client = await broker.connect("PLAINTEXT");
     const good = { mechanism: 1, ...await saltPassword("SCRAM-SHA-256", PASSWORD) };
-    const flaws = { "": {}, few: { iterations: 4095 }, many: { iterations: 16385 }, odd: { mechanism: 3 }, bob: {}, fine: {} };
+    const flaws = {
+      "": {},
+      few: { iterations: 4095 },
+      many: { iterations: 16385 },
+      odd: { mechanism: 3 },
+      bob: {},
+      fine: {},
+    };
     const { results } = await client.call(alterUserScramCredentialsRequest, alterUserScramCredentialsResponse, 0, {
       deletions: [{ name: "nobody", mechanism: 1 }, { name: "bob", mechanism: 2 }],
       upsertions: Object.entries(flaws).map(([name, flaw]) => ({ name, ...good, ...flaw })),
@@ -138,7 +161,12 @@ securityTest("Sessions and users", async (pki, t) => {
   const file = `${broker.process.dataFolder}/__cluster/credentials.json`;
   await t.step("the Rust implementation's users are served, and kept when others change", async () => {
     const [salt, { storedKey, serverKey }] = [btoa("pepper"), keysOf(btoa("pepper"))];
-    const keys = { salt, storedKey: storedKey.toString("base64"), serverKey: serverKey.toString("base64"), iterations: 4096 };
+    const keys = {
+      salt,
+      storedKey: storedKey.toString("base64"),
+      serverKey: serverKey.toString("base64"),
+      iterations: 4096,
+    };
     const users = [
       { username: "rusty", authType: "scram-sha-512", scram: keys, quotas: { requestPercentage: 50 } },
       { username: "certified", authType: "tls", tlsCN: "alice" },
@@ -198,7 +226,10 @@ securityTest("Before the log-in", async (pki, t) => {
   });
   await t.step("Kerberos is refused by name", async () => {
     using client = await broker.connect(SASL);
-    assert.deepEqual(await handshake(client, "GSSAPI"), { errorCode: 33, mechanisms: ["PLAIN", ...scramMechanismNames] });
+    assert.deepEqual(await handshake(client, "GSSAPI"), {
+      errorCode: 33,
+      mechanisms: ["PLAIN", ...scramMechanismNames],
+    });
     await client.closedByBroker();
     await broker.logged(/Kerberos/);
   });

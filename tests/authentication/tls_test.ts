@@ -1,7 +1,16 @@
 /** TLS listeners: client certificates, resumed sessions, revocation and renewal. */
 
 import assert from "node:assert/strict";
+import { BROKER_SERVER_NAME } from "../../lib/network/login.ts";
+import { fetchRequest, fetchResponse } from "../../lib/protocol/messages/fetch.ts";
+import { produceRequest } from "../../lib/protocol/messages/produce.ts";
+import { batchOf, fetchedValues, WireClient } from "../support/brokers/wire_broker.ts";
 import { until } from "../support/processes/broker_process.ts";
+import { ClientProcess } from "../support/processes/client_process.ts";
+import { succeeds } from "../support/processes/programs.ts";
+import { AUTHORITY, type Pki } from "../support/security/pki.ts";
+import { getsIn, isServed, loggedIn, scram } from "../support/security/sasl_steps.ts";
+import { PASSWORD, SecuredBroker, securityTest } from "../support/security/secured_broker.ts";
 
 /** Issues client certificates, and returns for each whether it is good. */
 function issueClients(pki: Pki): Record<string, boolean> {
@@ -48,7 +57,11 @@ securityTest("Client certificates", async (pki, t) => {
   /** Connects to listeners in turn, with one session cache. Returns the outcome at the last. */
   const visit = (route: string[], name: string | null, more: object = {}) =>
     go.start<{ served: boolean; resumed: boolean }>("visit", {
-      login: { bootstrap: route.map((one) => broker.address(one)).join(), ...name && { cert: pki.path(`${name}.crt`), key: pki.path(`${name}.key`) }, ...more },
+      login: {
+        bootstrap: route.map((one) => broker.address(one)).join(),
+        ...name && { cert: pki.path(`${name}.crt`), key: pki.path(`${name}.key`) },
+        ...more,
+      },
     }).result;
 
   await t.step("the whole chain is checked, and the client must have the key", async () => {
@@ -112,17 +125,28 @@ securityTest("Encryption", async (pki, t) => {
     const wire = new WireClient(client);
     await wire.createTopic("large");
     const values = Array.from({ length: 12 }, () => crypto.randomUUID().repeat(25_000));
-    for (const value of values) await client.send(produceRequest, 9, wire.produceInput("large", { 0: batchOf([value]) }));
+    for (const value of values) {
+      await client.send(produceRequest, 9, wire.produceInput("large", { 0: batchOf([value]) }));
+    }
     for (const _ of values) await client.receiveFrame();
-    await client.send(fetchRequest, 12, wire.fetchInput("large", { 0: 0 }, { maxBytes: 1 << 25, partitionMaxBytes: 1 << 25 }));
+    await client.send(
+      fetchRequest,
+      12,
+      wire.fetchInput("large", { 0: 0 }, { maxBytes: 1 << 25, partitionMaxBytes: 1 << 25 }),
+    );
     await new Promise((resolve) => setTimeout(resolve, 100));
     const { body } = await client.receive(fetchResponse, 12);
     const read = fetchedValues(body.responses[0].partitions[0].records);
     assert.ok(read.length > 1 && read.every((value, at) => value === values[at]));
   });
   await t.step("versions and cipher suites can be limited", async () => {
-    const connects = (listener: string, version: string) => succeeds("openssl", "s_client", version, "-connect", broker.address(listener));
-    assert.deepEqual([connects("SSL", "-tls1_2"), connects("NEW", "-tls1_2"), connects("NEW", "-tls1_3")], [true, false, true]);
+    const connects = (listener: string, version: string) =>
+      succeeds("openssl", "s_client", version, "-connect", broker.address(listener));
+    assert.deepEqual([connects("SSL", "-tls1_2"), connects("NEW", "-tls1_2"), connects("NEW", "-tls1_3")], [
+      true,
+      false,
+      true,
+    ]);
     assert.ok(!await getsIn(broker.connectTls("PICKY")));
   });
   await t.step("a bad renewal is refused, and the old key goes on", async () => {
@@ -142,7 +166,12 @@ securityTest("Encryption", async (pki, t) => {
     assert.ok(await isServed(client));
   });
   await t.step("no location or URL can be set, and no password read, over the network", async () => {
-    const names = ["ssl.keystore.location", "ssl.crl.location", "sasl.oauthbearer.jwks.endpoint.url", "sasl.jaas.config"];
+    const names = [
+      "ssl.keystore.location",
+      "ssl.crl.location",
+      "sasl.oauthbearer.jwks.endpoint.url",
+      "sasl.jaas.config",
+    ];
     for (const name of names.flatMap((name) => [name, `listener.name.ssl.${name}`])) {
       assert.match((await set(name, "alice.pem")).err, /cannot be altered/);
     }

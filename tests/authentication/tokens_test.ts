@@ -3,7 +3,40 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { exportJWK, generateKeyPair, type JWTPayload, SignJWT, UnsecuredJWT } from "jose";
+import { Authentication } from "../../lib/authentication/authentication.ts";
+import { ClusterSecret } from "../../lib/authentication/cluster_secret.ts";
+import { OAuthValidator } from "../../lib/authentication/oauth.ts";
+import { keepAlive, systemClock } from "../../lib/clock.ts";
+import { BrokerConfig } from "../../lib/config/broker_config.ts";
+import { ListenerSecurity } from "../../lib/config/listener_security.ts";
+import { realDisk } from "../../lib/disk/real_disk.ts";
+import { ErrorCode } from "../../lib/errors.ts";
+import { inOrder } from "../../lib/lifecycle.ts";
+import { Audit } from "../../lib/observability/audit.ts";
+import { silentLogger } from "../../lib/observability/logger.ts";
+import {
+  createDelegationTokenRequest,
+  createDelegationTokenResponse,
+} from "../../lib/protocol/messages/create_delegation_token.ts";
+import {
+  describeDelegationTokenRequest,
+  describeDelegationTokenResponse,
+} from "../../lib/protocol/messages/describe_delegation_token.ts";
+import {
+  expireDelegationTokenRequest,
+  expireDelegationTokenResponse,
+} from "../../lib/protocol/messages/expire_delegation_token.ts";
+import {
+  renewDelegationTokenRequest,
+  renewDelegationTokenResponse,
+} from "../../lib/protocol/messages/renew_delegation_token.ts";
+import type { SaslCredentials } from "../../lib/sasl/client.ts";
+import { credentialOf, saltPassword } from "../../lib/sasl/scram.ts";
+import { stateOptions } from "../support/brokers/cluster_state.ts";
+import type { RawClient } from "../support/clients/raw_client.ts";
 import { until } from "../support/processes/broker_process.ts";
+import { getsIn, isServed, loggedIn, scram, tryLogIn } from "../support/security/sasl_steps.ts";
+import { assertNoSecret, PASSWORD, SecuredBroker, securityTest } from "../support/security/secured_broker.ts";
 
 const SASL = "SASL_PLAINTEXT";
 const claims = { iss: "issuer", aud: "kafka", sub: "svc", scope: "a b", exp: Math.floor(Date.now() / 1000) + 1e6 };
@@ -22,7 +55,8 @@ async function signer(kid: string) {
   const { publicKey, privateKey } = await generateKeyPair("ES256");
   return {
     jwks: JSON.stringify({ keys: [{ ...await exportJWK(publicKey), kid }] }),
-    sign: (own: JWTPayload = {}) => new SignJWT({ ...claims, ...own }).setProtectedHeader({ alg: "ES256", kid }).sign(privateKey),
+    sign: (own: JWTPayload = {}) =>
+      new SignJWT({ ...claims, ...own }).setProtectedHeader({ alg: "ES256", kid }).sign(privateKey),
   };
 }
 
@@ -30,7 +64,9 @@ securityTest("An OAuth token needs the right signature, issuer, audience, times,
   const { jwks, sign } = await signer("one");
   const settings = { ...oauthSettings(pki.write("jwks", jwks)), "connections.max.reauth.ms": "900000" };
   await using broker = await SecuredBroker.start(pki, [SASL], settings);
-  const flaws = [{ iss: "x" }, { aud: "x" }, { aud: undefined }, { exp: 1 }, { exp: undefined }, { nbf: claims.exp }, { sub: "" }, { scope: "a bb" }];
+  const flaws = [{ iss: "x" }, { aud: "x" }, { aud: undefined }, { exp: 1 }, { exp: undefined }, { nbf: claims.exp }, {
+    sub: "",
+  }, { scope: "a bb" }];
   const bad = await Promise.all([
     ...flaws.map(sign),
     (await signer("one")).sign(),
@@ -40,7 +76,8 @@ securityTest("An OAuth token needs the right signature, issuer, audience, times,
   ]);
   for (const token of bad) assert.ok(!await getsIn(broker.connect(SASL), { mechanism: "OAUTHBEARER", token }), token);
   using client = await broker.connect(SASL);
-  const lifetimeOf = async (own: JWTPayload) => (await tryLogIn(client, { mechanism: "OAUTHBEARER", token: await sign(own) })).sessionLifetimeMs;
+  const lifetimeOf = async (own: JWTPayload) =>
+    (await tryLogIn(client, { mechanism: "OAUTHBEARER", token: await sign(own) })).sessionLifetimeMs;
   assert.equal(await lifetimeOf({ scope: ["b"], padding: "x".repeat(100_000) }), 900_000);
   assert.ok(await lifetimeOf({ exp: Date.now() / 1000 + 0.2 }) <= 200);
   await until(async () => !await isServed(client), "the token to expire");
@@ -71,7 +108,11 @@ securityTest("An HTTP header names a principal, and hashing leaves the event loo
   const state = stateOptions({ disk: realDisk, clock: systemClock, dataFolder: pki.folder });
   const authentication = new Authentication({
     ...state,
-    config: BrokerConfig.of({ listeners: `${SASL}://:0`, "connection.failed.authentication.delay.ms": 0, ...oauthSettings(pki.write("jwks", jwks)) }),
+    config: BrokerConfig.of({
+      listeners: `${SASL}://:0`,
+      "connection.failed.authentication.delay.ms": 0,
+      ...oauthSettings(pki.write("jwks", jwks)),
+    }),
     audit: new Audit(systemClock, silentLogger, "off"),
     secret: new ClusterSecret(state),
     tls: [],
@@ -104,7 +145,9 @@ securityTest("A delegation token logs in as its owner until it expires or is rem
   using stack = new DisposableStack();
   const connect = async (credentials: SaslCredentials) => stack.use(await loggedIn(broker.connect(SASL), credentials));
   for (const name of ["bob", "eve", "root"]) await broker.createUser(name);
-  const [alice, bob, eve, root] = await Promise.all(["alice", "bob", "eve", "root"].map((name) => connect(scram(name))));
+  const [alice, bob, eve, root] = await Promise.all(
+    ["alice", "bob", "eve", "root"].map((name) => connect(scram(name))),
+  );
   const create = (client: RawClient, more = {}) =>
     client.call(createDelegationTokenRequest, createDelegationTokenResponse, 3, {
       ...{ ownerPrincipalType: "User", ownerPrincipalName: "alice", maxLifetimeMs: -1 },
@@ -118,17 +161,24 @@ securityTest("A delegation token logs in as its owner until it expires or is rem
   assertNoSecret(await Deno.readTextFile(`${broker.process.dataFolder}/__cluster/tokens.json`), token.password);
   const worker = await connect(token);
   await broker.logged(/logged in.*User:alice.*"byToken":true/);
-  for (const flaw of [{ isDelegationToken: false }, { password: "x" }, scram()]) assert.ok(!await getsIn(broker.connect(SASL), { ...token, ...flaw }));
+  for (const flaw of [{ isDelegationToken: false }, { password: "x" }, scram()]) {
+    assert.ok(!await getsIn(broker.connect(SASL), { ...token, ...flaw }));
+  }
 
   const anonymous = stack.use(await broker.connect("PLAINTEXT"));
   const created = [create(worker), create(anonymous), create(eve), create(root, { ownerPrincipalType: "Broker" })];
   assert.deepEqual((await Promise.all(created)).map(({ errorCode }) => errorCode), [64, 64, 65, 67]);
-  const visible = async (client: RawClient) => (await client.call(describeDelegationTokenRequest, describeDelegationTokenResponse, 3, { owners: null })).tokens.length;
+  const visible = async (client: RawClient) =>
+    (await client.call(describeDelegationTokenRequest, describeDelegationTokenResponse, 3, { owners: null })).tokens
+      .length;
   assert.deepEqual(await Promise.all([alice, bob, root, eve, worker].map(visible)), [1, 1, 1, 0, 0]);
-  const renew = async (client: RawClient) => (await client.call(renewDelegationTokenRequest, renewDelegationTokenResponse, 2, { hmac, renewPeriodMs: -1 })).errorCode;
+  const renew = async (client: RawClient) =>
+    (await client.call(renewDelegationTokenRequest, renewDelegationTokenResponse, 2, { hmac, renewPeriodMs: -1 }))
+      .errorCode;
   assert.deepEqual(await Promise.all([bob, eve, worker].map(renew)), [0, 63, 64]);
 
-  const expire = (expiryTimePeriodMs: number) => bob.call(expireDelegationTokenRequest, expireDelegationTokenResponse, 2, { hmac, expiryTimePeriodMs });
+  const expire = (expiryTimePeriodMs: number) =>
+    bob.call(expireDelegationTokenRequest, expireDelegationTokenResponse, 2, { hmac, expiryTimePeriodMs });
   assert.equal((await expire(1e12)).expiryTimestampMs, maxTimestampMs);
   await expire(0);
   await worker.closedByBroker();

@@ -47,12 +47,13 @@ function logIn(login) {
   const sasl = mechanism && { mechanism, username, password, oauthBearerProvider: () => ({ value: password }) };
   place = { brokers: login.bootstrap.split(","), ssl: tlsOf(login), sasl };
   kafka = new Kafka({
-  ...place,
-  clientId: "kafkajs",
-  logCreator: silent,
-  logLevel: logLevel.NOTHING,
-  retry: { initialRetryTime: 100, maxRetryTime: 500, retries: 60 },
-});}
+    ...place,
+    clientId: "kafkajs",
+    logCreator: silent,
+    logLevel: logLevel.NOTHING,
+    retry: { initialRetryTime: 100, maxRetryTime: 500, retries: 60 },
+  });
+}
 
 async function produce(request, emit) {
   const producer = kafka.producer({

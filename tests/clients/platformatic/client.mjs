@@ -19,7 +19,8 @@ const base = {
 
 function logIn(login) {
   const { mechanism, user: username, password } = login;
-  const sasl = mechanism && { mechanism, ...mechanism === "OAUTHBEARER" ? { token: password } : { username, password } };
+  const sasl = mechanism &&
+    { mechanism, ...mechanism === "OAUTHBEARER" ? { token: password } : { username, password } };
   Object.assign(base, { bootstrapBrokers: [login.bootstrap], tls: tlsOf(login), sasl });
 }
 

@@ -37,6 +37,11 @@ export class RawClient {
     return new RawClient(await Deno.connectTls({ hostname: "127.0.0.1", ...options }), "raw-client");
   }
 
+  /** Replaces this client by one with TLS. Unlike {@link connectTls}, it keeps Nagle's algorithm off. */
+  async startTls(caCerts: string[]): Promise<RawClient> {
+    return new RawClient(await Deno.startTls(this.connection as Deno.TcpConn, { caCerts }), this.clientId);
+  }
+
   /** Sends a request and gives its correlation id. */
   async send<Input>(request: Message<unknown, Input>, version: number, value: Input): Promise<number> {
     const correlationId = this.#nextCorrelationId++;

@@ -1,6 +1,7 @@
 /** Certificates made by openssl, so that tests do not depend on kaas's own issuing. */
 
 import assert from "node:assert/strict";
+import { isAvailable, succeeds } from "../processes/programs.ts";
 
 export const hasOpenssl = isAvailable("openssl", succeeds("openssl", "version"));
 
@@ -33,7 +34,16 @@ export class Pki implements Disposable {
     return this.path(file);
   }
 
-  issue(name: string, { issuer = "ca", subject = `/CN=${name}`, extensions = LEAF, key = "ec -pkeyopt ec_paramgen_curve:P-256", signing = "-days 2" } = {}): void {
+  issue(
+    name: string,
+    {
+      issuer = "ca",
+      subject = `/CN=${name}`,
+      extensions = LEAF,
+      key = "ec -pkeyopt ec_paramgen_curve:P-256",
+      signing = "-days 2",
+    } = {},
+  ): void {
     this.openssl(`req -newkey ${key} -nodes -utf8 -keyout ${name}.key -out request -subj`, subject);
     const signer = issuer === name ? `-key ${name}.key` : `-CA ${issuer}.crt -CAkey ${issuer}.key`;
     const extended = extensions.length > 0 ? ["-extfile", this.write("extensions", extensions.join("\n"))] : [];

@@ -2,7 +2,18 @@
 
 import assert from "node:assert/strict";
 import { run } from "../../unit/cli/support.ts";
-import { type BrokerOptions, type BrokerProcess, freePort, startBroker, until } from "../processes/broker_process.ts";
+import { RawClient } from "../clients/raw_client.ts";
+import { clientCommand, type Part } from "../clients/toolchain.ts";
+import {
+  brokerIsKaas,
+  type BrokerOptions,
+  type BrokerProcess,
+  brokersAreOwned,
+  freePort,
+  startBroker,
+  until,
+} from "../processes/broker_process.ts";
+import { hasOpenssl, Pki } from "./pki.ts";
 
 /** Every password and key of a test contains this, so that a leak can be found. */
 export const PASSWORD = "hunter2-s3cret";
@@ -23,14 +34,20 @@ export class SecuredBroker implements AsyncDisposable {
   private constructor(readonly pki: Pki, readonly process: BrokerProcess, readonly ports: Record<string, number>) {}
 
   /** `listeners` are `PROTOCOL` or `NAME:PROTOCOL`. */
-  static async start(pki: Pki, listeners: readonly string[], settings: Record<string, string> = {}, options: BrokerOptions = {}) {
+  static async start(
+    pki: Pki,
+    listeners: readonly string[],
+    settings: Record<string, string> = {},
+    options: BrokerOptions = {},
+  ) {
     const ports = Object.fromEntries(listeners.map((listener) => [listener.split(":")[0], freePort()]));
     const flags = Object.entries(ports).flatMap(([name, port]) => ["--listen", `${name}=127.0.0.1:${port}`]);
     const process = await startBroker({
       ...options,
       flags: [...flags, "--log-level", "debug"],
       settings: {
-        "listener.security.protocol.map": ["PLAINTEXT:PLAINTEXT", ...listeners.filter((one) => one.includes(":"))].join(),
+        "listener.security.protocol.map": ["PLAINTEXT:PLAINTEXT", ...listeners.filter((one) => one.includes(":"))]
+          .join(),
         "ssl.keystore.location": pki.path("broker.pem"),
         "ssl.truststore.location": pki.path("ca.crt"),
         "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
@@ -87,7 +104,11 @@ export class SecuredBroker implements AsyncDisposable {
 }
 
 /** Defines a test that has its own certificates. */
-export function securityTest(name: string, test: (pki: Pki, t: Deno.TestContext) => void | Promise<void>, ...parts: Part[]): void {
+export function securityTest(
+  name: string,
+  test: (pki: Pki, t: Deno.TestContext) => void | Promise<void>,
+  ...parts: Part[]
+): void {
   const ignore = !hasOpenssl || !brokersAreOwned || !brokerIsKaas || parts.some((part) => clientCommand(part) === null);
   Deno.test({ name, ignore }, async (t) => {
     using pki = new Pki();
