@@ -187,7 +187,10 @@ export class Connection {
   async #read(length: number): Promise<Uint8Array> {
     const bytes = new Uint8Array(length);
     for (let filled = 0; filled < length;) {
-      const read = await this.socket.read(bytes.subarray(filled));
+      const read = await this.socket.read(bytes.subarray(filled)).catch((error) => {
+        if (error instanceof Deno.errors.UnexpectedEof || error instanceof Deno.errors.ConnectionReset) return null;
+        throw error;
+      });
       if (read === null) throw new ConnectionFailure(`${this.address} closed the connection${this.#hint()}`);
       filled += read;
     }
