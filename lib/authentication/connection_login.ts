@@ -94,6 +94,10 @@ export class ConnectionLogin implements Login {
     return this.#attempt !== null && this.#attempt.isBare;
   }
 
+  get isPending(): boolean {
+    return this.#session === null;
+  }
+
   get isAuthenticated(): boolean {
     return this.#session !== null && this.#session !== ANONYMOUS_SESSION;
   }

@@ -33,7 +33,7 @@ const mechanisms: Check = {
 };
 
 /** The settings that can also be given for one listener. */
-export const listenerSettings = named({
+const listenerSettings = named({
   "connections.max.reauth.ms": long(
     0,
     atLeast(0),

@@ -108,7 +108,7 @@ class Handshakes {
           // Only so that a client without a certificate gets an alert that says so.
           rejectUnauthorized: clientAuth === "required" && !this.admitsBrokers,
         });
-        stream = new StreamSocket(socket);
+        stream = new StreamSocket(socket, flowOf(tcp));
         await new Promise((resolve, reject) => {
           const closed = () => reject(new Error("the connection is closed"));
           socket.once("secure", resolve).once("error", reject).once("end", closed).once("close", closed);
@@ -152,6 +152,12 @@ class Handshakes {
     }
     return { clientChain: Array.from(chain, ({ raw }) => raw), serverName: socket.servername || null };
   }
+}
+
+/** A paused TLS socket of this runtime goes on reading into memory, without limit. Only its TCP handle can stop that. */
+function flowOf(tcp: TcpSocket) {
+  const handle = (tcp as unknown as { _handle: { readStop(): void; readStart(): void } })._handle;
+  return { pause: () => handle.readStop(), resume: () => handle.readStart() };
 }
 
 /** For runtimes whose `node:tls` cannot serve, such as Deno 2.6. It only encrypts, and binds again for a new key. */

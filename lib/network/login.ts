@@ -28,6 +28,8 @@ export interface Login {
   readonly expectsBareToken: boolean;
   /** Whether the client has proved who it is, by SASL or with a certificate. */
   readonly isAuthenticated: boolean;
+  /** Whether the client has yet to log in before it is served. */
+  readonly isPending: boolean;
   /** Runs the TLS handshake and judges its outcome. Never rejects. */
   secure(handshake: () => Promise<TlsSession>): Promise<void>;
   /** Returns whether a frame of this length may be received now. */

@@ -11,16 +11,21 @@ const MAX_WRITE_BYTES = 256 * 1024;
 export class StreamSocket {
   readonly #unread: Uint8Array[] = [];
   #unreadBytes = 0;
+  #isPaused = false;
   #hasEnded = false;
   #error: Error | null = null;
   #wakeReader: (() => void) | null = null;
   #failWrite: ((error: Error) => void) | null = null;
 
-  constructor(private readonly stream: Duplex) {
+  /** @param source stops and restarts the flow of data into the stream */
+  constructor(private readonly stream: Duplex, private readonly source: { pause(): void; resume(): void } = stream) {
     stream.on("data", (chunk: Uint8Array) => {
       this.#unread.push(chunk);
       this.#unreadBytes += chunk.length;
-      if (this.#unreadBytes >= MAX_UNREAD_BYTES) stream.pause();
+      if (this.#unreadBytes >= MAX_UNREAD_BYTES) {
+        this.#isPaused = true;
+        source.pause();
+      }
       this.#wake();
     });
     stream.on("end", () => {
@@ -36,7 +41,11 @@ export class StreamSocket {
     while (unread.length === 0) {
       if (this.#hasEnded) return null;
       if (this.#error !== null) throw this.#error;
-      if (this.stream.isPaused()) this.stream.resume();
+      if (this.#isPaused) {
+        this.#isPaused = false;
+        this.source.resume();
+        continue;
+      }
       await new Promise<void>((resolve) => this.#wakeReader = resolve);
     }
     let count = 0;

@@ -161,12 +161,13 @@ async function reauthenticate(broker: SecuredBroker): Promise<void> {
   await using stack = new AsyncDisposableStack();
   const bootstrap = broker.address("BRIEF");
   const java = stack.adopt(ClientProcess.start("kafka-clients-4.3", bootstrap)!, (client) => client.close());
-  const writing = java.write({ topic: "brief", partitions: 1, config: javaSettings({ bootstrap, ...scram() }) });
   const sasl = () => Promise.resolve({ ...scram(), mechanism: "PLAIN" } as const);
   const own = stack.adopt(
     await Connection.open("127.0.0.1", broker.ports.BRIEF, 30_000, { sasl }),
     (one) => one.close(),
   );
+  const writing = java.write({ topic: "brief", partitions: 1, config: javaSettings({ bootstrap, ...scram() }) });
+  await writing.until(() => true);
   await broker.logged(/BRIEF.*SCRAM-SHA-512.*"again":true/);
   await java.stop(writing);
   await own.call(describeUserScramCredentialsRequest, describeUserScramCredentialsResponse, { users: null }, 30_000);

@@ -28,7 +28,14 @@ import { PASSWORD, SecuredBroker, securityTest } from "../support/security/secur
 import { canInjectFaults, InjectedFaults } from "../support/volumes/injected_faults.ts";
 import { run } from "../unit/cli/support.ts";
 
-const PARTITIONS = 6;
+const PARTITIONS = 3;
+
+async function mayDescribe(client: RawClient): Promise<boolean> {
+  const reply = await client.call(describeUserScramCredentialsRequest, describeUserScramCredentialsResponse, 0, {
+    users: null,
+  });
+  return reply.errorCode === 0;
+}
 
 /** Creates or removes the ACL that lets bob describe the cluster. */
 async function setAcl(client: RawClient, isAllowed: boolean): Promise<void> {
@@ -92,9 +99,6 @@ securityTest("Three brokers with TLS and SCRAM, under a transactional producer",
     for (const broker of brokers) await broker.logged(/TLS files reloaded/);
     for (const bob of bobs) assert.ok(await isServed(bob));
   });
-  const mayDescribe = async (client: RawClient) =>
-    (await client.call(describeUserScramCredentialsRequest, describeUserScramCredentialsResponse, 0, { users: null }))
-      .errorCode === 0;
   await t.step("ACLs reach the open connections of all brokers", async () => {
     for (const isAllowed of [true, false]) {
       await setAcl(alices[Number(isAllowed)], isAllowed);

@@ -1,10 +1,12 @@
 /** TLS listeners: client certificates, resumed sessions, revocation and renewal. */
 
 import assert from "node:assert/strict";
+import { finishesWithin, systemClock } from "../../lib/clock.ts";
 import { BROKER_SERVER_NAME } from "../../lib/network/login.ts";
 import { fetchRequest, fetchResponse } from "../../lib/protocol/messages/fetch.ts";
 import { produceRequest } from "../../lib/protocol/messages/produce.ts";
 import { batchOf, fetchedValues, WireClient } from "../support/brokers/wire_broker.ts";
+import { joined, requestFrame } from "../support/clients/raw_client.ts";
 import { until } from "../support/processes/broker_process.ts";
 import { ClientProcess } from "../support/processes/client_process.ts";
 import { succeeds } from "../support/processes/programs.ts";
@@ -138,6 +140,20 @@ securityTest("Encryption", async (pki, t) => {
     const { body } = await client.receive(fetchResponse, 12);
     const read = fetchedValues(body.responses[0].partitions[0].records);
     assert.ok(read.length > 1 && read.every((value, at) => value === values[at]));
+  });
+  await t.step("a client that only sends is held back, and does not fill the memory", async () => {
+    using flooding = await broker.connectTls("SSL");
+    const wire = new WireClient(flooding);
+    const frame = requestFrame(
+      fetchRequest,
+      12,
+      wire.fetchInput("large", { 0: 12 }, { minBytes: 1, maxWaitMs: 60_000 }),
+      { correlationId: 1 },
+    );
+    const requests = joined(Array(10_000).fill(frame));
+    for (let sent = 0; await finishesWithin(systemClock, 500, flooding.sendBytes(requests).catch(() => {}));) {
+      assert.ok((sent += requests.length) < 100e6);
+    }
   });
   await t.step("versions and cipher suites can be limited", async () => {
     const connects = (listener: string, version: string) =>

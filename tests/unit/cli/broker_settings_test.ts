@@ -117,7 +117,7 @@ Deno.test("A wrong value is named with its place, the value met and the value wa
       /^--advertise: advertised\.listeners: no listener is named X, expected PLAINTEXT/,
     ],
     [{ flags: { listen: ["a:1", "b:2"] } }, /^--listen: listeners: PLAINTEXT is listed twice/],
-    [{ yaml: "listeners: SSL://:9093" }, /^kaas\.yaml:1: listeners: SSL asks for SSL .* only PLAINTEXT is supported/],
+    [{ yaml: "listeners: SSL://:9093" }, /^kaas\.yaml:1: listeners: SSL uses SSL and needs ssl.keystore/],
   ];
   for (const [given, expected] of cases) assert.match(problemsOf(given).join("\n"), expected);
 });

@@ -88,7 +88,7 @@ Deno.test("An unknown broker setting is stored and hidden, unless it is for a mi
   withAdminBroker(async (broker) => {
     assert.equal(await replace(broker, BROKER, "", { "plugin.secret": "x" }), ErrorCode.NONE);
     assert.equal(
-      await replace(broker, BROKER, "", { "listener.name.a.ssl.key.password": "x" }),
+      await replace(broker, BROKER, "", { "listener.name.a.sasl.kerberos.service.name": "x" }),
       ErrorCode.INVALID_CONFIG,
     );
     const large = Object.fromEntries(Array.from({ length: 300 }, (_, at) => [`plugin.${at}`, "x".repeat(30_000)]));
