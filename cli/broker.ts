@@ -10,6 +10,7 @@ import { systemClock } from "../lib/clock.ts";
 import { ListenerSecurity } from "../lib/config/listener_security.ts";
 import { spareDescriptor } from "../lib/disk/machine.ts";
 import { createLogger, errorText, type Logger } from "../lib/observability/logger.ts";
+import { otlpSettingsOf } from "../lib/observability/otlp/otlp_settings.ts";
 import { isControllerOnly, type StartSettings } from "./broker_settings.ts";
 import { type CommandContext, type EndWith, unlessStopped } from "./command_context.ts";
 import { runController } from "./controller.ts";
@@ -55,7 +56,8 @@ async function serve(settings: StartSettings, context: CommandContext): Promise<
   let broker: RunningBroker;
   try {
     const { config, healthAddress } = settings;
-    const environment = { healthAddress, threadModule: Deno.mainModule, spareDescriptor };
+    const otlp = otlpSettingsOf(context.environment, logger);
+    const environment = { healthAddress, otlp, threadModule: Deno.mainModule, spareDescriptor };
     broker = await unlessStopped(startBroker(config, logger, environment), stopSignal);
   } catch (error) {
     throw new CommandFailure(`cannot start: ${errorText(error, { forPeople: true })}`);

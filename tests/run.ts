@@ -16,6 +16,7 @@ const groups = [
   ["tests/unit", "tests/conformance", "tests/broker"],
   ["tests/binary"],
   ["tests/cluster"],
+  ["tests/metrics"],
   ["tests/kubernetes"],
   ["tests/authentication"],
   ["tests/fuzz"],

@@ -90,6 +90,11 @@ export class ClusterClient {
     return brokers.map(({ nodeId }) => nodeId).sort((a, b) => a - b);
   }
 
+  /** Returns whether a broker has an API. */
+  serves(nodeId: number, request: Message<unknown, unknown>): Promise<boolean> {
+    return this.#retrying(async () => (await this.#connectionTo(nodeId)).serves(request));
+  }
+
   /** Sends a request to any broker. */
   any<Input, Value>(request: Message<unknown, Input>, response: Message<Value, unknown>, value: Input): Promise<Value> {
     return this.#retrying(async () => {

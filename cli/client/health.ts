@@ -14,15 +14,18 @@ export interface PartitionState {
 const TIMEOUT_MS = 5000;
 
 /** Returns the states of all partitions on the broker with this health URL. @throws {CommandFailure} */
-export async function partitionStates(url: string): Promise<readonly PartitionState[]> {
+export async function partitionStates(url: string, authorization: string | null): Promise<readonly PartitionState[]> {
   const place = `${url.replace(/\/$/, "")}/partitions`;
   try {
-    const response = await fetch(place, { signal: AbortSignal.timeout(TIMEOUT_MS) });
+    const response = await fetch(place, {
+      headers: authorization ? { authorization } : {},
+      signal: AbortSignal.timeout(TIMEOUT_MS),
+    });
     if (!response.ok) throw new Error(`HTTP status ${response.status}`);
     const states: unknown = await response.json();
     if (!Array.isArray(states)) throw new Error("response is not a list of partitions");
     return states as readonly PartitionState[];
   } catch (error) {
-    throw new CommandFailure(`${place}: ${error instanceof Error ? error.message : error}`);
+    throw new CommandFailure(`${place.replace(/\/\/.*@/, "//")}: ${error instanceof Error ? error.message : error}`);
   }
 }

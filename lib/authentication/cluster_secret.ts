@@ -8,13 +8,14 @@
 
 import { z } from "zod";
 import { finishesWithin } from "../clock.ts";
-import { ignoreDiskError } from "../disk/disk.ts";
+import { readJson } from "../disk/atomic_replace.ts";
+import { type Disk, ignoreDiskError } from "../disk/disk.ts";
 import type { BrokerConnection } from "../network/broker_connection.ts";
 import { errorText } from "../observability/logger.ts";
 import { saslAuthenticateRequest, saslAuthenticateResponse } from "../protocol/messages/sasl_authenticate.ts";
 import { saslHandshakeRequest, saslHandshakeResponse } from "../protocol/messages/sasl_handshake.ts";
 import { scramLogIn } from "../sasl/client.ts";
-import { hmac, MIN_ITERATIONS, randomText, type SaltedPassword } from "../sasl/scram.ts";
+import { hmac, isSameSecret, MIN_ITERATIONS, randomText, type SaltedPassword } from "../sasl/scram.ts";
 import { StateFile, type StateOptions } from "../state/state_file.ts";
 
 /** The SASL mechanism of brokers. It is never listed, and shares no names with users. */
@@ -60,6 +61,12 @@ export class ClusterSecret {
     return { saltedPassword, salt: new Uint8Array(), iterations: MIN_ITERATIONS };
   }
 
+  /** Returns whether an Authorization header is that of {@link healthHeader}. @throws {Error} */
+  async isHealthHeader(authorization: string): Promise<boolean> {
+    if (!/^Kaas [0-9a-f]{64}$/.test(authorization)) return false;
+    return isSameSecret(Uint8Array.fromHex(authorization.slice("Kaas ".length)), await this.derive("health"));
+  }
+
   /** Logs in at another broker. @throws {Error} */
   async logIn(connection: BrokerConnection): Promise<void> {
     try {
@@ -90,4 +97,12 @@ export class ClusterSecret {
     await this.#file.load();
     if (this.#secret === null) await this.#file.alter(({ secret }) => ({ secret: secret ?? randomText() }));
   }
+}
+
+/** Returns the Authorization header that opens health listeners, and nothing else; null if the secret cannot be read. */
+export async function healthHeader(disk: Disk, dataFolder: string): Promise<string | null> {
+  const file = await readJson(disk, `${dataFolder}/__cluster/secret.json`, (json) => fileSchema.parse(json)).catch(() =>
+    null
+  );
+  return file && `Kaas ${hmac(BROKER_SCRAM, file.secret, "health").toString("hex")}`;
 }

@@ -10,6 +10,7 @@ import { DiskError } from "../disk/disk.ts";
 import type { Part } from "../lifecycle.ts";
 import { errorText } from "../observability/logger.ts";
 import { Leadership } from "../partitions/leadership.ts";
+import { PartitionMoves } from "../partitions/partition_moves.ts";
 import { PartitionStates } from "../partitions/partition_states.ts";
 import { Partitions } from "../partitions/partitions.ts";
 import { StallBackoff } from "../partitions/stall_backoff.ts";
@@ -39,6 +40,7 @@ export interface LeadingPart extends Part, Coordinators {
   readonly partitions: Partitions;
   readonly resources: FolderResources;
   readonly states: PartitionStates;
+  readonly moves: PartitionMoves;
   readonly leadership: Leadership;
   logSettings(topic: string): LogConfig;
 }
@@ -69,10 +71,12 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
     return topic === undefined ? defaultLogConfig : logConfigOf(topic.settings, config);
   };
   const states = new PartitionStates(clock);
+  const moves = new PartitionMoves(clock);
   const resources = storageResources(options);
   if (guard) guard.descriptors.cache = resources.handles;
   const partitions: Partitions = new Partitions({
     states,
+    steps: moves.steps,
     disk,
     clock,
     logger,
@@ -91,7 +95,7 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
   const coordinators = createCoordinators(options, session, topics, partitions);
   const shardsOf = (kind: string) => kind === TRANSACTION_SHARDS ? coordinators.transactions : coordinators.groups;
   const leadership = new Leadership({
-    ...{ clock, logger, membership, assignment, requests, propagation, topics, partitions, states },
+    ...{ clock, logger, membership, assignment, requests, propagation, topics, partitions, states, moves },
     coordinators: {
       lead: (kind, shard, epoch) => shardsOf(kind).lead(shard, epoch),
       resign: (kind, shard) => shardsOf(kind).resign(shard),
@@ -110,7 +114,7 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
     const list = failures.map(({ partition: { topic, index }, error }) => `${topic}/${index}: ${errorText(error)}`);
     throw new Error(`partitions not relinquished: ${list.join("; ")}`);
   };
-  return { ...coordinators, lock, store, topics, partitions, resources, states, leadership, logSettings, stop };
+  return { ...coordinators, lock, store, topics, partitions, resources, states, moves, leadership, logSettings, stop };
 }
 
 /** Returns storage resources that read records without stalling the event loop. */

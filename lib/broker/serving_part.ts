@@ -5,10 +5,12 @@ import type { ConfigStore } from "../config/broker_config_store.ts";
 import type { Broker } from "../handlers/shared/served_broker.ts";
 import { handlersOf } from "../handlers/table.ts";
 import type { Part } from "../lifecycle.ts";
+import { connectionMetrics } from "../metrics/request_metrics.ts";
 import { connectionServices, type NetworkCounters } from "../network/connection.ts";
 import { type ConnectionLimits, connectionLimitsOf, ConnectionRegistry } from "../network/connection_registry.ts";
 import { Dispatcher } from "../network/dispatcher.ts";
 import type { BrokerListener } from "../network/listener.ts";
+import type { MetricExport } from "../observability/metric_export.ts";
 import { AwaitedRetries } from "../partitions/awaited_retries.ts";
 import { FetchSessionCache } from "../partitions/fetch_sessions.ts";
 import { FolderMoves } from "../partitions/folder_moves.ts";
@@ -18,6 +20,7 @@ import type { QuotaStore } from "../quotas/quota_store.ts";
 import type { DataFolders } from "../topics/data_folders.ts";
 import { Yielder } from "../workers/yielding.ts";
 import type { ClusterNode } from "./join_cluster.ts";
+import { measuringPart } from "./measuring_part.ts";
 import type { ClusterNodeOptions } from "./node_options.ts";
 
 /** How long requests in flight may take to finish when the broker stops. */
@@ -35,14 +38,17 @@ export interface ServingOptions {
   readonly authentication: Authentication;
   readonly listeners: readonly BrokerListener[];
   readonly counters: NetworkCounters;
+  readonly exported: MetricExport;
 }
 
 /** Creates the part. When stopped, it keeps serving until the handover is done, then closes the connections. */
 export function servingPart(
-  { disk, guard, clock, random, logger, config, batchWorker, authorizer }: ClusterNodeOptions,
+  options: ClusterNodeOptions,
   node: ClusterNode,
-  { clusterId, folders, configStore, quotaStore, aclStore, authentication, listeners, counters }: ServingOptions,
+  { clusterId, folders, configStore, quotaStore, aclStore, authentication, listeners, counters, exported }:
+    ServingOptions,
 ): Part {
+  const { disk, guard, clock, random, logger, config, batchWorker, authorizer } = options;
   const { partitions, links, membership: session } = node;
   const { nodeId } = session;
   const quotas = new ClientQuotas({ clock, config, table: () => quotaStore.table });
@@ -50,7 +56,9 @@ export function servingPart(
     ...{ disk, clock, logger, config, folders, partitions, session },
     onLedOn: (topic, index) => node.leadership.ledOn(topic, index),
   });
+  const measuring = measuringPart(options, node, exported);
   const broker: Broker = {
+    ...measuring.forHandlers,
     nodeId,
     clusterId,
     config,
@@ -83,22 +91,26 @@ export function servingPart(
     fetchSessions: new FetchSessionCache(config.get("max.incremental.fetch.session.cache.slots"), random.next()),
     listeners: listeners.map(({ info }) => info),
   };
+  const dispatcher = new Dispatcher(handlersOf(broker), logger, {
+    isActive: () => quotas.has("request_percentage"),
+    nowMs: () => clock.monotonicMs(),
+    spent: (context, ms) => quotas.spent(context, ms),
+  });
+  dispatcher.observer = measuring.requests;
   const registry = new ConnectionRegistry(
     connectionServices({
-      dispatcher: new Dispatcher(handlersOf(broker), logger, {
-        isActive: () => quotas.has("request_percentage"),
-        nowMs: () => clock.monotonicMs(),
-        spent: (context, ms) => quotas.spent(context, ms),
-      }),
+      dispatcher,
       ...{ clock, logger, counters },
       loginOf: (connection) => authentication.loginOf(connection),
       maxRequestBytes: config.get("socket.request.max.bytes"),
     }),
     { ...connectionLimitsOf(config), ...connectionRates(broker) },
   );
+  exported.add(() => connectionMetrics(registry.connections, broker.listeners, counters));
   if (guard) guard.descriptors.clients = registry;
   return {
-    start() {
+    async start() {
+      await measuring.start?.();
       for (const listener of listeners) void listener.serve(registry, { clock, logger });
     },
     async stop() {
@@ -109,6 +121,7 @@ export function servingPart(
       await node.transactions.stop();
       await node.groups.stop();
       links.close();
+      await measuring.stop();
       await registry.finish(FINISH_MS);
     },
   };

@@ -6,6 +6,7 @@ import type { LeaseWatch } from "../cluster/lease_watch.ts";
 import { Membership } from "../cluster/membership.ts";
 import { listenerSecurities } from "../config/listener_security.ts";
 import { type VolumeView, watchBrokers } from "../controller/create_controller.ts";
+import { healthNeedsLogin } from "../controller/health_access.ts";
 import type { Part } from "../lifecycle.ts";
 import type { BrokerConnections } from "../network/broker_connections.ts";
 import { AssignmentView } from "../partitions/assignment_view.ts";
@@ -44,6 +45,7 @@ export async function sessionPart(options: ClusterNodeOptions): Promise<SessionP
     listeners,
     health: options.health,
     security: securityFeatures(options),
+    healthNeedsLogin: healthNeedsLogin(config),
     durationMs,
     newIncarnation: () => random.uuid(),
   });

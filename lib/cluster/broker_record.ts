@@ -6,7 +6,13 @@
 import * as z from "zod";
 import { parseLease } from "./lease.ts";
 
-const partitionAt = z.object({ topic: z.string(), partition: z.int(), epoch: z.int() });
+const partitionAt = z.object({
+  topic: z.string(),
+  partition: z.int(),
+  epoch: z.int(),
+  /** When it stopped being served, in wall-clock ms. Only for metrics. */
+  endedMs: z.number().optional(),
+});
 
 const recordSchema = z.looseObject({
   nodeId: z.int().nonnegative(),
@@ -22,6 +28,10 @@ const recordSchema = z.looseObject({
   health: z.string().nullable().optional(),
   /** How clients can log in (`tls`, or a SASL mechanism in lower case), and `acls` if those are enforced. */
   security: z.array(z.string()).optional(),
+  /** Whether its health listener asks for a log-in. Dedicated controllers then do so too. */
+  healthNeedsLogin: z.boolean().optional(),
+  /** When this record was written, in wall-clock ms. Only for metrics. */
+  writtenMs: z.number().optional(),
   /** Whether the broker asks to be drained. */
   draining: z.boolean(),
   /** Version of the assignment that it has applied. */

@@ -13,6 +13,7 @@
  * Sockets, ordering, memory and bytes in flight are handled by the connection.
  */
 
+import type { Clock } from "../clock.ts";
 import { ErrorCode, KafkaError } from "../errors.ts";
 import type { Logger } from "../observability/logger.ts";
 import type { Principal } from "../principal.ts";
@@ -55,6 +56,12 @@ export interface ExchangeOwner {
   throttle(ms: number): void;
 }
 
+/** Sees each request that has reached its handler, when its response is encoded or turns out not to be needed. */
+export interface RequestObserver {
+  readonly clock: Pick<Clock, "monotonicMs">;
+  answered(exchange: Exchange): void;
+}
+
 /** Measures request processing time. */
 export interface RequestMeter {
   /** Returns whether any client's time needs to be measured. */
@@ -81,6 +88,8 @@ export class Exchange implements RequestContext {
   release: (() => void) | null = null;
   /** The client's throttle time. */
   throttleMs = 0;
+  /** When it was started, in monotonic ms; NaN if it is not observed. */
+  startedMs = NaN;
   readonly apiKey: number;
   readonly apiVersion: number;
   readonly correlationId: number;
@@ -127,6 +136,7 @@ export class Exchange implements RequestContext {
 
 /** Routes requests to their handlers. */
 export class Dispatcher {
+  observer: RequestObserver | null = null;
   readonly #handlers: (AnyHandler | undefined)[] = [];
   readonly #logger: Logger;
   readonly #meter: RequestMeter | null;
@@ -184,6 +194,7 @@ export class Dispatcher {
 
   /** Runs the handler of an exchange that {@link open} left pending. */
   run(exchange: Exchange, frame: Uint8Array): void {
+    if (this.observer !== null) exchange.startedMs = this.observer.clock.monotonicMs();
     const meter = this.#meter;
     if (meter === null || !meter.isActive()) return this.#run(exchange, frame, null);
     const startMs = meter.nowMs();
@@ -221,8 +232,10 @@ export class Dispatcher {
 
   /** Writes the response frame of a ready exchange. On failure, writes nothing and returns false. */
   write(exchange: Exchange, writer: Writer): boolean {
-    if (this.#tryWrite(exchange, writer)) return true;
-    return this.#answerError(exchange, ErrorCode.UNKNOWN_SERVER_ERROR) && this.#tryWrite(exchange, writer);
+    const isWritten = this.#tryWrite(exchange, writer) ||
+      (this.#answerError(exchange, ErrorCode.UNKNOWN_SERVER_ERROR) && this.#tryWrite(exchange, writer));
+    if (!Number.isNaN(exchange.startedMs)) this.observer?.answered(exchange);
+    return isWritten;
   }
 
   #tryWrite(exchange: Exchange, writer: Writer): boolean {
@@ -247,6 +260,7 @@ export class Dispatcher {
     if (reply instanceof Later) return this.#await(exchange, reply.reply);
     if (reply === null) {
       exchange.state = "silent";
+      this.observer?.answered(exchange);
     } else if (reply instanceof Releasing) {
       exchange.release = reply.release;
       exchange.response = reply.response;
@@ -337,6 +351,7 @@ function frontOf(frame: Uint8Array): Record<string, unknown> {
   return { api: view.getInt16(0), version: view.getInt16(2) };
 }
 
-function apiName({ name }: AnyMessage): string {
+/** Returns the name of a request's API, such as `Produce`. */
+export function apiName({ name }: AnyMessage): string {
   return name.replace(/Request$/, "");
 }

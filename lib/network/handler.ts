@@ -31,6 +31,7 @@ export interface ConnectionState {
   readonly waits: ConnectionWaits;
   /** Absent if the request did not come through a listener. */
   login?: Login;
+  clientPort?: number;
 }
 
 /** A request's header and connection. */
@@ -73,6 +74,8 @@ export interface Handler<Req, Res> {
   readonly largeReplies?: boolean;
   /** Whether this is an inter-broker API, which is not advertised to clients. */
   readonly betweenBrokers?: boolean;
+  /** Returns whether ApiVersions lists the API for this client. By default it does. */
+  isListedFor?(context: RequestContext): boolean;
   /**
    * Handles a request. Returns null if the request has no response.
    *

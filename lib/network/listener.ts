@@ -38,7 +38,7 @@ export interface Acceptor {
 
 /** A socket that has just been accepted. */
 export interface AcceptedSocket extends Socket, Partial<Pick<Deno.TcpConn, "setNoDelay" | "setKeepAlive">> {
-  readonly remoteAddr: { readonly hostname: string };
+  readonly remoteAddr: { readonly hostname: string; readonly port?: number };
 }
 
 type AcceptServices = { readonly clock: Clock; readonly logger: Logger };
@@ -118,7 +118,11 @@ export class BrokerListener {
     } catch {
       // The client has already disconnected; the first read will detect it.
     }
-    return registry.admit(socket, { listener: this.info, clientHost: hostOf(socket.remoteAddr) });
+    return registry.admit(socket, {
+      listener: this.info,
+      clientHost: hostOf(socket.remoteAddr),
+      clientPort: socket.remoteAddr.port,
+    });
   }
 }
 

@@ -94,7 +94,7 @@ class Handshakes {
   socketOf(tcp: TcpSocket): AcceptedSocket {
     let stream: StreamSocket | undefined;
     return {
-      remoteAddr: { hostname: tcp.remoteAddress ?? "" },
+      remoteAddr: { hostname: tcp.remoteAddress ?? "", port: tcp.remotePort },
       setNoDelay: (enabled) => tcp.setNoDelay(enabled),
       setKeepAlive: (enabled) => tcp.setKeepAlive(enabled),
       secure: async () => {

@@ -1,7 +1,11 @@
 /**
- * HTTP health checks. `GET /livez`, `/readyz` and `/healthz` return 200, or 503 with reasons. Additional paths return
- * JSON. They run on the main event loop, so a hung process does not respond.
+ * The health listener. `GET /livez`, `/readyz` and `/healthz` return 200, or 503 with reasons. Their status is open to
+ * all; the details of `/healthz`, `/metrics` and further paths are not. They run on the main event loop, so a hung
+ * process does not respond.
  */
+import { finishesWithin, systemClock } from "../clock.ts";
+import { metricsResponse } from "./exposition.ts";
+import type { MetricSource } from "./metric.ts";
 
 /** The result of a check. `reasons` is empty if `ok`. */
 export interface HealthVerdict {
@@ -25,43 +29,61 @@ export interface HealthAddress {
   readonly port: number;
 }
 
+/** Decides on a request by its Authorization header. */
+export type HealthAccess = (
+  authorization: string | null,
+  clientHost: string,
+  path: string,
+) => Promise<"allowed" | "unauthenticated" | "denied">;
+
+const CLOSE_MS = 2000;
+
 /** Serves until it is closed. @throws {Error} when the address cannot be listened on */
-export function serveHealth({ hostname, port }: HealthAddress, source: HealthSource) {
+export function serveHealth(
+  { hostname, port, cert, key }: HealthAddress & Partial<Deno.TlsCertifiedKeyPem>,
+  source: HealthSource,
+  { access, metrics }: { readonly access: HealthAccess; readonly metrics: MetricSource },
+) {
   let server: Deno.HttpServer<Deno.NetAddr>;
   try {
-    server = Deno.serve({ hostname, port, onListen: () => {}, onError: () => text(500, "failed") }, answer);
+    server = Deno.serve({
+      hostname,
+      port,
+      ...cert && { cert, key },
+      onListen: () => {},
+      onError: () => text(500, "failed"),
+    }, answer);
   } catch (error) {
     throw new Error(`health checks cannot listen on ${hostname}:${port}`, { cause: error });
   }
 
-  function answer(request: Request): Response {
+  async function answer(request: Request, { remoteAddr }: Deno.ServeHandlerInfo<Deno.NetAddr>): Promise<Response> {
     const { pathname, searchParams } = new URL(request.url);
     if (request.method !== "GET" && request.method !== "HEAD") {
       return text(405, "only GET and HEAD", { allow: "GET, HEAD" });
     }
-    switch (pathname) {
-      case "/livez":
-        return short(source.livez());
-      case "/readyz":
-        return short(source.readyz());
-      case "/healthz": {
-        const { ok, reasons } = source.healthz();
-        const ready = source.readyz();
-        return json(ok ? 200 : 503, { healthy: ok, ready: ready.ok, reasons, ...source.details() });
-      }
-      default: {
-        const list = Object.hasOwn(source.lists ?? {}, pathname) ? source.lists![pathname] : undefined;
-        if (list !== undefined) return json(200, list(searchParams));
-        const paths = ["/livez", "/readyz", "/healthz", ...Object.keys(source.lists ?? {})].join(", ");
-        return text(404, `not found; available paths: ${paths}`);
-      }
+    const paths = ["/livez", "/readyz", "/healthz", "/metrics", ...Object.keys(source.lists ?? {})];
+    if (!paths.includes(pathname)) return text(404, `not found; available paths: ${paths.join(", ")}`);
+    if (pathname === "/livez") return short(source.livez());
+    if (pathname === "/readyz") return short(source.readyz());
+    const { headers } = request;
+    const verdict = await access(headers.get("authorization"), remoteAddr.hostname.replace(/^::ffff:/, ""), pathname);
+    if (pathname === "/healthz") {
+      const { ok, reasons } = source.healthz();
+      const details = verdict === "allowed" ? { reasons, ...source.details() } : {};
+      return json(ok ? 200 : 503, { healthy: ok, ready: source.readyz().ok, ...details });
     }
+    if (verdict === "unauthenticated") return text(401, "log in", { "www-authenticate": 'Basic realm="kaas"' });
+    if (verdict === "denied") return text(403, "this needs Describe on the cluster");
+    return pathname === "/metrics"
+      ? metricsResponse(metrics(), headers.get("accept"))
+      : json(200, source.lists![pathname](searchParams));
   }
 
   return {
     port: server.addr.port,
-    /** Stops the server. Resolves when no request is in flight. */
-    close: () => server.shutdown(),
+    /** Stops the server. A client that does not read its response is not waited for. */
+    close: async () => void await finishesWithin(systemClock, CLOSE_MS, server.shutdown()),
   };
 }
 

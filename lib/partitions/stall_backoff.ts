@@ -26,7 +26,8 @@ export class StallBackoff {
     this.#stalls.set(`${topic}/${index}`, { count: count + 1, atMs: nowMs });
     // A stalled partition goes to another broker, a closed one stays. A full folder is just as full for the others.
     const why = partition.openLog?.stalled?.kind === "no-space" ? "closed" : "stalled";
-    const release = () => void this.requests.release([{ topic, partition: index, epoch: leaderEpoch }], why);
+    const endedMs = this.clock.wallMs();
+    const release = () => void this.requests.release([{ topic, partition: index, epoch: leaderEpoch, endedMs }], why);
     if (count === 0) return release();
     this.clock.schedule(Math.min(MAX_BACKOFF_MS, MIN_BACKOFF_MS * 2 ** count), () => {
       const hasRecovered = partition.openLog !== null && partition.openLog.stalled === null;

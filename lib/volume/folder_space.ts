@@ -72,6 +72,11 @@ export class FolderSpace {
     this.folder = options.folder;
   }
 
+  /** The last measurement; null if the volume did not tell. */
+  get size(): { readonly totalBytes: number; readonly freeBytes: number } | null {
+    return this.#freeBytes === Infinity ? null : { totalBytes: this.#totalBytes, freeBytes: this.#freeBytes };
+  }
+
   /** Whether only the room of the ballast is left. */
   get isExhausted(): boolean {
     return this.#isExhausted;

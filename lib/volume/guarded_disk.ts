@@ -83,6 +83,11 @@ export class GuardedDisk implements Disk {
     return threads.isHung(scope);
   }
 
+  /** Returns the statistics of the threads that serve `path`. */
+  threadsAt(path: string): Pick<ThreadShare, "waits" | "times" | "hungCount"> {
+    return this.#routeOf(path).threads;
+  }
+
   /** Returns the space of the data folder that contains `path`. */
   spaceAt(path: string): FolderSpace {
     return this.#routeOf(path).space;

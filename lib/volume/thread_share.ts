@@ -10,6 +10,7 @@
 
 import { type Clock, repeat, type Timer } from "../clock.ts";
 import { type Disk, DiskError } from "../disk/disk.ts";
+import { NamedTimings, Timings } from "../observability/timings.ts";
 
 /** Threads of a pool that shares may use. The runtime has 32 for each JavaScript thread, and needs a few itself. */
 export const POOL_THREADS = 30;
@@ -64,12 +65,16 @@ interface Task {
   readonly scope: Scope;
   resolve(value: unknown): void;
   reject(error: unknown): void;
+  readonly queuedMs: number;
   ticks: number;
   isRefused: boolean;
 }
 
 /** Runs operations in the order of arrival, as threads and scopes allow. */
 export class ThreadShare {
+  /** How long operations waited for a thread, and how long those of each name then took. */
+  readonly waits: Timings;
+  readonly times: NamedTimings;
   readonly #pools: Pool[];
   readonly #scopes = new Map<string, Scope>();
   readonly #ready: Task[] = [];
@@ -80,8 +85,15 @@ export class ThreadShare {
   #ticker: Timer | null = null;
 
   constructor(private readonly options: ThreadShareOptions) {
+    this.waits = new Timings(options.clock);
+    this.times = new NamedTimings(options.clock);
     this.#pools = [{ disk: options.disk, free: options.threads }];
     this.#hungTicks = Math.max(SLOW_TICKS, Math.ceil(options.hungMs / TICK_MS));
+  }
+
+  /** The number of hung operations. */
+  get hungCount(): number {
+    return this.#hung;
   }
 
   /** Returns whether a scope is hung, or cannot get a thread because all are hung. */
@@ -98,7 +110,8 @@ export class ThreadShare {
     return new Promise((resolve, reject) => {
       let scope = this.#scopes.get(operation.scope);
       if (scope === undefined) this.#scopes.set(operation.scope, scope = { admitted: 0, hung: 0, waiting: [] });
-      const task: Task = { operation, scope, resolve, reject, ticks: 0, isRefused: false };
+      const queuedMs = this.options.clock.monotonicMs();
+      const task: Task = { operation, scope, resolve, reject, queuedMs, ticks: 0, isRefused: false };
       if (scope.admitted === PER_SCOPE) return void scope.waiting.push(task);
       scope.admitted++;
       this.#ready.push(task);
@@ -135,6 +148,7 @@ export class ThreadShare {
   }
 
   async #execute(task: Task, pool: Pool): Promise<void> {
+    const startMs = this.waits.recordSince(task.queuedMs);
     pool.free--;
     this.#running.add(task);
     this.#ticker ??= repeat(this.options.clock, TICK_MS, () => this.#tick());
@@ -143,6 +157,7 @@ export class ThreadShare {
     } catch (error) {
       task.reject(error);
     }
+    this.times.of(task.operation.name).recordSince(startMs);
     pool.free++;
     this.#running.delete(task);
     if (task.ticks >= SLOW_TICKS) this.#slow--;

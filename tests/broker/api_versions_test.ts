@@ -42,7 +42,9 @@ Deno.test("A version from the future or below zero is answered in 16 bytes, its 
 
 Deno.test("The answer has header 0 in every version, and lists each API for clients once", async () => {
   await withWireBroker(async ({ client }) => {
-    const handlers = handlersOf({} as Broker).filter(({ betweenBrokers }) => betweenBrokers !== true);
+    const handlers = handlersOf({} as Broker).filter(({ betweenBrokers, isListedFor }) =>
+      !betweenBrokers && !isListedFor
+    );
     for (let version = 0; version <= newest; version++) {
       const reply = await client.call(apiVersionsRequest, apiVersionsResponse, version, software);
       assert.equal(reply.errorCode, ErrorCode.NONE);

@@ -1,5 +1,7 @@
 /** Implements `kaas admin cluster|brokers|partitions`. */
 
+import { healthHeader } from "../../../lib/authentication/cluster_secret.ts";
+import { realDisk } from "../../../lib/disk/real_disk.ts";
 import type { BrokerRow, ClusterFacts, PartitionRow } from "../../client/cluster_rows.ts";
 import { partitionStates } from "../../client/health.ts";
 import { servedBrokers, servedFacts, servedPartitions } from "../../client/served_cluster.ts";
@@ -115,7 +117,7 @@ export async function partitions(
   const urls = options.health ?? [];
   const wantsStates = options.states === true || urls.length > 0;
   const found = asksBroker(options)
-    ? { rows: await withCluster(context, options, servedPartitions), urls: [] }
+    ? { rows: await withCluster(context, options, servedPartitions), urls: [], authorization: null }
     : await volumePartitions(context, options, wantsStates);
   if (options.states === true && urls.length + found.urls.length === 0) {
     throw new CommandFailure(
@@ -131,7 +133,7 @@ export async function partitions(
   if (!wantsStates) {
     return say(context, options, shown, (rows) => table(PARTITION_TITLES, rows.map(partitionCells)));
   }
-  const stated = await withStates(shown, [...urls, ...found.urls]);
+  const stated = await withStates(shown, [...urls, ...found.urls], found.authorization);
   say(
     context,
     options,
@@ -166,12 +168,16 @@ async function volumePartitions(context: CommandContext, options: VolumeOptions,
   const urls = brokers.filter(({ state }) => state === "alive").map(({ health }) => health).filter((url) =>
     url !== null
   );
-  return { rows, urls };
+  return { rows, urls, authorization: wantsStates ? await healthHeader(realDisk, folder) : null };
 }
 
 /** Adds the states that brokers report. Any other state takes precedence over `follower`. */
-async function withStates(rows: readonly PartitionRow[], urls: readonly string[]): Promise<StatedRow[]> {
-  const told = (await Promise.all(urls.map(partitionStates))).flat();
+async function withStates(
+  rows: readonly PartitionRow[],
+  urls: readonly string[],
+  authorization: string | null,
+): Promise<StatedRow[]> {
+  const told = (await Promise.all(urls.map((url) => partitionStates(url, authorization)))).flat();
   const states = new Map<string, (typeof told)[number]>();
   for (const one of told) {
     const key = `${one.topic}/${one.partition}`;

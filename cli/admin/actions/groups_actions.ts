@@ -6,6 +6,7 @@ import { offsetDeleteRequest, offsetDeleteResponse } from "../../../lib/protocol
 import { type ClusterClient, Refused } from "../../client/cluster_client.ts";
 import { committedOffsets, type DescribedGroup, describeGroup, listGroups } from "../../client/groups.ts";
 import { offsetsAt, type PartitionKey, SpecialTimestamp } from "../../client/partitions.ts";
+import { secondsBehind } from "../../client/status.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { CommandFailure, UsageError } from "../../exit.ts";
 import { type ConnectedOptions, counted, say, table, withCluster } from "../connected.ts";
@@ -17,6 +18,8 @@ interface PartitionLag extends PartitionKey {
   readonly currentOffset: Int64 | null;
   readonly logEndOffset: number | null;
   readonly lag: number | null;
+  /** The age of the first record that the group has not consumed. */
+  readonly lagSeconds: number | null;
   readonly memberId: string | null;
 }
 
@@ -66,13 +69,16 @@ async function report(client: ClusterClient, groupId: string): Promise<GroupRepo
   const committed = new Map((await committedOffsets(client, groupId)).map((one) => [keyOf(one), one]));
   const keys = [...new Set([...committed.keys(), ...owners.keys()])].map(parseKey).sort(byKey);
   const ends = await endsOf(client, keys);
+  const behind = await secondsBehind(client, [...committed.values()]);
   const offsets = keys.map((key) => {
-    const currentOffset = committed.get(keyOf(key))?.offset ?? null;
+    const commit = committed.get(keyOf(key));
+    const currentOffset = commit?.offset ?? null;
+    const lagSeconds = (commit && behind.get(commit)) ?? null;
     const logEndOffset = ends.get(keyOf(key)) ?? null;
     const lag = currentOffset === null || logEndOffset === null
       ? null
       : Math.max(0, logEndOffset - Number(currentOffset));
-    return { ...key, currentOffset, logEndOffset, lag, memberId: owners.get(keyOf(key)) ?? null };
+    return { ...key, currentOffset, logEndOffset, lag, lagSeconds, memberId: owners.get(keyOf(key)) ?? null };
   });
   return { ...group, offsets, totalLag: offsets.reduce((sum, { lag }) => sum + (lag ?? 0), 0) };
 }
@@ -103,8 +109,18 @@ function reportText({ groupId, type, state, assignor, members, offsets, totalLag
     ]),
   );
   const offsetTable = offsets.length === 0 ? "" : table(
-    ["TOPIC", "#PARTITION", "#OFFSET", "#END", "#LAG", "MEMBER"],
-    offsets.map((one) => [one.topic, one.partition, one.currentOffset, one.logEndOffset, one.lag, one.memberId]),
+    ["TOPIC", "#PARTITION", "#OFFSET", "#END", "#LAG", "#SECONDS", "MEMBER"],
+    offsets.map((
+      one,
+    ) => [
+      one.topic,
+      one.partition,
+      one.currentOffset,
+      one.logEndOffset,
+      one.lag,
+      one.lagSeconds?.toFixed(1) ?? null,
+      one.memberId,
+    ]),
   );
   return [head, memberTable, offsetTable].filter((part) => part !== "").join("\n");
 }

@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import { type HealthVerdict, serveHealth } from "../../../lib/observability/health_server.ts";
 
+const open = { access: () => Promise.resolve("allowed" as const), metrics: () => [] };
+
 async function withServer(
   verdicts: { live?: string[]; ready?: string[]; healthy?: string[] },
   test: (
@@ -15,7 +17,7 @@ async function withServer(
     healthz: () => of(verdicts.healthy),
     details: () => ({ nodeId: 7 }),
     lists: { "/partitions": (query) => [query.get("topic")] },
-  });
+  }, open);
   try {
     await test(async (path, init) => {
       const response = await fetch(`http://127.0.0.1:${server.port}${path}`, init);
@@ -48,7 +50,7 @@ Deno.test("Lists get their query, HEAD has no body, and what makes no sense says
       const { status, text } = await ask(path);
       assert.deepEqual(
         [status, text],
-        [404, "not found; available paths: /livez, /readyz, /healthz, /partitions\n"],
+        [404, "not found; available paths: /livez, /readyz, /healthz, /metrics, /partitions\n"],
         path,
       );
     }
@@ -76,7 +78,7 @@ Deno.test("What is no HTTP, or too much of it, ends that connection and nothing 
 Deno.test("An address that is taken is named", async () => {
   await withServer({}, (_, port) => {
     const source = { livez: no, readyz: no, healthz: no, details: () => ({}) };
-    assert.throws(() => serveHealth({ hostname: "127.0.0.1", port }, source), {
+    assert.throws(() => serveHealth({ hostname: "127.0.0.1", port }, source, open), {
       message: `health checks cannot listen on 127.0.0.1:${port}`,
     });
     return Promise.resolve();

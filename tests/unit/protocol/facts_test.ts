@@ -165,7 +165,8 @@ function hold(message: AnyMessage, fact: Fact): void {
   }
 }
 
-for (const message of allMessages) {
+// The keys from 900 on are kaas's own.
+for (const message of allMessages.filter(({ apiKey }) => apiKey < 900)) {
   Deno.test({
     name: `${message.name} is declared as Kafka has it`,
     ignore: facts === null,

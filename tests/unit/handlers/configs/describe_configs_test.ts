@@ -123,7 +123,7 @@ Deno.test("DescribeConfigs refuses resources that are not here", async () => {
       [{ type: BROKER, name: "me" }, ErrorCode.INVALID_REQUEST],
       [{ type: 8, name: "1" }, ErrorCode.INVALID_REQUEST],
       [{ type: 8, name: "" }, ErrorCode.INVALID_REQUEST],
-      [{ type: 16, name: "x" }, ErrorCode.INVALID_REQUEST],
+      [{ type: 16, name: "" }, ErrorCode.INVALID_REQUEST],
       [{ type: 32, name: "" }, ErrorCode.INVALID_REQUEST],
       [{ type: 3, name: "x" }, ErrorCode.INVALID_REQUEST],
     ];

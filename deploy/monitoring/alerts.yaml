@@ -1,0 +1,87 @@
+# Without the Prometheus Operator, use the content of `spec` as a rule file, and name the scrape job `kaas`.
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: kaas
+spec:
+  groups:
+    - name: kaas
+      rules:
+        - alert: KaasProcessDown
+          expr: up{job="kaas"} == 0
+          for: 5m
+          labels: { severity: warning }
+          annotations:
+            summary: "{{ $labels.instance }} cannot be scraped."
+        - alert: KaasNoActiveController
+          expr: sum by (namespace, strimzi_io_cluster) (kafka_controller_kafkacontroller_activecontrollercount{job="kaas"}) == 0
+          for: 1m
+          labels: { severity: critical }
+          annotations:
+            summary: "No controller is active, so partitions cannot fail over."
+        - alert: KaasPartitionsOffline
+          expr: kafka_controller_kafkacontroller_offlinepartitionscount{job="kaas"} > 0
+          for: 1m
+          labels: { severity: critical }
+          annotations:
+            summary: "{{ $value }} partitions have no live leader."
+        - alert: KaasPartitionsStalled
+          expr: sum by (namespace, strimzi_io_cluster) (kaas_partitions{state=~"stalled|hung"}) > 0
+          for: 2m
+          labels: { severity: critical }
+          annotations:
+            summary: "{{ $value }} partitions refuse writes. /healthz names them."
+        - alert: KaasSessionLost
+          expr: kaas_session_valid == 0
+          for: 1m
+          labels: { severity: critical }
+          annotations:
+            summary: "{{ $labels.instance }} cannot renew its session on the volume."
+        - alert: KaasVolumeHangs
+          expr: kaas_volume_hung_operations > 0
+          for: 1m
+          labels: { severity: critical }
+          annotations:
+            summary: "{{ $labels.folder }} does not respond to {{ $labels.instance }}."
+        - alert: KaasVolumeFull
+          expr: max by (namespace, strimzi_io_cluster, folder) (kaas_volume_full) > 0
+          for: 1m
+          labels: { severity: critical }
+          annotations:
+            summary: "{{ $labels.folder }} is full, and producers are refused."
+        - alert: KaasVolumeFillingUp
+          expr: min by (namespace, strimzi_io_cluster, folder) (predict_linear(kaas_volume_free_bytes[6h], 86400)) < 0
+          for: 1h
+          labels: { severity: warning }
+          annotations:
+            summary: "{{ $labels.folder }} will be full within a day."
+        - alert: KaasSlowSyncs
+          expr: histogram_quantile(0.99, rate(kaas_volume_operation_seconds_bucket{operation="sync"}[5m])) > 0.5
+          for: 10m
+          labels: { severity: warning }
+          annotations:
+            summary: "Syncs of {{ $labels.instance }} take {{ $value | humanizeDuration }}."
+        - alert: KaasEventLoopDelayed
+          expr: histogram_quantile(0.9, rate(kaas_event_loop_delay_seconds_bucket[5m])) > 0.1
+          for: 10m
+          labels: { severity: warning }
+          annotations:
+            summary: "{{ $labels.instance }} is short of CPU."
+        - alert: KaasProduceFailures
+          expr: sum by (namespace, strimzi_io_cluster, topic) (rate(kafka_server_brokertopicmetrics_failedproducerequests_total{job="kaas",topic!=""}[5m])) > 0.1
+          for: 10m
+          labels: { severity: warning }
+          annotations:
+            summary: "Batches for {{ $labels.topic }} are being refused."
+        - alert: KaasConsumerBehind
+          expr: max by (namespace, strimzi_io_cluster, consumergroup) (kaas_consumergroup_lag_seconds) > 600
+          for: 10m
+          labels: { severity: warning }
+          annotations:
+            summary: "{{ $labels.consumergroup }} is {{ $value | humanizeDuration }} behind."
+        - alert: KaasMetricsOmitted
+          expr: kaas_metrics_omitted > 0
+          for: 1h
+          labels: { severity: info }
+          annotations:
+            summary: "{{ $labels.instance }} leaves {{ $labels.kind }} out of its metrics. See the metrics.max settings."

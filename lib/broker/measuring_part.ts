@@ -1,0 +1,71 @@
+/** The part of a broker that measures it, for metrics and for the console. */
+
+import { controllerMetrics } from "../controller/controller_metrics.ts";
+import type { Broker } from "../handlers/shared/served_broker.ts";
+import { inOrder, type Part, polling } from "../lifecycle.ts";
+import { ClientTelemetry } from "../metrics/client_telemetry.ts";
+import { folderMetrics, folderStatus } from "../metrics/folder_metrics.ts";
+import { GroupLag } from "../metrics/group_lag.ts";
+import { LogProbe } from "../metrics/log_probe.ts";
+import { PartitionMetrics } from "../metrics/partition_metrics.ts";
+import { RequestMetrics } from "../metrics/request_metrics.ts";
+import { requestTracer } from "../metrics/request_spans.ts";
+import { TopicTraffic } from "../metrics/topic_traffic.ts";
+import { gauge, type Metric, metricsBy } from "../observability/metric.ts";
+import type { MetricExport } from "../observability/metric_export.ts";
+import type { ClusterNode } from "./join_cluster.ts";
+import type { ClusterNodeOptions } from "./node_options.ts";
+
+const RATE_INTERVAL_MS = 2000;
+
+export interface MeasuringPart extends Part {
+  readonly forHandlers: Pick<Broker, "traffic" | "telemetry" | "measurements">;
+  readonly requests: RequestMetrics;
+}
+
+/** Creates the part, and adds its metrics to `exported`. */
+export function measuringPart(options: ClusterNodeOptions, node: ClusterNode, exported: MetricExport): MeasuringPart {
+  const { disk, guard, clock, random, config } = options;
+  const { membership, cluster, topics, partitions, groups, resources, moves } = node;
+  const { otlp } = exported;
+  const probe = new LogProbe({ disk, clock, partitions, findByTime: resources.findByTime });
+  const common = { nodeId: membership.nodeId, clock, random, config, topics, probe };
+  const links = options.connect(cluster, node.brokers);
+  const traffic = new TopicTraffic();
+  const requests = new RequestMetrics(clock, requestTracer(otlp, common));
+  const led = new PartitionMetrics({ ...common, partitions });
+  const lag = new GroupLag({ ...common, cluster, groups, links });
+
+  exported.add(function* (): Iterable<Metric> {
+    const maxTopics = config.get("metrics.max.topics");
+    yield gauge("kaas_session_valid", "1 while this broker has a session.", Number(membership.isValid()));
+    yield gauge("kaas_session_age_seconds", "Time since the session was renewed.", membership.sinceRenewalMs() / 1000);
+    yield* controllerMetrics(node.controller.isActive, node.assignment.latest, node.brokers);
+    yield* traffic.metrics(maxTopics);
+    for (const source of [requests, led, lag, moves]) yield* source.metrics();
+    if (guard) yield* folderMetrics(guard, resources);
+    const omitted = { topics: Math.max(0, traffic.size - maxTopics), partitions: led.omitted, groups: lag.omitted };
+    yield metricsBy("kind", Object.entries(omitted))
+      .gauge("kaas_metrics_omitted", "Topics, partitions and groups that a limit leaves out.", ([, count]) => count);
+  });
+
+  let measuredMs = -Infinity;
+  const rates = polling(clock, RATE_INTERVAL_MS, () => {
+    traffic.measure((clock.monotonicMs() - measuredMs) / 1000, (name) => topics.readable.get(name) !== undefined);
+    measuredMs = clock.monotonicMs();
+  });
+  return {
+    ...inOrder({ stop: () => links.close() }, rates, led, lag),
+    requests,
+    forHandlers: {
+      traffic,
+      telemetry: new ClientTelemetry({ ...common, receiver: otlp?.takesMetrics ? otlp : null }),
+      measurements: {
+        probe,
+        moves: moves.latest,
+        groups: () => lag.groups(),
+        folders: () => guard ? folderStatus(guard, resources) : [],
+      },
+    },
+  };
+}

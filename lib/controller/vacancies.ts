@@ -1,0 +1,28 @@
+/** Tells new leaders, through the assignment, since when their partitions have not been served. Pure. */
+
+import { type Assignment, leadershipKey, type PartitionAssignment, type Vacancy } from "../cluster/assignment.ts";
+
+/** A broker may skip assignments, so those of this period repeat a vacancy. */
+const REPEATED_MS = 2000;
+
+/** The vacancies of the assignment that is being planned. */
+export class Vacancies {
+  readonly #added = new Map<string, Vacancy>();
+
+  constructor(private readonly previous: Assignment | null, private readonly wallMs: number) {}
+
+  /** Notes that the leadership of `entry` ended at `sinceMs`. Brokers of earlier versions do not tell that time. */
+  add(entry: PartitionAssignment, cause: "handover" | "failover" | "stall", sinceMs: number | undefined): void {
+    if (sinceMs === undefined) return;
+    const key = `${cause} ${sinceMs}`;
+    if (!this.#added.has(key)) this.#added.set(key, { cause, sinceMs, assignedMs: this.wallMs, ended: [] });
+    this.#added.get(key)!.ended.push(leadershipKey(entry));
+  }
+
+  list(): Vacancy[] {
+    const recent = this.previous?.vacancies?.filter(({ assignedMs }) =>
+      Math.abs(this.wallMs - assignedMs) < REPEATED_MS
+    );
+    return [...recent ?? [], ...this.#added.values()];
+  }
+}

@@ -1,0 +1,124 @@
+/**
+ * Finds out the offsets, sizes and record ages of the partitions that this broker leads. An idle partition stays closed,
+ * unless it needs recovery or a group has records left in it.
+ */
+
+import { type Clock, finishesWithin } from "../clock.ts";
+import { type Disk, ignoreDiskError } from "../disk/disk.ts";
+import type { Partition, Partitions } from "../partitions/partitions.ts";
+import { isControl, nextOffset } from "../records/batch.ts";
+import { RecordsFault } from "../records/fault.ts";
+import type { StorageResources } from "../storage/log/resources.ts";
+import { type ClosedExtent, closedExtent } from "../storage/unopened_log.ts";
+
+/** An offset in a partition. */
+export interface LogPosition {
+  readonly topic: string;
+  readonly partition: number;
+  readonly offset: number;
+}
+
+/** How far a position is behind; see `describe_lag.ts`. */
+export interface Lag {
+  readonly lag: number;
+  readonly lagMs: number;
+}
+
+export const UNKNOWN_LAG: Lag = { lag: -1, lagMs: -1 };
+
+/** Shorter than the timeout of requests between brokers. */
+const PATIENCE_MS = 3000;
+const PROBED_AT_ONCE = 4;
+/** A lookup gives up after this many batches without a record. */
+const MAX_SKIPPED_BATCHES = 64;
+/** Timestamps that are kept for each partition, so that a group that stands still causes no reads. */
+const KEPT_TIMESTAMPS = 64;
+
+export interface LogProbeOptions {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly partitions: Partitions;
+  readonly findByTime: StorageResources["findByTime"];
+}
+
+/** Probes the logs of one broker. */
+export class LogProbe {
+  /** A partition's files do not change until it is opened. */
+  readonly #closed = new WeakMap<Partition, ClosedExtent>();
+  readonly #timestamps = new WeakMap<Partition, Map<number, number>>();
+
+  constructor(private readonly options: LogProbeOptions) {}
+
+  /** Returns what is known without the volume. */
+  extentOf(partition: Partition): ClosedExtent | undefined {
+    return partition.openLog ?? (partition.state === "closed" ? undefined : this.#closed.get(partition));
+  }
+
+  /** Makes the extent of a partition known, unless the volume fails. */
+  async survey(partition: Partition): Promise<void> {
+    if (partition.state !== "unopened" || this.#closed.has(partition)) return;
+    const extent = await partition.located().then((place) => closedExtent(this.options.disk, place))
+      .catch(ignoreDiskError);
+    if (extent === null) await partition.log();
+    else if (extent !== undefined) this.#closed.set(partition, extent);
+  }
+
+  /** Returns the lag of each position. What the volume does not tell within three seconds is unknown. */
+  async lagsOf(positions: readonly LogPosition[]): Promise<Lag[]> {
+    const { clock, partitions } = this.options;
+    const led = positions.map(({ topic, partition }) => partitions.get(topic, partition));
+    const ages = positions.map(() => -1);
+    let next = 0;
+    const work = async () => {
+      for (let at; (at = next++) < positions.length;) {
+        const partition = led[at];
+        if (partition?.isHung === false) ages[at] = await this.#ageAt(partition, positions[at].offset);
+      }
+    };
+    await finishesWithin(clock, PATIENCE_MS, Promise.all(Array.from({ length: PROBED_AT_ONCE }, work)));
+    next = positions.length;
+    return led.map((partition, at) => {
+      const end = partition && this.extentOf(partition)?.highWatermark;
+      const { offset } = positions[at];
+      return end === undefined || offset < 0 ? UNKNOWN_LAG : { lag: Math.max(0, end - offset), lagMs: ages[at] };
+    });
+  }
+
+  async #ageAt(partition: Partition, offset: number): Promise<number> {
+    await this.survey(partition);
+    const extent = this.extentOf(partition);
+    if (extent === undefined) return -1;
+    const first = Math.max(offset, extent.logStartOffset);
+    if (first >= extent.highWatermark) return 0;
+    const known = this.#timestamps.get(partition) ?? new Map<number, number>();
+    this.#timestamps.set(partition, known);
+    const timestamp = known.get(first) ?? await this.#timestampFrom(partition, first);
+    if (timestamp === null) return 0;
+    if (timestamp < 0) return -1;
+    known.delete(first);
+    known.set(first, timestamp);
+    if (known.size > KEPT_TIMESTAMPS) known.delete(known.keys().next().value!);
+    return Math.max(0, Math.round(this.options.clock.wallMs() - timestamp));
+  }
+
+  /** Returns the timestamp of the first record from an offset on: null if there is none, -1 if it is unknown. */
+  async #timestampFrom(partition: Partition, fromOffset: number): Promise<number | null> {
+    const log = await partition.log();
+    if (typeof log === "number") return -1;
+    for (let offset = fromOffset, skipped = 0; skipped < MAX_SKIPPED_BATCHES; skipped++) {
+      const read = await log.read({ offset, maxBytes: 0, minOneBatch: true, limit: "highWatermark" });
+      if (read.kind === "refused") return -1;
+      try {
+        if (read.bytes.length === 0) return null;
+        offset = nextOffset(read.bytes);
+        // A consumer that has read everything may still stand before a transaction marker.
+        if (isControl(read.bytes)) continue;
+        const found = await this.options.findByTime(read.bytes, { timestampMs: -Infinity, fromOffset });
+        if (found !== null) return found instanceof RecordsFault ? -1 : Number(found.timestamp);
+      } finally {
+        read.release();
+      }
+    }
+    return -1;
+  }
+}

@@ -1,0 +1,58 @@
+/** Writes metrics in the text formats of Prometheus and OpenMetrics. The text is streamed, and other work goes on. */
+
+import { othersTurn } from "../clock.ts";
+import { type HistogramMetric, inPieces, Labels, type Metric, type NumberMetric } from "./metric.ts";
+import { HISTOGRAM_BOUNDS_MS } from "./timings.ts";
+
+const SERIES_AT_ONCE = 1000;
+const CHUNK_CHARACTERS = 256 * 1024;
+const OPEN_METRICS = "application/openmetrics-text";
+/** OpenMetrics wants a decimal point in every bound, which all of these have. */
+const BOUNDS = [...HISTOGRAM_BOUNDS_MS.map((ms) => ms / 1000), "+Inf"];
+
+/** Returns the response to a scrape with this `Accept` header. */
+export function metricsResponse(metrics: Iterable<Metric>, accept: string | null): Response {
+  const isOpenMetrics = accept?.includes(OPEN_METRICS) === true;
+  const type = isOpenMetrics ? `${OPEN_METRICS}; version=1.0.0` : "text/plain; version=0.0.4";
+  const headers = { "content-type": `${type}; charset=utf-8`, "cache-control": "no-store" };
+  return new Response(ReadableStream.from(chunksOf(metrics, isOpenMetrics)), { headers });
+}
+
+async function* chunksOf(metrics: Iterable<Metric>, isOpenMetrics: boolean): AsyncIterable<Uint8Array> {
+  const encoder = new TextEncoder();
+  let text = "";
+  let name = "";
+  for (const piece of inPieces(metrics, SERIES_AT_ONCE)) {
+    if (piece.name !== name) text += headOf(piece, isOpenMetrics);
+    name = piece.name;
+    text += piece.type === "histogram" ? histogramLines(piece) : numberLines(piece);
+    if (text.length < CHUNK_CHARACTERS) continue;
+    yield encoder.encode(text);
+    text = "";
+    await othersTurn();
+  }
+  yield encoder.encode(isOpenMetrics ? `${text}# EOF\n` : text);
+}
+
+function headOf({ name, help, type }: Metric, isOpenMetrics: boolean): string {
+  const family = isOpenMetrics && type === "counter" ? name.replace(/_total$/, "") : name;
+  return `# HELP ${family} ${help}\n# TYPE ${family} ${isOpenMetrics && type === "untyped" ? "unknown" : type}\n`;
+}
+
+function numberLines({ name, labels, values }: NumberMetric): string {
+  let text = "";
+  for (let at = 0; at < values.length; at++) {
+    if (values[at] !== null) text += `${name}${labels[at].text} ${values[at]}\n`;
+  }
+  return text;
+}
+
+function histogramLines({ name, labels, values }: HistogramMetric): string {
+  return values.flatMap((timings, at) => [
+    ...timings.cumulativeCounts().map((count, bucket) =>
+      `${name}_bucket${new Labels({ ...labels[at].pairs, le: BOUNDS[bucket] }).text} ${count}\n`
+    ),
+    `${name}_sum${labels[at].text} ${timings.sumMs / 1000}\n`,
+    `${name}_count${labels[at].text} ${timings.count}\n`,
+  ]).join("");
+}

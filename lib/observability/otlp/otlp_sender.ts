@@ -1,0 +1,51 @@
+/** Sends the export requests of one signal over HTTP. A request that fails is counted and dropped. */
+
+import { errorText, type Logger } from "../logger.ts";
+import type { OtlpTarget } from "./otlp_settings.ts";
+
+/** The connection to a collector. */
+export class OtlpSender {
+  /** Requests that the collector has not accepted. */
+  failures = 0;
+  #client: Deno.HttpClient | null = null;
+  #isFailing = false;
+  readonly #closing = new AbortController();
+
+  constructor(private readonly target: OtlpTarget, private readonly logger: Logger) {}
+
+  /** Sends the parts as one request. Resolves to whether it was accepted. */
+  async send(parts: readonly Uint8Array[]): Promise<boolean> {
+    try {
+      await this.#post(new Blob(parts as Uint8Array<ArrayBuffer>[]));
+      this.#isFailing = false;
+    } catch (error) {
+      this.failures++;
+      if (!this.#isFailing) this.logger.warn("OTLP export failed", { url: this.target.url, error: errorText(error) });
+      this.#isFailing = true;
+    }
+    return !this.#isFailing;
+  }
+
+  /** Ends the requests in flight. Later ones fail. */
+  close(): void {
+    this.#closing.abort();
+    this.#client?.close();
+  }
+
+  async #post(data: Blob): Promise<void> {
+    const { url, timeoutMs, compresses, tls } = this.target;
+    const headers = new Headers(this.target.headers);
+    headers.set("content-type", "application/x-protobuf");
+    if (compresses) headers.set("content-encoding", "gzip");
+    const body = await new Response(compresses ? data.stream().pipeThrough(new CompressionStream("gzip")) : data)
+      .bytes();
+    const paths = this.#client === null ? [tls.authority, tls.certificate, tls.key] : [];
+    const [authority, cert, key] = await Promise.all(paths.map((path) => path && Deno.readTextFile(path)));
+    this.#closing.signal.throwIfAborted();
+    const client = this.#client ??= Deno.createHttpClient({ caCerts: authority ? [authority] : [], cert, key });
+    const signal = AbortSignal.any([this.#closing.signal, AbortSignal.timeout(timeoutMs)]);
+    const response = await fetch(url, { method: "POST", headers, body, client, signal });
+    await response.body?.pipeTo(new WritableStream());
+    if (!response.ok) throw new Error(`HTTP status ${response.status}`);
+  }
+}

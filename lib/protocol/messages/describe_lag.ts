@@ -1,0 +1,24 @@
+/** DescribeLag, an API of kaas: asks the leader of partitions how far offsets are behind, in offsets and in time. */
+
+import { array, int32, int64, message, string, struct } from "../schema.ts";
+
+/** Positions of a request beyond this many get no result. */
+export const MAX_LAG_POSITIONS = 1000;
+
+export const describeLagRequest = message(
+  { name: "DescribeLagRequest", apiKey: 901, type: "request", versions: "0", flexible: "0+" },
+  { positions: array(struct({ topic: string(), partition: int32(), offset: int64() })) },
+);
+
+export const describeLagResponse = message(
+  { name: "DescribeLagResponse", apiKey: 901, type: "response", versions: "0", flexible: "0+" },
+  {
+    /** In the order of the request. A number that is not known is -1. */
+    results: array(struct({
+      /** The offsets up to the high watermark. */
+      lag: int64(),
+      /** The age of the first record from the offset on; 0 if there is none. */
+      lagMs: int64(),
+    })),
+  },
+);
