@@ -33,7 +33,7 @@ export function measuringPart(options: ClusterNodeOptions, node: ClusterNode, ex
   const links = options.connect(cluster, node.brokers);
   const traffic = new TopicTraffic();
   const requests = new RequestMetrics(clock, requestTracer(otlp, common));
-  const led = new PartitionMetrics({ ...common, partitions });
+  const led = new PartitionMetrics({ ...common, cluster, partitions });
   const lag = new GroupLag({ ...common, cluster, groups, links });
 
   exported.add(function* (): Iterable<Metric> {

@@ -16,7 +16,7 @@ import { startController } from "../support/processes/controller_process.ts";
 import { healthPortOf } from "../support/processes/health_checks.ts";
 import { isAvailable, succeeds } from "../support/processes/programs.ts";
 import { readSource } from "../support/source/source_files.ts";
-import { commit, scrape, scrapeText } from "./scrape.ts";
+import { commit, scrapeText } from "./scrape.ts";
 
 const ignore = !isAvailable("prometheus", succeeds("promtool", "--version"));
 const flags = ["--health-listen", "127.0.0.1:0"];
@@ -129,9 +129,11 @@ async function fill(cluster: TestCluster): Promise<void> {
   }
 }
 
-/** Waits until `broker` reports a move, which must have begun after `notBeforeMs`. */
-async function reportsMove(broker: BrokerProcess, cause: string, fromNodeId: number, notBeforeMs: number) {
+/** Waits until one of `brokers` reports a move, which must have begun after `notBeforeMs`. */
+async function reportsMove(brokers: BrokerProcess[], cause: string, fromNodeId: number, notBeforeMs: number) {
+  let attempts = 0;
   await until(async () => {
+    const broker = brokers[attempts++ % brokers.length];
     const { moves } = await askAny([broker], describeStatusRequest, describeStatusResponse, 0, {
       movesSinceMs: notBeforeMs,
     });
@@ -140,7 +142,11 @@ async function reportsMove(broker: BrokerProcess, cause: string, fromNodeId: num
   }, `a ${cause}`);
 }
 
-const settings = { "metrics.lag.interval.ms": "200", "broker.session.timeout.ms": "6000" };
+const settings = {
+  "metrics.lag.interval.ms": "200",
+  "default.replication.factor": "3",
+  "broker.session.timeout.ms": "6000",
+};
 
 clusterTest("Dashboards and alerts have data, and each fact is reported once while brokers leave", {
   ignore,
@@ -153,7 +159,6 @@ clusterTest("Dashboards and alerts have data, and each fact is reported once whi
   await using _ = { [Symbol.asyncDispose]: async () => void await controller.end("SIGKILL") };
   const ports = [...brokers, controller].map(healthPortOf);
   await using prometheus = await startPrometheus(ports);
-  const startMs = Date.now();
   await until(controller.isActive, "the controller to take over");
   await cluster.createTopic("t", 6);
   await cluster.spread("t", brokers);
@@ -174,6 +179,7 @@ clusterTest("Dashboards and alerts have data, and each fact is reported once whi
     "count(kaas_consumergroup_lag_seconds >= 3600) == 6",
     "sum(kafka_topic_partition_current_offset) == 12",
     "sum(kafka_topic_partitions) == 6",
+    "sum(kafka_topic_partition_replicas) == 18",
     "sum(kafka_controller_kafkacontroller_activecontrollercount) == 1",
   ];
   const scraped = ['kafka_brokers{pod="main-3"} == 3', "sum(up) == 4", 'ALERTS{alertname="KaasConsumerBehind"}'];
@@ -188,12 +194,18 @@ clusterTest("Dashboards and alerts have data, and each fact is reported once whi
 
   const leftMs = Date.now();
   await brokers[2].terminate();
-  await reportsMove(brokers[0], "handover", 2, leftMs);
-  await until(async () => (await scrape(ports[1])).kaas_session_age_seconds * 1000 < Date.now() - leftMs, "a renewal");
+  await reportsMove(brokers.slice(0, 2), "handover", 2, leftMs);
   await brokers[1].kill();
-  await reportsMove(brokers[0], "failover", 1, startMs);
+  await reportsMove([brokers[0]], "failover", 1, leftMs - 6000);
   await cluster.metadata();
-  for (const query of ["kafka_brokers == 1", 'ALERTS{alertname="KaasProcessDown"}', ...facts]) {
+  for (
+    const query of [
+      "kafka_brokers == 1",
+      "sum(kafka_topic_partition_in_sync_replica) == 6",
+      'ALERTS{alertname="KaasProcessDown"}',
+      ...facts,
+    ]
+  ) {
     await prometheus.finds(query);
   }
 

@@ -31,7 +31,13 @@ audit.log.level:
 authorizer.class.name:
   type: "string"
   wanted: "one of StandardAuthorizer, org.apache.kafka.metadata.authorizer.StandardAuthorizer, kafka.security.authorizer.AclAuthorizer, kafka.security.auth.SimpleAclAuthorizer, "
-  words: ["StandardAuthorizer", "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "kafka.security.authorizer.AclAuthorizer", "kafka.security.auth.SimpleAclAuthorizer", ""]
+  words: [
+    "StandardAuthorizer",
+    "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "kafka.security.authorizer.AclAuthorizer",
+    "kafka.security.auth.SimpleAclAuthorizer",
+    "",
+  ]
 authorizer.trial.enable:
   type: "boolean"
 auto.create.topics.enable:
@@ -236,6 +242,13 @@ group.min.session.timeout.ms:
   type: "int"
   wanted: "at least 1"
   least: 1
+health.anonymous.enable:
+  type: "boolean"
+health.ssl.port:
+  type: "int"
+  wanted: "from 1 to 65535"
+  least: 1
+  most: 65535
 initial.broker.registration.timeout.ms:
   type: "int"
 inter.broker.listener.name:
@@ -453,6 +466,22 @@ message.max.bytes:
   least: 0
 metric.reporters:
   type: "list"
+metrics.lag.interval.ms:
+  type: "int"
+  wanted: "at least 100"
+  least: 100
+metrics.max.group.offsets:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+metrics.max.partitions:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+metrics.max.topics:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
 metrics.num.samples:
   type: "int"
   wanted: "at least 1"
@@ -711,6 +740,10 @@ ssl.truststore.type:
   type: "string"
 super.users:
   type: "string"
+telemetry.max.bytes:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
 transaction.abort.timed.out.transaction.cleanup.interval.ms:
   type: "int"
   wanted: "at least 1"
