@@ -16,3 +16,6 @@ export class UsageError extends Error {
 export class CommandFailure extends Error {
   override readonly name = "CommandFailure";
 }
+
+/** The signals that ask a process to stop. */
+export const stopSignals = ["SIGINT", Deno.build.os === "windows" ? "SIGBREAK" : "SIGTERM"] as const;

@@ -35,7 +35,7 @@ export async function startProcess(): Promise<never> {
 function nextStopSignal(): Promise<string> {
   let firstMs: number | undefined;
   return new Promise((resolve) => {
-    for (const signal of ["SIGTERM", "SIGINT"] as const) {
+    for (const signal of stopSignals) {
       Deno.addSignalListener(signal, () => {
         firstMs ??= performance.now();
         if (performance.now() - firstMs >= REPEATED_SIGNAL_MS) Deno.exit(exitCode.failure);

@@ -9,7 +9,7 @@ function onVolumeOrBroker<Args extends unknown[], Opts extends Record<string, un
   return connected(command.option("--data <DIR>", "data folder (default: ./data; environment: KAAS_DATA)"))
     .addHelpText(
       "after",
-      "\nReads the data folder and needs no broker. With --bootstrap or --cluster, queries a broker (less detail).",
+      "\nReads the data folder and needs no broker. With --bootstrap or --cluster, queries a broker.",
     );
 }
 

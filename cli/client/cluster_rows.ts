@@ -13,19 +13,9 @@ export interface ClusterFacts {
   readonly withoutLiveLeader: number;
 }
 
-export interface BrokerRow {
-  readonly nodeId: number;
-  /** `alive` if the broker renewed its session while the command watched, `silent` if it did not. */
-  readonly state: "alive" | "silent" | "left";
-  readonly draining: boolean | null;
-  readonly brokerEpoch: number | null;
-  readonly partitions: number;
-  readonly coordinators: number | null;
-  readonly host: string;
-  readonly addresses: readonly string[];
-  /** URL of its health endpoint. */
-  readonly health: string | null;
-}
+type KaasOnly = "draining" | "brokerEpoch" | "coordinators";
+
+export type BrokerRow = Omit<ReportedBroker, KaasOnly> & { readonly [Key in KaasOnly]: ReportedBroker[Key] | null };
 
 export interface PartitionRow {
   readonly topic: string;
@@ -34,4 +24,12 @@ export interface PartitionRow {
   readonly leaderEpoch: number;
   readonly movesTo: number | null;
   readonly chosen: number | null;
+}
+
+export function countBrokers(brokers: readonly ReportedBroker[]): ClusterFacts["brokers"] {
+  return {
+    alive: brokers.filter(({ state }) => state === "alive").length,
+    known: brokers.length,
+    draining: brokers.filter(({ draining }) => draining).length,
+  };
 }

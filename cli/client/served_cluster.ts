@@ -1,4 +1,4 @@
-/** Reads cluster information over the Kafka protocol. Values that the protocol lacks are null. */
+/** Reads cluster information over the Kafka protocol. Values that only the report of kaas has may be null. */
 
 import { describeClusterRequest, describeClusterResponse } from "../../lib/protocol/messages/describe_cluster.ts";
 import {
@@ -13,6 +13,8 @@ export async function servedPartitions(client: ClusterClient): Promise<Partition
   // The partitions of the internal topic are coordinator shards.
   const topics = (await client.metadata(null)).topics.filter(({ isInternal }) => !isInternal);
   const moves = await movesOf(client);
+  const choices = (await reportOf(client)).flatMap(({ chosen }) => chosen ?? []);
+  const chosen = new Map(choices.map(({ topic, partition, nodeId }) => [`${topic}/${partition}`, nodeId]));
   return topics.toSorted((a, b) => (a.name ?? "") < (b.name ?? "") ? -1 : 1).flatMap(({ name, partitions }) =>
     partitions.toSorted((a, b) => a.partitionIndex - b.partitionIndex).map((one) => ({
       topic: name ?? "",
@@ -20,13 +22,15 @@ export async function servedPartitions(client: ClusterClient): Promise<Partition
       leader: one.leaderId < 0 ? null : one.leaderId,
       leaderEpoch: one.leaderEpoch,
       movesTo: moves.get(`${name}/${one.partitionIndex}`) ?? null,
-      chosen: null,
+      chosen: chosen.get(`${name}/${one.partitionIndex}`) ?? null,
     }))
   );
 }
 
-/** Returns the live brokers. The response includes no others. @throws {CommandFailure} */
+/** Returns the brokers; without a report, only the live ones. @throws {CommandFailure} */
 export async function servedBrokers(client: ClusterClient): Promise<BrokerRow[]> {
+  const reported = (await reportOf(client)).flatMap(({ broker }) => broker ?? []);
+  if (reported.length > 0) return reported;
   const partitions = await servedPartitions(client);
   const { brokers, errorCode, errorMessage } = await describe(client);
   if (errorCode !== 0) throw new Refused("cluster", errorCode, errorMessage);
@@ -48,17 +52,30 @@ export async function servedFacts(client: ClusterClient): Promise<ClusterFacts> 
   const partitions = await servedPartitions(client);
   const { brokers, controllerId, clusterId, errorCode, errorMessage } = await describe(client);
   if (errorCode !== 0) throw new Refused("cluster", errorCode, errorMessage);
+  const report = await reportOf(client);
+  const known = report.flatMap(({ broker }) => broker ?? []);
   return {
     source: clusterId,
     controller: controllerId < 0 ? null : `kaas-${controllerId}`,
     controllerEpoch: null,
     assignmentVersion: null,
-    brokers: { alive: brokers.length, known: brokers.length, draining: null },
+    ...report.find(({ assignment }) => assignment)?.assignment,
+    brokers: known.length === 0 ? { alive: brokers.length, known: brokers.length, draining: null } : countBrokers(known),
     topics: new Set(partitions.map(({ topic }) => topic)).size,
     partitions: partitions.length,
     moving: partitions.filter(({ movesTo }) => movesTo !== null).length,
     withoutLiveLeader: partitions.filter(({ leader }) => leader === null).length,
   };
+}
+
+/** Empty if the broker is Apache Kafka, or the user may not describe the cluster's settings. */
+async function reportOf(client: ClusterClient): Promise<ReportEntry[]> {
+  const { results } = await client.any(describeConfigsRequest, describeConfigsResponse, {
+    resources: [{ resourceType: ResourceType.broker, resourceName: "", configurationKeys: [REPORT_KEY] }],
+    includeSynonyms: false,
+    includeDocumentation: false,
+  });
+  return results[0].configs.map(({ value }) => JSON.parse(value ?? "{}"));
 }
 
 function describe(client: ClusterClient) {

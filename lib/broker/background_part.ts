@@ -20,7 +20,7 @@ export function backgroundPart(
   { disk, guard, clock, logger, config, dataFolder, cleaning }: ClusterNodeOptions,
   { membership, cluster }: SessionPart,
   { store, topics, partitions, logSettings }: LeadingPart,
-): Part {
+): Part & Pick<Internals, "maintainLogs"> {
   let sweeps: Timer | null = null;
   let hasSwept = false;
   const stopping = new AbortController();
@@ -49,8 +49,7 @@ export function backgroundPart(
       if (!(error instanceof DiskError || error instanceof DamagedFileError)) throw error;
     }
   };
-  return inOrder(
-    new LogMaintenance({
+  const maintenance = new LogMaintenance({
       disk,
       clock,
       logger,
@@ -60,9 +59,12 @@ export function backgroundPart(
       logConfigOf: logSettings,
       cleaning,
       isFull: () => guard?.spaces.some(({ refusal }) => refusal !== null) === true,
-    }),
+    });
+  const parts = inOrder(
+    maintenance,
     new PartitionLoad({ disk, clock, dataFolder, nodeId: membership.nodeId, partitions }),
     sweeping,
     polling(clock, ADDRESS_POLL_MS, readAddresses),
   );
+  return { ...parts, maintainLogs: () => maintenance.enforceRetention().then(() => maintenance.compact()) };
 }

@@ -92,7 +92,8 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
         () => membership.isValid() && partitions.get(partition.topic, partition.index) === partition,
       ),
   });
-  const coordinators = createCoordinators(options, session, topics, partitions);
+  const coordinatorClock = options.instruments?.coordinatorClock ?? clock;
+  const coordinators = createCoordinators({ ...options, clock: coordinatorClock }, session, topics, partitions);
   const shardsOf = (kind: string) => kind === TRANSACTION_SHARDS ? coordinators.transactions : coordinators.groups;
   const leadership = new Leadership({
     ...{ clock, logger, membership, assignment, requests, propagation, topics, partitions, states, moves },

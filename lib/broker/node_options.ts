@@ -35,6 +35,7 @@ export interface ClusterNodeOptions {
   readonly health?: string | null;
   /** Creates the connections to the other brokers. */
   connect(cluster: Cluster, brokers: LeaseWatch<BrokerRecord>): Pick<BrokerConnections, "call" | "close">;
+  readonly instruments?: Instruments | undefined;
   readonly cleaning: CleaningExecutor;
   readonly batchWorker: BatchWorker;
 }

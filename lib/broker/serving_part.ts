@@ -48,7 +48,7 @@ export function servingPart(
   { clusterId, folders, configStore, quotaStore, aclStore, authentication, listeners, counters, exported }:
     ServingOptions,
 ): Part {
-  const { disk, guard, clock, random, logger, config, batchWorker, authorizer } = options;
+  const { disk, guard, clock, random, logger, config, batchWorker, authorizer, instruments } = options;
   const { partitions, links, membership: session } = node;
   const { nodeId } = session;
   const quotas = new ClientQuotas({ clock, config, table: () => quotaStore.table });
@@ -91,7 +91,8 @@ export function servingPart(
     fetchSessions: new FetchSessionCache(config.get("max.incremental.fetch.session.cache.slots"), random.next()),
     listeners: listeners.map(({ info }) => info),
   };
-  const dispatcher = new Dispatcher(handlersOf(broker), logger, {
+  const handlers = handlersOf(broker).map((handler) => instruments?.wrap(handler, broker) ?? handler);
+  const dispatcher = new Dispatcher(handlers, logger, {
     isActive: () => quotas.has("request_percentage"),
     nowMs: () => clock.monotonicMs(),
     spent: (context, ms) => quotas.spent(context, ms),
@@ -108,6 +109,7 @@ export function servingPart(
   );
   exported.add(() => connectionMetrics(registry.connections, broker.listeners, counters));
   if (guard) guard.descriptors.clients = registry;
+  instruments?.attach({ broker, connections: registry.connections, maintainLogs: node.maintainLogs });
   return {
     async start() {
       await measuring.start?.();

@@ -195,6 +195,8 @@ export const realDisk: Disk = {
   },
 
   async syncFolder(path: string): Promise<void> {
+    // Windows cannot open a folder as a file.
+    if (Deno.build.os === "windows") return;
     await responds(path);
     try {
       const folder = await Deno.open(path, { read: true });

@@ -63,7 +63,7 @@ async function volumeFacts(context: CommandContext, options: VolumeOptions): Pro
     controller: controller === null || controller.released ? null : controller.holder,
     controllerEpoch: controller?.epoch ?? null,
     assignmentVersion: assignment?.assignmentVersion ?? null,
-    brokers: { alive: alive.size, known: brokers.length, draining: brokers.filter(({ draining }) => draining).length },
+    brokers: countBrokers(brokers),
     topics: assignment?.topics?.length ?? 0,
     partitions: partitions.length,
     moving: partitions.filter(({ moveTo }) => moveTo !== undefined).length,

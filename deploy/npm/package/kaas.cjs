@@ -1,0 +1,18 @@
+#!/usr/bin/env node
+// The command `kaas`. Without a subcommand, it starts a broker.
+
+const { constants } = require("node:os");
+const process = require("node:process");
+const { spawnDeno } = require("./runtime.cjs");
+
+const args = process.argv.slice(2);
+if (args.length === 0 || (args[0].startsWith("-") && !["-h", "--help", "-V", "--version"].includes(args[0]))) {
+  args.unshift("broker");
+}
+
+const child = spawnDeno("kaas/main.js", args, { stdio: "inherit" });
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) {
+  // On Windows the child gets Ctrl-C from the console, and any kill would end it at once.
+  process.on(signal, () => process.platform === "win32" || child.kill(signal));
+}
+child.on("exit", (code, signal) => process.exit(code ?? 128 + constants.signals[signal]));

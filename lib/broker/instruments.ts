@@ -1,0 +1,26 @@
+/**
+ * Where a program that embeds a broker can reach into it. Only the npm package's test cluster does; no flag, setting or
+ * request leads here, and the code that injects faults is not in the executable.
+ */
+
+import type { Clock } from "../clock.ts";
+import type { Broker } from "../handlers/shared/served_broker.ts";
+import type { Connection } from "../network/connection.ts";
+import type { AnyHandler } from "../network/handler.ts";
+
+/** The inside of a running broker. */
+export interface Internals {
+  readonly broker: Broker;
+  readonly connections: ReadonlySet<Connection>;
+  /** Runs retention and compaction now. */
+  maintainLogs(): Promise<void>;
+}
+
+export interface Instruments {
+  /** The clock of groups and transactions. Unlike the broker's own, it can skip ahead without ending any lease. */
+  readonly coordinatorClock: Clock;
+  /** Returns the handler to use in place of `handler`. */
+  wrap(handler: AnyHandler, broker: Broker): AnyHandler;
+  /** Called before the broker accepts connections. */
+  attach(internals: Internals): void;
+}
