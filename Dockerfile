@@ -8,6 +8,14 @@ COPY lib lib
 COPY deploy/notices.ts deploy/trim_source_maps.ts deploy/
 RUN deno task compile && mkdir data
 
+# With --target testcontainers: an image for Testcontainers' Kafka modules, which bring their own start script.
+FROM debian:bookworm-slim AS testcontainers
+COPY --from=build /build/kaas /usr/local/bin/kaas
+COPY --from=build /build/dist/NOTICES.txt /usr/share/doc/kaas/NOTICES.txt
+COPY deploy/testcontainers /usr/share/kaas
+RUN sh /usr/share/kaas/install
+CMD ["/etc/kafka/docker/run"]
+
 FROM gcr.io/distroless/cc-debian12:nonroot
 COPY --from=build /build/kaas /usr/local/bin/kaas
 COPY --from=build /build/dist/NOTICES.txt /usr/share/doc/kaas/NOTICES.txt

@@ -14,7 +14,7 @@
 /** Folders of suites, in the order they run: what fails fast comes first. */
 const groups = [
   ["tests/unit", "tests/conformance", "tests/broker"],
-  ["tests/binary"],
+  ["tests/binary", "tests/package"],
   ["tests/cluster"],
   ["tests/metrics"],
   ["tests/kubernetes"],

@@ -98,8 +98,8 @@ Deno.test("Every task that the docs name is in deno.json, and every task of deno
 });
 
 Deno.test("The docs, the Dockerfile and the CI script pin the same version of Deno", () => {
-  const versions = [...docs, "Dockerfile", ".ci/run"].flatMap((path) =>
-    [...readSource(path).matchAll(/deno(?:@|_version=)(\d+\.\d+\.\d+)/g)].map(([, version]) => version)
+  const versions = [...docs, "Dockerfile", ".ci/run", "deploy/npm/manifest.json"].flatMap((path) =>
+    [...readSource(path).matchAll(/deno(?:@|_version=|": ")(\d+\.\d+\.\d+)/g)].map(([, version]) => version)
   );
   assert.equal(new Set(versions).size, 1);
   assert.ok(versions.length >= 3);
@@ -108,7 +108,7 @@ Deno.test("The docs, the Dockerfile and the CI script pin the same version of De
 Deno.test("Every flag that the docs show for a command is one that the command knows", async () => {
   for (
     const [, line] of allText.matchAll(
-      /(?:kaas|task) ((?:broker|controller|admin)[^\n`|#]*)/g,
+      /(?:kaas|task) ((?:broker|controller|admin|produce|consume)[^\n`|#]*)/g,
     )
   ) {
     const flags = line.match(/--[a-z-]+/g) ?? [];

@@ -1,0 +1,27 @@
+import assert from "node:assert/strict";
+import { parsePosition } from "../../../cli/records/position.ts";
+
+const nowMs = new Date(2026, 2, 1, 15, 30).getTime();
+
+Deno.test("Times in words", () => {
+  const times = {
+    "now": nowMs,
+    "Today": new Date(2026, 2, 1).getTime(),
+    "yesterday": new Date(2026, 1, 28).getTime(),
+    "2 hours ago": nowMs - 7_200_000,
+    "-1h30m": nowMs - 5_400_000,
+    "2026-01-31": new Date(2026, 0, 31).getTime(),
+    "2026-01-31 12:05": new Date(2026, 0, 31, 12, 5).getTime(),
+    "2026-01-31T12:00:00+01:00": Date.UTC(2026, 0, 31, 11),
+    "@17": 17,
+  };
+  for (const [text, timeMs] of Object.entries(times)) {
+    assert.deepEqual(parsePosition("--from", text, nowMs), { timeMs }, text);
+  }
+});
+
+Deno.test("What is no position is refused", () => {
+  for (const text of ["", "soon", "2 months ago", "1.5h", "2026-02-30", "2026-13-01", "2026-01-31 25:00", "5 ago"]) {
+    assert.throws(() => parsePosition("--from", text, nowMs), /--from: .* is not accepted/, text);
+  }
+});

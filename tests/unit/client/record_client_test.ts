@@ -1,0 +1,48 @@
+/** The record reader and writer, when responses are lost or the log changes under them. */
+
+import assert from "node:assert/strict";
+import { type Brokers, Leaders } from "../../../lib/client/leaders.ts";
+import { RecordReader } from "../../../lib/client/record_reader.ts";
+import { RecordWriter } from "../../../lib/client/record_writer.ts";
+import { systemClock, systemRandom } from "../../../lib/clock.ts";
+import { metadataRequest, metadataResponse } from "../../../lib/protocol/messages/metadata.ts";
+import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
+import { WireBroker } from "../../support/brokers/wire_broker.ts";
+
+/** Loses the first response of each API. */
+function lossy({ client }: WireBroker): Brokers {
+  const lost = new Set<number>();
+  return {
+    timeoutMs: 30_000,
+    metadata: (names) =>
+      client.call(metadataRequest, metadataResponse, 12, {
+        topics: names.map((name) => ({ name, topicId: ZERO_UUID })),
+        allowAutoTopicCreation: false,
+        includeTopicAuthorizedOperations: false,
+      }),
+    async node(_, request, response, value) {
+      const reply = await client.call(request, response, request.maxVersion, value);
+      if (lost.has(request.apiKey)) return reply;
+      lost.add(request.apiKey);
+      throw new Error("connection lost");
+    },
+  };
+}
+
+Deno.test("A retry duplicates nothing, deleted records are skipped, and a new topic is not taken for the old", async () => {
+  await using wire = await WireBroker.start();
+  await wire.createTopic("t");
+  const leaders = new Leaders(lossy(wire), systemClock);
+  const written = await new RecordWriter(leaders, systemRandom, "t").write([..."abcd"].map((value) => ({ value })));
+  assert.deepEqual(written.map(({ offset }) => offset), [0, 1, 2, 3]);
+
+  const reader = new RecordReader(leaders, "read_committed");
+  await reader.assign(await leaders.partitionsOf("t"), "start", null);
+  const [first] = await reader.poll();
+  await wire.deleteRecords("t", 2);
+  assert.deepEqual([first, ...await reader.poll(), ...await reader.poll()].map(({ offset }) => offset), [0, 2, 3]);
+
+  await wire.deleteTopic("t");
+  await wire.createTopic("t");
+  await assert.rejects(reader.poll(), /deleted and created again/);
+});
