@@ -7,7 +7,7 @@
 
 import { keepAlive } from "../lib/clock.ts";
 import type { CommandContext } from "./command_context.ts";
-import { exitCode } from "./exit.ts";
+import { exitCode, stopSignals } from "./exit.ts";
 import { runCommandLine } from "./program.ts";
 import { processStreams } from "./streams.ts";
 import { processTerminal } from "./terminal.ts";

@@ -1,4 +1,5 @@
 /** Cluster information for display, from the data folder or a broker. Values that the source lacks are null. */
+import type { ReportedBroker } from "../../lib/cluster/cluster_report.ts";
 
 export interface ClusterFacts {
   /** The data folder, or the cluster's id. */

@@ -1,12 +1,15 @@
 /** Reads cluster information over the Kafka protocol. Values that only the report of kaas has may be null. */
 
+import { REPORT_KEY, type ReportEntry } from "../../lib/cluster/cluster_report.ts";
 import { describeClusterRequest, describeClusterResponse } from "../../lib/protocol/messages/describe_cluster.ts";
+import { describeConfigsRequest, describeConfigsResponse } from "../../lib/protocol/messages/describe_configs.ts";
 import {
   listPartitionReassignmentsRequest,
   listPartitionReassignmentsResponse,
 } from "../../lib/protocol/messages/list_partition_reassignments.ts";
 import { type ClusterClient, Refused } from "./cluster_client.ts";
-import type { BrokerRow, ClusterFacts, PartitionRow } from "./cluster_rows.ts";
+import { type BrokerRow, type ClusterFacts, countBrokers, type PartitionRow } from "./cluster_rows.ts";
+import { ResourceType } from "./configs.ts";
 
 /** Returns all partitions, sorted by topic and index. @throws {CommandFailure} */
 export async function servedPartitions(client: ClusterClient): Promise<PartitionRow[]> {
@@ -60,7 +63,9 @@ export async function servedFacts(client: ClusterClient): Promise<ClusterFacts> 
     controllerEpoch: null,
     assignmentVersion: null,
     ...report.find(({ assignment }) => assignment)?.assignment,
-    brokers: known.length === 0 ? { alive: brokers.length, known: brokers.length, draining: null } : countBrokers(known),
+    brokers: known.length === 0
+      ? { alive: brokers.length, known: brokers.length, draining: null }
+      : countBrokers(known),
     topics: new Set(partitions.map(({ topic }) => topic)).size,
     partitions: partitions.length,
     moving: partitions.filter(({ movesTo }) => movesTo !== null).length,

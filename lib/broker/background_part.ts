@@ -7,6 +7,7 @@ import { DiskError, ignoreDiskError } from "../disk/disk.ts";
 import { inOrder, type Part, polling } from "../lifecycle.ts";
 import { LogMaintenance } from "../partitions/log_maintenance.ts";
 import { PartitionLoad } from "../partitions/partition_load.ts";
+import type { Internals } from "./instruments.ts";
 import type { LeadingPart } from "./leading_part.ts";
 import type { ClusterNodeOptions } from "./node_options.ts";
 import type { SessionPart } from "./session_part.ts";
@@ -50,16 +51,16 @@ export function backgroundPart(
     }
   };
   const maintenance = new LogMaintenance({
-      disk,
-      clock,
-      logger,
-      config,
-      partitions,
-      session: membership,
-      logConfigOf: logSettings,
-      cleaning,
-      isFull: () => guard?.spaces.some(({ refusal }) => refusal !== null) === true,
-    });
+    disk,
+    clock,
+    logger,
+    config,
+    partitions,
+    session: membership,
+    logConfigOf: logSettings,
+    cleaning,
+    isFull: () => guard?.spaces.some(({ refusal }) => refusal !== null) === true,
+  });
   const parts = inOrder(
     maintenance,
     new PartitionLoad({ disk, clock, dataFolder, nodeId: membership.nodeId, partitions }),

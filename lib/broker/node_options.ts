@@ -13,6 +13,7 @@ import type { CleaningExecutor } from "../storage/compaction/cleaning_task.ts";
 import type { DataFolders } from "../topics/data_folders.ts";
 import type { GuardedDisk } from "../volume/guarded_disk.ts";
 import type { BatchWorker } from "../workers/batch_worker.ts";
+import type { Instruments } from "./instruments.ts";
 
 /** The environment of a cluster node. Simulations supply their own. */
 export interface ClusterNodeOptions {

@@ -25,7 +25,10 @@ Deno.test("produce and consume: lines, formats, files and JSON", async () => {
   const { says } = commandsOf(wire);
   await says("produce lines -k k -H a=1=2 -H b -Z", "on", "e\n\ntw", "o");
   assert.equal(await says("consume lines"), "one\n\ntwo\n");
-  assert.equal(await says("consume lines -n 2 -f %t/%p/%o,%k,%K,%V,%h%%\\t"), "lines/0/0,k,1,3,a=1=2,b%\tlines/0/1,k,1,-1,a=1=2,b%\t");
+  assert.equal(
+    await says("consume lines -n 2 -f %t/%p/%o,%k,%K,%V,%h%%\\t"),
+    "lines/0/0,k,1,3,a=1=2,b%\tlines/0/1,k,1,-1,a=1=2,b%\t",
+  );
   await says("produce fields -f >%T|%h|%k|%v\\r\\n", ">5|x=1|a|b|c\r", "\n>6|||", Uint8Array.of(0xff, 10), "\r\n");
   const json = await says("consume fields --json");
   const place = { topic: "fields", partition: 0 };
@@ -59,7 +62,9 @@ Deno.test("consume: positions and transactions", async () => {
     "--from @2500 --until yesterday": "cd",
     "--from 1h --until 2999-01-01": "e",
   };
-  for (const [flags, values] of Object.entries(cases)) assert.equal(await says(`consume t -f %v ${flags}`), values, flags);
+  for (const [flags, values] of Object.entries(cases)) {
+    assert.equal(await says(`consume t -f %v ${flags}`), values, flags);
+  }
 
   await wire.createTopic("x");
   const call = wire.client.call.bind(wire.client);
@@ -156,8 +161,12 @@ Deno.test("Without a terminal, admin commands print plain text in a fixed order"
     await says(`produce ${name}`, "a");
     await says(`consume ${name} -g ${name}`);
   }
-  for (const command of ["topics list", "groups list", "partitions"]) assert.match(await says(`admin ${command}`), /alfa.*zulu/s);
-  for (const command of ["topics describe alfa", "groups describe alfa", "configs describe --topic alfa --all", "brokers"]) {
+  for (const command of ["topics list", "groups list", "partitions"]) {
+    assert.match(await says(`admin ${command}`), /alfa.*zulu/s);
+  }
+  for (
+    const command of ["topics describe alfa", "groups describe alfa", "configs describe --topic alfa --all", "brokers"]
+  ) {
     const out = await says(`admin ${command}`);
     assert.match(out, /^[\n -~]+$/, command);
     assert.equal(await says(`admin ${command}`), out);

@@ -15,7 +15,8 @@ const examples: Record<string, string> = {
   "deno.test.ts": "deno test -A",
   "jest.test.cjs": `${runners}/node_modules/.bin/jest --testTimeout 60000 --no-cache`,
   "node.test.mjs": "node --test",
-  "vitest.test.ts": `ln -s ${runners}/node_modules/vitest node_modules; node_modules/vitest/vitest.mjs run --testTimeout 60000`,
+  "vitest.test.ts":
+    `ln -s ${runners}/node_modules/vitest node_modules; node_modules/vitest/vitest.mjs run --testTimeout 60000`,
 };
 
 Deno.test("The npm package", { ignore: runners === null }, async (t) => {

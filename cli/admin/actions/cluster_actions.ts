@@ -2,7 +2,7 @@
 
 import { healthHeader } from "../../../lib/authentication/cluster_secret.ts";
 import { realDisk } from "../../../lib/disk/real_disk.ts";
-import type { BrokerRow, ClusterFacts, PartitionRow } from "../../client/cluster_rows.ts";
+import { type BrokerRow, type ClusterFacts, countBrokers, type PartitionRow } from "../../client/cluster_rows.ts";
 import { partitionStates } from "../../client/health.ts";
 import { servedBrokers, servedFacts, servedPartitions } from "../../client/served_cluster.ts";
 import { readVolume } from "../../client/volume.ts";

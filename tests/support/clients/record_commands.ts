@@ -17,7 +17,11 @@ export function startCommand(bootstrap: string, command: string, input: Chunks =
     nextStopSignal: () => signal.promise,
     streams: {
       ...processStreams,
-      input: async (path) => ({ ...await processStreams.input(path), ...path === "-" && { chunks: chunks() }, isTerminal: false }),
+      input: async (path) => ({
+        ...await processStreams.input(path),
+        ...path === "-" && { chunks: chunks() },
+        isTerminal: false,
+      }),
       write(bytes) {
         out += new TextDecoder().decode(bytes);
         return Promise.resolve(true);
