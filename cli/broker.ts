@@ -15,6 +15,7 @@ import { isControllerOnly, type StartSettings } from "./broker_settings.ts";
 import { type CommandContext, type EndWith, unlessStopped } from "./command_context.ts";
 import { runController } from "./controller.ts";
 import { CommandFailure, exitCode } from "./exit.ts";
+import { greeting } from "./greeting.ts";
 import { ownNames } from "./setting_names.ts";
 import { gatherSettings, reportKafkaSettings, withSettingOptions } from "./start_options.ts";
 import { version } from "./version.ts";
@@ -63,6 +64,10 @@ async function serve(settings: StartSettings, context: CommandContext): Promise<
     throw new CommandFailure(`cannot start: ${errorText(error, { forPeople: true })}`);
   }
   sayStarted(broker, settings, logger);
+  if (terminal.outIsTerminal && settings.logFormat !== "json") {
+    const served = { ...broker, dataFolder: settings.dataFolder, consoleUrl: null };
+    terminal.out(`\n${greeting(served, context.environment)}\n`);
+  }
   const superseded = broker.superseded.then((reason) => ({ reason }));
   const ending = await Promise.race([stopSignal.then((signal) => ({ signal })), superseded]);
   if ("reason" in ending) {

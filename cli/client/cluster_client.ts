@@ -49,6 +49,8 @@ export class ClusterClient {
   readonly #security: ClientSecurity;
   readonly #connections = new Map<string, Connection>();
   #metadata: Metadata | null = null;
+  /** The brokers last heard of, for when the bootstrap brokers are gone. */
+  #known: readonly HostAndPort[] = [];
 
   constructor(
     { bootstrap, timeoutMs, security = {} }: {
@@ -81,6 +83,7 @@ export class ClusterClient {
         includeTopicAuthorizedOperations: false,
       }, this.#timeoutMs);
     });
+    this.#known = metadata.brokers;
     return this.#metadata = metadata;
   }
 
@@ -189,7 +192,7 @@ export class ClusterClient {
     const open = [...this.#connections.values()].find(({ isOpen }) => isOpen);
     if (open !== undefined) return open;
     const failures: string[] = [];
-    for (const address of this.#bootstrap) {
+    for (const address of [...this.#bootstrap, ...this.#known]) {
       try {
         return await this.#connect(address);
       } catch (error) {
@@ -198,7 +201,7 @@ export class ClusterClient {
       }
     }
     throw new ConnectionFailure(
-      `${failures.join("; ")} (is the broker running? --bootstrap HOST:PORT names another one)`,
+      `${[...new Set(failures)].join("; ")} (is the broker running? --bootstrap HOST:PORT names another one)`,
     );
   }
 
@@ -219,8 +222,10 @@ export class ClusterClient {
     const kept = this.#connections.get(key);
     if (kept?.isOpen) return kept;
     const connection = await Connection.open(host, port, this.#timeoutMs, this.#security);
-    this.#connections.set(key, connection);
-    return connection;
+    // An overlapping call may have connected meanwhile.
+    if (this.#connections.get(key)?.isOpen) connection.close();
+    else this.#connections.set(key, connection);
+    return this.#connections.get(key)!;
   }
 
   /** Retries `run` until the timeout. Gives up early if no broker is reachable: most likely none is running. */

@@ -1,5 +1,6 @@
 /** An admin client connection. Sends one request at a time, in the highest version that both sides support. */
 
+import { Turns } from "../../lib/disk/turns.ts";
 import { errorName } from "../../lib/errors.ts";
 import { decode, encode } from "../../lib/protocol/codec.ts";
 import { requestHeaderVersion, responseHeaderVersion, writeRequestHeader } from "../../lib/protocol/header.ts";
@@ -32,6 +33,7 @@ const MAX_REPLY_BYTES = 256 * 1024 * 1024;
 
 /** A connection to one broker. */
 export class Connection {
+  readonly #turns = new Turns();
   #nextCorrelationId = 1;
   #served: ServedVersions = new Map();
   #closed = false;
@@ -80,7 +82,16 @@ export class Connection {
   }
 
   /** Sends a request and returns its response. @throws {ConnectionFailure} a failed exchange closes the connection */
-  async call<Input, Value>(
+  call<Input, Value>(
+    request: Message<unknown, Input>,
+    response: Message<Value, unknown>,
+    value: Input,
+    timeoutMs: number,
+  ): Promise<Value> {
+    return this.#turns.run(() => this.#call(request, response, value, timeoutMs));
+  }
+
+  async #call<Input, Value>(
     request: Message<unknown, Input>,
     response: Message<Value, unknown>,
     value: Input,
@@ -107,7 +118,7 @@ export class Connection {
     try {
       const { logIn } = await import("../../lib/sasl/client.ts");
       const credentials = await this.security.sasl();
-      const { errorCode, mechanisms } = await this.call(
+      const { errorCode, mechanisms } = await this.#call(
         saslHandshakeRequest,
         saslHandshakeResponse,
         credentials,
@@ -116,7 +127,7 @@ export class Connection {
       if (errorCode !== 0) throw new Error(`the listener offers ${mechanisms.join(", ") || "no SASL"}`);
       await logIn(credentials, async (message) => {
         const authBytes = new TextEncoder().encode(message);
-        const reply = await this.call(saslAuthenticateRequest, saslAuthenticateResponse, { authBytes }, timeoutMs);
+        const reply = await this.#call(saslAuthenticateRequest, saslAuthenticateResponse, { authBytes }, timeoutMs);
         if (reply.errorCode !== 0) throw new Error(reply.errorMessage ?? errorName(reply.errorCode));
         this.#renewalMs = performance.now() + (Number(reply.sessionLifetimeMs) * RENEWAL_SHARE || Infinity);
         return new TextDecoder().decode(reply.authBytes);

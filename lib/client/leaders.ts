@@ -77,7 +77,7 @@ export class Leaders {
     keys: readonly Key[],
     ask: (nodeId: number, led: readonly LedTopic<Key>[]) => Promise<readonly Answer<Key>[]>,
   ): Promise<void> {
-    const deadlineMs = this.clock.monotonicMs() + this.brokers.timeoutMs;
+    let deadlineMs: number | undefined;
     const names = [...new Set(keys.map(({ topic }) => topic))];
     if (keys.some(({ topic, partition }) => !this.#topics.get(topic)?.leaders.has(partition))) {
       await this.#refresh(names);
@@ -95,6 +95,8 @@ export class Leaders {
         }
       }));
       if (failures.size === 0) return;
+      // From the first failure on: that may itself be the timeout of a broker that hangs.
+      deadlineMs ??= this.clock.monotonicMs() + this.brokers.timeoutMs;
       const isLate = this.clock.monotonicMs() > deadlineMs;
       for (const error of failures.values()) {
         if (isLate || (error instanceof KafkaError && !isRetriable(error.code))) throw error;

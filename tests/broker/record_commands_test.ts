@@ -1,6 +1,7 @@
 /** `kaas produce`, `kaas consume` and completion, against one broker. */
 
 import assert from "node:assert/strict";
+import { processStreams } from "../../cli/streams.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { WireBroker } from "../support/brokers/wire_broker.ts";
 import { startCommand } from "../support/clients/record_commands.ts";
@@ -68,7 +69,15 @@ Deno.test("consume: positions and transactions", async () => {
 
   await wire.createTopic("x");
   const call = wire.client.call.bind(wire.client);
-  const producer = new TransactionalClient({ clock: systemClock, at: () => ({ call }) }, "id", 2);
+  const producer = new TransactionalClient(
+    {
+      clock: systemClock,
+      at: () => ({ call }),
+      topicIdOf: (name) => wire.topicId(name),
+    },
+    "id",
+    2,
+  );
   await producer.init();
   for (const [value, commits] of [["a", false], ["b", true], ["c", false], ["d", null]] as const) {
     await producer.produce("x", 0, [value]);

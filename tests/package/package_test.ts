@@ -12,7 +12,7 @@ const runners = installedFolder("test-runners");
 /** The command for each example. Their timeouts are raised for a busy machine. */
 const examples: Record<string, string> = {
   "bun.test.ts": `${runners}/node_modules/@oven/bun-*/bin/bun test --timeout 60000`,
-  "deno.test.ts": "deno test -A",
+  "deno.test.ts": `cp -r ${runners}/node_modules/{@types,undici-types} node_modules; deno test -A`,
   "jest.test.cjs": `${runners}/node_modules/.bin/jest --testTimeout 60000 --no-cache`,
   "node.test.mjs": "node --test",
   "vitest.test.ts":

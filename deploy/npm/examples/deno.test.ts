@@ -1,4 +1,4 @@
-// deno test -A deno.test.ts
+// deno test -A deno.test.ts (the types of KafkaJS need @types/node)
 import assert from "node:assert/strict";
 import { startKaas } from "kaas/testing";
 import { Kafka } from "kafkajs";

@@ -112,6 +112,7 @@ export class TestCluster {
       clock: { ...systemClock, wallMs: this.#clock.wallMs },
     });
     const [{ advertisedHost, advertisedPort }] = this.#nodes[nodeId].broker.listeners;
+    this.logger.info("kaas broker started", { nodeId, port: advertisedPort });
     return `${advertisedHost}:${advertisedPort}`;
   }
 
