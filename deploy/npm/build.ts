@@ -15,13 +15,14 @@ const target = resolve(Deno.args[0] ?? ".");
 const steps = project.tasks.compile.command.split(" && ");
 const compileFlags = steps.pop()!.split(" ").filter((word) => /^--(?!include|output)/.test(word));
 
-const stage = Deno.makeTempDirSync({ prefix: "kaas-npm-" });
+// Inside the checkout, or the source maps would name its place on this machine.
+const stage = resolve(Deno.makeTempDirSync({ dir: ".", prefix: "npm-", suffix: ".tmp" }));
 try {
   const script = [
     ...steps.map((step) => step.replace(/(?<=[ =,])dist\b/g, '"$DIST"/kaas')),
     // A bundle of its own, so that the command contains no code that injects faults.
     'deno bundle --code-splitting --outdir "$DIST"/testing deploy/npm/test_cluster/serve.ts',
-  ].join(" && ");
+  ].join(" && ").replaceAll("deno bundle ", "deno bundle --quiet ");
   const env = { ...Deno.env.toObject(), DIST: `${stage}/dist` };
   execFileSync(Deno.execPath(), ["task", "--quiet", "--eval", script], { env, stdio: "inherit" });
   cpSync("deploy/npm/package", stage, { recursive: true });
