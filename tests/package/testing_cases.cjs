@@ -55,14 +55,20 @@ test("brokers end with a test that forgets them or is killed", async () => {
 
 test("faults and the clock", async (t) => {
   const config = { "message.timestamp.type": "LogAppendTime" };
-  const kaas = await startKaas({ brokers: 3, topics: [{ name: "a", config }, { name: "b", partitions: 2 }, "c"] });
+  const settings = { "default.replication.factor": 3 };
+  const kaas = await startKaas({
+    settings,
+    brokers: 3,
+    topics: [{ name: "a", config }, { name: "b", partitions: 2 }, "c"],
+  });
   const admin = await client(t, kaas, "admin");
   const endOf = async (topic) => (await admin.fetchTopicOffsets(topic))[0].high;
 
   for (const topic of ["a", "c"]) assert.equal(await kaas.movePartition(topic, 0, 2), 2);
-  const { topics } = await admin.fetchTopicMetadata({ topics: ["a", "c", "b"] });
-  assert.deepEqual([topics[0].partitions[0].leader, topics[1].partitions[0].leader], [2, 2]);
-  assert.equal(topics[2].partitions.length, 2);
+  const leadersOf = async (topic) =>
+    (await admin.fetchTopicMetadata({ topics: [topic] })).topics[0].partitions.map(({ leader }) => leader);
+  assert.deepEqual([await leadersOf("a"), await leadersOf("c")], [[2], [2]]);
+  assert.equal((await leadersOf("b")).length, 2);
 
   // One request with a refused topic and another one.
   const producer = await client(t, kaas, "producer");

@@ -10,6 +10,7 @@ import { ErrorCode, isRefusal } from "../../../lib/errors.ts";
 import type { Broker } from "../../../lib/handlers/shared/served_broker.ts";
 import { createTopic } from "../../../lib/handlers/shared/topic_creation.ts";
 import type { Logger } from "../../../lib/observability/logger.ts";
+import { replicasOf } from "../../../lib/partitions/assignment_view.ts";
 import type { KaasOptions, RefusalOptions, Settings, TopicOptions } from "../package/testing.d.cts";
 import { type Refusals, refusingWrites } from "./refused_writes.ts";
 import { SkippingClock } from "./skipping_clock.ts";
@@ -78,8 +79,14 @@ export class TestCluster {
     if (place === null) throw new Error(`there is no partition ${topic}/${partition}`);
     const nodeId = to ?? (place.nodeId + 1) % count;
     if (!cluster.isAlive(nodeId)) throw new Error(`there is no broker ${nodeId}`);
-    await cluster.chooseLeaders([{ topic, partition, nodeId }]);
-    await this.#until("the move", ({ cluster }) => cluster.placeOf(topic, partition)?.nodeId === nodeId);
+    const before = replicasOf(place);
+    const replicas = [...new Set([nodeId, ...before])].slice(0, before.length);
+    await cluster.chooseLeaders([{ topic, partition, replicas }]);
+    await this.#until("the move", ({ cluster }) => {
+      // Until the choice is in effect, balancing can take the partition away again.
+      const now = cluster.placeOf(topic, partition);
+      return now?.nodeId === nodeId && now.chosen === nodeId && now.movesTo === null;
+    });
     return nodeId;
   }
 
