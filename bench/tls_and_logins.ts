@@ -16,7 +16,7 @@ import { handshake, step } from "../tests/support/security/sasl_steps.ts";
 import { PASSWORD } from "../tests/support/security/secured_broker.ts";
 import { run } from "../tests/unit/cli/support.ts";
 import { Brokers, freePort, kaasCommand, type MeasuredBroker } from "./brokers.ts";
-import { cpuSeconds, findTools, median, output, pause } from "./tools.ts";
+import { cpuSeconds, findTools, median, output, pause, touchMemory } from "./tools.ts";
 
 const CONNECTIONS = 4;
 const { values } = parseArgs({
@@ -141,6 +141,7 @@ async function main(): Promise<void> {
   await using stack = new AsyncDisposableStack();
   const pki = stack.use(new Pki());
   const brokers = stack.adopt(await Brokers.open(await findTools()), (brokers) => brokers.stop());
+  await touchMemory(brokers.folder("touch"), 3e6 * Number(values.megabytes));
   const names = values["without-kafka"] ? ["kaas"] : ["kafka", "kaas"];
   const all = await Array.fromAsync(
     names,

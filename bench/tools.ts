@@ -105,10 +105,10 @@ const TOUCHED_BYTES = 10 * 2 ** 30;
  * On a virtual machine, memory that the page cache takes for the first time may have to be fetched from the host, which
  * costs whoever writes then several times what the write itself does. So what the runs will need is taken before.
  */
-export async function touchMemory(folder: string): Promise<void> {
+export async function touchMemory(folder: string, wantedBytes = TOUCHED_BYTES): Promise<void> {
   const path = `${folder}/touched`;
   const piece = new Uint8Array(8 << 20).fill(1);
-  const bytes = Math.min(TOUCHED_BYTES, Deno.systemMemoryInfo().available / 2);
+  const bytes = Math.min(wantedBytes, Deno.systemMemoryInfo().available / 2);
   const file = await Deno.create(path);
   for (let written = 0; written < bytes; written += piece.length) file.writeSync(piece);
   file.close();

@@ -16,12 +16,14 @@ import type { ListenerTls } from "../tls/listener_tls.ts";
 import type { AcceptedSocket, Acceptor, ListenerAddress } from "./listener.ts";
 import { listenOn } from "./listener_sockets.ts";
 import type { TlsSession } from "./login.ts";
-import { StreamSocket } from "./stream_socket.ts";
+import { type Source, StreamSocket } from "./stream_socket.ts";
 
 /** Further certificates of a client are ignored. */
 const MAX_CHAIN_LENGTH = 8;
 /** Sockets that may wait for the broker to start. */
 const MAX_WAITING = 4096;
+/** Smaller buffers are left to the garbage collector. */
+const MIN_FREED_BYTES = 16 * 1024;
 
 /**
  * Binds an address.
@@ -108,7 +110,7 @@ class Handshakes {
           // Only so that a client without a certificate gets an alert that says so.
           rejectUnauthorized: clientAuth === "required" && !this.admitsBrokers,
         });
-        stream = new StreamSocket(socket, flowOf(tcp));
+        stream = new StreamSocket(socket, sourceOf(tcp));
         await new Promise((resolve, reject) => {
           const closed = () => reject(new Error("the connection is closed"));
           socket.once("secure", resolve).once("error", reject).once("end", closed).once("close", closed);
@@ -154,10 +156,31 @@ class Handshakes {
   }
 }
 
-/** A paused TLS socket of this runtime goes on reading into memory, without limit. Only its TCP handle can stop that. */
-function flowOf(tcp: TcpSocket) {
-  const handle = (tcp as unknown as { _handle: { readStop(): void; readStart(): void } })._handle;
-  return { pause: () => handle.readStop(), resume: () => handle.readStart() };
+/** The runtime's internal side of a TCP socket. */
+interface TcpHandle {
+  onread?(data: unknown): void;
+  readStop(): void;
+  readStart(): void;
+}
+
+/**
+ * Works around two traits of the runtime. A paused TLS socket goes on reading into memory, without limit, unless its TCP
+ * handle is stopped. And each read allocates two buffers: freeing them at once nearly halves the CPU time per byte.
+ */
+function sourceOf(tcp: TcpSocket): Source {
+  const handle = (tcp as unknown as { _handle: TcpHandle })._handle;
+  const free = (buffer: unknown) =>
+    buffer instanceof ArrayBuffer && buffer.byteLength >= MIN_FREED_BYTES && buffer.transfer(0);
+  const decrypt = handle.onread?.bind(handle);
+  handle.onread &&= (data) => {
+    decrypt!(data);
+    free(data);
+  };
+  return {
+    pause: () => handle.readStop(),
+    resume: () => handle.readStart(),
+    release: ({ buffer, length }) => length === buffer.byteLength && free(buffer),
+  };
 }
 
 /** For runtimes whose `node:tls` cannot serve, such as Deno 2.6. It only encrypts, and binds again for a new key. */

@@ -7,18 +7,27 @@ const MAX_UNREAD_BYTES = 256 * 1024;
 /** Limits the encrypted copy that waits for a slow client. */
 const MAX_WRITE_BYTES = 256 * 1024;
 
+/** Where a stream's data comes from. */
+export interface Source {
+  pause(): void;
+  resume(): void;
+  /** Called for each chunk once it has been read. */
+  release?(chunk: Uint8Array): void;
+}
+
 /** One read and one write may be in flight. Both fail when the stream closes. */
 export class StreamSocket {
   readonly #unread: Uint8Array[] = [];
   #unreadBytes = 0;
+  /** How much of the first chunk has been read. */
+  #offset = 0;
   #isPaused = false;
   #hasEnded = false;
   #error: Error | null = null;
   #wakeReader: (() => void) | null = null;
   #failWrite: ((error: Error) => void) | null = null;
 
-  /** @param source stops and restarts the flow of data into the stream */
-  constructor(private readonly stream: Duplex, private readonly source: { pause(): void; resume(): void } = stream) {
+  constructor(private readonly stream: Duplex, private readonly source: Source = stream) {
     stream.on("data", (chunk: Uint8Array) => {
       this.#unread.push(chunk);
       this.#unreadBytes += chunk.length;
@@ -50,13 +59,14 @@ export class StreamSocket {
     }
     let count = 0;
     while (unread.length > 0 && count < into.length) {
-      let chunk = unread.shift()!;
-      if (chunk.length > into.length - count) {
-        unread.unshift(chunk.subarray(into.length - count));
-        chunk = chunk.subarray(0, into.length - count);
-      }
-      into.set(chunk, count);
-      count += chunk.length;
+      const piece = unread[0].subarray(this.#offset, this.#offset + into.length - count);
+      into.set(piece, count);
+      count += piece.length;
+      this.#offset += piece.length;
+      if (this.#offset < unread[0].length) break;
+      this.#offset = 0;
+      this.source.release?.(unread[0]);
+      unread.shift();
     }
     this.#unreadBytes -= count;
     return count;
