@@ -85,7 +85,7 @@ async function throughput({ pid, ports }: Contestant, ca: string, topic: string)
     async () => new WireClient(stack.use(await connect(ports.SASL_SSL, ca))),
   );
   await wires[0].createTopic(topic, {}, CONNECTIONS);
-  await pause(500);
+  await Promise.all(wires.map((wire, partition) => wire.opened(topic, partition)));
   const batch = batchOf(Array(1000).fill("x".repeat(1000)));
   const batches = Math.ceil(Number(values.megabytes) / CONNECTIONS);
   const timed = async (what: string, one: (wire: WireClient, partition: number, index: number) => Promise<unknown>) => {

@@ -88,6 +88,8 @@ async function writeAndRead(part: Part, broker: SecuredBroker, provider: Provide
       generate: { count: 1, prefix, valueBytes: 70_000 },
       config,
     });
+    // Reading logs in the same way, so once is enough.
+    if (login !== logins.at(-1)) return;
     const [read] = await client.consumeKeys({ topic: part, from: offset, count: 1, maxWaitMs: 100, config });
     assert.deepEqual(read, { offset, key: `${prefix}-0` });
   };

@@ -211,6 +211,7 @@ securityTest("Before the log-in", async (pki, t) => {
     using late = await loggedIn(broker.connect(SASL));
     const wire = new WireClient(late);
     await wire.createTopic("large");
+    await wire.opened("large");
     await wire.append("large", batchOf(["x".repeat(900_000)]));
   });
   await t.step("waiting connections displace one another, and not those that are in", async () => {

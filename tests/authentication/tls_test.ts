@@ -126,6 +126,7 @@ securityTest("Encryption", async (pki, t) => {
   await t.step("large requests and responses arrive intact, also for a slow reader", async () => {
     const wire = new WireClient(client);
     await wire.createTopic("large");
+    await wire.opened("large");
     const values = Array.from({ length: 12 }, () => crypto.randomUUID().repeat(25_000));
     for (const value of values) {
       await client.send(produceRequest, 9, wire.produceInput("large", { 0: batchOf([value]) }));
