@@ -21,6 +21,8 @@ export function parseRange(text: string): ((address: bigint) => boolean) | null 
   const base = parseAddress(host);
   const freeBits = length === undefined ? 0n : (IPV4.test(host) ? 32n : 128n) - BigInt(length);
   if (base === null || freeBits < 0n) return null;
+  // As in Kafka, an IPv4 range cannot be written in IPv6 form.
+  if (length !== undefined && isIpv4(base) && !IPV4.test(host)) return null;
   return (address) => address >> freeBits === base >> freeBits && isIpv4(address) === isIpv4(base);
 }
 

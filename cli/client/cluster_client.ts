@@ -38,6 +38,7 @@ const sentences: Readonly<Record<number, string>> = {
   [ErrorCode.UNKNOWN_MEMBER_ID]: "the group has members; stop them first",
   [ErrorCode.OFFSET_OUT_OF_RANGE]: "the offset is not in the log",
   [ErrorCode.POLICY_VIOLATION]: "the topic's settings forbid it",
+  [ErrorCode.CLUSTER_AUTHORIZATION_FAILED]: "this user lacks a right on the cluster (CLUSTER_AUTHORIZATION_FAILED)",
 };
 
 const RETRY_PAUSE_MS = 100;
