@@ -151,6 +151,8 @@ export const cases: readonly Case[] = [
   one("ListTransactions", {}),
   one("ConsumerGroupHeartbeat", { ...member, groupId: "group-live", memberEpoch: 1, subscribedTopicNames: ["topic"] }),
   one("ConsumerGroupDescribe", { groupIds: ["group-live", "group-missing"], includeAuthorizedOperations: true }),
+  one("GetTelemetrySubscriptions", {}),
+  one("PushTelemetry", {}),
   one("ListConfigResources", { resourceTypes: [2] }),
   one("DescribeTopicPartitions", { topics: names }, "by name"),
   one("DescribeTopicPartitions", {}, "all topics"),

@@ -147,7 +147,8 @@ function rowOf({ api, when }: Case, answers: readonly string[][]): string {
 
 function versionsOf({ api, versions: [first, last] = [0, Infinity] }: Case, apiKeys: Loose[]): number[] {
   const ours = servedApis.get(api)!.request;
-  const theirs = apiKeys.find(({ apiKey }) => apiKey === ours.apiKey);
+  // Kafka serves the telemetry APIs even if it does not list them.
+  const theirs = apiKeys.find(({ apiKey }) => apiKey === ours.apiKey) ?? ours;
   const common = Array.from({ length: Math.min(last, ours.maxVersion, theirs.maxVersion) + 1 }, (_, version) => version)
     .slice(Math.max(first, ours.minVersion, theirs.minVersion));
   return Deno.env.get("KAAS_TEST_VERSIONS") === "all" ? common : [...new Set([common[0], common.at(-1)!])];
@@ -155,7 +156,9 @@ function versionsOf({ api, versions: [first, last] = [0, Infinity] }: Case, apiK
 
 Deno.test("Every API for clients has a case in the comparison of rights", () => {
   const apis = [...servedApis].filter(([, { betweenBrokers }]) => !betweenBrokers).map(([api]) => api);
-  assert.deepEqual(new Set(cases.map(({ api }) => api)), new Set(apis));
+  // Kafka lacks these; tests/metrics/access_test.ts covers them.
+  const own = ["DescribeStatus", "DescribeLag"];
+  assert.deepEqual(new Set([...cases.map(({ api }) => api), ...own]), new Set(apis));
 });
 
 const ignore = !brokersAreOwned || !brokerIsKaas || lacksKafka("the comparison of rights");
