@@ -31,13 +31,7 @@ audit.log.level:
 authorizer.class.name:
   type: "string"
   wanted: "one of StandardAuthorizer, org.apache.kafka.metadata.authorizer.StandardAuthorizer, kafka.security.authorizer.AclAuthorizer, kafka.security.auth.SimpleAclAuthorizer, "
-  words: [
-    "StandardAuthorizer",
-    "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-    "kafka.security.authorizer.AclAuthorizer",
-    "kafka.security.auth.SimpleAclAuthorizer",
-    "",
-  ]
+  words: ["StandardAuthorizer", "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "kafka.security.authorizer.AclAuthorizer", "kafka.security.auth.SimpleAclAuthorizer", ""]
 authorizer.trial.enable:
   type: "boolean"
 auto.create.topics.enable:
