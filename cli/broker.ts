@@ -13,6 +13,7 @@ import { createLogger, errorText, type Logger } from "../lib/observability/logge
 import { otlpSettingsOf } from "../lib/observability/otlp/otlp_settings.ts";
 import { isControllerOnly, type StartSettings } from "./broker_settings.ts";
 import { type CommandContext, type EndWith, unlessStopped } from "./command_context.ts";
+import { startConsole } from "./console/listener.ts";
 import { runController } from "./controller.ts";
 import { CommandFailure, exitCode } from "./exit.ts";
 import { greeting } from "./greeting.ts";
@@ -63,13 +64,15 @@ async function serve(settings: StartSettings, context: CommandContext): Promise<
   } catch (error) {
     throw new CommandFailure(`cannot start: ${errorText(error, { forPeople: true })}`);
   }
-  sayStarted(broker, settings, logger);
+  const webConsole = startConsole(broker, settings, logger);
+  sayStarted(broker, settings, logger, webConsole?.url);
   if (terminal.outIsTerminal && settings.logFormat !== "json") {
-    const served = { ...broker, dataFolder: settings.dataFolder, consoleUrl: null };
+    const served = { ...broker, dataFolder: settings.dataFolder, consoleUrl: webConsole?.url ?? null };
     terminal.out(`\n${greeting(served, context.environment)}\n`);
   }
   const superseded = broker.superseded.then((reason) => ({ reason }));
   const ending = await Promise.race([stopSignal.then((signal) => ({ signal })), superseded]);
+  await webConsole?.stop();
   if ("reason" in ending) {
     logger.error("stopping: this broker was superseded and must not acknowledge writes", ending);
     return false;
@@ -85,7 +88,12 @@ async function serve(settings: StartSettings, context: CommandContext): Promise<
   return true;
 }
 
-function sayStarted(broker: RunningBroker, settings: StartSettings, logger: Logger): void {
+function sayStarted(
+  broker: RunningBroker,
+  settings: StartSettings,
+  logger: Logger,
+  consoleUrl: string | undefined,
+): void {
   logger.info("kaas broker started", {
     version,
     nodeId: broker.nodeId,
@@ -96,6 +104,7 @@ function sayStarted(broker: RunningBroker, settings: StartSettings, logger: Logg
     ...openListenersWarning(broker, settings),
     data: settings.dataFolder,
     ...(broker.healthPort === null ? {} : { health: broker.healthPort }),
+    ...consoleUrl && { console: consoleUrl },
     topics: broker.topicCount,
     partitions: broker.partitionCount,
     ...reportKafkaSettings(settings, logger),

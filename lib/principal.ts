@@ -10,6 +10,8 @@ export interface Principal {
   readonly isBroker: boolean;
   /** Whether the user logged in with a delegation token. */
   readonly byToken: boolean;
+  /** The browser's address, if a console acts for the user. It counts instead of the connection's. */
+  readonly clientHost?: string;
 }
 
 /** Creates the principal of a user. */

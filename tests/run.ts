@@ -19,6 +19,7 @@ const groups = [
   ["tests/metrics"],
   ["tests/kubernetes"],
   ["tests/authentication"],
+  ["tests/console"],
   ["tests/fuzz"],
   ["tests/oracle"],
   ["tests/clients"],

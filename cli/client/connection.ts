@@ -12,7 +12,7 @@ import { saslHandshakeRequest, saslHandshakeResponse } from "../../lib/protocol/
 import type { Message } from "../../lib/protocol/schema.ts";
 import { Writer } from "../../lib/protocol/writer.ts";
 import { CommandFailure } from "../exit.ts";
-import type { ClientSecurity } from "./security.ts";
+import type { ClientSecurity, Transport } from "./security.ts";
 
 /** A request failed because of a network error, a timeout or a protocol mismatch. */
 export class ConnectionFailure extends Error {
@@ -41,7 +41,7 @@ export class Connection {
   #renewalMs = Infinity;
 
   private constructor(
-    private readonly socket: Deno.Conn,
+    private readonly socket: Transport["socket"],
     readonly address: string,
     private readonly security: ClientSecurity,
   ) {}
@@ -49,15 +49,13 @@ export class Connection {
   /** Connects, fetches the API versions and logs in. @throws {ConnectionFailure} @throws {CommandFailure} */
   static async open(host: string, port: number, timeoutMs: number, security: ClientSecurity = {}): Promise<Connection> {
     const address = host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
-    let socket: Deno.Conn;
+    let transport: Transport;
     try {
-      const target = { hostname: host, port };
-      const connecting = security.tls ? Deno.connectTls({ ...security.tls, ...target }) : Deno.connect(target);
-      socket = await within<Deno.Conn>(timeoutMs, connecting, (late) => late.close());
+      transport = await within(timeoutMs, connect(host, port, security), (late) => late.socket.close());
     } catch (error) {
       throw new ConnectionFailure(`cannot reach ${address}: ${reason(error)}`);
     }
-    const connection = new Connection(socket, address, security);
+    const connection = new Connection(transport.socket, address, { ...security, sasl: transport.sasl });
     const own = { clientSoftwareName: CLIENT_ID, clientSoftwareVersion: "1" };
     const { errorCode, apiKeys } = await connection.#exchange(
       apiVersionsRequest,
@@ -167,7 +165,12 @@ export class Connection {
     const correlationId = this.#nextCorrelationId++;
     const writer = new Writer();
     writer.beginFrame();
-    const header = { apiKey: request.apiKey, apiVersion: version, correlationId, clientId: CLIENT_ID };
+    const header = {
+      apiKey: request.apiKey,
+      apiVersion: version,
+      correlationId,
+      clientId: this.security.clientId ?? CLIENT_ID,
+    };
     writeRequestHeader(writer, header, requestHeaderVersion(request, version));
     encode(request, version, value, writer);
     writer.endFrame();
@@ -207,6 +210,11 @@ export class Connection {
     }
     return bytes;
   }
+}
+
+async function connect(hostname: string, port: number, { tls, sasl, connect }: ClientSecurity): Promise<Transport> {
+  if (connect) return await connect(hostname, port);
+  return { socket: await (tls ? Deno.connectTls({ ...tls, hostname, port }) : Deno.connect({ hostname, port })), sasl };
 }
 
 /** Awaits `promise` with a timeout. A result that arrives after the timeout is passed to `tooLate`. */

@@ -10,6 +10,15 @@ export interface ClientSecurity {
   readonly tls?: Omit<Deno.ConnectTlsOptions, "port"> & Partial<Deno.TlsCertifiedKeyPem>;
   /** Called for each log-in, since tokens expire. */
   readonly sasl?: () => Promise<SaslCredentials>;
+  /** Connects in another way, instead of by `tls` and `sasl`. */
+  readonly connect?: (host: string, port: number) => Promise<Transport>;
+  /** For quotas and the audit trail. */
+  readonly clientId?: string;
+}
+
+/** An open socket, and how to log in on it. */
+export interface Transport extends Pick<ClientSecurity, "sasl"> {
+  readonly socket: Pick<Deno.Conn, "read" | "write" | "close">;
 }
 
 /** As in Kafka's `client.properties`. `sasl.username` and `sasl.password` replace the options of `sasl.jaas.config`. */

@@ -6,7 +6,7 @@ import { interBrokerListener, listenerSecurities, type ListenerSecurity } from "
 import { realDisk } from "../disk/real_disk.ts";
 import type { Login } from "../network/login.ts";
 import type { Audit } from "../observability/audit.ts";
-import { ANONYMOUS_PRINCIPAL, BROKER_PRINCIPAL, type Principal, userPrincipal } from "../principal.ts";
+import { ANONYMOUS_PRINCIPAL, type Principal, userPrincipal } from "../principal.ts";
 import { jaasOptions } from "../sasl/jaas.ts";
 import { credentialOf, fromBase64, isScramMechanism } from "../sasl/scram.ts";
 import {
@@ -20,7 +20,7 @@ import {
 import type { StateOptions } from "../state/state_file.ts";
 import type { ListenerTls } from "../tls/listener_tls.ts";
 import { Accounts, type Proof } from "./accounts.ts";
-import { BROKER_MECHANISM, BROKER_SCRAM, type ClusterSecret } from "./cluster_secret.ts";
+import { BROKER_MECHANISM, BROKER_SCRAM, type ClusterSecret, principalOfBrokerLogin } from "./cluster_secret.ts";
 import { ConnectionLogin, type ListenerLogins } from "./connection_login.ts";
 import type { OAuthValidator } from "./oauth.ts";
 import type { Connection } from "../network/connection.ts";
@@ -116,10 +116,14 @@ export class Authentication {
    * missing, or after a delay if it is wrong. Only failures are audited.
    */
   async httpPrincipal(authorization: string | null, clientHost: string): Promise<Principal | null> {
-    if (!authorization) return null;
+    return authorization ? (await this.httpLogin(authorization, clientHost))?.principal ?? null : null;
+  }
+
+  /** Like {@link httpPrincipal}. The proof also says how long a session may last. Only these listeners count. */
+  async httpLogin(authorization: string, clientHost: string, listeners = this.#securities): Promise<Proof | null> {
     const { audit, clock, config } = this.options;
     try {
-      return (await this.#httpProof(authorization)).principal;
+      return await this.#httpProof(authorization, listeners);
     } catch (error) {
       if (!(error instanceof LoginFailure)) throw error;
       audit.denied("authentication failed", { clientHost }, {
@@ -132,10 +136,11 @@ export class Authentication {
     }
   }
 
-  async #httpProof(authorization: string): Promise<Proof> {
+  async #httpProof(authorization: string, listeners: readonly ListenerSecurity[]): Promise<Proof> {
     const [, scheme = "", value] = /^(basic|bearer) +([\w.~+/-]+=*)$/i.exec(authorization) ?? [];
     if (scheme.toLowerCase() === "bearer") {
-      return await Promise.any(this.#oauth.values().map((validator) => validator.validate(value))).catch(
+      const validators = [...this.#oauth].filter(([own]) => listeners.some(({ name }) => name === own.name));
+      return await Promise.any(validators.map(([, validator]) => validator.validate(value))).catch(
         ({ errors }) => {
           throw errors[0] ?? new LoginFailure("no listener has OAUTHBEARER");
         },
@@ -143,7 +148,7 @@ export class Authentication {
     }
     const [, name, password] = /^([^:]+):(.+)$/s.exec(fromBase64(value ?? "").toString()) ?? [];
     if (name === undefined) throw new LoginFailure("malformed Authorization header");
-    const configured = this.#securities.flatMap((security) => configuredPasswords(security, name));
+    const configured = listeners.flatMap((security) => configuredPasswords(security, name));
     return await this.#accounts.checkPassword(name, password, configured);
   }
 
@@ -186,9 +191,9 @@ export class Authentication {
   ): SaslExchange<Proof> {
     const accounts = this.#accounts;
     if (mechanism === BROKER_MECHANISM) {
-      return yield* scramExchange(BROKER_SCRAM, first, async () => ({
+      return yield* scramExchange(BROKER_SCRAM, first, async (name) => ({
         credential: credentialOf(BROKER_SCRAM, await this.options.secret.brokerKey(serverCertificate)),
-        proof: { principal: BROKER_PRINCIPAL },
+        proof: { principal: principalOfBrokerLogin(name) },
       }));
     }
     if (isScramMechanism(mechanism)) {

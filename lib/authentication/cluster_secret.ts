@@ -12,9 +12,10 @@ import { readJson } from "../disk/atomic_replace.ts";
 import { type Disk, ignoreDiskError } from "../disk/disk.ts";
 import type { BrokerConnection } from "../network/broker_connection.ts";
 import { errorText } from "../observability/logger.ts";
+import { BROKER_PRINCIPAL, type Principal, userPrincipal } from "../principal.ts";
 import { saslAuthenticateRequest, saslAuthenticateResponse } from "../protocol/messages/sasl_authenticate.ts";
 import { saslHandshakeRequest, saslHandshakeResponse } from "../protocol/messages/sasl_handshake.ts";
-import { scramLogIn } from "../sasl/client.ts";
+import { type SaslCredentials, scramLogIn } from "../sasl/client.ts";
 import { hmac, isSameSecret, MIN_ITERATIONS, randomText, type SaltedPassword } from "../sasl/scram.ts";
 import { StateFile, type StateOptions } from "../state/state_file.ts";
 
@@ -29,6 +30,28 @@ const fileSchema = z.looseObject({ secret: z.string().min(32) });
 
 /** Not worth a log line: brokers stop and restart. */
 class Disconnected extends Error {}
+
+function connectionKey(brokersKey: Uint8Array, serverCertificate: Uint8Array | null): SaltedPassword {
+  const saltedPassword = hmac(BROKER_SCRAM, brokersKey, serverCertificate ?? "");
+  return { saltedPassword, salt: new Uint8Array(), iterations: MIN_ITERATIONS };
+}
+
+/** Returns a log-in with the secret that has only the rights of a user at an address. The console uses it. */
+export function credentialsOnBehalf(
+  user: string,
+  clientHost: string,
+  brokersKey: Uint8Array,
+  serverCertificate: Uint8Array | null,
+): SaslCredentials {
+  const key = connectionKey(brokersKey, serverCertificate);
+  return { mechanism: BROKER_MECHANISM, scram: BROKER_SCRAM, user: `${clientHost} ${user}`, key };
+}
+
+/** Returns who logs in with the secret under this SCRAM name: a broker, or the user that it acts for. */
+export function principalOfBrokerLogin(name: string): Principal {
+  const [clientHost, ...user] = name.split(" ");
+  return user.length === 0 ? BROKER_PRINCIPAL : { ...userPrincipal(user.join(" ")), clientHost };
+}
 
 export class ClusterSecret {
   readonly #file: StateFile<{ secret: string | null }>;
@@ -57,8 +80,7 @@ export class ClusterSecret {
 
   /** Returns the SCRAM key of brokers for a connection. The certificate is null without TLS. @throws {Error} */
   async brokerKey(serverCertificate: Uint8Array | null): Promise<SaltedPassword> {
-    const saltedPassword = hmac(BROKER_SCRAM, await this.derive("brokers"), serverCertificate ?? "");
-    return { saltedPassword, salt: new Uint8Array(), iterations: MIN_ITERATIONS };
+    return connectionKey(await this.derive("brokers"), serverCertificate);
   }
 
   /** Returns whether an Authorization header is that of {@link healthHeader}. @throws {Error} */

@@ -56,7 +56,12 @@ export class RecordReader {
   readonly #ranges = new Set<Range>();
   #isIdle = false;
 
-  constructor(private readonly leaders: Leaders, isolation: Isolation) {
+  /** @param partitionBytes how much one poll fetches of each partition */
+  constructor(
+    private readonly leaders: Leaders,
+    isolation: Isolation,
+    private readonly partitionBytes = PARTITION_BYTES,
+  ) {
     this.#isolationLevel = isolation === "read_committed" ? 1 : 0;
   }
 
@@ -101,6 +106,11 @@ export class RecordReader {
     });
   }
 
+  /** Adds a partition whose offsets are already known. */
+  add(range: Range): void {
+    this.#ranges.add(range);
+  }
+
   /** Stops reading one of {@link ranges}. */
   unassign(range: Readonly<Range>): void {
     this.#ranges.delete(range);
@@ -125,7 +135,7 @@ export class RecordReader {
           topic: name,
           topicId,
           partitions: Array.from(keys.values(), ({ partition, offset }) => (
-            { partition, fetchOffset: offset, partitionMaxBytes: PARTITION_BYTES }
+            { partition, fetchOffset: offset, partitionMaxBytes: this.partitionBytes }
           )),
         })),
         forgottenTopicsData: [],

@@ -114,7 +114,7 @@ export class Exchange implements RequestContext {
   }
 
   get clientHost(): string {
-    return this.owner.clientHost;
+    return this.principal.clientHost ?? this.owner.clientHost;
   }
 
   get connectionId(): number {

@@ -21,13 +21,15 @@ export type SaslCredentials =
     readonly password: string;
     readonly isDelegationToken?: boolean;
   }
-  | { readonly mechanism: "OAUTHBEARER"; readonly token: string };
+  | { readonly mechanism: "OAUTHBEARER"; readonly token: string }
+  | { readonly mechanism: string; readonly scram: ScramMechanism; readonly user: string; readonly key: SaltedPassword };
 
 /** Sends a message and resolves to the server's. Rejects if the server refuses it. */
 export type SendSasl = (message: string) => Promise<string>;
 
 /** Runs the exchange that follows SaslHandshake. @throws {Error} */
 export async function logIn(credentials: SaslCredentials, send: SendSasl): Promise<void> {
+  if ("key" in credentials) return await scramLogIn(credentials.scram, credentials.user, send, () => credentials.key);
   if (credentials.mechanism === "OAUTHBEARER") {
     const challenge = await send(`n,,\x01auth=Bearer ${credentials.token}\x01\x01`);
     if (challenge !== "") throw new Error("the token was refused");

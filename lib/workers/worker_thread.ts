@@ -23,7 +23,8 @@ interface Call {
 }
 
 export interface WorkerThreadOptions<Failure> {
-  readonly name: ThreadName;
+  /** The console's thread is outside lib/; see `main.ts`. */
+  readonly name: ThreadName | "console";
   /** The program's main module. When evaluated in a worker, it runs that worker. */
   readonly module: string;
   /** Rebuilds an error, since error classes are lost between threads. */

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { installedFolder } from "../support/clients/toolchain.ts";
 import { freePort, until } from "../support/processes/broker_process.ts";
+import { checkConsole } from "../support/processes/console_check.ts";
 import { NpmProject } from "../support/processes/npm_package.ts";
 import { isAvailable, succeeds } from "../support/processes/programs.ts";
 import { repositoryFolder } from "../support/source/source_files.ts";
@@ -70,6 +71,8 @@ async function commandLine(t: Deno.TestContext, project: NpmProject): Promise<vo
     assert.ok(broker.log().includes(`serves Kafka clients on ${bootstrap}, with 0 topics in `), broker.log());
     assert.equal(await project.says(/Try: +(echo hello \| npx kaas .*)/.exec(broker.log())![1]), "hello\n");
   });
+
+  await t.step("serves the console that it names", () => checkConsole(/Console: +(\S+)/.exec(broker.log())![1]));
 
   await t.step("pipes, worker threads and exit codes", async () => {
     await says("head -c 5000000 /dev/zero >zeros; kaas produce large --whole -z zstd zeros");

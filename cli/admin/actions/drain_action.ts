@@ -7,7 +7,7 @@ import { cancelDrain, readDrainRequests, requestDrain } from "../../../lib/contr
 import { DiskError } from "../../../lib/disk/disk.ts";
 import { realDisk } from "../../../lib/disk/real_disk.ts";
 import { errorText } from "../../../lib/observability/logger.ts";
-import { readAssignment, readVolume } from "../../client/volume.ts";
+import { readAssignment, readVolume, type VolumeCluster } from "../../client/volume.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { CommandFailure, UsageError } from "../../exit.ts";
 import { ProgressBar } from "../../progress_bar.ts";
@@ -80,14 +80,18 @@ async function status(
   terminal.out(`broker ${nodeId} ${order} and leads ${countedDuties(left)}${moves}\n`);
 }
 
-async function order(context: CommandContext, folder: string, nodeId: number, options: DrainOptions): Promise<void> {
-  const { terminal } = context;
-  const { brokers } = await readVolume(folder, { watch: true });
+/** @throws {CommandFailure} unless the broker is known and another one can take over */
+export function checkDrainable({ brokers }: VolumeCluster, folder: string, nodeId: number): void {
   const broker = brokers.find((one) => one.nodeId === nodeId);
   if (broker === undefined) throw new CommandFailure(`no broker ${nodeId} has ever registered in ${folder}`);
   if (!brokers.some((one) => one.nodeId !== nodeId && one.state === "alive" && !one.draining)) {
     throw new CommandFailure("no other live broker can take over");
   }
+}
+
+async function order(context: CommandContext, folder: string, nodeId: number, options: DrainOptions): Promise<void> {
+  const { terminal } = context;
+  checkDrainable(await readVolume(folder, { watch: true }), folder, nodeId);
   const partitionTimeoutMs = (options.partitionTimeout ?? DEFAULT_PARTITION_TIMEOUT_S) * 1000;
   await requestDrain(realDisk, folder, nodeId, { partitionTimeoutMs });
   const before = await dutiesOf(folder, nodeId);

@@ -3,7 +3,8 @@
  * coordinators. A transaction that no coordinator knows never ends, and blocks every read_committed consumer.
  */
 
-import { partitionsOf } from "../../client/partitions.ts";
+import type { ClusterClient } from "../../client/cluster_client.ts";
+import { type PartitionKey, partitionsOf } from "../../client/partitions.ts";
 import { activeProducers, describeTransaction, listTransactions } from "../../client/transactions.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { CommandFailure } from "../../exit.ts";
@@ -21,25 +22,7 @@ export async function findHanging(
     const keys = options.topic === undefined
       ? partitionsOf((await client.metadata(null)).topics)
       : await topicsAndPartitions(client, options.topic, "--topic");
-    const before = Date.now() - (options.olderThan ?? DEFAULT_AGE_S) * 1000;
-    const open = (await activeProducers(client, keys))
-      .filter(({ transactionStart, lastTimestamp }) => transactionStart >= 0 && lastTimestamp <= before);
-    const hanging = [];
-    for (const producer of open) {
-      const { producerId, topic, partition } = producer;
-      const ids = await listTransactions(client, { producerIds: [producerId] });
-      const known = await Promise.all(ids.map(({ transactionalId }) => describeTransaction(client, transactionalId)));
-      const isKnown = known.some(({ producerEpoch, partitions, state }) =>
-        state !== "CompleteCommit" && state !== "CompleteAbort" && state !== "Empty" &&
-        producerEpoch >= producer.producerEpoch &&
-        partitions.some((one) => one.topic === topic && one.partition === partition)
-      );
-      if (!isKnown) hanging.push(producer);
-    }
-    const found = hanging.map(({ topic, partition, transactionStart, producerId, producerEpoch, lastTimestamp }) => ({
-      ...{ topic, partition, startOffset: transactionStart, producerId, producerEpoch },
-      lastRecordAt: new Date(Number(lastTimestamp)).toJSON() ?? String(lastTimestamp),
-    }));
+    const found = await hangingIn(client, keys, (options.olderThan ?? DEFAULT_AGE_S) * 1000);
     say(context, options, found, (found) =>
       found.length === 0 ? "no hanging transactions\n" : table(
         ["TOPIC", "#PARTITION", "#START OFFSET", "#PRODUCER", "#EPOCH", "LAST RECORD"],
@@ -55,4 +38,27 @@ export async function findHanging(
       );
     }
   });
+}
+
+/** Returns the hanging transactions of these partitions. @throws {Refused} */
+export async function hangingIn(client: ClusterClient, keys: readonly PartitionKey[], olderThanMs: number) {
+  const before = Date.now() - olderThanMs;
+  const open = (await activeProducers(client, keys))
+    .filter(({ transactionStart, lastTimestamp }) => transactionStart >= 0 && lastTimestamp <= before);
+  const hanging = [];
+  for (const producer of open) {
+    const { producerId, topic, partition } = producer;
+    const ids = await listTransactions(client, { producerIds: [producerId] });
+    const known = await Promise.all(ids.map(({ transactionalId }) => describeTransaction(client, transactionalId)));
+    const isKnown = known.some(({ producerEpoch, partitions, state }) =>
+      state !== "CompleteCommit" && state !== "CompleteAbort" && state !== "Empty" &&
+      producerEpoch >= producer.producerEpoch &&
+      partitions.some((one) => one.topic === topic && one.partition === partition)
+    );
+    if (!isKnown) hanging.push(producer);
+  }
+  return hanging.map(({ topic, partition, transactionStart, producerId, producerEpoch, lastTimestamp }) => ({
+    ...{ topic, partition, startOffset: transactionStart, producerId, producerEpoch },
+    lastRecordAt: new Date(Number(lastTimestamp)).toJSON() ?? String(lastTimestamp),
+  }));
 }

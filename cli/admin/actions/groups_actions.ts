@@ -1,10 +1,9 @@
 /** Implements `kaas admin groups list|describe|delete|delete-offsets`. */
 
 import { ErrorCode, errorName } from "../../../lib/errors.ts";
-import { deleteGroupsRequest, deleteGroupsResponse } from "../../../lib/protocol/messages/delete_groups.ts";
 import { offsetDeleteRequest, offsetDeleteResponse } from "../../../lib/protocol/messages/offset_delete.ts";
 import { type ClusterClient, Refused } from "../../client/cluster_client.ts";
-import { committedOffsets, type DescribedGroup, describeGroup, listGroups } from "../../client/groups.ts";
+import { committedOffsets, deleteGroup, type DescribedGroup, describeGroup, listGroups } from "../../client/groups.ts";
 import { offsetsAt, type PartitionKey, SpecialTimestamp } from "../../client/partitions.ts";
 import { secondsBehind } from "../../client/status.ts";
 import type { CommandContext } from "../../command_context.ts";
@@ -55,12 +54,13 @@ export async function list(
 export async function describe(context: CommandContext, groupIds: string[], options: ConnectedOptions): Promise<void> {
   await withCluster(context, options, async (client) => {
     const reports: GroupReport[] = [];
-    for (const groupId of groupIds) reports.push(await report(client, groupId));
+    for (const groupId of groupIds) reports.push(await groupReport(client, groupId));
     say(context, options, reports, (reports) => reports.map(reportText).join("\n"));
   });
 }
 
-async function report(client: ClusterClient, groupId: string): Promise<GroupReport> {
+/** Describes a group with its offsets and lag. @throws {Refused} */
+export async function groupReport(client: ClusterClient, groupId: string): Promise<GroupReport> {
   const group = await describeGroup(client, groupId);
   const owners = new Map<string, string>();
   for (const { memberId, partitions } of group.members) {
@@ -140,16 +140,8 @@ export async function deleteGroups(
   await withCluster(context, options, async (client) => {
     const outcomes: { groupId: string; deleted: boolean; error: string | null }[] = [];
     for (const groupId of groupIds) {
-      const { results } = await client.coordinator(
-        groupId,
-        deleteGroupsRequest,
-        deleteGroupsResponse,
-        { groupsNames: [groupId] },
-        ({ results }) => results[0].errorCode,
-      );
-      const { errorCode } = results[0];
-      const error = errorCode === ErrorCode.NONE ? null : new Refused(`group ${groupId}`, errorCode).message;
-      outcomes.push({ groupId, deleted: errorCode === ErrorCode.NONE, error });
+      const error = (await deleteGroup(client, groupId))?.message ?? null;
+      outcomes.push({ groupId, deleted: error === null, error });
     }
     const deleted = outcomes.filter((outcome) => outcome.deleted);
     say(context, options, outcomes, () => deleted.map(({ groupId }) => `group ${groupId} deleted\n`).join(""));

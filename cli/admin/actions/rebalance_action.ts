@@ -53,8 +53,12 @@ export async function rebalance(context: CommandContext, options: RebalanceOptio
   }
 }
 
-async function rebalanceVolume(context: CommandContext, folder: string, options: RebalanceOptions): Promise<void> {
-  const volume = await readVolume(folder, { watch: true });
+/** Returns the policy that the options ask for, and what it would move. @throws {CommandFailure | DiskError} */
+export async function planRebalance(
+  volume: VolumeCluster,
+  folder: string,
+  options: { readonly by?: BalancePolicy["by"]; readonly release?: boolean },
+) {
   if (volume.assignment === null) throw new CommandFailure(`no controller has ever run on ${folder}`);
   const present = await readBalancePolicy(realDisk, folder);
   const policy: BalancePolicy = {
@@ -67,6 +71,12 @@ async function rebalanceVolume(context: CommandContext, folder: string, options:
   const moves = movesOf(planned, loads);
   const shares = sharesOf(volume, volume.assignment, planned, loads);
   const isPolicyNew = JSON.stringify(policy) !== JSON.stringify(present);
+  return { policy, moves, shares, isPolicyNew };
+}
+
+async function rebalanceVolume(context: CommandContext, folder: string, options: RebalanceOptions): Promise<void> {
+  const volume = await readVolume(folder, { watch: true });
+  const { policy, moves, shares, isPolicyNew } = await planRebalance(volume, folder, options);
   if (options.dryRun === true) {
     return say(context, options, { dryRun: true, by: policy.by, moves, shares }, () => shown(policy, moves, shares));
   }

@@ -52,8 +52,8 @@ export async function resetOffsets(context: CommandContext, groupId: string, opt
     await refuseActive(client, groupId);
     const committed = await committedOf(client, groupId);
     const keys = target.kind === "file" ? target.offsets : await chosen(client, options, committed);
-    const resets = await plan(client, keys, committed, target);
-    if (options.execute === true) await commit(client, groupId, resets);
+    const resets = await planResets(client, keys, committed, target);
+    if (options.execute === true) await commitResets(client, groupId, resets);
     if (options.export === true) {
       context.terminal.out(resets.map((one) => `${one.topic},${one.partition},${one.newOffset}\n`).join(""));
       return;
@@ -68,7 +68,8 @@ export async function resetOffsets(context: CommandContext, groupId: string, opt
   });
 }
 
-async function refuseActive(client: ClusterClient, groupId: string): Promise<void> {
+/** @throws {CommandFailure} if the group has members */
+export async function refuseActive(client: ClusterClient, groupId: string): Promise<void> {
   try {
     const { state, members } = await describeGroup(client, groupId);
     if (members.length === 0) return;
@@ -81,7 +82,8 @@ async function refuseActive(client: ClusterClient, groupId: string): Promise<voi
   }
 }
 
-async function committedOf(client: ClusterClient, groupId: string): Promise<Map<string, Int64>> {
+/** Returns the offsets by `TOPIC/PARTITION`. */
+export async function committedOf(client: ClusterClient, groupId: string): Promise<Map<string, Int64>> {
   const offsets = await committedOffsets(client, groupId).catch((error) => {
     if (error instanceof Refused && error.errorCode === ErrorCode.GROUP_ID_NOT_FOUND) return [];
     throw error;
@@ -103,7 +105,8 @@ async function chosen(
   return keys;
 }
 
-async function plan(
+/** Returns the new offsets, which are within the logs. */
+export async function planResets(
   client: ClusterClient,
   keys: readonly PartitionKey[],
   committed: ReadonlyMap<string, Int64>,
@@ -156,7 +159,12 @@ function wantedOffset(
   }
 }
 
-async function commit(client: ClusterClient, groupId: string, resets: readonly Reset[]): Promise<void> {
+/** Durable when it resolves. @throws {Refused} */
+export async function commitResets(
+  client: ClusterClient,
+  groupId: string,
+  resets: readonly Omit<Reset, "currentOffset">[],
+): Promise<void> {
   const reply = await client.coordinator(
     groupId,
     offsetCommitRequest,

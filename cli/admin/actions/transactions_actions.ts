@@ -88,7 +88,7 @@ export async function abort(
 }
 
 /** Fences the producer with InitProducerId, which aborts its open transaction. */
-async function fence(client: ClusterClient, id: string): Promise<void> {
+export async function fence(client: ClusterClient, id: string): Promise<void> {
   const { timeoutMs } = await describeTransaction(client, id);
   const { errorCode } = await client.coordinator(
     id,
@@ -101,7 +101,8 @@ async function fence(client: ClusterClient, id: string): Promise<void> {
   if (errorCode !== ErrorCode.NONE) throw new Refused(`transactional id ${id}`, errorCode);
 }
 
-async function abortHanging(client: ClusterClient, topicText: string, startOffset: number): Promise<void> {
+/** Writes an abort marker into `TOPIC:PARTITION`. @throws {CommandFailure} */
+export async function abortHanging(client: ClusterClient, topicText: string, startOffset: number): Promise<void> {
   const keys = await topicsAndPartitions(client, [topicText], "--topic");
   if (keys.length !== 1) throw new UsageError([`--topic: ${topicText} is more than one partition, expected TOPIC:P`]);
   const producers = await activeProducers(client, keys);

@@ -67,13 +67,7 @@ export function setPassword(
       );
     }
     const password = await newPassword(user, options);
-    if (password === "") throw new UsageError(["the password is empty"]);
-    if (saslPrep(password) !== password) {
-      throw new UsageError(["the password has characters that only some clients normalize (SASLprep); choose another"]);
-    }
-    for (const mechanism of scramMechanismNames) {
-      await users.alter(user, mechanism, await saltPassword(mechanism, password));
-    }
+    await storePassword(users, user, password);
     say(context, options, { user }, () => `${isNew ? "Created user" : "Changed the password of"} ${user}.\n`);
   });
 }
@@ -85,6 +79,17 @@ export function remove(context: CommandContext, options: UserOptions, user: stri
     for (const mechanism of mechanisms) await users.alter(user, mechanism, null);
     say(context, options, { user }, () => `Deleted user ${user}.\n`);
   });
+}
+
+/** Sets a password for all SCRAM mechanisms. @throws {UsageError | CommandFailure} */
+export async function storePassword(users: Users, user: string, password: string): Promise<void> {
+  if (password === "") throw new UsageError(["the password is empty"]);
+  if (saslPrep(password) !== password) {
+    throw new UsageError(["the password has characters that only some clients normalize (SASLprep); choose another"]);
+  }
+  for (const mechanism of scramMechanismNames) {
+    await users.alter(user, mechanism, await saltPassword(mechanism, password));
+  }
 }
 
 async function newPassword(user: string, { passwordFile }: UserOptions): Promise<string> {
@@ -104,7 +109,8 @@ function withUsers(
     : withVolumeState(context, options.data, async (state) => run(await storedUsers(state)));
 }
 
-async function servedUsers(client: ClusterClient): Promise<Users> {
+/** The users of a running cluster. @throws {Refused} */
+export async function servedUsers(client: ClusterClient): Promise<Users> {
   const { errorCode, results } = await client.any(
     describeUserScramCredentialsRequest,
     describeUserScramCredentialsResponse,

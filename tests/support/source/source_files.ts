@@ -10,7 +10,7 @@ export function sourceFiles(folder: string): string[] {
   for (const entry of Deno.readDirSync(`${repositoryFolder}${folder}`)) {
     const path = `${folder}/${entry.name}`;
     if (entry.isDirectory && entry.name !== "node_modules") files.push(...sourceFiles(path));
-    else if (entry.isFile && entry.name.endsWith(".ts")) files.push(path);
+    else if (entry.isFile && /\.tsx?$/.test(entry.name)) files.push(path);
   }
   return files.sort();
 }

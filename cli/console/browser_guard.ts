@@ -1,0 +1,31 @@
+/** Keeps other web pages away from the console, also those that are open in the user's own browser. */
+
+/** Sent with every response. Trusted Types make the browser refuse to turn any text into markup. */
+export const protectiveHeaders = {
+  "content-security-policy":
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
+    "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'",
+  "cross-origin-opener-policy": "same-origin",
+  "cross-origin-resource-policy": "same-origin",
+  "x-content-type-options": "nosniff",
+  "referrer-policy": "same-origin",
+  "cache-control": "no-store",
+};
+
+/** Returns why a request is refused, or null. `names` are the console's own host names, in lower case. */
+export function foreignRequest({ method, headers, url }: Request, names: readonly string[]): string | null {
+  const { host, hostname: name = "", pathname: path } = URL.parse(url) ?? {};
+  // DNS rebinding needs a name that the attacker controls. An address cannot be rebound.
+  if (!/^(localhost|\d+(\.\d+){3}|\[[\da-f:.]+\])$/.test(name) && !names.includes(name)) {
+    return "the console does not know this host name; allow it with --console-host";
+  }
+  // Other sites may link to the console. Opening it changes nothing.
+  if (method === "GET" && path === "/" && headers.get("sec-fetch-dest") === "document") return null;
+  const site = headers.get("sec-fetch-site") ?? "none";
+  const origin = headers.get("origin");
+  const isOwn = site === "same-origin" || (site === "none" && (origin === null || URL.parse(origin)?.host === host));
+  if (!isOwn) return "requests from other sites are refused";
+  // No page can send this type to another origin without asking first.
+  const isCall = method === "POST" && headers.get("content-type") === "application/json";
+  return isCall || method === "GET" ? null : "expected GET, or POST with application/json";
+}

@@ -1,0 +1,72 @@
+/** The console's flags. They belong to the process, so no client can read or change them. */
+
+const address = /^(?:\[([\da-f:.]+)\]|([^[\]:/\s=]+)):(\d{1,5})$/i;
+
+export const DEFAULT_ADDRESS = { hostname: "127.0.0.1", port: 9080 };
+
+export const consoleNames = [
+  {
+    name: "console-listen",
+    target: "console.listen",
+    form: "HOST:PORT",
+    repeatable: false,
+    doc: "address of the web console, or none",
+    absent: `${DEFAULT_ADDRESS.hostname}:${DEFAULT_ADDRESS.port}, or a free port`,
+    convert: (text: string) =>
+      text === "none" || Number(address.exec(text)?.[3]) <= 65535 ? { text } : { wanted: "HOST:PORT or none" },
+  },
+  {
+    name: "console-mode",
+    target: "console.mode",
+    form: "MODE",
+    repeatable: false,
+    doc: "read-write, or read-only for a console that changes nothing",
+    absent: "read-write",
+    convert: (text: string) => /^read-(write|only)$/.test(text) ? { text } : { wanted: "read-write or read-only" },
+  },
+  {
+    name: "console-host",
+    target: "console.host",
+    form: "NAME",
+    repeatable: true,
+    doc: "another host name by which browsers reach the console",
+    absent: "none",
+    convert: (text: string) => /^[\w.-]+$/.test(text) ? { text } : { wanted: "a host name without a port" },
+  },
+  {
+    name: "console-registry",
+    target: "console.registry",
+    form: "URL",
+    repeatable: false,
+    doc: "schema registry with which the console decodes messages",
+    absent: "none",
+    convert: (text: string) =>
+      /^https?:$/.test(URL.parse(text)?.protocol ?? "") ? { text } : { wanted: "an http or https URL" },
+  },
+] as const;
+
+export type ConsoleTarget = (typeof consoleNames)[number]["target"];
+
+export interface ConsoleSettings {
+  /** Null for the default. */
+  readonly address: typeof DEFAULT_ADDRESS | null;
+  readonly isReadOnly: boolean;
+  readonly hosts: readonly string[];
+  readonly registryUrl: string | null;
+}
+
+/** Removes the console's settings from those given, and returns them. Null if it is turned off. */
+export function takeConsoleSettings(given: Map<string, { readonly texts: readonly string[] }>): ConsoleSettings | null {
+  const [[listen], [mode], hosts, [registryUrl = null]] = consoleNames.map(({ target }) =>
+    given.get(target)?.texts ?? []
+  );
+  for (const { target } of consoleNames) given.delete(target);
+  if (listen === "none") return null;
+  const match = address.exec(listen ?? "");
+  return {
+    address: match && { hostname: match[1] ?? match[2], port: Number(match[3]) },
+    isReadOnly: mode === "read-only",
+    hosts,
+    registryUrl,
+  };
+}

@@ -1,0 +1,25 @@
+/** Serves the pages' files from memory. No request names a path on disk. */
+
+/** Texts by path. */
+export type WebFiles = Record<string, string>;
+
+/** In a bundle, this file beside the modules holds the {@link WebFiles}. */
+export const BUNDLED_FILES = "console.json";
+
+const types: Record<string, string> = { html: "text/html", css: "text/css", svg: "image/svg+xml" };
+let loading: Promise<WebFiles> | undefined;
+
+async function load(): Promise<WebFiles> {
+  const isBundle = !import.meta.url.endsWith(".ts");
+  if (isBundle) return JSON.parse(await Deno.readTextFile(new URL(BUNDLED_FILES, import.meta.url)));
+  // A computed address keeps the compiler out of bundles.
+  return (await import(new URL("../build.ts", import.meta.url).href)).buildWebFiles();
+}
+
+/** Returns the file for a URL's path, or null. */
+export async function webFile(pathname: string): Promise<{ type: string; body: string } | null> {
+  const files = await (loading ??= load());
+  const path = pathname.slice(1) || "index.html";
+  if (!Object.hasOwn(files, path)) return null;
+  return { type: types[path.split(".").at(-1)!] ?? "text/javascript", body: files[path] };
+}

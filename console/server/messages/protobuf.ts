@@ -1,0 +1,28 @@
+/** Protobuf to JSON. As in Protobuf's own JSON, 64-bit integers become strings and bytes become base64. */
+
+import protobuf from "protobufjs";
+
+function typesIn({ nestedArray }: protobuf.NamespaceBase): protobuf.Type[] {
+  return nestedArray.filter((one) => one instanceof protobuf.Type);
+}
+
+/** Returns the decoder for the last of these `.proto` files, which may import the others. */
+export function protobufDecoder(files: readonly string[]): (data: Uint8Array) => string {
+  const root = new protobuf.Root();
+  const imports = new Set(files.flatMap((file) => protobuf.parse(file, root, { keepCase: true }).imports ?? []));
+  // Registries do not store the well-known types.
+  for (const name of imports) root.addJSON(protobuf.common.get(name)?.nested ?? {});
+  const own = protobuf.parse(files.at(-1)!);
+  const top = own.package ? own.root.define(own.package) : own.root;
+  return (data) => {
+    // The data starts with the position of its type in the file: a count and indexes. No index means the first type.
+    const reader = protobuf.Reader.create(data);
+    const depth = reader.sint32();
+    let type = typesIn(top)[depth === 0 ? 0 : reader.sint32()];
+    for (let level = 1; type && level < depth; level++) type = typesIn(type)[reader.sint32()];
+    if (!type) throw new Error("the schema has no such message type");
+    const resolved = root.lookupType(type.fullName);
+    const options = { longs: String, enums: String, bytes: String, defaults: true, json: true };
+    return JSON.stringify(resolved.toObject(resolved.decode(reader), options));
+  };
+}

@@ -1,0 +1,169 @@
+/** The cluster: who leads what, what has moved, and rebalancing. */
+
+import { useState } from "preact/hooks";
+import type { Cluster, Move, Rates } from "../../api.ts";
+import { link, useAccount } from "../navigation.ts";
+import { Chart } from "../parts/chart.tsx";
+import { Check, Choice, Form, Opener } from "../parts/forms.tsx";
+import { Badge, Bar, Figures, Loaded, Page, Section } from "../parts/layout.tsx";
+import { Picture } from "../parts/picture.tsx";
+import { Settings } from "../parts/settings.tsx";
+import { Table } from "../parts/table.tsx";
+import { change, useQuery } from "../server.ts";
+import { byteRate, count, counted, duration, perSecond, sum, timeOfDay } from "../words.ts";
+
+export function ClusterPage() {
+  const answer = useQuery("cluster", {}, 500);
+  const mayAlter = useAccount().rights.includes("Alter");
+  return (
+    <Page
+      title="Cluster"
+      actions={mayAlter && (
+        <Opener label="Rebalance">
+          <Rebalance />
+        </Opener>
+      )}
+    >
+      <Loaded answer={answer}>{(cluster) => <Overview cluster={cluster} />}</Loaded>
+    </Page>
+  );
+}
+
+function Overview({ cluster }: { cluster: Cluster }) {
+  const { brokers, topics, moves } = cluster;
+  const up = brokers.filter(({ state }) => state === "up").map(({ nodeId }) => nodeId);
+  const leaders = topics.flatMap(({ leaders }) => leaders);
+  const offline = leaders.filter((leader) => !up.includes(leader)).length;
+  const total = (name: keyof Rates) =>
+    brokers.some(({ rates }) => rates) ? sum(brokers, ({ rates }) => rates?.[name]) : null;
+  return (
+    <>
+      <Figures
+        of={{
+          "Brokers up": `${up.length} of ${brokers.length}`,
+          "Topics": count(topics.length),
+          "Partitions": count(leaders.length),
+          "Unavailable": <span class={offline > 0 ? "bad" : "good"}>{count(offline)}</span>,
+        }}
+      />
+      <Picture cluster={cluster} />
+
+      <Moves moves={moves} />
+      <div class="columns">
+        <Chart
+          title="Throughput"
+          sample={cluster}
+          values={{ In: total("bytesIn"), Out: total("bytesOut") }}
+          format={byteRate}
+        />
+        <Chart title="Messages" sample={cluster} values={{ In: total("messagesIn") }} format={perSecond} />
+      </div>
+    </>
+  );
+}
+
+function Moves({ moves }: { moves: Move[] }) {
+  const times = moves.flatMap(({ unavailableMs }) => unavailableMs ?? []).sort((a, b) => a - b);
+  const longest = times.at(-1) ?? 0;
+  const note = times.length > 0 &&
+    `${counted(moves.length, "move")}. A partition was unavailable for ${
+      duration(times[times.length >> 1])
+    } (median), and at most ${duration(longest)}.`;
+  return (
+    <Section title="Recent moves" note={note}>
+      <Table
+        name="moves"
+        rows={moves}
+        pageSize={6}
+        keyOf={(one) => `${one.topic}/${one.partition}/${one.atMs}`}
+        empty="Nothing has moved yet. Start another broker on the same data folder, or drain one, and watch."
+        columns={[
+          { title: "Time", value: (one) => one.atMs, show: (one) => timeOfDay(one.atMs), class: "wide" },
+          {
+            title: "Partition",
+            value: (one) => `${one.topic}/${one.partition}`,
+            show: (one) => <a href={link("topics", one.topic, "partitions")}>{one.topic}/{one.partition}</a>,
+          },
+          { title: "Brokers", value: (one) => `${one.from} → ${one.to}` },
+          {
+            title: "Cause",
+            value: (one) => one.cause,
+            show: ({ cause }) => <Badge tone={cause === "handover" ? "plain" : "bad"}>{cause}</Badge>,
+            class: "wide",
+          },
+          {
+            title: "Unavailable",
+            value: (one) => one.unavailableMs,
+            show: ({ unavailableMs: ms }) => (
+              <>
+                {duration(ms)}
+                <Bar share={(ms ?? 0) / longest} />
+              </>
+            ),
+            class: "number",
+          },
+        ]}
+      />
+    </Section>
+  );
+}
+
+function Rebalance() {
+  const [by, setBy] = useState<"" | "count" | "load">("");
+  const [release, setRelease] = useState(false);
+  const order = { by: by || undefined, release };
+  const plan = useQuery("planRebalance", order, 5000);
+  return (
+    <Form submit="Rebalance" isDisabled={!plan.data} run={() => change("rebalance", order)}>
+      <Choice
+        label="Balance by"
+        options={{ "": "The current policy", count: "Number of partitions", load: "Throughput" }}
+        value={by}
+        set={setBy}
+      />
+      <Check label="Also move partitions whose leader was chosen by hand" set={setRelease} />
+      <Loaded answer={plan}>
+        {({ moves, shares }) => (
+          <>
+            <p role="status">
+              Dry run: <strong>{counted(moves.length, "move")}</strong>.
+            </p>
+            <Table
+              name="brokers"
+              rows={shares}
+              keyOf={(one) => one.broker}
+              columns={[
+                { title: "Broker", value: (one) => one.broker },
+                { title: "Partitions", show: (one) => one.partitions.map(count).join(" → "), class: "number" },
+                { title: "Throughput", show: (one) => one.bytesPerSecond.map(byteRate).join(" → "), class: "number" },
+              ]}
+            />
+            {moves.length > 0 && (
+              <Table
+                name="planned moves"
+                rows={moves}
+                pageSize={5}
+                keyOf={(one) => one.partition}
+                columns={[
+                  { title: "Partition", value: (one) => one.partition },
+                  {
+                    title: "Move",
+                    value: (one) => `${one.from} → ${one.to}`,
+                  },
+                ]}
+              />
+            )}
+          </>
+        )}
+      </Loaded>
+    </Form>
+  );
+}
+
+export function BrokerPage({ nodeId }: { nodeId: string }) {
+  return (
+    <Page title={`Broker ${nodeId}`} parent="Cluster">
+      <Settings owner={{ kind: "broker", name: nodeId }} rights={useAccount().rights} />
+    </Page>
+  );
+}

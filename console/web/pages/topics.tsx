@@ -1,0 +1,198 @@
+/** The list of topics, and one topic. */
+
+import { useState } from "preact/hooks";
+import type { Topic } from "../../api.ts";
+import { link, useAccount } from "../navigation.ts";
+import { Action, Check, Choice, Field, pairs } from "../parts/forms.tsx";
+import { Badge, Figures, Loaded, Page } from "../parts/layout.tsx";
+import { Settings } from "../parts/settings.tsx";
+import { Table } from "../parts/table.tsx";
+import { change, useQuery } from "../server.ts";
+import { byteRate, bytes, count, perSecond, retention } from "../words.ts";
+import { GroupList } from "./groups.tsx";
+import { Messages } from "./messages.tsx";
+
+const retentions: Record<string, Record<string, string>> = {
+  "The brokers' default": {},
+  "1 hour": { "retention.ms": "3600000" },
+  "1 day": { "retention.ms": "86400000" },
+  "30 days": { "retention.ms": "2592000000" },
+  "Everything": { "retention.ms": "-1" },
+  "The latest value of each key": { "cleanup.policy": "compact" },
+};
+
+async function create({ topic, partitions, keep, more }: Record<string, string>) {
+  const settings = { ...retentions[keep], ...Object.fromEntries(pairs(more)) };
+  await change("createTopic", { topic, partitions: Number(partitions || -1), settings });
+  location.assign(link("topics", topic));
+}
+
+export function TopicsPage() {
+  const [showsInternal, setShowsInternal] = useState(false);
+  const actions = !useAccount().isReadOnly && (
+    <Action label="Create topic" isPrimary run={create}>
+      <Field label="Name" name="topic" required />
+      <Field label="Partitions" name="partitions" type="number" min={1} placeholder="The brokers' default" />
+      <Choice label="Keep" name="keep" options={Object.keys(retentions)} />
+      <Field label="More settings" name="more" rows={2} placeholder="name=value, one per line" />
+    </Action>
+  );
+  return (
+    <Page title="Topics" actions={actions}>
+      <Loaded answer={useQuery("topics", {})}>
+        {(topics) => (
+          <Table
+            name="topics"
+            hasFilter
+            tools={<Check label="Show internal" set={setShowsInternal} />}
+            rows={topics.filter(({ isInternal }) => showsInternal || !isInternal)}
+            keyOf={(one) => one.name}
+            columns={[
+              {
+                title: "Topic",
+                value: (one) => one.name,
+                show: ({ name }) => <a href={link("topics", name)}>{name}</a>,
+              },
+              { title: "Partitions", value: (one) => one.partitionCount, format: count },
+              { title: "Size", value: (one) => one.bytes, format: bytes },
+              { title: "Messages", value: (one) => one.rates?.messagesIn, format: perSecond, class: "wide" },
+              { title: "In", value: (one) => one.rates?.bytesIn, format: byteRate, class: "wide" },
+              { title: "Out", value: (one) => one.rates?.bytesOut, format: byteRate, class: "wide" },
+              { title: "Retention", show: retention, class: "wide muted" },
+            ]}
+          />
+        )}
+      </Loaded>
+    </Page>
+  );
+}
+
+export function TopicPage({ name, tab }: { name: string; tab: string }) {
+  const answer = useQuery("topic", { topic: name });
+  const { data } = answer;
+  return (
+    <Page
+      title={name}
+      parent="Topics"
+      note={data?.retention && retention(data)}
+      actions={data && !data.isInternal && <TopicActions topic={data} />}
+    >
+      <Loaded answer={answer}>
+        {(topic) => (
+          <>
+            <Figures
+              of={{
+                "Partitions": count(topic.partitionCount),
+                "Size": bytes(topic.bytes),
+                "Messages": perSecond(topic.rates?.messagesIn),
+                "In": byteRate(topic.rates?.bytesIn),
+                "Out": byteRate(topic.rates?.bytesOut),
+              }}
+            />
+            <nav class="tabs" aria-label="Topic">
+              {["Messages", "Partitions", "Consumers", "Settings"].map((title) => (
+                <a
+                  key={title}
+                  href={link("topics", name, title.toLowerCase())}
+                  aria-current={tab === title.toLowerCase() && "page"}
+                >
+                  {title}
+                </a>
+              ))}
+            </nav>
+            {tab === "messages" && (topic.rights.includes("Read")
+              ? <Messages topic={name} />
+              : <p class="empty">You may not read this topic.</p>)}
+            {tab === "partitions" && <Partitions topic={topic} />}
+            {tab === "consumers" && <GroupList topic={name} />}
+            {tab === "settings" && <Settings owner={{ kind: "topic", name }} rights={topic.rights} />}
+          </>
+        )}
+      </Loaded>
+    </Page>
+  );
+}
+
+function TopicActions({ topic: { name: topic, rights, partitionCount } }: { topic: Topic }) {
+  const remove = async ({ confirmation }: Record<string, string>) => {
+    if (confirmation !== topic) throw new Error(`That is not “${topic}”.`);
+    await change("deleteTopic", { topic });
+    location.assign(link("topics"));
+  };
+  const produce = ({ key, value, headers, partition, tombstone }: Record<string, string>) =>
+    change("produce", {
+      topic,
+      partition: partition === "" ? undefined : Number(partition),
+      key: key || null,
+      value: tombstone ? null : value,
+      headers: pairs(headers),
+    });
+  return (
+    <>
+      {rights.includes("Delete") && (
+        <Action label="Delete" subject={topic} isDangerous run={remove}>
+          <p>This deletes the topic and all its messages. It cannot be undone.</p>
+          <Field label="Type the topic's name" name="confirmation" required />
+        </Action>
+      )}
+      {rights.includes("Alter") && (
+        <Action
+          label="Add partitions"
+          run={({ total }) => change("addPartitions", { topic, partitions: Number(total) })}
+        >
+          <p>Keys will map to other partitions than before. Partitions cannot be removed.</p>
+          <Field
+            label="New total"
+            name="total"
+            type="number"
+            min={partitionCount + 1}
+            defaultValue={`${partitionCount + 1}`}
+            required
+          />
+        </Action>
+      )}
+      {rights.includes("Write") && (
+        <Action label="Produce" subject="a message" isPrimary run={produce}>
+          <Field label="Key" name="key" placeholder="None" />
+          <Field label="Value" name="value" rows={6} />
+          <Check label="Send a tombstone instead" name="tombstone" />
+          <Field label="Headers" name="headers" rows={2} placeholder="name=value, one per line" />
+          <Field label="Partition" name="partition" type="number" min={0} placeholder="By key" />
+        </Action>
+      )}
+    </>
+  );
+}
+
+/** Asks only for the offsets that are shown, because a broker opens a partition to answer. */
+function Partitions({ topic }: { topic: Topic }) {
+  const [partitions, setPartitions] = useState<number[]>([]);
+  const { data } = useQuery("offsets", { topic: topic.name, partitions });
+  const rangeOf = (row: { partition: number }) => data?.find(({ partition }) => partition === row.partition);
+  return (
+    <Table
+      name="partitions"
+      rows={topic.partitions}
+      keyOf={(one) => one.partition}
+      onShow={(rows) => setPartitions(rows.map((one) => one.partition))}
+      columns={[
+        {
+          title: "Partition",
+          value: (one) => one.partition,
+          show: ({ partition }) => (
+            <a href={`${link("topics", topic.name)}?partition=${partition}`}>{topic.name}/{partition}</a>
+          ),
+        },
+        {
+          title: "Leader",
+          value: (one) => one.leader,
+          show: ({ leader }) => leader < 0 ? <Badge tone="bad">none</Badge> : `Broker ${leader}`,
+        },
+        { title: "Epoch", value: (one) => one.epoch, format: count, class: "wide" },
+        { title: "Start", show: (one) => count(rangeOf(one)?.start), class: "number wide" },
+        { title: "End", show: (one) => count(rangeOf(one)?.end), class: "number" },
+        { title: "Size", value: (one) => one.bytes, format: bytes },
+      ]}
+    />
+  );
+}

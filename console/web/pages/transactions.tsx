@@ -1,0 +1,103 @@
+/** Transactions: those that coordinators know, and those that hang in a partition. */
+
+import { useState } from "preact/hooks";
+import type { HangingTransaction, Transaction } from "../../api.ts";
+import { useAccount } from "../navigation.ts";
+import { Action, Field, Form } from "../parts/forms.tsx";
+import { Badge, Loaded, Page, Section } from "../parts/layout.tsx";
+import { Table } from "../parts/table.tsx";
+import { change, query, useQuery } from "../server.ts";
+import { count, dateTime, duration, places } from "../words.ts";
+
+export function TransactionsPage() {
+  const { isReadOnly } = useAccount();
+  const abort = ({ transactionalId, state }: Transaction) =>
+    !isReadOnly && state === "Ongoing" && (
+      <Action
+        label="Abort"
+        subject={transactionalId}
+        isDangerous
+        run={() => change("abortTransaction", { transactionalId })}
+      >
+        <p>This discards the transaction's messages and fences its producer.</p>
+      </Action>
+    );
+  return (
+    <Page title="Transactions" note="An open transaction holds back the read_committed consumers of its partitions.">
+      <Loaded answer={useQuery("transactions", {})}>
+        {(all) => (
+          <Table
+            name="transactions"
+            hasFilter
+            rows={all}
+            pageSize={15}
+            keyOf={(one) => one.transactionalId}
+            columns={[
+              {
+                title: "Transactional ID",
+                value: (one) =>
+                  one.transactionalId,
+              },
+              {
+                title: "State",
+                value: (one) =>
+                  one.state,
+                show: (one) => <Badge tone={one.openMs === null ? "plain" : "warn"}>{one.state}</Badge>,
+              },
+              { title: "Open for", value: (one) => one.openMs, format: duration },
+              { title: "Producer", value: (one) => one.producerId, format: String, class: "wide" },
+              { title: "Partitions", value: (one) => places(one.partitions), class: "wide" },
+              { title: "Actions", show: abort, class: "actions" },
+            ]}
+          />
+        )}
+      </Loaded>
+      <Hanging />
+    </Page>
+  );
+}
+
+function Hanging() {
+  const [found, setFound] = useState<HangingTransaction[] | null>(null);
+  const { isReadOnly } = useAccount();
+  const abort = (one: HangingTransaction) => {
+    const run = async () => {
+      await change("abortHanging", one);
+      setFound(found!.filter((other) => other !== one));
+    };
+    return !isReadOnly && (
+      <Action label="Abort" subject={`in ${one.topic}/${one.partition}`} isDangerous run={run}>
+        <p>This discards the transaction's messages in this partition.</p>
+      </Action>
+    );
+  };
+  return (
+    <Section
+      title="Hanging transactions"
+      note="Open in a partition but unknown to any coordinator, so they never time out."
+    >
+      <Form
+        submit="Check partitions"
+        isInline
+        run={async ({ minutes }) =>
+          setFound(await query("hangingTransactions", { olderThanMs: Number(minutes) * 6e4 }))}
+      >
+        <Field label="Idle minutes" name="minutes" type="number" min={0} defaultValue="15" required />
+      </Form>
+      {found && (
+        <Table
+          name="hanging transactions"
+          rows={found}
+          keyOf={(one) => `${one.topic}/${one.partition}/${one.startOffset}`}
+          columns={[
+            { title: "Partition", value: (one) => `${one.topic}/${one.partition}` },
+            { title: "From offset", value: (one) => one.startOffset, format: count },
+            { title: "Producer", value: (one) => one.producerId, format: String, class: "wide" },
+            { title: "Last message", value: (one) => dateTime(Date.parse(one.lastRecordAt)), class: "wide" },
+            { title: "Actions", show: abort, class: "actions" },
+          ]}
+        />
+      )}
+    </Section>
+  );
+}

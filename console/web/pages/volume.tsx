@@ -1,0 +1,68 @@
+/** The shared volume: how full it is, how long the space lasts, and how fast it syncs. */
+
+import type { Folder } from "../../api.ts";
+import { Chart } from "../parts/chart.tsx";
+import { Badge, Bar, Figures, Loaded, Page, Section } from "../parts/layout.tsx";
+import { Table } from "../parts/table.tsx";
+import { useQuery } from "../server.ts";
+import { byteRate, bytes, duration } from "../words.ts";
+
+const DECADE_MS = 3650 * 864e5;
+
+function Space({ total, free, bytesIn }: { total: number; free: number; bytesIn: number }) {
+  const share = 1 - free / total;
+  const leftMs = free / bytesIn * 1000;
+  return (
+    <>
+      <Figures
+        of={{
+          "Used": <span class={share > 0.9 ? "bad" : ""}>{Math.round(100 * share)} %</span>,
+          "Free": bytes(free),
+          "Capacity": bytes(total),
+          "Full in": bytesIn === 0 ? "–" : leftMs > DECADE_MS ? "over 10 years" : duration(leftMs),
+        }}
+      />
+      <Bar share={share} />
+      <small>
+        The forecast assumes that all of the current {byteRate(bytesIn)} go here, and that retention deletes nothing.
+      </small>
+    </>
+  );
+}
+
+function FolderSection({ folder, bytesIn }: { folder: Folder; bytesIn: number }) {
+  const { path, totalBytes, freeBytes, brokers } = folder;
+  const syncs = Object.fromEntries(brokers.map((one) => [`Broker ${one.nodeId}`, one.syncP99Ms]));
+  return (
+    <Section title={path}>
+      {totalBytes !== null && freeBytes !== null && <Space total={totalBytes} free={freeBytes} bytesIn={bytesIn} />}
+      <div class="columns">
+        <Chart title="Sync time, p99" subject={path} sample={folder} format={duration} values={syncs} />
+        <Chart title="Free space" subject={path} sample={folder} format={bytes} values={{ Free: freeBytes }} />
+      </div>
+      <Table
+        name="brokers"
+        rows={brokers}
+        keyOf={(one) => one.nodeId}
+        columns={[
+          { title: "Seen from", value: (one) => `Broker ${one.nodeId}` },
+          { title: "State", show: ({ state }) => <Badge tone={state === "healthy" ? "good" : "bad"}>{state}</Badge> },
+          { title: "Waiting to be written", value: (one) => one.unwrittenBytes, format: bytes, class: "wide" },
+          { title: "Median sync", value: (one) => one.syncMedianMs, format: duration },
+          { title: "p99 sync", value: (one) => one.syncP99Ms, format: duration },
+        ]}
+      />
+    </Section>
+  );
+}
+
+export function VolumePage() {
+  return (
+    <Page title="Volume" note="A producer with acks=all waits for one sync of the volume.">
+      <Loaded answer={useQuery("volume", {}, 1000)}>
+        {({ folders, bytesIn }) =>
+          folders.map((one) => <FolderSection key={one.path} folder={one} bytesIn={bytesIn} />)}
+      </Loaded>
+    </Page>
+  );
+}

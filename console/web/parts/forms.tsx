@@ -1,0 +1,162 @@
+/** Forms and dialogs, on the browser's own elements, which handle focus and keys. */
+
+import type { ComponentChildren } from "preact";
+import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { Problem } from "./layout.tsx";
+
+interface FieldProps {
+  label: string;
+  name?: string;
+  type?: "text" | "number" | "password" | "search" | "datetime-local";
+  /** Makes it a text area. */
+  rows?: number;
+  defaultValue?: string;
+  placeholder?: string;
+  autocomplete?: string;
+  required?: boolean;
+  min?: number;
+  set?(value: string): void;
+}
+
+export function Field({ label, set, type, ...rest }: FieldProps) {
+  const id = useId();
+  const onInput = (event: Event) => set?.((event.target as HTMLInputElement).value);
+  const shared = { id, onInput, spellcheck: false, autocomplete: "off", ...rest };
+  return (
+    <div class="field">
+      <label for={id}>{label}</label>
+      {rest.rows ? <textarea {...shared} /> : <input type={type as "text"} {...shared} />}
+    </div>
+  );
+}
+
+/** A list to choose from. `options` are values, or labels by value. */
+export function Choice<Value extends string>({ label, name, options, value, set }: {
+  label: string;
+  name?: string;
+  options: readonly Value[] | Record<Value, string>;
+  value?: Value;
+  set?(value: NoInfer<Value>): void;
+}) {
+  const id = useId();
+  const entries = Array.isArray(options) ? options.map((one) => [one, one]) : Object.entries(options);
+  return (
+    <div class="field">
+      <label for={id}>{label}</label>
+      <select id={id} name={name} value={value} onChange={(event) => set?.(event.currentTarget.value as Value)}>
+        {entries.map(([value, text]) => <option key={value} value={value}>{text}</option>)}
+      </select>
+    </div>
+  );
+}
+
+export function Check({ label, name, set }: { label: string; name?: string; set?(isOn: boolean): void }) {
+  return (
+    <label class="row">
+      <input type="checkbox" name={name} onChange={(event) => set?.(event.currentTarget.checked)} />
+      {label}
+    </label>
+  );
+}
+
+interface FormProps {
+  /** The label of the button. */
+  submit: string;
+  isDangerous?: boolean;
+  isDisabled?: boolean;
+  isInline?: boolean;
+  /** Gets the values by field name. The form shows what it throws. */
+  run(values: Record<string, string>): unknown;
+  children?: ComponentChildren;
+}
+
+/** A form. Success closes the dialog around it. */
+export function Form({ submit, isDangerous, isDisabled, isInline, run, children }: FormProps) {
+  const [{ isBusy, error }, setState] = useState<{ isBusy?: boolean; error?: Error }>({});
+  const onSubmit = async (event: Event) => {
+    event.preventDefault();
+    if (isBusy) return;
+    const form = event.target as HTMLFormElement;
+    setState({ isBusy: true });
+    try {
+      await run(Object.fromEntries(new FormData(form)) as Record<string, string>);
+      setState({});
+      form.closest("dialog")?.close();
+    } catch (error) {
+      setState({ error: error as Error });
+    }
+  };
+  return (
+    <form class={isInline ? "inline" : "stack"} onSubmit={onSubmit}>
+      {children}
+      <Problem error={error} />
+      <button type="submit" class={isDangerous ? "danger" : "primary"} disabled={isDisabled} aria-disabled={isBusy}>
+        {submit}
+      </button>
+    </form>
+  );
+}
+
+export function Dialog({ title, isWide, onClose, children }: {
+  title: string;
+  isWide?: boolean;
+  onClose(): void;
+  children: ComponentChildren;
+}) {
+  const dialog = useRef<HTMLDialogElement>(null);
+  useLayoutEffect(() => {
+    dialog.current!.showModal();
+    dialog.current!.querySelector<HTMLElement>("form :is(input, select, textarea)")?.focus();
+  }, []);
+  return (
+    <dialog ref={dialog} class={isWide ? "sheet" : ""} aria-label={title} onClose={onClose}>
+      <div class="stack">
+        <div class="heading">
+          <h2>{title}</h2>
+          <button type="button" aria-label="Close" onClick={() => dialog.current!.close()}>×</button>
+        </div>
+        {children}
+      </div>
+    </dialog>
+  );
+}
+
+interface OpenerProps {
+  label: string;
+  /** What the action applies to. It completes the title. */
+  subject?: string;
+  isPrimary?: boolean;
+  children: ComponentChildren;
+}
+
+/** A button that opens a dialog. */
+export function Opener({ label, subject, isPrimary, children }: OpenerProps) {
+  const [isOpen, setOpen] = useState(false);
+  const title = subject === undefined ? label : `${label} ${subject}`;
+  return (
+    <>
+      <button type="button" class={isPrimary ? "primary" : ""} aria-label={title} onClick={() => setOpen(true)}>
+        {label}
+      </button>
+      {isOpen && <Dialog title={title} onClose={() => setOpen(false)}>{children}</Dialog>}
+    </>
+  );
+}
+
+/** A button that opens a form in a dialog. */
+export function Action(props: OpenerProps & Omit<FormProps, "submit"> & { submit?: string }) {
+  return (
+    <Opener {...props}>
+      <Form submit={props.label} {...props} />
+    </Opener>
+  );
+}
+
+/** Parses lines of `name=value`. @throws {Error} */
+export function pairs(text: string): [string, string][] {
+  return text.split(/\r?\n/).filter((line) => line.trim() !== "").map((line) => {
+    const equals = line.indexOf("=");
+    if (equals < 1) throw new Error(`Expected name=value, but found: ${line}`);
+    return [line.slice(0, equals).trim(), line.slice(equals + 1)];
+  });
+}

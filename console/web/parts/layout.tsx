@@ -1,0 +1,93 @@
+/** The building blocks of pages. */
+
+import type { ComponentChildren } from "preact";
+import { useEffect, useRef } from "preact/hooks";
+import { link } from "../navigation.ts";
+import type { Answer } from "../server.ts";
+
+interface Titled {
+  title: string;
+  note?: ComponentChildren;
+  actions?: ComponentChildren;
+  children: ComponentChildren;
+}
+
+/** A page. Its heading takes the focus, so that keyboards and screen readers continue there. */
+export function Page({ title, parent, note, actions, children }: Titled & { parent?: string }) {
+  const heading = useRef<HTMLHeadingElement>(null);
+  useEffect(() => {
+    document.title = `${title} · kaas`;
+    heading.current?.focus();
+  }, [title]);
+  return (
+    <>
+      <div class="heading">
+        <div>
+          {parent && <a href={link(parent.toLowerCase())}>‹ {parent}</a>}
+          <h1 ref={heading} tabIndex={-1}>{title}</h1>
+          {note && <p class="muted">{note}</p>}
+        </div>
+        <div class="row">{actions}</div>
+      </div>
+      {children}
+    </>
+  );
+}
+
+export function Section({ title, note, actions, children }: Titled) {
+  return (
+    <section class="stack">
+      <div class="heading">
+        <div>
+          <h2>{title}</h2>
+          {note && <p class="muted">{note}</p>}
+        </div>
+        <div class="row">{actions}</div>
+      </div>
+      {children}
+    </section>
+  );
+}
+
+export function Problem({ error }: { error: Error | undefined }) {
+  return error ? <p class="problem" role="alert">{error.message}</p> : null;
+}
+
+/** Shows an answer. After a failure, the last data stays below the error. */
+export function Loaded<T>({ answer, children }: { answer: Answer<T>; children: (data: T) => ComponentChildren }) {
+  return (
+    <>
+      <Problem error={answer.error} />
+      {answer.data !== undefined ? children(answer.data) : !answer.error && <p class="empty">Loading…</p>}
+    </>
+  );
+}
+
+export type Tone = "good" | "warn" | "bad" | "plain";
+
+export function Badge({ tone = "plain", children }: { tone?: Tone; children: ComponentChildren }) {
+  return <span class={`badge ${tone}`}>{children}</span>;
+}
+
+/** Key figures, by label. */
+export function Figures({ of }: { of: Record<string, ComponentChildren> }) {
+  return (
+    <dl class="figures">
+      {Object.entries(of).map(([label, value]) => (
+        <div key={label}>
+          <dt>{label}</dt>
+          <dd>{value}</dd>
+        </div>
+      ))}
+    </dl>
+  );
+}
+
+/** A bar that illustrates the number beside it. `share` is from 0 to 1. */
+export function Bar({ share }: { share: number }) {
+  return (
+    <span class="bar" aria-hidden="true">
+      <i style={{ width: `${100 * share || 0}%` }} />
+    </span>
+  );
+}

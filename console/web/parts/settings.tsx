@@ -1,0 +1,71 @@
+/** The settings of a topic or a broker, with their documentation and source. Changed ones come first. */
+
+import type { Right, Setting, SettingsOwner } from "../../api.ts";
+import { change, useQuery } from "../server.ts";
+import { bytes, duration } from "../words.ts";
+import { Action, Check, Field } from "./forms.tsx";
+import { Badge, Loaded } from "./layout.tsx";
+import { Table } from "./table.tsx";
+
+function inWords({ name, value }: Setting): string | null {
+  const format = name.endsWith(".ms") ? duration : name.endsWith(".bytes") ? bytes : null;
+  const number = Number(value);
+  return format === null || !(number >= 1000) ? null : number > 2 ** 62 ? "no limit" : format(number);
+}
+
+export function Settings({ owner, rights }: { owner: SettingsOwner; rights: Right[] }) {
+  const edit = ({ name, value, source, readOnly, documentation }: Setting) =>
+    !readOnly && rights.includes("AlterConfigs") && (
+      <Action
+        label="Edit"
+        subject={name}
+        submit="Save"
+        run={({ value, reset }) => change("alterSetting", { ...owner, setting: name, value: reset ? null : value })}
+      >
+        <p class="muted">{documentation}</p>
+        <Field label="Value" name="value" defaultValue={value ?? ""} />
+        {source === owner.kind && <Check label="Use the default instead" name="reset" />}
+      </Action>
+    );
+  return (
+    <Loaded answer={useQuery("settings", owner)}>
+      {(settings) => (
+        <Table
+          name="settings"
+          hasFilter
+          rows={settings.toSorted((a, b) => Number(a.source === "default") - Number(b.source === "default"))}
+          keyOf={(one) => one.name}
+          columns={[
+            {
+              title: "Setting",
+              value: (one) => `${one.name} ${one.documentation}`,
+              show: (one) => (
+                <>
+                  <strong>{one.name}</strong>
+                  <small class="wide">{one.documentation}</small>
+                </>
+              ),
+            },
+            {
+              title: "Value",
+              value: (one) => one.value ?? "",
+              show: (one) => (
+                <>
+                  <code>{one.value ?? "–"}</code>
+                  <small>{inWords(one)}</small>
+                </>
+              ),
+              class: "quarter",
+            },
+            {
+              title: "Source",
+              value: (one) => one.source,
+              show: ({ source }) => <Badge tone={source === "default" ? "plain" : "warn"}>{source}</Badge>,
+            },
+            { title: "Actions", show: edit, class: "actions" },
+          ]}
+        />
+      )}
+    </Loaded>
+  );
+}

@@ -1,0 +1,67 @@
+/** Messages with registered schemas. The bytes are written by hand from the formats' specifications. */
+
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { startServed } from "./served.ts";
+
+const avro = (name: string, fields: object) =>
+  JSON.stringify({ type: "record", name, fields: Object.entries(fields).map(([name, type]) => ({ name, type })) });
+
+const registered: Record<string, object> = {
+  "/schemas/ids/1": {
+    schema: avro("Order", { id: "long", note: ["null", "string"], to: "City", tags: { type: "map", values: "bytes" } }),
+    references: [{ subject: "city", version: 1 }],
+  },
+  "/subjects/city/versions/1": { schema: avro("City", { name: "string" }) },
+  "/schemas/ids/2": {
+    schemaType: "PROTOBUF",
+    schema: `syntax = "proto3"; package shop; import "city.proto"; import "google/protobuf/timestamp.proto";
+      message Order { int64 order_id = 1; City to = 2; }
+      message Outer { message Inner { google.protobuf.Timestamp at = 1; } }`,
+    references: [{ subject: "city.proto", version: 3 }],
+  },
+  "/subjects/city.proto/versions/3": { schema: 'syntax = "proto3"; package shop; message City { string name = 1; }' },
+  "/schemas/ids/3": { schemaType: "JSON", schema: "{}" },
+  "/schemas/ids/4": { schema: '{"type":"array","items":"null"}' },
+};
+
+/** The last byte of the schema ID and the data; the format; the text or the problem. */
+const cases: [string, string, string | RegExp][] = [
+  [
+    "01 8280808080808020 02046869 084564616d 02026102ff00",
+    "Avro",
+    '{"id":9007199254740993,"note":"hi","to":{"name":"Edam"},"tags":{"a":"/w=="}}',
+  ],
+  ["02 00 0807 12060a044564616d", "Protobuf", '{"order_id":"7","to":{"name":"Edam"}}'],
+  ["02 040200 0a020805", "Protobuf", '{"at":{"seconds":"5","nanos":0}}'],
+  ["03 7b2261223a317d", "JSON Schema", '{"a":1}'],
+  ["04 040200", "Avro", "[null,null,null]"],
+  ["04 feffffff0f", "binary", /more than \d+ items/],
+  ["04 02feffffff0f", "binary", /more than \d+ items/],
+  ["02 0208", "binary", /no such message type/],
+  ["09 00", "binary", /schema 9.*404/],
+];
+
+Deno.test("The console decodes Avro, Protobuf and JSON Schema through a registry", async () => {
+  await using registry = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, ({ url, headers }) => {
+    const found = headers.get("authorization") === `Basic ${btoa("me:p@ss")}` && registered[new URL(url).pathname];
+    return Response.json(found ?? {}, { status: found ? 200 : 404 });
+  });
+  await using broker = await startServed({
+    flags: ["--console-registry", `http://me:p%40ss@127.0.0.1:${registry.addr.port}`],
+  });
+  await broker.admin("topics create orders --partitions 1");
+  await broker.write(
+    "orders",
+    cases.map(([hex]) => ({ value: Buffer.from(`00000000${hex.replaceAll(" ", "")}`, "hex") })),
+  );
+  const { messages } = await broker.search({});
+  for (const [at, [, format, expected]] of cases.entries()) {
+    const { text, problem, ...value } = messages[at].value!;
+    assert.equal(value.format, format, problem);
+    if (typeof expected === "string") assert.equal(text, expected);
+    else assert.match(problem!, expected);
+  }
+  const found = await broker.search({ filterIn: "expression", filter: 'value.to.name == "Edam"' });
+  assert.deepEqual(found.messages.map(({ offset }) => offset), [0, 1]);
+});

@@ -1,0 +1,64 @@
+/** Cases that need a broker to themselves: a transaction that hangs, and 10,000 partitions. */
+
+import assert from "node:assert/strict";
+import { systemClock } from "../../lib/clock.ts";
+import { ZERO_UUID } from "../../lib/protocol/schema.ts";
+import { RawClient } from "../support/clients/raw_client.ts";
+import { TransactionalClient } from "../support/clients/transactional_client.ts";
+import { freePort, until } from "../support/processes/broker_process.ts";
+import { browserTest } from "./browser.ts";
+import { type Served, startServed } from "./served.ts";
+
+async function beginTransaction({ port }: Served, id: string, partition: number) {
+  using client = await RawClient.connect(port);
+  const producer = new TransactionalClient({ clock: systemClock, at: () => client, topicIdOf: () => ZERO_UUID }, id, 1);
+  await until(async () => await producer.init({ timeoutMs: 600_000 }) === 0, "a producer ID");
+  await producer.add("payments", [partition]);
+  assert.equal(await producer.produce("payments", partition, ["pending"]), 0);
+}
+
+browserTest("The console of a single broker", async (tab, t) => {
+  await using broker = await startServed({ flags: ["--console-listen", `127.0.0.1:${freePort()}`] });
+  await tab.page.goto(broker.url);
+  await tab.sees("No topics yet");
+  await tab.act("Drain broker 0", {}, /no other live broker/);
+
+  await t.step("outlasts a restart, and aborts open and hanging transactions", async () => {
+    await broker.admin("topics create payments --partitions 2");
+    await beginTransaction(broker, "forgotten", 0);
+    await broker.terminate();
+    await tab.sees("does not respond");
+    await Deno.remove(`${broker.dataFolder}/__cluster/transactions`, { recursive: true });
+    await broker.restart();
+    await beginTransaction(broker, "checkout", 1);
+    await tab.go("Transactions");
+    await tab.sees(/checkoutOngoing.*payments: 1/, "tr");
+    await tab.submit({ "Idle minutes": "0" });
+    await tab.sees("payments/0", "tr");
+    await tab.inspect("transactions");
+    await tab.act("Abort in payments/0");
+    await tab.act("Abort checkout");
+    await broker.write("payments", [0, 1].map((partition) => ({ partition, value: "after" })));
+    const { messages } = await broker.search({ topic: "payments" });
+    assert.deepEqual(messages.map(({ value }) => value?.text), ["after", "after"]);
+  });
+
+  await t.step("stays small with 10,000 partitions", async () => {
+    const isSmall = async () => assert.ok(await tab.page.locator("*").count() < 1000);
+    const names = Array.from({ length: 10 }, (_, at) => `sensors-${at}`);
+    await broker.admin(`topics create ${names.join(" ")} --partitions 1000`);
+    await tab.go("Cluster");
+    await tab.sees("10,002 partitions");
+    await isSmall();
+    assert.ok(JSON.stringify((await broker.call("cluster")).body).length < 30_000);
+    await tab.inspect("large");
+    await tab.go("Topics");
+    await tab.sees("sensors-9", "tr");
+    await tab.page.keyboard.type("/rs-7");
+    await tab.sees(/^sensors-7[^-]+$/, "tbody");
+    await tab.page.goto(`${broker.url}/#/topics/sensors-7/partitions`);
+    await tab.button("Next").click();
+    await tab.sees("51–100 of 1,000");
+    await isSmall();
+  });
+});
