@@ -49,7 +49,8 @@ export function alterSubscription(
       Object.hasOwn(subscriptionSettings, name)
         ? subscriptionSettings[name]
         : refuse(ErrorCode.INVALID_REQUEST, `unknown setting ${name}, expected interval.ms, match or metrics`),
-    listOf: (name) => name === "match" || name === "metrics" ? listOf(own, name) : null,
+    // Kafka refuses APPEND and SUBTRACT here.
+    listOf: () => null,
   });
   if (isRefusal(altered)) return altered;
   if (intervalOf(altered) < MIN_INTERVAL_MS || intervalOf(altered) > MAX_INTERVAL_MS) {

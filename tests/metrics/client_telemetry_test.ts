@@ -10,6 +10,10 @@ import {
   getTelemetrySubscriptionsRequest,
   getTelemetrySubscriptionsResponse,
 } from "../../lib/protocol/messages/get_telemetry_subscriptions.ts";
+import {
+  incrementalAlterConfigsRequest,
+  incrementalAlterConfigsResponse,
+} from "../../lib/protocol/messages/incremental_alter_configs.ts";
 import { pushTelemetryRequest, pushTelemetryResponse } from "../../lib/protocol/messages/push_telemetry.ts";
 import { type InputOf, ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { compress } from "../../lib/records/compression.ts";
@@ -44,6 +48,15 @@ Deno.test("A client gets the union of the subscriptions that select it", async (
   assert.equal(errorName((await ask(wire, clientInstanceId)).errorCode), "THROTTLING_QUOTA_EXCEEDED");
   await subscribe(wire, "one", {});
   assert.deepEqual((await ask(wire, clientInstanceId)).requestedMetrics, ["a", "c"]);
+  const { responses } = await wire.client.call(incrementalAlterConfigsRequest, incrementalAlterConfigsResponse, 1, {
+    resources: [{
+      resourceType: 16,
+      resourceName: "all",
+      configs: [{ name: "metrics", configOperation: 2, value: "d" }],
+    }],
+    validateOnly: false,
+  });
+  assert.equal(errorName(responses[0].errorCode), "INVALID_CONFIG", "Kafka cannot append here");
   for (const match of ["client_id", "color=red", "client_id=("]) {
     assert.equal(await subscribe(wire, "wrong", { match }), "INVALID_CONFIG");
   }
