@@ -25,6 +25,9 @@ const OPEN_OPTIONS: Readonly<Record<OpenMode, Deno.OpenOptions>> = {
 /** A volume that responded this recently is assumed to still be responsive. */
 const FRESH_ANSWER_MS = 50;
 
+const IS_WINDOWS = Deno.build.os === "windows";
+const RENAME_TRIES = 40;
+
 /**
  * Resolves when `path` responds. Await it before an open, or the stat of an open file: Deno resolves symlinks on the
  * calling thread, and Deno 2.6 also opens the file there, which blocks while the volume is unresponsive.
@@ -180,7 +183,7 @@ export const realDisk: Disk = {
 
   async rename(from: string, to: string): Promise<void> {
     try {
-      await Deno.rename(from, to);
+      await (IS_WINDOWS ? renameWhenClosed(from, to) : Deno.rename(from, to));
     } catch (error) {
       throw asDiskError("rename", from, error);
     }
@@ -196,7 +199,7 @@ export const realDisk: Disk = {
 
   async syncFolder(path: string): Promise<void> {
     // Windows cannot open a folder as a file.
-    if (Deno.build.os === "windows") return;
+    if (IS_WINDOWS) return;
     await responds(path);
     try {
       const folder = await Deno.open(path, { read: true });
@@ -222,6 +225,18 @@ export const realDisk: Disk = {
     }
   },
 };
+
+/** Windows refuses a rename while a reader, such as a virus scanner, has a file open. This tries for about a second. */
+async function renameWhenClosed(from: string, to: string): Promise<void> {
+  for (let tries = 1;; tries++) {
+    try {
+      return await Deno.rename(from, to);
+    } catch (error) {
+      if (!(error instanceof Deno.errors.PermissionDenied) || tries === RENAME_TRIES) throw error;
+      await new Promise((resolve) => setTimeout(resolve, tries));
+    }
+  }
+}
 
 /** Resolves a symbolic link. A dangling link is neither file nor folder. */
 async function behindLink(folder: string, name: string): Promise<Entry> {
