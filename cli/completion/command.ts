@@ -3,7 +3,7 @@
 import { Argument, Command, Option } from "@commander-js/extra-typings";
 import type { CommandContext } from "../command_context.ts";
 
-/** Where there is no candidate, the shells offer file names. */
+/** Where there is no candidate, the shells offer file names. Without stdin, kaas cannot ask for a password. */
 const scripts = {
   bash: `_kaas() {
   local line=\${COMP_LINE:0:COMP_POINT} word
@@ -14,14 +14,14 @@ const scripts = {
   while IFS= read -r word; do
     printf -v word %q "\${word#"$kept"}"
     COMPREPLY+=("$word")
-  done < <(kaas completion bash --line "$line" 2>/dev/null)
+  done < <(kaas completion bash --line "$line" </dev/null 2>/dev/null)
   if [[ \${COMPREPLY[0]-} == *= ]]; then compopt -o nospace 2>/dev/null; fi
 }
 complete -o default -F _kaas kaas
 `,
   zsh: `_kaas() {
   local -a found
-  found=(\${(f)"$(kaas completion zsh --line "\${words[1,CURRENT-1]} $PREFIX" 2>/dev/null)"})
+  found=(\${(f)"$(kaas completion zsh --line "\${words[1,CURRENT-1]} $PREFIX" </dev/null 2>/dev/null)"})
   (( $#found )) || { _files; return }
   compadd -S '' -- \${(M)found:#*=}
   compadd -- \${found:#*=}
@@ -31,7 +31,7 @@ complete -o default -F _kaas kaas
 compdef _kaas kaas
 `,
   fish: `function __kaas_complete
-    kaas completion fish --line (commandline -cp | string collect) 2>/dev/null | string match -r '.+'
+    kaas completion fish --line (commandline -cp | string collect) </dev/null 2>/dev/null | string match -r '.+'
     or __fish_complete_path (commandline -ct)
 end
 complete -c kaas -f -a '(__kaas_complete)'
@@ -39,7 +39,7 @@ complete -c kaas -f -a '(__kaas_complete)'
   powershell: `Register-ArgumentCompleter -Native -CommandName kaas -ScriptBlock {
   param($word, $command, $cursor)
   $length = $cursor - $command.Extent.StartOffset
-  kaas completion powershell --line "$command".PadRight($length).Substring(0, $length) 2>$null | ForEach-Object {
+  '' | kaas completion powershell --line "$command".PadRight($length).Substring(0, $length) 2>$null | ForEach-Object {
     $quoted = [System.Management.Automation.Language.CodeGeneration]::EscapeSingleQuotedStringContent($_)
     if ($_ -match '^[\\w.=:-]+$') { $_ } else { "'$quoted'" }
   }
