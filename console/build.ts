@@ -5,8 +5,11 @@
  *     deno run --allow-read --allow-write=dist console/build.ts dist
  */
 
-import { transform } from "sucrase";
+import type * as Sucrase from "sucrase";
 import { BUNDLED_FILES, type WebFiles } from "./server/files.ts";
+
+// Imported by its name, Deno would ask the registry about it when the console is first opened.
+const { transform }: typeof Sucrase = await import(import.meta.resolve("sucrase"));
 
 const packages: Record<string, string> = {
   "preact": "preact",

@@ -34,7 +34,7 @@ import type { SaslCredentials } from "../../lib/sasl/client.ts";
 import { credentialOf, saltPassword } from "../../lib/sasl/scram.ts";
 import { stateOptions } from "../support/brokers/cluster_state.ts";
 import type { RawClient } from "../support/clients/raw_client.ts";
-import { until } from "../support/processes/broker_process.ts";
+import { freePort, until } from "../support/processes/broker_process.ts";
 import { getsIn, isServed, loggedIn, scram, tryLogIn } from "../support/security/sasl_steps.ts";
 import { assertNoSecret, PASSWORD, SecuredBroker, securityTest } from "../support/security/secured_broker.ts";
 
@@ -59,6 +59,27 @@ async function signer(kid: string) {
       new SignJWT({ ...claims, ...own }).setProtectedHeader({ alg: "ES256", kid }).sign(privateKey),
   };
 }
+
+securityTest("The console takes only the credentials of listeners that need no certificate", async (pki) => {
+  const [open, strict] = [await signer("open"), await signer("strict")];
+  const address = `127.0.0.1:${freePort()}`;
+  await using broker = await SecuredBroker.start(pki, [SASL, "SASL_SSL"], {
+    ...oauthSettings(pki.write("jwks", open.jwks)),
+    "listener.name.sasl_ssl.ssl.client.auth": "required",
+    "listener.name.sasl_ssl.sasl.oauthbearer.jwks.endpoint.url": `file:${pki.write("strict", strict.jwks)}`,
+    "console.listen": address,
+  });
+  await broker.logged(/broker started/);
+  const call = async (name: string, given: object) => {
+    const request = { method: "POST", body: "{}", headers: { "content-type": "application/json", ...given } };
+    return await (await fetch(`http://${address}/api/${name}`, request)).json();
+  };
+  const session = await call("login", { authorization: `Bearer ${await open.sign()}` });
+  assert.equal((await call("account", { "kaas-token": session })).user, "svc");
+  for (const authorization of [`Bearer ${await strict.sign()}`, `Basic ${btoa(`alice:${PASSWORD}`)}`]) {
+    assert.match((await call("login", { authorization })).error, /not valid/);
+  }
+});
 
 securityTest("An OAuth token needs the right signature, issuer, audience, times, scope and user", async (pki) => {
   const { jwks, sign } = await signer("one");

@@ -3,6 +3,10 @@
 import assert from "node:assert/strict";
 import { setTimeout as pause } from "node:timers/promises";
 import {
+  alterPartitionReassignmentsRequest,
+  alterPartitionReassignmentsResponse,
+} from "../../lib/protocol/messages/alter_partition_reassignments.ts";
+import {
   consumerGroupHeartbeatRequest,
   consumerGroupHeartbeatResponse,
 } from "../../lib/protocol/messages/consumer_group_heartbeat.ts";
@@ -11,7 +15,6 @@ import { browserTest, type Tab } from "./browser.ts";
 import { orders, type Served, startServed } from "./served.ts";
 
 const MARKUP = `<img src=x onerror="document.title='owned'"><script>alert(1)</script>`;
-const settings = { "broker.session.timeout.ms": "20000" };
 
 function load(broker: Served): AsyncDisposable {
   let isOver = false;
@@ -139,6 +142,15 @@ async function groups(tab: Tab, broker: Served) {
   assert.doesNotMatch(await broker.admin("groups list"), /archive/);
 }
 
+async function pinOrders(broker: Served, nodeId: number) {
+  const client = broker.client();
+  const partitions = Array.from({ length: 24 }, (_, partitionIndex) => ({ partitionIndex, replicas: [nodeId] }));
+  const request = { topics: [{ name: "orders", partitions }] };
+  await client.any(alterPartitionReassignmentsRequest, alterPartitionReassignmentsResponse, request).finally(() =>
+    client.close()
+  );
+}
+
 async function moves(tab: Tab, first: Served, last: Served) {
   const card = (text: RegExp) => tab.sees(text, "article[aria-label='Broker 2']");
   const isPainted = () =>
@@ -158,6 +170,15 @@ async function moves(tab: Tab, first: Served, last: Served) {
   await tab.inspect("cluster");
   await tab.act("Cancel drain of broker 2");
   await card(/up.*20 partitions/);
+  await pinOrders(first, 2);
+  await card(/24 partitions/);
+  await tab.button("Rebalance").click();
+  await tab.fill({ "Also move partitions whose leader was chosen by hand": true });
+  await tab.sees(/Dry run: [1-9]\d* moves.*kaas-224 → 20/);
+  await tab.inspect("rebalance");
+  await card(/24 partitions/);
+  await tab.confirm();
+  await card(/20 partitions/);
   await last.terminate();
   await card(/stopped/);
   await last.restart();
@@ -165,19 +186,11 @@ async function moves(tab: Tab, first: Served, last: Served) {
   await last.kill();
   await card(/down/);
   await tab.sees(/2 → [01]failover[\d.]+ m?s/, "tr");
-  await tab.button("Rebalance").click();
-  await tab.fill({ "Balance by": "Throughput" });
-  await tab.sees(/Dry run: \d+ move.*kaas-0\d+ → \d+/);
-  await tab.inspect("rebalance");
-  const policy = () => Deno.readTextFile(`${first.dataFolder}/__cluster/balance.json`);
-  await assert.rejects(policy);
-  await tab.confirm();
-  assert.match(await policy(), /"load"/);
 }
 
 browserTest("The console of a cluster under load", async (tab, t) => {
-  await using first = await startServed({ settings, flags: ["--node-id", "0"] });
-  const join = (id: string) => startServed({ settings, dataFolder: first.dataFolder, flags: ["--node-id", id] });
+  await using first = await startServed({ flags: ["--node-id", "0"] });
+  const join = (id: string) => startServed({ dataFolder: first.dataFolder, flags: ["--node-id", id] });
   await using _second = await join("1");
   await using last = await join("2");
   await first.admin("topics create orders --partitions 24 --config retention.bytes=1000000 --config retention.ms=-1");

@@ -133,9 +133,9 @@ function Rebalance() {
               rows={shares}
               keyOf={(one) => one.broker}
               columns={[
-                { title: "Broker", value: (one) => one.broker },
+                { title: "Broker", value: (one) => one.broker, class: "tight" },
                 { title: "Partitions", show: (one) => one.partitions.map(count).join(" → "), class: "number" },
-                { title: "Throughput", show: (one) => one.bytesPerSecond.map(byteRate).join(" → "), class: "number" },
+                { title: "Throughput", show: (one) => one.bytesPerSecond.map(byteRate).join(" → ") },
               ]}
             />
             {moves.length > 0 && (
