@@ -17,6 +17,7 @@ import {
 import { pushTelemetryRequest, pushTelemetryResponse } from "../../lib/protocol/messages/push_telemetry.ts";
 import { type InputOf, ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { compress } from "../../lib/records/compression.ts";
+import { issueCertificate } from "../../lib/tls/issuing.ts";
 import { WireBroker } from "../support/brokers/wire_broker.ts";
 import { until } from "../support/processes/broker_process.ts";
 import { gauge } from "../../lib/observability/metric.ts";
@@ -62,9 +63,16 @@ Deno.test("A client gets the union of the subscriptions that select it", async (
   }
 });
 
-Deno.test("Pushes are bounded in rate and size, and cannot claim another sender", async () => {
-  await using collector = startCollector();
-  const otlp = otlpSettingsOf(collector.environment, silentLogger);
+Deno.test("Pushes are forwarded over TLS, are bounded in rate and size, and cannot claim another sender", async () => {
+  const terms = { nowMs: Date.now(), days: 1 };
+  const issuer = await issueCertificate({ ...terms, commonName: "ca", issuer: null });
+  const authority = await Deno.makeTempFile();
+  await using _ = { [Symbol.asyncDispose]: () => Deno.remove(authority) };
+  await Deno.writeTextFile(authority, issuer.cert);
+  await using collector = startCollector(
+    await issueCertificate({ ...terms, commonName: "c", hosts: ["127.0.0.1"], issuer }),
+  );
+  const otlp = otlpSettingsOf({ ...collector.environment, OTEL_EXPORTER_OTLP_CERTIFICATE: authority }, silentLogger);
   await using wire = await WireBroker.start({ "telemetry.max.bytes": 1000 }, { otlp });
   await subscribe(wire, "all", { metrics: "*" });
   const metrics = encodeMetric({ principal: "User:admin", group_id: "g" }, gauge("pushed", "", 1), 0, 0);

@@ -24,10 +24,10 @@ export function attributesAt(message: Uint8Array, ...path: number[]): Record<str
 }
 
 /** Starts a receiver that wants the header of its `environment`. */
-export function startCollector() {
+export function startCollector(tls?: Deno.TlsCertifiedKeyPem) {
   const received: { path: string; resource: Record<string, string>; item: Uint8Array }[] = [];
   const server = Deno.serve(
-    { hostname: "127.0.0.1", port: 0, onListen() {}, onError: () => new Response() },
+    { hostname: "127.0.0.1", port: 0, ...tls, onListen() {}, onError: () => new Response() },
     async ({ url, headers, body }) => {
       const isZipped = headers.get("content-encoding") === "gzip";
       const bytes = await new Response(isZipped ? body!.pipeThrough(new DecompressionStream("gzip")) : body).bytes();
@@ -46,7 +46,7 @@ export function startCollector() {
   const collector = {
     isDown: false,
     environment: {
-      OTEL_EXPORTER_OTLP_ENDPOINT: `http://127.0.0.1:${server.addr.port}`,
+      OTEL_EXPORTER_OTLP_ENDPOINT: `${tls ? "https" : "http"}://127.0.0.1:${server.addr.port}`,
       OTEL_EXPORTER_OTLP_HEADERS: "authorization=Bearer%20s3cret",
     },
     metrics: (prefix: string) =>
