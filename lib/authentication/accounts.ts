@@ -2,6 +2,7 @@
 
 import type { Clock } from "../clock.ts";
 import { Turns } from "../disk/turns.ts";
+import { KeyedQueue } from "../state/keyed_queue.ts";
 import { type Principal, userPrincipal } from "../principal.ts";
 import {
   credentialOf,
@@ -36,14 +37,25 @@ export interface AccountsOptions {
   readonly tokens: TokenStore | null;
 }
 
-/** Further log-ins that need a password hashed fail. */
+/** A client that is logging in. */
+export interface Applicant {
+  readonly clientHost: string;
+  /** Aborted when it has left. */
+  readonly signal?: AbortSignal;
+}
+
+/** Beyond this, a password is refused if another from the same address is waiting. */
 const MAX_WAITING_HASHES = 4096;
+/** Of name and password together, which stay in memory while they wait. */
+const MAX_PLAIN_LENGTH = 8192;
 
 export class Accounts {
   /** The key of made-up salts. Where clients see them, it must not differ between brokers or restarts. */
   saltKey: Uint8Array | string = randomText();
   /** One at a time, because hashing shares its threads with the volume. */
   readonly #hashes = new Turns();
+  /** Addresses take turns, so that a flood delays only its own. */
+  readonly #byHost = new KeyedQueue();
   #waitingHashes = 0;
 
   constructor(private readonly options: AccountsOptions) {}
@@ -61,14 +73,14 @@ export class Accounts {
   }
 
   /** Returns the account of a delegation token. @throws {LoginFailure} */
-  async token(mechanism: ScramMechanism, id: string, signal: AbortSignal): Promise<ScramAccount<Proof>> {
+  async token(mechanism: ScramMechanism, id: string, applicant: Applicant): Promise<ScramAccount<Proof>> {
     const { tokens, clock } = this.options;
     const token = tokens?.get(id);
     // With a user's made-up salt here, a stranger could compare the two and so find out which users exist.
     const label = `\0token ${id}`;
     if (!tokens || !token) return { credential: this.#madeUp(mechanism, label), proof: null };
     const password = tokens.hmacOf(id).toString("base64");
-    const salted = await this.#hash(() => saltPassword(mechanism, password, this.#saltOf(mechanism, label)), signal);
+    const salted = await this.#hash(() => saltPassword(mechanism, password, this.#saltOf(mechanism, label)), applicant);
     const principal = userPrincipal(token.owner.slice("User:".length), true);
     const isValid = () => (tokens.get(id)?.expiresMs ?? 0) > clock.wallMs();
     return { credential: credentialOf(mechanism, salted), proof: { principal, expiresMs: token.expiresMs, isValid } };
@@ -83,8 +95,9 @@ export class Accounts {
     name: string,
     password: string,
     configured: readonly string[],
-    signal?: AbortSignal,
+    applicant: Applicant,
   ): Promise<Proof> {
+    if (name.length + password.length > MAX_PLAIN_LENGTH) throw new LoginFailure("the name or password is too long");
     const hashed = (text: string) => digest("SCRAM-SHA-256", text);
     if (configured.some((one) => isSameSecret(hashed(one), hashed(password)))) {
       return { principal: userPrincipal(name) };
@@ -94,17 +107,19 @@ export class Accounts {
       ? ["SCRAM-SHA-256", weak] as const
       : ["SCRAM-SHA-512", strong] as const;
     for (const spelling of new Set([password, saslPrep(password)])) {
-      const isRight = await this.#hash(() => isPasswordOf(mechanism, credential, spelling), signal);
+      const isRight = await this.#hash(() => isPasswordOf(mechanism, credential, spelling), applicant);
       if (isRight && proof?.isValid?.()) return proof;
     }
     throw proof || configured.length > 0 ? new LoginFailure("wrong password", name) : new LoginFailure("unknown user");
   }
 
-  #hash<T>(hash: () => Promise<T>, signal?: AbortSignal): Promise<T> {
-    if (this.#waitingHashes >= MAX_WAITING_HASHES) throw new LoginFailure("too many log-ins at once");
+  #hash<T>(hash: () => Promise<T>, { clientHost, signal }: Applicant): Promise<T> {
+    if (this.#waitingHashes >= MAX_WAITING_HASHES && this.#byHost.isBusy(clientHost)) {
+      throw new LoginFailure("too many log-ins at once");
+    }
     this.#waitingHashes++;
-    return this.#hashes.run(() => signal?.aborted ? Promise.reject(new LoginFailure("the client left")) : hash())
-      .finally(() => this.#waitingHashes--);
+    const unlessGone = () => signal?.aborted ? Promise.reject(new LoginFailure("the client left")) : hash();
+    return this.#byHost.run(clientHost, () => this.#hashes.run(unlessGone)).finally(() => this.#waitingHashes--);
   }
 
   #saltOf(mechanism: ScramMechanism, name: string) {

@@ -2,7 +2,7 @@
 
 import { repeat, sleep, type Timer } from "../clock.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
-import { interBrokerListener, listenerSecurities, type ListenerSecurity } from "../config/listener_security.ts";
+import { listenerSecurities, type ListenerSecurity } from "../config/listener_security.ts";
 import { realDisk } from "../disk/real_disk.ts";
 import type { Login } from "../network/login.ts";
 import type { Audit } from "../observability/audit.ts";
@@ -19,7 +19,7 @@ import {
 } from "../sasl/server.ts";
 import type { StateOptions } from "../state/state_file.ts";
 import type { ListenerTls } from "../tls/listener_tls.ts";
-import { Accounts, type Proof } from "./accounts.ts";
+import { Accounts, type Applicant, type Proof } from "./accounts.ts";
 import { BROKER_MECHANISM, BROKER_SCRAM, type ClusterSecret, principalOfBrokerLogin } from "./cluster_secret.ts";
 import { ConnectionLogin, type ListenerLogins } from "./connection_login.ts";
 import type { OAuthValidator } from "./oauth.ts";
@@ -123,7 +123,7 @@ export class Authentication {
   async httpLogin(authorization: string, clientHost: string, listeners = this.#securities): Promise<Proof | null> {
     const { audit, clock, config } = this.options;
     try {
-      return await this.#httpProof(authorization, listeners);
+      return await this.#httpProof(authorization, clientHost, listeners);
     } catch (error) {
       if (!(error instanceof LoginFailure)) throw error;
       audit.denied("authentication failed", { clientHost }, {
@@ -136,7 +136,7 @@ export class Authentication {
     }
   }
 
-  async #httpProof(authorization: string, listeners: readonly ListenerSecurity[]): Promise<Proof> {
+  async #httpProof(authorization: string, clientHost: string, listeners: readonly ListenerSecurity[]): Promise<Proof> {
     const [, scheme = "", value] = /^(basic|bearer) +([\w.~+/-]+=*)$/i.exec(authorization) ?? [];
     if (scheme.toLowerCase() === "bearer") {
       const validators = [...this.#oauth].filter(([own]) => listeners.some(({ name }) => name === own.name));
@@ -149,7 +149,7 @@ export class Authentication {
     const [, name, password] = /^([^:]+):(.+)$/s.exec(fromBase64(value ?? "").toString()) ?? [];
     if (name === undefined) throw new LoginFailure("malformed Authorization header");
     const configured = listeners.flatMap((security) => configuredPasswords(security, name));
-    return await this.#accounts.checkPassword(name, password, configured);
+    return await this.#accounts.checkPassword(name, password, configured, { clientHost });
   }
 
   #parts() {
@@ -160,7 +160,6 @@ export class Authentication {
     const { clock, config, audit, hasOldBrokers } = this.options;
     return {
       ...{ clock, config, audit, security },
-      isInterBroker: interBrokerListener(config)?.name === security.name,
       pending: new PendingLogins(
         config.get("max.unauthenticated.connections"),
         security.get("sasl.server.max.receive.size"),
@@ -187,7 +186,7 @@ export class Authentication {
     mechanism: string,
     first: string,
     serverCertificate: Uint8Array | null,
-    signal: AbortSignal,
+    applicant: Applicant,
   ): SaslExchange<Proof> {
     const accounts = this.#accounts;
     if (mechanism === BROKER_MECHANISM) {
@@ -201,13 +200,13 @@ export class Authentication {
         mechanism,
         first,
         async (name, isToken) =>
-          isToken ? await accounts.token(mechanism, name, signal) : accounts.user(mechanism, name),
+          isToken ? await accounts.token(mechanism, name, applicant) : accounts.user(mechanism, name),
       );
     }
     if (mechanism === "PLAIN") {
       const { name, password } = parsePlain(first);
       return {
-        proof: await accounts.checkPassword(name, password, configuredPasswords(security, name), signal),
+        proof: await accounts.checkPassword(name, password, configuredPasswords(security, name), applicant),
         reply: "",
       };
     }

@@ -23,7 +23,7 @@ import { saslAuthenticateRequest } from "../protocol/messages/sasl_authenticate.
 import { saslHandshakeRequest } from "../protocol/messages/sasl_handshake.ts";
 import { writeTxnMarkersRequest } from "../protocol/messages/write_txn_markers.ts";
 import { LoginFailure, type SaslExchange } from "../sasl/server.ts";
-import type { Proof } from "./accounts.ts";
+import type { Applicant, Proof } from "./accounts.ts";
 import { BROKER_MECHANISM } from "./cluster_secret.ts";
 import type { PendingLogins } from "./pending_logins.ts";
 
@@ -40,7 +40,6 @@ export interface ListenerLogins {
   readonly config: BrokerConfig;
   readonly audit: Audit;
   readonly security: ListenerSecurity;
-  readonly isInterBroker: boolean;
   readonly pending: PendingLogins;
   /** The log-ins whose {@link ConnectionLogin.recheck} is called periodically. */
   readonly revocable: Set<ConnectionLogin>;
@@ -53,7 +52,7 @@ export interface ListenerLogins {
     mechanism: string,
     first: string,
     serverCertificate: Uint8Array | null,
-    signal: AbortSignal,
+    applicant: Applicant,
   ): SaslExchange<Proof>;
 }
 
@@ -103,7 +102,7 @@ export class ConnectionLogin implements Login {
   }
 
   async secure(handshake: () => Promise<TlsSession>): Promise<void> {
-    const { security, pending, isInterBroker } = this.shared;
+    const { security, pending } = this.shared;
     try {
       await pending.turn(this.connection);
       const { clientChain, serverCertificate, serverName } = await handshake();
@@ -113,7 +112,7 @@ export class ConnectionLogin implements Login {
         this.#certificate = this.shared.certify(clientChain);
       }
       this.#mustBeBroker = security.clientAuth === "required" && this.#certificate === null;
-      if (this.#mustBeBroker && !(isInterBroker && serverName === BROKER_SERVER_NAME)) {
+      if (this.#mustBeBroker && !(security.isInterBroker && serverName === BROKER_SERVER_NAME)) {
         throw new Error("no certificate");
       }
       if (this.#mustBeBroker || security.hasSasl) return;
@@ -151,9 +150,9 @@ export class ConnectionLogin implements Login {
   }
 
   async chooseMechanism(mechanism: string, apiVersion: number) {
-    const { security, isInterBroker } = this.shared;
+    const { security } = this.shared;
     const mechanisms = this.#mustBeBroker ? [] : security.mechanisms;
-    const isBroker = isInterBroker && mechanism === BROKER_MECHANISM;
+    const isBroker = security.isInterBroker && mechanism === BROKER_MECHANISM;
     if (!isBroker && !security.hasSasl) return { errorCode: ErrorCode.ILLEGAL_SASL_STATE, mechanisms };
     if (!isBroker && !mechanisms.includes(mechanism)) {
       await this.#fail(
@@ -184,7 +183,8 @@ export class ConnectionLogin implements Login {
       if (token.length > security.get("sasl.server.max.receive.size")) throw new LoginFailure("SASL message too large");
       await pending.turn(this.connection);
       const message = new TextDecoder().decode(token);
-      attempt.steps ??= this.shared.exchange(mechanism, message, this.#serverCertificate, this.#closed.signal);
+      const applicant = { clientHost: this.connection.clientHost, signal: this.#closed.signal };
+      attempt.steps ??= this.shared.exchange(mechanism, message, this.#serverCertificate, applicant);
       const step = await attempt.steps.next(message);
       return step.done ? success(step.value.reply, this.#accept(mechanism, step.value.proof)) : success(step.value, 0);
     } catch (error) {

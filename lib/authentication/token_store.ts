@@ -5,7 +5,7 @@
 
 import type { Buffer } from "node:buffer";
 import { z } from "zod";
-import type { Refusal } from "../errors.ts";
+import { ErrorCode, type Refusal, refuse } from "../errors.ts";
 import { digest, hmac } from "../sasl/scram.ts";
 import { StateFile, type StateOptions } from "../state/state_file.ts";
 
@@ -24,6 +24,9 @@ const fileSchema = z.looseObject({ version: z.literal(1), tokens: z.array(tokenS
 export type DelegationToken = z.infer<typeof tokenSchema>;
 
 const NO_TOKENS: z.infer<typeof fileSchema> = { version: 1, tokens: [] };
+
+/** About 1,400 tokens. Creating one's own takes no right, so no owner may fill the file. */
+const MAX_CHARACTERS_PER_OWNER = 256 * 1024;
 
 /** Keeps the tokens in sync with their file. */
 export class TokenStore {
@@ -60,6 +63,17 @@ export class TokenStore {
 
   hmacOf(id: string): Buffer {
     return hmac("SCRAM-SHA-512", this.secretKey, id);
+  }
+
+  /** Adds a token and removes the expired ones. Resolves to null when that is durable. */
+  add(token: DelegationToken): Promise<Refusal | null> {
+    return this.alter(() => {
+      const tokens = [...this.all().filter(({ expiresMs }) => expiresMs > token.issuedMs), token];
+      const fits = JSON.stringify(tokens.filter(({ owner }) =>
+        owner === token.owner
+      )).length <= MAX_CHARACTERS_PER_OWNER;
+      return fits ? tokens : refuse(ErrorCode.POLICY_VIOLATION, "the owner has too many tokens");
+    });
   }
 
   /** Replaces the tokens. `alter` is called when this store has the latest. Resolves to null when that is durable. */

@@ -26,6 +26,11 @@ const fileSchema = z.looseObject({ users: z.array(userSchema).nullable() });
 type StoredUser = z.infer<typeof userSchema>;
 
 const NO_USERS = { version: 1, users: [] };
+const quotaNames = new Map([
+  ["producerMaxByteRatePerBroker", "producer_byte_rate"],
+  ["consumerMaxByteRatePerBroker", "consumer_byte_rate"],
+  ["requestPercentage", "request_percentage"],
+]);
 const keyOf = { "SCRAM-SHA-256": "scramSha256", "SCRAM-SHA-512": "scram" } as const;
 
 /** Sets one credential of a user, or removes it if `credential` is null. */
@@ -68,6 +73,16 @@ export class UserStore {
 
   credential(name: string, mechanism: ScramMechanism): ScramCredential | null {
     return this.#users.get(name)?.[keyOf[mechanism]] ?? null;
+  }
+
+  /** Returns the quotas that the Rust implementation has stored with its users, under Kafka's names. */
+  quotas(): { user: string; values: Record<string, number> }[] {
+    return [...this.#users.values()].flatMap(({ username, quotas }) => {
+      // There, 0 means no limit.
+      const values = Object.entries(quotas ?? {}).filter(([name, value]) => quotaNames.has(name) && Number(value) > 0)
+        .map(([name, value]) => [quotaNames.get(name), Number(value)]);
+      return values.length > 0 ? [{ user: username, values: Object.fromEntries(values) }] : [];
+    });
   }
 
   /** Returns the user to whom the Rust implementation has assigned certificates with this common name. */

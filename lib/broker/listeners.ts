@@ -30,6 +30,10 @@ export async function bindListeners(
   for (const security of listenerSecurities(config).filter(({ hasTls }) => hasTls)) {
     const { ListenerTls } = await import("../tls/listener_tls.ts");
     tls.push(await ListenerTls.load(security, environment));
+    const { hasFullTls } = await import("../network/listener_with_tls.ts");
+    if (security.isInterBroker && !hasFullTls) {
+      environment.logger.warn("on this runtime, TLS between brokers does not stop a man in the middle; use Deno 2.9");
+    }
   }
   const listeners: BrokerListener[] = [];
   for (const address of plan) {
@@ -60,8 +64,7 @@ async function bind(config: BrokerConfig, address: ListenerAddress, tls?: Listen
   const backlog = config.get("socket.listen.backlog.size");
   if (tls === undefined) return BrokerListener.bind(address, backlog);
   const { listenWithTls } = await import("../network/listener_with_tls.ts");
-  const admitsBrokers = interBrokerListener(config)?.name === address.name;
-  return new BrokerListener(address, ...await listenWithTls(address, backlog, tls, admitsBrokers));
+  return new BrokerListener(address, ...await listenWithTls(address, backlog, tls, tls.security.isInterBroker));
 }
 
 /** Returns where another broker is reached; null if it is not alive. */

@@ -11,14 +11,13 @@ export class ListenerSecurity {
   readonly protocol: string;
   readonly hasTls: boolean;
   readonly hasSasl: boolean;
+  /** Null for a custom name without an entry in the map. */
+  readonly #namedProtocol: string | null;
 
   constructor(private readonly config: BrokerConfig, readonly name: string) {
     const key = name.toUpperCase();
-    const mapped = config.get("listener.security.protocol.map").toUpperCase().split(",")
-      .map((pair) => pair.split(":").map((part) => part.trim()))
-      .find(([listener]) => listener === key);
-    // Custom names need no entry in the map.
-    this.protocol = mapped ? mapped[1] ?? "" : protocols.includes(key) ? key : "PLAINTEXT";
+    this.#namedProtocol = protocolMap(config).get(key) ?? (protocols.includes(key) ? key : null);
+    this.protocol = this.#namedProtocol ?? "PLAINTEXT";
     this.hasTls = this.protocol.endsWith("SSL");
     this.hasSasl = this.protocol.startsWith("SASL");
   }
@@ -45,6 +44,11 @@ export class ListenerSecurity {
     return this.hasSasl ? String(this.#own("ssl.client.auth") ?? "none") : this.get("ssl.client.auth");
   }
 
+  /** Whether other brokers reach this one here. */
+  get isInterBroker(): boolean {
+    return interBrokerListener(this.config)?.name === this.name;
+  }
+
   /** Whether a client can be served without proving who it is. */
   get admitsAnonymous(): boolean {
     return !this.hasSasl && this.clientAuth !== "required";
@@ -58,6 +62,9 @@ export class ListenerSecurity {
     };
     if (!protocols.includes(this.protocol)) {
       needs.push(`one of ${protocols.join(", ")} in listener.security.protocol.map`);
+    }
+    if (this.#namedProtocol === null && this.#mayBeMeantSecure()) {
+      needs.push("an entry in listener.security.protocol.map, since the settings speak of TLS or SASL");
     }
     if (this.hasTls) need("", "ssl.keystore.location", "ssl.keystore.key");
     if (this.hasTls) need("", "ssl.enabled.protocols");
@@ -79,9 +86,22 @@ export class ListenerSecurity {
       (isPerMechanism && saslMechanisms.some((mechanism) => scope === scopeOf(this.name, mechanism)));
   }
 
+  /** A forgotten or misspelled entry in the map must not leave a listener open. */
+  #mayBeMeantSecure(): boolean {
+    const signs = ["ssl.keystore.location", "ssl.keystore.key", "sasl.enabled.mechanisms", "sasl.jaas.config"] as const;
+    return /^sasl/i.test(this.name) || signs.some((name) => this.config.layersOf(name)[0]?.layer === "static") ||
+      protocolMap(this.config).entries().some(([name, protocol]) => protocol !== name && protocol !== "PLAINTEXT");
+  }
+
   #own(name: string, ...mechanism: string[]) {
     return this.config.scoped.get(scopeOf(this.name, ...mechanism))?.get(name);
   }
+}
+
+/** Returns the protocols by listener name, in upper case. The last entry for a name counts. */
+function protocolMap(config: BrokerConfig): Map<string, string> {
+  const pairs = config.get("listener.security.protocol.map").toUpperCase().split(",").map((pair) => pair.split(":"));
+  return new Map(pairs.map(([name, protocol = ""]) => [name.trim(), protocol.trim()]));
 }
 
 /** Returns the security settings of each listener that serves clients, in order. */

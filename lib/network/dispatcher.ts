@@ -42,6 +42,9 @@ import {
 } from "./handler.ts";
 import type { SaslReply } from "./login.ts";
 
+/** Clients that have not logged in can cause log lines too. */
+const MAX_LOGGED_ID_LENGTH = 256;
+
 /** An exchange's view of its connection. */
 export interface ExchangeOwner {
   readonly listener: ListenerInfo;
@@ -320,7 +323,7 @@ export class Dispatcher {
     this.#logger.warn(message, {
       api: schema === undefined ? request.apiKey : apiName(schema),
       version: request.apiVersion,
-      clientId: request.clientId,
+      clientId: request.clientId?.slice(0, MAX_LOGGED_ID_LENGTH) ?? null,
       ...sourceOf(owner),
       error,
     });

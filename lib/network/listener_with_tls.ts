@@ -18,6 +18,9 @@ import { listenOn } from "./listener_sockets.ts";
 import type { TlsSession } from "./login.ts";
 import { type Source, StreamSocket } from "./stream_socket.ts";
 
+/** False on Deno 2.6. Its `node:tls` cannot serve, nor check that an unvalidated server has its certificate's key. */
+export const hasFullTls = "getPeerX509Certificate" in TLSSocket.prototype;
+
 /** Further certificates of a client are ignored. */
 const MAX_CHAIN_LENGTH = 8;
 /** Sockets that may wait for the broker to start. */
@@ -56,7 +59,7 @@ async function bindTls(
   tls: ListenerTls,
   admitsBrokers: boolean,
 ): Promise<Acceptor> {
-  if (!("getPeerX509Certificate" in TLSSocket.prototype)) {
+  if (!hasFullTls) {
     return bindBasicTls({ hostname, port, tcpBacklog: backlog }, tls);
   }
   const handshakes = new Handshakes(tls, admitsBrokers);

@@ -33,6 +33,7 @@ export interface Actor {
 }
 
 interface Window {
+  readonly kind: Kind;
   readonly timer: Timer;
   readonly seen: Set<string>;
   written: number;
@@ -43,7 +44,7 @@ interface Window {
 export class Audit {
   /** The events since the start, whether written or not. */
   readonly counts: Record<Kind, number> = { denial: 0, change: 0, login: 0 };
-  readonly #windows = new Map<Kind, Window>();
+  readonly #windows = new Map<string, Window>();
   readonly #rank: number;
   readonly #logger: Logger;
 
@@ -73,14 +74,16 @@ export class Audit {
 
   /** Reports what was left out so far. */
   stop(): void {
-    for (const [kind, window] of this.#windows) this.#close(kind, window);
+    for (const [name, window] of this.#windows) this.#close(name, window);
   }
 
   #record(kind: Kind, message: string, actor: Actor, details: LogFields, rule?: () => string): void {
     this.counts[kind]++;
     const { from, linesPerWindow } = kinds[kind];
     if (this.#rank < auditLevels.indexOf(from)) return;
-    const window = this.#windows.get(kind) ?? this.#open(kind);
+    // Strangers have their own limit, so that they cannot hide what users do.
+    const name = actor.principal ? kind : `${kind} of strangers`;
+    const window = this.#windows.get(name) ?? this.#open(name, kind);
     if (window.written >= linesPerWindow) return void window.omitted++;
     const { principal, clientHost, clientId, listener } = actor;
     if (kind === "denial") {
@@ -95,16 +98,16 @@ export class Audit {
     this.#logger[kind === "denial" ? "warn" : "info"](message, Object.fromEntries(fields));
   }
 
-  #open(kind: Kind): Window {
-    const timer = this.clock.schedule(WINDOW_MS, () => this.#close(kind, window));
-    const window: Window = { timer, seen: new Set(), written: 0, omitted: 0 };
-    this.#windows.set(kind, window);
+  #open(name: string, kind: Kind): Window {
+    const timer = this.clock.schedule(WINDOW_MS, () => this.#close(name, window));
+    const window: Window = { kind, timer, seen: new Set(), written: 0, omitted: 0 };
+    this.#windows.set(name, window);
     return window;
   }
 
-  #close(kind: Kind, { timer, omitted }: Window): void {
+  #close(name: string, { kind, timer, omitted }: Window): void {
     timer.cancel();
-    this.#windows.delete(kind);
+    this.#windows.delete(name);
     if (omitted > 0) this.#logger.warn("audit events were left out", { audit: kind, events: omitted });
   }
 }

@@ -107,7 +107,11 @@ export function randomText(): string {
   return randomBytes(32).toString("hex");
 }
 
+/** Normalizing sorts combining marks in quadratic time: a name that fills a frame would stall the process. */
+const MAX_PREPARED_LENGTH = 256;
+
 /** The mapping and normalization of SASLprep (RFC 4013). Some clients apply it, and Java's does not. */
 export function saslPrep(text: string): string {
+  if (text.length > MAX_PREPARED_LENGTH) return text;
   return text.replace(/\p{Default_Ignorable_Code_Point}/gu, "").replace(/\p{Zs}/gu, " ").normalize("NFKC");
 }

@@ -35,7 +35,7 @@ export class Certificate {
   /** SubjectPublicKeyInfo. */
   readonly publicKey: Buffer;
   readonly #native: X509Certificate;
-  readonly #isVersion3: boolean;
+  readonly isVersion3: boolean;
   readonly #signatureAlgorithm: string;
   readonly #extensions = new Map<string, { readonly isCritical: boolean; readonly der: Buffer }>();
 
@@ -46,7 +46,7 @@ export class Certificate {
     const [serial, algorithm, issuer, , subject, publicKey, ...rest] = fields;
     this.pem = toPem("CERTIFICATE", der);
     this.#native = new X509Certificate(this.pem);
-    this.#isVersion3 = version === "02";
+    this.isVersion3 = version === "02";
     this.#signatureAlgorithm = oidOf(membersOf(algorithm)[0]);
     this.subject = distinguishedName(subject);
     this.commonName = commonNameOf(subject);
@@ -77,7 +77,7 @@ export class Certificate {
   /** Returns why it cannot be in a client's chain at `depth`, where 0 is the client's own; null if it can. */
   problemAt(depth: number, isTrusted: boolean): string | null {
     // For a version 1 certificate, the runtime does not check that the client has the key.
-    if (!this.#isVersion3) return isTrusted && depth > 0 ? null : "is not of X.509 version 3";
+    if (!this.isVersion3) return isTrusted && depth > 0 ? null : "is not of X.509 version 3";
     if (!isTrusted && WEAK_SIGNATURES.includes(this.#signatureAlgorithm)) return "has a weak signature";
     for (const [type, { isCritical }] of this.#extensions) {
       if (type === NAME_CONSTRAINTS || (isCritical && !UNDERSTOOD.includes(type))) {

@@ -99,24 +99,34 @@ securityTest("Three brokers with TLS and SCRAM, under a transactional producer",
     for (const broker of brokers) await broker.logged(/TLS files reloaded/);
     for (const bob of bobs) assert.ok(await isServed(bob));
   });
+  const everywhere = async (clients: RawClient[], isAllowed: boolean) => {
+    for (const client of clients) await until(async () => await mayDescribe(client) === isAllowed, "the ACL");
+  };
   await t.step("ACLs reach the open connections of all brokers", async () => {
     for (const isAllowed of [true, false]) {
       await setAcl(alices[Number(isAllowed)], isAllowed);
-      for (const bob of bobs) await until(async () => await mayDescribe(bob) === isAllowed, "the ACL");
+      await everywhere(bobs, isAllowed);
     }
   });
   await t.step({
-    name: "while the volume hangs, the same clients get in and the same stay out",
+    name: "while the volume hangs, the same clients get in and stay out; a change of ACLs waits for it",
     ignore: faults === null,
     async fn() {
       faults!.start("hang", dataFolder);
-      using _ = { [Symbol.dispose]: () => faults!.end() };
+      using hang = new DisposableStack();
+      hang.defer(() => faults!.end());
       await new Promise((resolve) => setTimeout(resolve, 700));
+      const granting = setAcl(alices[2], true);
       for (const broker of brokers) {
         assert.ok(await getsIn(broker.connectTls("SASL_SSL"), { ...scram("bob"), mechanism: "PLAIN" }));
         assert.ok(!await getsIn(broker.connectTls("SASL_SSL"), scram("bob", "wrong")));
       }
       for (const bob of await connectAll("bob")) assert.ok(!await mayDescribe(bob));
+      hang.dispose();
+      await granting;
+      // On a slow machine, the first attempt may have timed out.
+      if (!await mayDescribe(bobs[2])) await setAcl(alices[2], true);
+      await everywhere(bobs, true);
     },
   });
   await t.step("a deleted user loses all connections, and a super user is no broker", async () => {
@@ -124,11 +134,19 @@ securityTest("Three brokers with TLS and SCRAM, under a transactional producer",
     for (const bob of bobs) await bob.closedByBroker();
     for (const alice of alices) assert.ok(!await passesAsBroker(alice));
   });
-  await t.step("a rolling restart, which also replaces the secret, loses no record", async () => {
+  await t.step("a rolling restart, which also replaces the secret, loses no record and no change of ACLs", async () => {
     for (const name of ["secret.json", "secret.json.copy"]) await Deno.remove(`${dataFolder}/__cluster/${name}`);
-    for (const { process } of brokers) {
+    await admin(`users create bob --password-file ${pki.path("password")}`);
+    for (const broker of brokers) await until(() => getsIn(broker.connectTls("SASL_SSL"), scram("bob")), "the user");
+    for (const [at, { process }] of brokers.entries()) {
+      const isAllowed = at === 1;
       assert.equal(await process.terminate(), 0);
+      using alice = await loggedIn(brokers[(at + 1) % brokers.length].connectTls("SASL_SSL"));
+      await setAcl(alice, isAllowed);
       await process.restart();
+      const clients = await connectAll("bob");
+      assert.equal(await mayDescribe(clients[at]), isAllowed, "the first answer after the restart");
+      await everywhere(clients, isAllowed);
       await progress();
     }
     const { offsets } = await java.stop(writing);

@@ -2,6 +2,13 @@
 
 import assert from "node:assert/strict";
 import { checkSettings } from "../../cli/broker_settings.ts";
+import { systemClock } from "../../lib/clock.ts";
+import { BrokerConfig } from "../../lib/config/broker_config.ts";
+import { listenerSecurities } from "../../lib/config/listener_security.ts";
+import { realDisk } from "../../lib/disk/real_disk.ts";
+import { silentLogger } from "../../lib/observability/logger.ts";
+import { membersOf, parseDer, toDer, toPem } from "../../lib/tls/der.ts";
+import { ListenerTls } from "../../lib/tls/listener_tls.ts";
 import { revokedIds } from "../../lib/tls/certificates.ts";
 import { certificatesIn, identityIn, storeAsPem } from "../../lib/tls/key_stores.ts";
 import { principalMapper } from "../../lib/tls/principal_names.ts";
@@ -75,6 +82,11 @@ Deno.test("Settings that would leave a listener less protected than meant are re
     ["listeners=SSL://:1 ssl.keystore.location=a listener.name.sll.ssl.client.auth=required", /no listener uses it/],
     ["listeners=A://:1 listener.name.a.sasl.enabled.mechanisms=PLAIN", /no listener uses it/],
     ["listeners=SASL_PLAINTEXT://:1 sasl.enabled.mechanisms=OAUTHBEARER", /endpoint.url.*audience.*issuer/],
+    ["listeners=OUTER://:1 listener.security.protocol.map=OUTRE:SASL_PLAINTEXT", /OUTER.*needs an entry/],
+    ["listeners=OUTER://:1 ssl.keystore.location=a", /OUTER.*needs an entry/],
+    ["listeners=OUTER://:1 sasl.enabled.mechanisms=PLAIN", /OUTER.*needs an entry/],
+    ["listeners=SASL://:1", /SASL.*needs an entry/],
+    ["listeners=A://:1 listener.security.protocol.map=A:PLAINTEXT,A:SSL", /needs ssl.keystore.location/],
     ["sasl.enabled.mechanisms=PLAIN,GSSAPI", /Kerberos/],
     ["sasl.kerberos.service.name=kafka", /Kerberos/],
     ["sasl.server.callback.handler.class=com.example.Ldap", /not accepted/],
@@ -98,4 +110,20 @@ securityTest("kaas admin certificates makes what openssl accepts, and shows prin
   pki.openssl("verify -x509_strict -CAfile own/ca.crt -purpose sslclient own/bob.pem");
   assert.equal(Deno.statSync(pki.path("own/bob.pem")).mode! & 0o777, 0o600);
   assert.match(await certificates("show", pki.path("own/bob.pem"), "--rules", "RULE:CN=(.*)/$1/U"), /User:BOB +CN=bob/);
+});
+
+securityTest("Brokers are not reached at a version 1 certificate, which anybody could present", async (pki) => {
+  // Later releases of openssl cannot make version 1. Nobody checks this signature.
+  const certificate = parseDer(certificatesIn(pki.read("broker.crt"))[0].der);
+  const fields = membersOf(membersOf(certificate)[0]);
+  fields.shift();
+  fields.pop();
+  const config = BrokerConfig.of({
+    "listeners": "SSL://:1,SASL_SSL://:2",
+    "ssl.keystore.location": pki.write("old.pem", toPem("CERTIFICATE", toDer(certificate)) + pki.read("broker.key")),
+  });
+  const environment = { disk: realDisk, clock: systemClock, logger: silentLogger };
+  const [forBrokers, forClients] = listenerSecurities(config);
+  await assert.rejects(ListenerTls.load(forBrokers, environment), /version 3/);
+  await ListenerTls.load(forClients, environment);
 });

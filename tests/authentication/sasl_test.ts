@@ -8,6 +8,14 @@ import {
   alterUserScramCredentialsRequest,
   alterUserScramCredentialsResponse,
 } from "../../lib/protocol/messages/alter_user_scram_credentials.ts";
+import {
+  alterClientQuotasRequest,
+  alterClientQuotasResponse,
+} from "../../lib/protocol/messages/alter_client_quotas.ts";
+import {
+  describeClientQuotasRequest,
+  describeClientQuotasResponse,
+} from "../../lib/protocol/messages/describe_client_quotas.ts";
 import { logIn, type SaslCredentials } from "../../lib/sasl/client.ts";
 import { saltPassword, scramMechanismNames } from "../../lib/sasl/scram.ts";
 import { batchOf, WireClient } from "../support/brokers/wire_broker.ts";
@@ -167,8 +175,9 @@ securityTest("Sessions and users", async (pki, t) => {
       serverKey: serverKey.toString("base64"),
       iterations: 4096,
     };
+    const quotas = { producerMaxByteRatePerBroker: 1024, consumerMaxByteRatePerBroker: 0, requestPercentage: 50 };
     const users = [
-      { username: "rusty", authType: "scram-sha-512", scram: keys, quotas: { requestPercentage: 50 } },
+      { username: "rusty", authType: "scram-sha-512", scram: keys, quotas },
       { username: "certified", authType: "tls", tlsCN: "alice" },
     ];
     await Deno.writeTextFile(`${file}.new`, JSON.stringify({ version: 1, users }));
@@ -180,6 +189,22 @@ securityTest("Sessions and users", async (pki, t) => {
     assert.deepEqual(JSON.parse(await Deno.readTextFile(file)).users.slice(0, 2), users);
     for (const path of [file, `${file}.copy`]) assert.equal((await Deno.stat(path)).mode! & 0o777, 0o600);
     assertNoSecret(await Deno.readTextFile(file));
+  });
+  await t.step("their quotas apply from the start, until they are removed", async () => {
+    const quotasAfterRestart = async () => {
+      await broker.process.terminate();
+      await broker.process.restart();
+      using client = await broker.connect("PLAINTEXT");
+      const all = { components: [], strict: false };
+      return (await client.call(describeClientQuotasRequest, describeClientQuotasResponse, 1, all)).entries;
+    };
+    const entity = [{ entityType: "user", entityName: "rusty" }];
+    const values = [{ key: "producer_byte_rate", value: 1024 }, { key: "request_percentage", value: 50 }];
+    assert.deepEqual(await quotasAfterRestart(), [{ entity, values }]);
+    using client = await broker.connect("PLAINTEXT");
+    const entries = [{ entity, ops: [{ ...values[0], remove: true }] }];
+    await client.call(alterClientQuotasRequest, alterClientQuotasResponse, 1, { entries, validateOnly: false });
+    assert.deepEqual(await quotasAfterRestart(), [{ entity, values: [values[1]] }]);
   });
   await t.step("with damaged files, nobody gets in", async () => {
     await broker.process.kill();
@@ -224,6 +249,14 @@ securityTest("Before the log-in", async (pki, t) => {
     }
     assert.ok(await isServed(inside));
     assert.ok(await getsIn(broker.connect(SASL), scram()));
+  });
+  await t.step("a stranger cannot write at length into the log", async () => {
+    using client = await broker.connect(SASL);
+    const frame = Buffer.alloc(14 + 10_000, "z");
+    frame.write("0000271a" + "0011" + "0063" + "00000001" + "2710", "hex"); // SaslHandshake v99, and the client id's length
+    await client.sendBytes(frame);
+    await broker.logged(/unsupported version.*zzz/);
+    assert.ok(!broker.process.logs().includes("z".repeat(1000)));
   });
   await t.step("Kerberos is refused by name", async () => {
     using client = await broker.connect(SASL);

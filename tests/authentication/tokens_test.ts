@@ -207,4 +207,9 @@ securityTest("A delegation token logs in as its owner until it expires or is rem
   assert.equal(await renew(bob), ErrorCode.DELEGATION_TOKEN_EXPIRED);
   await expire(-1);
   assert.equal(await renew(bob), ErrorCode.DELEGATION_TOKEN_NOT_FOUND);
+
+  // Creating one's own tokens takes no right, so one user must not be able to fill their file.
+  const renewers = Array(5).fill({ principalType: "User", principalName: "x".repeat(30_000) });
+  const large = async (client: RawClient) => (await create(client, { ownerPrincipalName: null, renewers })).errorCode;
+  assert.deepEqual([await large(eve), await large(eve), await large(bob)], [0, ErrorCode.POLICY_VIOLATION, 0]);
 });

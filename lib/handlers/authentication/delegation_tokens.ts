@@ -67,7 +67,7 @@ export function createDelegationTokenHandler(
       const maxMs = Math.min(issuedMs + lifetimeMs, Number.MAX_SAFE_INTEGER);
       const expiresMs = Math.min(maxMs, issuedMs + config.get("delegation.token.expiry.time.ms"));
       const token = { id: uuidText(random.uuid()), owner, requester, renewers, issuedMs, expiresMs, maxMs };
-      const refusal = await tokens.alter(() => [...tokens.all().filter((one) => one.expiresMs > issuedMs), token])
+      const refusal = await tokens.add(token)
         .then(audited(access, "delegation token created", { tokenId: token.id, owner }));
       return refusal === null ? answer(ErrorCode.NONE, token) : answer(refusal.errorCode);
     },

@@ -33,3 +33,12 @@ Deno.test("A flood of denials is counted and hides no change", () => {
   audit.denied("no", actor, { name: 0 });
   assert.deepEqual(logged.slice(199).map((line) => line.name ?? line.events ?? line.message), [199, "yes", 800, 0]);
 });
+
+Deno.test("Strangers cannot hide what a user was refused", () => {
+  const { audit, logged } = trail("denials");
+  for (let reason = 0; reason < 1000; reason++) {
+    audit.denied("authentication failed", { clientHost: "::2" }, { reason });
+  }
+  audit.denied("no", actor);
+  assert.equal(logged.at(-1)?.message, "no");
+});

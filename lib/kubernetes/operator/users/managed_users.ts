@@ -133,7 +133,11 @@ export class ManagedUsers {
   async #load() {
     const users = new UserStore(this.options);
     await users.reload();
-    return { users, acls: await AclStore.load(this.options), quotas: await QuotaStore.load(this.options) };
+    return {
+      users,
+      acls: await AclStore.load(this.options),
+      quotas: await QuotaStore.load(this.options, users.quotas()),
+    };
   }
 }
 
