@@ -34,8 +34,8 @@ export class Gateway {
     module: Deno.mainModule,
     errorOf: (text) => new Error(text),
   });
-  /** Counted apart, so that strangers cannot crowd out those who are logged in. */
-  readonly #running = { logins: 0, operations: 0 };
+  /** Operations, and the log-ins of each address. They are counted apart, so that a stranger crowds out nobody. */
+  readonly #running = new Map<string, number>();
   readonly #hosts: readonly string[];
   /** The HTTP authentication schemes that stand for the listeners' mechanisms. */
   readonly #schemes: readonly string[];
@@ -74,7 +74,7 @@ export class Gateway {
     const path = new URL(request.url).pathname;
     if (request.method === "GET") return this.#call({ kind: "file", path });
     const name = path.replace(/^\/api\//, "");
-    if (name === "login") return this.#limited("logins", () => this.#logIn(request, clientHost));
+    if (name === "login") return this.#limited(`logins ${clientHost}`, () => this.#logIn(request, clientHost));
     if (name === "logout") return jsonReply(this.#sessions.close(token));
     const principal = this.#principalOf(token);
     if (principal === null) return jsonReply({ error: "log in first", schemes: this.#schemes }, 401);
@@ -85,10 +85,15 @@ export class Gateway {
     return this.broker.authentication.isSecured ? this.#sessions.principalOf(token) : ANONYMOUS_PRINCIPAL;
   }
 
-  async #limited(kind: "logins" | "operations", run: () => Promise<Reply>): Promise<Reply> {
-    if (this.#running[kind] >= MAX_AT_ONCE) return jsonReply({ error: "the console is busy; try again" }, 503);
-    this.#running[kind]++;
-    return await run().finally(() => this.#running[kind]--);
+  async #limited(kind: string, run: () => Promise<Reply>): Promise<Reply> {
+    const count = this.#running.get(kind) ?? 0;
+    if (count >= MAX_AT_ONCE) return jsonReply({ error: "the console is busy; try again" }, 503);
+    this.#running.set(kind, count + 1);
+    return await run().finally(() => {
+      const left = this.#running.get(kind)! - 1;
+      if (left > 0) this.#running.set(kind, left);
+      else this.#running.delete(kind);
+    });
   }
 
   async #logIn({ headers }: Request, clientHost: string): Promise<Reply> {

@@ -29,12 +29,23 @@ import { canInjectFaults, InjectedFaults } from "../support/volumes/injected_fau
 import { run } from "../unit/cli/support.ts";
 
 const PARTITIONS = 3;
+const settings = {
+  "inter.broker.listener.name": "SASL_SSL",
+  "authorizer.class.name": "StandardAuthorizer",
+  "super.users": "User:alice",
+  "broker.session.timeout.ms": "30000",
+};
 
 async function mayDescribe(client: RawClient): Promise<boolean> {
   const reply = await client.call(describeUserScramCredentialsRequest, describeUserScramCredentialsResponse, 0, {
     users: null,
   });
   return reply.errorCode === 0;
+}
+
+/** Waits until {@link mayDescribe} gives this answer on each connection. */
+async function everywhere(clients: RawClient[], isAllowed: boolean): Promise<void> {
+  for (const client of clients) await until(async () => await mayDescribe(client) === isAllowed, "the ACL");
 }
 
 /** Creates or removes the ACL that lets bob describe the cluster. */
@@ -50,24 +61,8 @@ securityTest("Three brokers with TLS and SCRAM, under a transactional producer",
   await using stack = new AsyncDisposableStack();
   const dataFolder = pki.path("data");
   const faults = canInjectFaults ? stack.use(new InjectedFaults()) : null;
-  for (const name of ["alice", "bob"]) {
-    await run([
-      "admin",
-      "users",
-      "create",
-      name,
-      "--data",
-      dataFolder,
-      "--password-file",
-      pki.write("password", PASSWORD),
-    ]);
-  }
-  const settings = {
-    "inter.broker.listener.name": "SASL_SSL",
-    "authorizer.class.name": "StandardAuthorizer",
-    "super.users": "User:alice",
-    "broker.session.timeout.ms": "30000",
-  };
+  const where = ["--data", dataFolder, "--password-file", pki.write("password", PASSWORD)];
+  for (const name of ["alice", "bob"]) await run(["admin", "users", "create", name, ...where]);
   const brokers = await Array.fromAsync(
     [0, 1, 2],
     async () =>
@@ -99,9 +94,6 @@ securityTest("Three brokers with TLS and SCRAM, under a transactional producer",
     for (const broker of brokers) await broker.logged(/TLS files reloaded/);
     for (const bob of bobs) assert.ok(await isServed(bob));
   });
-  const everywhere = async (clients: RawClient[], isAllowed: boolean) => {
-    for (const client of clients) await until(async () => await mayDescribe(client) === isAllowed, "the ACL");
-  };
   await t.step("ACLs reach the open connections of all brokers", async () => {
     for (const isAllowed of [true, false]) {
       await setAcl(alices[Number(isAllowed)], isAllowed);
