@@ -19,7 +19,7 @@ import {
 import { logIn, type SaslCredentials } from "../../lib/sasl/client.ts";
 import { saltPassword, scramMechanismNames } from "../../lib/sasl/scram.ts";
 import { batchOf, WireClient } from "../support/brokers/wire_broker.ts";
-import { startBroker, until } from "../support/processes/broker_process.ts";
+import { freePort, startBroker, until } from "../support/processes/broker_process.ts";
 import { getsIn, handshake, isServed, loggedIn, scram, step, tryLogIn } from "../support/security/sasl_steps.ts";
 import { assertNoSecret, PASSWORD, SecuredBroker, securityTest } from "../support/security/secured_broker.ts";
 
@@ -294,4 +294,18 @@ securityTest("The start line names a listener that other machines can use withou
   await broker.terminate();
   await broker.stop();
   assert.match(broker.logs(), /broker started.*anyone on the network can use listener OPEN without logging in/);
+});
+
+securityTest("No secret is in the metrics or the health details", async (pki) => {
+  const address = `127.0.0.1:${freePort()}`;
+  const settings = { "ssl.key.password": PASSWORD, "delegation.token.secret.key": PASSWORD };
+  const environment = { KAAS_HEALTH_LISTEN: address };
+  await using broker = await SecuredBroker.start(pki, ["SASL_SSL"], settings, { environment });
+  for (const login of [scram(), plain("alice"), plain(PASSWORD)]) await getsIn(broker.connectTls("SASL_SSL"), login);
+  const headers = { authorization: `Basic ${btoa(`alice:${PASSWORD}`)}` };
+  for (const [path, content] of [["metrics", /SaslAuthenticate/], ["healthz", /nodeId/]] as const) {
+    const text = await (await fetch(`http://${address}/${path}`, { headers })).text();
+    assert.match(text, content);
+    assertNoSecret(text, pki.read("broker.key").split("\n")[2]);
+  }
 });
