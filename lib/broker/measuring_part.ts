@@ -8,6 +8,7 @@ import { folderMetrics, folderStatus } from "../metrics/folder_metrics.ts";
 import { GroupLag } from "../metrics/group_lag.ts";
 import { LogProbe } from "../metrics/log_probe.ts";
 import { PartitionMetrics } from "../metrics/partition_metrics.ts";
+import { PartitionSizes } from "../metrics/partition_sizes.ts";
 import { RequestMetrics } from "../metrics/request_metrics.ts";
 import { requestTracer } from "../metrics/request_spans.ts";
 import { TopicTraffic } from "../metrics/topic_traffic.ts";
@@ -34,6 +35,7 @@ export function measuringPart(options: ClusterNodeOptions, node: ClusterNode, ex
   const traffic = new TopicTraffic();
   const requests = new RequestMetrics(clock, requestTracer(otlp, common));
   const led = new PartitionMetrics({ ...common, cluster, partitions });
+  const sizes = new PartitionSizes(clock, partitions, probe);
   const lag = new GroupLag({ ...common, cluster, groups, links });
 
   exported.add(function* (): Iterable<Metric> {
@@ -55,7 +57,7 @@ export function measuringPart(options: ClusterNodeOptions, node: ClusterNode, ex
     measuredMs = clock.monotonicMs();
   });
   return {
-    ...inOrder({ stop: () => links.close() }, rates, led, lag),
+    ...inOrder({ stop: () => links.close() }, rates, led, sizes, lag),
     requests,
     forHandlers: {
       traffic,
@@ -63,6 +65,7 @@ export function measuringPart(options: ClusterNodeOptions, node: ClusterNode, ex
       measurements: {
         probe,
         moves: moves.latest,
+        sizes: () => sizes.read(),
         groups: () => lag.groups(),
         folders: () => guard ? folderStatus(guard, resources) : [],
       },

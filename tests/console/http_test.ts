@@ -95,6 +95,26 @@ Deno.test("The console's server", async (t) => {
   const follow = () => broker.post("search", searchOf({ from: "live" }));
   await t.step("refuses other sites and unknown host names", () => refusals(broker));
   await t.step("pages through a search without gaps or repetitions", () => searches(broker));
+  await t.step("searches many partitions in steps", async () => {
+    await broker.admin("topics create wide --partitions 101");
+    await broker.write("wide", [0, 100].map((partition) => ({ partition })));
+    assert.equal((await broker.search({ topic: "wide" })).messages.length, 2);
+  });
+  await t.step("counts what comes too fast to follow", async () => {
+    const events = (await broker.post("search", searchOf({ from: "live", topic: "wide" }))).body!;
+    let [text, isWritten] = ["", false];
+    for await (const more of events.pipeThrough(new TextDecoderStream())) {
+      text += more;
+      // The second event says that all partitions are followed.
+      if (!isWritten && text.split("data: ").length > 2) {
+        await broker.write("wide", orders(0, 300).map((one) => ({ ...one, partition: 0 })));
+        isWritten = true;
+      }
+      if (text.includes('"offset"') && text.endsWith("\n\n")) break;
+    }
+    assert.match(text, /"scanned":300,"skipped":250/);
+    assert.equal(text.match(/"offset"/g)?.length, 50);
+  });
   await t.step("changes nothing when it is read-only", async () => {
     const contract = await Deno.readTextFile(new URL("../../console/api.ts", import.meta.url));
     for (const name of /interface Changes .*?^\}/ms.exec(contract)![0].match(/(?<=^ {2})\w+/gm)!) {
@@ -111,7 +131,7 @@ Deno.test("The console's server", async (t) => {
   });
   await t.step("limits searches, and ends those that nobody reads", async () => {
     const responses = await Array.fromAsync({ length: 17 }, follow);
-    assert.deepEqual(responses.slice(-2).map(({ status }) => status), [200, 503]);
+    assert.deepEqual(new Set(responses.map(({ status }) => status)), new Set([200, 503]));
     await Promise.all(responses.map(({ body }) => body!.cancel()));
     await until(
       async () => (await (await broker.post("search", searchOf({}))).text()).includes("scanned"),

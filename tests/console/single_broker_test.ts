@@ -56,7 +56,9 @@ browserTest("The console of a single broker", async (tab, t) => {
     await tab.sees("sensors-9", "tr");
     await tab.page.keyboard.type("/rs-7");
     await tab.sees(/^sensors-7[^-]+$/, "tbody");
-    await tab.page.goto(`${broker.url}/#/topics/sensors-7/partitions`);
+    await tab.go("sensors-7");
+    assert.equal(await tab.page.getByLabel("Partition", { exact: true }).inputValue(), "0");
+    await tab.go("Partitions");
     await tab.button("Next").click();
     await tab.sees("51–100 of 1,000");
     await isSmall();

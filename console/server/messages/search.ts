@@ -20,6 +20,8 @@ const BUDGET = { ms: 15_000, bytes: 1 << 30 };
 const ROUND = { records: 20_000, bytes: 16 << 20 };
 /** The least time between two events. */
 const EVENT_MS = 250;
+/** A broker may have to open each partition whose offsets are asked for. */
+const ASKED_AT_ONCE = 100;
 const MAX_OPENED_BYTES = 32 << 20;
 
 export interface Source {
@@ -45,10 +47,14 @@ function readerOf({ leaders }: Source, topic: string, ranges: readonly OffsetRan
   return reader;
 }
 
-/** Returns the offsets from a position to the end. */
-async function rangesFrom({ leaders }: Source, { topic, partition }: Search, from: Position): Promise<OffsetRange[]> {
+/** Returns the offsets from a position to the end. Yields in between, so that the search can be cancelled. */
+async function* rangesFrom({ leaders }: Source, { topic, partition }: Search, from: Position, meanwhile: SearchEvent) {
   const reader = new RecordReader(leaders, "read_committed");
-  await reader.assign(partition === null ? await leaders.partitionsOf(topic) : [{ topic, partition }], from, "end");
+  const left = partition === null ? await leaders.partitionsOf(topic) : [{ topic, partition }];
+  while (left.length > 0) {
+    await reader.assign(left.splice(0, ASKED_AT_ONCE), from, "end");
+    if (left.length > 0) yield meanwhile;
+  }
   return reader.ranges.map(({ partition, offset, endOffset }) => ({ partition, start: offset, end: endOffset }));
 }
 
@@ -79,10 +85,8 @@ async function* findPage(source: Source, search: Search): AsyncGenerator<SearchE
   const isMatch = recordFilter(search);
   const isBackward = from === "newest";
   const position = from === "offset" ? { offset: at } : from === "time" ? { timeMs: at } : "start";
-  const scans = (search.rest ?? await rangesFrom(source, search, position)).map((range): Scan => ({
-    ...range,
-    matches: [],
-  }));
+  const ranges = search.rest ?? (yield* rangesFrom(source, search, position, { messages: [], scanned: 0 }));
+  const scans = ranges.map((range): Scan => ({ ...range, matches: [] }));
   const startMs = clock.monotonicMs();
   let [scanned, bytes, matches, size, reportedMs] = [0, 0, 0, PAGE, startMs];
   while (matches < PAGE && bytes < BUDGET.bytes && clock.monotonicMs() - startMs < BUDGET.ms) {
@@ -138,11 +142,13 @@ function takePage(scans: readonly Scan[], isBackward: boolean): Message[] {
 async function* follow(source: Source, search: Search): AsyncGenerator<SearchEvent> {
   const { clock } = source.leaders;
   const isMatch = recordFilter(search);
-  const fromEnd = async () =>
-    readerOf(source, search.topic, (await rangesFrom(source, search, "end")).map((one) => ({ ...one, end: Infinity })));
-  const progress = ({ ranges }: RecordReader) => ranges.reduce((sum, { offset }) => sum + offset, 0);
-  let reader = await fromEnd();
   let [scanned, skipped] = [0, 0];
+  async function* fromEnd() {
+    const ranges = yield* rangesFrom(source, search, "end", { messages: [], scanned, skipped });
+    return readerOf(source, search.topic, ranges.map((one) => ({ ...one, end: Infinity })));
+  }
+  const progress = ({ ranges }: RecordReader) => ranges.reduce((sum, { offset }) => sum + offset, 0);
+  let reader = yield* fromEnd();
   yield { messages: [], scanned, skipped };
   for (;;) {
     const dueMs = clock.monotonicMs() + EVENT_MS;
@@ -160,9 +166,9 @@ async function* follow(source: Source, search: Search): AsyncGenerator<SearchEve
     // Without a filter, reading what cannot be shown would only load the brokers.
     if (isFlooded()) {
       await sleep(clock, Math.max(0, dueMs - clock.monotonicMs()));
-      skipped -= progress(reader);
-      reader = await fromEnd();
-      skipped += progress(reader);
+      const before = progress(reader);
+      reader = yield* fromEnd();
+      skipped += progress(reader) - before;
     }
     yield { messages: messages.sort((a, b) => a.timestamp - b.timestamp), scanned, skipped };
   }

@@ -28,7 +28,7 @@ function totals(partitions: readonly { topic: string; lag: number | null; lagSec
 
 export const groups = {
   groups: query({}, async (_, client, { measurements }) => {
-    const statuses = await measurements.statuses(await client.nodeIds(), true);
+    const statuses = await measurements.statuses(await client.nodeIds(), { includeGroups: true });
     const measured = new Map(
       statuses.values().flatMap(({ groups }) => groups).map((one) => [one.groupId, one.partitions]),
     );

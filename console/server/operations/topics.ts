@@ -11,9 +11,9 @@ import { describeConfigsRequest, describeConfigsResponse } from "../../../lib/pr
 import { metadataRequest, metadataResponse } from "../../../lib/protocol/messages/metadata.ts";
 import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
 import type { Retention, Topic } from "../../api.ts";
-import { totalRates } from "../measurements.ts";
+import { known, totalRates } from "../measurements.ts";
 import type { Visitor } from "../visitor.ts";
-import { byName, change, describeCluster, index, query, rightsOf, text } from "./operation.ts";
+import { byName, change, index, query, rightsOf, text } from "./operation.ts";
 
 const owner = { kind: z.enum(["topic", "broker"]), name: text };
 
@@ -47,13 +47,13 @@ async function describe(name: string | null, client: ClusterClient, visitor: Vis
     name: one.name!,
     rights: rightsOf(one.topicAuthorizedOperations, visitor),
   }));
-  const nodeIds = await client.nodeIds();
-  const maySeeSizes = (await describeCluster(client, visitor)).rights.includes("Describe");
-  const [statuses, sizes, retentions] = await Promise.all([
-    visitor.measurements.statuses(nodeIds),
-    visitor.measurements.sizes(maySeeSizes ? nodeIds : []),
+  const [statuses, retentions] = await Promise.all([
+    visitor.measurements.statuses(await client.nodeIds(), { includeSizes: true }),
     retentionsOf(client, topics.filter(({ rights }) => rights.includes("DescribeConfigs")).map(({ name }) => name)),
   ]);
+  const sizes = new Map(
+    statuses.values().flatMap(({ sizes }) => sizes).map((one) => [`${one.topic}/${one.partition}`, known(one.bytes)]),
+  );
   const traffic = Map.groupBy(statuses.values().flatMap(({ topics }) => topics), ({ topic }) => topic);
   return topics.sort(byName).map(({ name, isInternal, rights, ...topic }) => {
     const partitions = topic.partitions.map(({ partitionIndex: partition, leaderId: leader, leaderEpoch: epoch }) => (

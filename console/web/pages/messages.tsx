@@ -12,6 +12,8 @@ import { bytes, count, counted, dateTime } from "../words.ts";
 
 const MAX_ROWS = 1000;
 const MAX_LIVE_ROWS = 200;
+/** A search opens every partition. With more than these, a mere look at the topic reads only the first. */
+const MAX_UNASKED_PARTITIONS = 500;
 const starts = { newest: "Newest", live: "Live", oldest: "Oldest", offset: "An offset", time: "A time" };
 const scopes = { anywhere: "Anywhere", key: "Key", value: "Value", header: "Header", expression: "Expression" };
 
@@ -68,8 +70,10 @@ function useSearch(wanted: Search) {
   return { ...state, stop, more: () => run(state.rest) };
 }
 
-export function Messages({ topic }: { topic: string }) {
-  const addressed = () => searchOf(topic, Object.fromEntries(new URLSearchParams(location.hash.split("?")[1])));
+export function Messages({ topic, partitionCount }: { topic: string; partitionCount: number }) {
+  const unasked = partitionCount > MAX_UNASKED_PARTITIONS ? "partition=0" : "";
+  const addressed = () =>
+    searchOf(topic, Object.fromEntries(new URLSearchParams(location.hash.split("?")[1] ?? unasked)));
   const [wanted, setWanted] = useState(addressed);
   const [opened, setOpened] = useState<Message | null>(null);
   const { messages, scanned, skipped, rest, isRunning, error, stop, more } = useSearch(wanted);

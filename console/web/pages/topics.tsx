@@ -101,7 +101,7 @@ export function TopicPage({ name, tab }: { name: string; tab: string }) {
               ))}
             </nav>
             {tab === "messages" && (topic.rights.includes("Read")
-              ? <Messages topic={name} />
+              ? <Messages topic={name} partitionCount={topic.partitionCount} />
               : <p class="empty">You may not read this topic.</p>)}
             {tab === "partitions" && <Partitions topic={topic} />}
             {tab === "consumers" && <GroupList topic={name} />}

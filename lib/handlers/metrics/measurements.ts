@@ -20,13 +20,14 @@ export function describeStatusHandler(
     request: describeStatusRequest,
     response: describeStatusResponse,
     isListedFor: isOwnTool,
-    handle({ movesSinceMs, includeGroups }, _context, access) {
+    handle({ movesSinceMs, includeGroups, includeSizes }, _context, access) {
       const { traffic, measurements } = broker;
       const isVisible = ({ topic }: { readonly topic: string }) => access.sees("topic", topic);
       const groups = includeGroups ? measurements.groups().filter(({ groupId }) => access.sees("group", groupId)) : [];
       return {
         topics: traffic.rates().filter(isVisible),
         moves: measurements.moves.filter((move) => move.atMs >= movesSinceMs && isVisible(move)),
+        sizes: includeSizes && access.sees("cluster") ? measurements.sizes().filter(isVisible) : [],
         folders: access.sees("cluster") ? measurements.folders() : [],
         groups: groups.map(({ groupId, partitions }) => ({ groupId, partitions: partitions.filter(isVisible) })),
       };

@@ -12,6 +12,8 @@ export const describeStatusRequest = message(
     movesSinceMs: int64().default(0),
     /** Lag is measured in the background, from the first request for it on. */
     includeGroups: bool().default(false),
+    /** So are the sizes of partitions that are not open. */
+    includeSizes: bool().default(false),
   },
 );
 
@@ -49,6 +51,8 @@ export const describeStatusResponse = message(
       syncMedianMs: float64(),
       syncP99Ms: float64(),
     })),
+    /** The partitions that this broker leads. */
+    sizes: array(struct({ topic: string(), partition: int32(), bytes: int64() })),
     /** The groups that this broker coordinates. */
     groups: array(struct({
       groupId: string(),
