@@ -1,6 +1,7 @@
 /** The console's server without a browser: where it listens, whom it refuses, and what a search finds. */
 
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import type { Message, OffsetRange, Search } from "../../console/api.ts";
 import { produceLine } from "../../console/web/kcat.ts";
 import { until } from "../support/processes/broker_process.ts";
@@ -155,4 +156,15 @@ Deno.test("The console's server", async (t) => {
     await following;
     assert.doesNotMatch(broker.logs(), /"error"/);
   });
+});
+
+Deno.test("The console does not start its thread while descriptors are short", async () => {
+  await using broker = await startServed();
+  const limit = (count: number) => execFileSync("prlimit", [`--pid=${broker.pid()}`, `--nofile=${count}:`]);
+  // This loads the gateway, but needs no thread.
+  await broker.call("logout");
+  limit(30);
+  assert.equal((await broker.call("topics")).status, 503);
+  limit(1024);
+  await until(async () => (await broker.call("topics")).status === 200, "the console");
 });
