@@ -43,6 +43,9 @@ import { RecordsFault, tooLarge } from "./fault.ts";
 import { renumberBatch } from "./rewrite.ts";
 import { type RecordsSummary, summarizeRecords } from "./summary.ts";
 
+/** First Produce version with record batches. */
+export const RECORD_BATCHES_SINCE = 3;
+
 /** First Produce version that may carry zstd (KIP-110). */
 const ZSTD_SINCE_PRODUCE_VERSION = 7;
 /** Minimum entry size in any message format. Kafka treats smaller entries as corrupt. */
@@ -245,11 +248,15 @@ function acceptRecords(batch: Uint8Array, rules: ProduceRules, maxUnpackedBytes:
   const { earliest, latest } = timestampLimits(rules);
   const recordErrors: RecordError[] = [];
   const hasBadAppendTime = claimsBadAppendTime(batch, rules);
+  // Each uncompressed message of the old formats is a batch of its own, so the first error decides.
+  const maxErrors = rules.apiVersion < RECORD_BATCHES_SINCE && compressionOf(batch) === Compression.none
+    ? 1
+    : MAX_RECORD_ERRORS;
   let hasTimestampError = false;
   let wellFormed = 0;
   const summary = summarizeRecords(batch, maxUnpackedBytes, ({ keyLength, createTime }, batchIndex) => {
     wellFormed++;
-    if (recordErrors.length === MAX_RECORD_ERRORS) return;
+    if (recordErrors.length === maxErrors) return;
     if (rules.requiresKeys && keyLength < 0) {
       const message = `Compacted topic cannot accept message without key in topic partition ${rules.partition}.`;
       recordErrors.push({ batchIndex, message });

@@ -198,6 +198,13 @@ Deno.test("A topic's rules hold for converted batches too", () => {
   const keyless = refusal(javaBatch("v1 none"), { requiresKeys: true });
   assert.equal(keyless.errorCode, ErrorCode.INVALID_RECORD);
   assert.deepEqual(keyless.recordErrors.map((error) => error.batchIndex), [1]);
+  const messages = downConvert(
+    buildBatch({ records: [{ value: "v" }, { key: "k", value: "v", timestamp: 2 ** 50 }] }),
+    1,
+    0,
+  );
+  const both = refusal(messages as Uint8Array, { requiresKeys: true, timestampAfterMaxMs: 200 });
+  assert.equal(both.errorCode, ErrorCode.INVALID_RECORD, "the first error decides");
   const late = refusal(javaBatch("v1 snappy"), { timestampAfterMaxMs: 200 });
   assert.equal(late.errorCode, ErrorCode.INVALID_TIMESTAMP);
   assert.deepEqual(late.recordErrors.map((error) => error.batchIndex), [1]);
