@@ -6,8 +6,7 @@
 import { Buffer } from "node:buffer";
 import type { RunningBroker } from "../../lib/broker/start_broker.ts";
 import { interBrokerListener, type ListenerSecurity } from "../../lib/config/listener_security.ts";
-import { spareDescriptor } from "../../lib/disk/machine.ts";
-import { errorText } from "../../lib/observability/logger.ts";
+import { DiskError } from "../../lib/disk/disk.ts";
 import { ANONYMOUS_PRINCIPAL, type Principal } from "../../lib/principal.ts";
 import { WorkerThread } from "../../lib/workers/worker_thread.ts";
 import type { StartSettings } from "../broker_settings.ts";
@@ -19,7 +18,6 @@ import type { ConsoleSettings } from "./settings.ts";
 const IDLE_MS = 300_000;
 const MAX_BODY_BYTES = 4 << 20;
 const BODY_MS = 30_000;
-const THREAD_DESCRIPTORS = 32;
 const MAX_AT_ONCE = 64;
 
 /** Operations that work on the volume, where no request handler checks rights. With their entries in the audit trail. */
@@ -42,7 +40,6 @@ export class Gateway {
   readonly #hosts: readonly string[];
   /** The HTTP authentication schemes that stand for the listeners' mechanisms. */
   readonly #schemes: readonly string[];
-  #hasRoom: Promise<boolean> | null = null;
   #idle: ReturnType<typeof setTimeout> | undefined;
 
   /** @param entrances the listeners whose ways of logging in the console accepts */
@@ -159,22 +156,13 @@ export class Gateway {
   }
 
   async #call(task: Task): Promise<Reply> {
-    if (!this.#thread.isRunning && !await (this.#hasRoom ??= hasRoomForThread().finally(() => this.#hasRoom = null))) {
-      return jsonReply({ error: "the broker has too many open files" }, 503);
-    }
     clearTimeout(this.#idle);
     this.#idle = setTimeout(() => this.close(), IDLE_MS);
-    return await this.#thread.call((id) => ({ ...task, id })) as Reply;
+    return await this.#thread.call((id) => ({ ...task, id })).catch((error) => {
+      if (!(error instanceof DiskError)) throw error;
+      return jsonReply({ error: "the broker has too many open files" }, 503);
+    }) as Reply;
   }
-}
-
-/** Deno aborts the whole process if a thread that starts gets no file descriptor. */
-async function hasRoomForThread(): Promise<boolean> {
-  const results = await Promise.allSettled(Array.from({ length: THREAD_DESCRIPTORS }, () => spareDescriptor()));
-  for (const result of results) if (result.status === "fulfilled") result.value.close();
-  return !results.some((result) =>
-    result.status === "rejected" && /too many open files/i.test(errorText(result.reason))
-  );
 }
 
 async function bodyOf(request: Request): Promise<string | null> {

@@ -150,6 +150,19 @@ export async function spareDescriptor(): Promise<{ close(): void }> {
   }
 }
 
+/** Checks that `count` descriptors are free at this moment. @throws {DiskError} `"no-descriptor"` */
+export function requireDescriptors(count: number): void {
+  const opened: Deno.FsFile[] = [];
+  try {
+    while (opened.length < count) opened.push(Deno.openSync("/dev/null"));
+  } catch (cause) {
+    const error = asDiskError("open", "/dev/null", cause);
+    if (error.kind === "no-descriptor") throw error;
+  } finally {
+    for (const file of opened) file.close();
+  }
+}
+
 /** The locks that a broker uses. Injected, so that simulations can replace them. */
 export interface MachineLocks {
   lockForLife(path: string, waitMs: number): Promise<LockOutcome>;

@@ -3,6 +3,11 @@
  * terminated. Messages are queued until it is ready. It runs `thread_entry.ts`.
  */
 
+import { requireDescriptors } from "../disk/machine.ts";
+
+/** Deno aborts the process if a thread that starts gets no descriptor. This allows for the opens in flight. */
+const START_DESCRIPTORS = 48;
+
 /** The kinds of worker thread; see `thread_entry.ts`. */
 export type ThreadName = "cleaner" | "batches" | "disk";
 
@@ -48,7 +53,7 @@ export class WorkerThread<Message, Failure> {
     return this.#worker !== null;
   }
 
-  /** Sends a message that has no response. */
+  /** Sends a message that has no response. @throws {DiskError} if too few descriptors are free to start the thread */
   send(message: Message): void {
     this.#worker ??= this.#start();
     if (this.#queued === null) this.#worker.postMessage(message);
@@ -61,9 +66,10 @@ export class WorkerThread<Message, Failure> {
    */
   call(withId: (id: number) => Message): Promise<unknown> {
     const id = ++this.#lastId;
-    const answer = new Promise((resolve, reject) => this.#calls.set(id, { resolve, reject }));
-    this.send(withId(id));
-    return answer;
+    return new Promise((resolve, reject) => {
+      this.send(withId(id));
+      this.#calls.set(id, { resolve, reject });
+    });
   }
 
   /** Terminates the thread immediately and rejects all calls in flight. */
@@ -76,6 +82,7 @@ export class WorkerThread<Message, Failure> {
 
   #start(): Worker {
     const { name, module, errorOf } = this.#options;
+    requireDescriptors(START_DESCRIPTORS);
     const worker = new Worker(module, { type: "module", name });
     this.#queued = [];
     worker.onmessage = ({ data }: MessageEvent<FromThread<Failure>>) => {
