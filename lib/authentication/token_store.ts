@@ -28,6 +28,9 @@ const NO_TOKENS: z.infer<typeof fileSchema> = { version: 1, tokens: [] };
 /** About 1,400 tokens. Creating one's own takes no right, so no owner may fill the file. */
 const MAX_CHARACTERS_PER_OWNER = 256 * 1024;
 
+/** An expired token is still known for this long, which is the interval of Kafka's sweep. */
+const KEPT_MS = 3_600_000;
+
 /** Keeps the tokens in sync with their file. */
 export class TokenStore {
   readonly file: StateFile<typeof NO_TOKENS>;
@@ -65,14 +68,15 @@ export class TokenStore {
     return hmac("SCRAM-SHA-512", this.secretKey, id);
   }
 
-  /** Adds a token and removes the expired ones. Resolves to null when that is durable. */
+  /** Adds a token and removes expired ones, early if their room is needed. Resolves to null when that is durable. */
   add(token: DelegationToken): Promise<Refusal | null> {
     return this.alter(() => {
-      const tokens = [...this.all().filter(({ expiresMs }) => expiresMs > token.issuedMs), token];
-      const fits = JSON.stringify(tokens.filter(({ owner }) =>
-        owner === token.owner
-      )).length <= MAX_CHARACTERS_PER_OWNER;
-      return fits ? tokens : refuse(ErrorCode.POLICY_VIOLATION, "the owner has too many tokens");
+      for (const keptMs of [KEPT_MS, 0]) {
+        const tokens = [...this.all().filter(({ expiresMs }) => expiresMs + keptMs > token.issuedMs), token];
+        const own = tokens.filter(({ owner }) => owner === token.owner);
+        if (JSON.stringify(own).length <= MAX_CHARACTERS_PER_OWNER) return tokens;
+      }
+      return refuse(ErrorCode.POLICY_VIOLATION, "the owner has too many tokens");
     });
   }
 

@@ -69,7 +69,6 @@ export function spelled<Name extends string>(codes: Record<Name, number>, text: 
 export function aclProblem({ type, name, principal, host }: Acl): string | null {
   if (type === "cluster" && name !== CLUSTER) return `the name of the cluster resource must be ${CLUSTER}`;
   if (name === "") return "the resource name is empty";
-  if (host === "") return "the host is empty";
   if (!principal.includes(":")) return `the principal ${principal} must have the form User:NAME`;
   return host.includes("/") && parseRange(host) === null ? `the host ${host} is not a valid CIDR range` : null;
 }

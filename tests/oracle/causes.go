@@ -19,6 +19,10 @@ func cause(script []Step) string {
 			out = append(out, s.After)
 		}
 		oddities(s.Req, parts)
+		securityOddities(s.Req, parts)
+		if s.By != "" {
+			parts[map[byte]string{'$': "user", '@': "token"}[s.By[0]]] = true
+		}
 		if s.Astray > 0 {
 			parts["astray"] = true
 		}

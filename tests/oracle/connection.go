@@ -69,3 +69,13 @@ func (c *conn) do(req kmsg.Request, version int16) (kmsg.Response, error) {
 	}
 	return r, nil
 }
+
+// send is do, but gives up the connection after a failure.
+func (c *conn) send(req kmsg.Request, version int16) (kmsg.Response, error) {
+	r, err := c.do(req, version)
+	if err != nil {
+		c.dead.Store(true)
+		c.Close()
+	}
+	return r, err
+}

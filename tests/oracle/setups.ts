@@ -4,11 +4,12 @@ import { type BrokerOptions, type BrokerProcess, freePort, startBroker } from ".
 
 /** For each setup: its brokers, its share of the time of a run, and how many of its scripts are recorded. */
 export const setups = {
-  single: { brokers: 1, share: 0.55, recorded: 200 },
+  single: { brokers: 1, share: 0.45, recorded: 200 },
   cluster: { brokers: 3, share: 0.15, recorded: 24 },
   restart: { brokers: 1, share: 0.1, recorded: 16 },
   kill: { brokers: 1, share: 0.1, recorded: 24 },
   legacy: { brokers: 1, share: 0.1, recorded: 24 },
+  secure: { brokers: 1, share: 0.1, recorded: 24 },
 };
 
 export type Setup = keyof typeof setups;
@@ -34,6 +35,17 @@ const kafkaSettings = {
   "replica.fetch.wait.max.ms": "50",
 };
 
+/** The first listener stays open, for super users. */
+const securitySettings = {
+  "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+  "super.users": "User:ANONYMOUS",
+  "sasl.enabled.mechanisms": "SCRAM-SHA-256",
+  "listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config":
+    "org.apache.kafka.common.security.scram.ScramLoginModule required;",
+  "delegation.token.secret.key": "secret",
+  "connection.failed.authentication.delay.ms": "0",
+};
+
 /** The launcher puts Kafka's controller this far above the broker's port. */
 const CONTROLLER_PORT_DISTANCE = 10_000;
 
@@ -47,7 +59,11 @@ export async function runOracle(setup: Setup, flags: readonly string[], signal?:
   const command = clientCommand("oracle");
   if (command === null) throw new Error("the oracle needs Go");
   await using cleanup = new AsyncDisposableStack();
-  const start = async (options: BrokerOptions) => cleanup.adopt(await startBroker(options), (broker) => broker.stop());
+  const start = async (options: BrokerOptions) => {
+    const sasl = setup === "secure" && `127.0.0.1:${freePort()}`;
+    const broker = cleanup.adopt(await startBroker(sasl ? secured(options, sasl) : options), (one) => one.stop());
+    return sasl ? { ...broker, bootstrap: `${broker.bootstrap}+${sasl}` } : broker;
+  };
   const dataFolder = await Deno.makeTempDir({ prefix: "kaas-test-" });
   cleanup.defer(() => Deno.remove(dataFolder, { recursive: true }));
   const kafka: BrokerProcess[] = [];
@@ -96,4 +112,21 @@ function kafkaOptions(setup: Setup, id: number, first: BrokerProcess | undefined
   const saving = setup === "kill" &&
     { "log.flush.start.offset.checkpoint.interval.ms": "200", "log.initial.task.delay.ms": "0" };
   return { apacheKafka: true, port, environment, settings: { ...kafkaSettings, ...joining, ...saving } };
+}
+
+/** Adds an authorizer, and a SASL listener at `address`. */
+function secured(options: BrokerOptions, address: string): BrokerOptions {
+  const { apacheKafka, port = freePort(), settings, flags = [] } = options;
+  const listeners = `PLAINTEXT://127.0.0.1:${port},SASL_PLAINTEXT://${address}`;
+  const ofKafka = apacheKafka && {
+    "listeners": `${listeners},CONTROLLER://127.0.0.1:${port + CONTROLLER_PORT_DISTANCE}`,
+    "advertised.listeners": listeners,
+    "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
+  };
+  return {
+    ...options,
+    port,
+    settings: { ...settings, ...securitySettings, ...ofKafka },
+    flags: [...flags, `--listen=SASL_PLAINTEXT=${address}`],
+  };
 }

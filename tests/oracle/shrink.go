@@ -5,6 +5,7 @@ package main
 import (
 	"encoding/json"
 	"reflect"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -33,6 +34,9 @@ func shrink(servers [2]*server, f finding, limit time.Duration) (finding, bool) 
 		return f, steady
 	}
 	quick = true
+	if script, changed := asSuperUser(f.script); changed {
+		holds(script)
+	}
 	drop := func(size int) {
 		for i := len(f.script) - 1 - size; i >= 0; i -= size {
 			holds(append(append([]Step{}, f.script[:i]...), f.script[i+size:]...))
@@ -112,7 +116,8 @@ func simplify(v reflect.Value, n int, i *int) bool {
 					return true
 				}
 			}
-		case x.Kind() == reflect.String || t.Name == "TopicID" || t.Name == "Name": // without a name it may be about all
+		case x.Kind() == reflect.String || t.Name == "TopicID" || t.Name == "Name" || t.Name == "Principal": // without a name it may be about all
+		case strings.HasPrefix(t.Type.Name(), "ACL") || t.Name == "SaltedPassword": // the default is a flaw
 		default:
 			if hit() {
 				x.Set(usual.Field(f))

@@ -30,17 +30,20 @@ export function alterUserScramCredentialsHandler(
       const repeated = repeatedKeys(items, ({ name }) => name);
       const refusals = new Map<string, Refusal>();
       let changes: CredentialChange[] = [];
-      await new YieldingItems().map(items, (item) => {
-        const change = repeated.has(item.name)
-          ? refuse(ErrorCode.DUPLICATE_RESOURCE, "the user is named more than once")
-          : changeOf(item);
+      // The error of a user's first item comes before that of the repetition.
+      const firstItems = Array.from(Map.groupBy(items, ({ name }) => name).values(), ([first]) => first);
+      await new YieldingItems().map(firstItems, (item) => {
+        const change = changeOf(item);
         if (isRefusal(change)) refusals.set(item.name, change);
         else changes.push(change);
       });
       const failure = changes.length === 0 ? null : await users.alter(() => {
         for (const { name, mechanism, credential } of changes) {
-          if (credential !== null || users.credential(name, mechanism) !== null) continue;
-          refusals.set(name, refuse(ErrorCode.RESOURCE_NOT_FOUND, `the user has no ${mechanism} credential`));
+          if (credential === null && users.credential(name, mechanism) === null) {
+            refusals.set(name, refuse(ErrorCode.RESOURCE_NOT_FOUND, `the user has no ${mechanism} credential`));
+          } else if (repeated.has(name)) {
+            refusals.set(name, refuse(ErrorCode.DUPLICATE_RESOURCE, "the user is named more than once"));
+          }
         }
         return changes = changes.filter(({ name }) => !refusals.has(name));
       });

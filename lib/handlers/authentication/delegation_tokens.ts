@@ -82,7 +82,7 @@ export function renewDelegationTokenHandler(
     response: renewDelegationTokenResponse,
     handle({ hmac, renewPeriodMs }, context, access) {
       const periodMs = limited(renewPeriodMs, broker.config.get("delegation.token.expiry.time.ms"));
-      return expireIn(broker, hmac, periodMs, context, access);
+      return expireIn(broker, hmac, { periodMs, isRenewal: true }, context, access);
     },
   };
 }
@@ -94,7 +94,7 @@ export function expireDelegationTokenHandler(
     request: expireDelegationTokenRequest,
     response: expireDelegationTokenResponse,
     handle: ({ hmac, expiryTimePeriodMs }, context, access) =>
-      expireIn(broker, hmac, Number(expiryTimePeriodMs), context, access),
+      expireIn(broker, hmac, { periodMs: Number(expiryTimePeriodMs), isRenewal: false }, context, access),
   };
 }
 
@@ -131,7 +131,7 @@ export function describeDelegationTokenHandler(
 async function expireIn(
   broker: TokenBroker,
   hmac: Uint8Array,
-  periodMs: number,
+  { periodMs, isRenewal }: { periodMs: number; isRenewal: boolean },
   context: RequestContext,
   access: Access,
 ) {
@@ -142,10 +142,12 @@ async function expireIn(
     const nowMs = broker.clock.wallMs();
     const token = store.withHmac(hmac);
     if (token === undefined) return refuse(ErrorCode.DELEGATION_TOKEN_NOT_FOUND, "no such token");
-    if (!holdersOf(token).includes(context.principal.id)) {
+    const isTooLate = periodMs >= 0 && token.expiresMs <= nowMs;
+    // For a renewal, Kafka checks the time first.
+    if (!holdersOf(token).includes(context.principal.id) && !(isRenewal && isTooLate)) {
       return refuse(ErrorCode.DELEGATION_TOKEN_OWNER_MISMATCH, "not a renewer");
     }
-    if (periodMs >= 0 && token.expiresMs <= nowMs) return refuse(ErrorCode.DELEGATION_TOKEN_EXPIRED, "expired");
+    if (isTooLate) return refuse(ErrorCode.DELEGATION_TOKEN_EXPIRED, "expired");
     changed = { ...token, expiresMs: periodMs < 0 ? nowMs : Math.min(token.maxMs, nowMs + periodMs) };
     return [...store.all().filter((other) => other !== token), ...periodMs < 0 ? [] : [changed]];
   });

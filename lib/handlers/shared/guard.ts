@@ -18,7 +18,7 @@ export const TOPIC_DENIED = refuse(ErrorCode.TOPIC_AUTHORIZATION_FAILED, "Topic 
 export interface CheckingHandler<Req, Res> extends Omit<Handler<Req, Res>, "handle"> {
   handle(request: Req, context: RequestContext, access: Access): Reply<Res> | Promise<Reply<Res>>;
   /** Returns the response to a request that a rule has refused. By default, it has only a top-level error code. */
-  denied?(request: Req, errorCode: ErrorCode): Res;
+  denied?(request: Req, errorCode: ErrorCode, context: RequestContext): Res;
 }
 
 /** A handler behind its rules. */
@@ -81,7 +81,7 @@ export function guardFor(broker: Pick<Broker, "authorizer">) {
         for (const check of checks) {
           const errorCode = check(access, request, context);
           if (errorCode === ErrorCode.NONE) continue;
-          return handler.denied?.(request, errorCode) ??
+          return handler.denied?.(request, errorCode, context) ??
             {
               ...Object.fromEntries(members.map(({ name, spec }) => [name, defaultOf(spec)])),
               errorCode,

@@ -50,13 +50,14 @@ Deno.test("A host is an address in any spelling, or a range of one address famil
     "FE80::/10": [4],
     "::/0": [3, 4],
     "localhost": [],
+    "": [],
   };
   for (const [host, expected] of Object.entries(matches)) {
     const authorizer = authorizerOf([{ host }]);
     const allowed = clients.filter((client) => accessOf(authorizer, "alice", client).allows("Read", "topic", "t"));
     assert.deepEqual(allowed, expected.map((at) => clients[at]), host);
   }
-  for (const host of ["10.0.0.0/33", "10.0.0/8", "::/129", "10.0.0.0/", "/8", "", "::ffff:10.0.0.0/104"]) {
+  for (const host of ["10.0.0.0/33", "10.0.0/8", "::/129", "10.0.0.0/", "/8", "::ffff:10.0.0.0/104"]) {
     assert.ok(aclProblem(aclOf({ host })), host);
   }
 });
