@@ -45,7 +45,13 @@ func (g *gen) revoke(filters ...aclFilter) Step {
 	return g.step(&kmsg.DeleteACLsRequest{Filters: filters}, 1)
 }
 
-func (s Step) by(user string) Step { s.By = user; return s }
+func (s Step) by(user string) Step {
+	if r, ok := s.Req.(*kmsg.DescribeUserSCRAMCredentialsRequest); ok && user != "" && r.Users == nil {
+		r.Users = []kmsg.DescribeUserSCRAMCredentialsRequestUser{} // Kafka never answers if it denies a null list
+	}
+	s.By = user
+	return s
+}
 
 // some makes a short list, which is seldom empty.
 func some[T any](g *gen, one func() T) []T {
@@ -95,7 +101,7 @@ func (g *gen) rights() []Step {
 			out = append(out, g.revoke(filterOf(pick(g, held...))))
 		}
 		if !g.one(5) || s.is(kmsg.Fetch) { // in kaas, a fetch session serves only its own user
-			s.By = "$alice"
+			s = s.by("$alice")
 		}
 		out = append(out, s)
 	}
