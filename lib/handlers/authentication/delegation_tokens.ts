@@ -143,8 +143,8 @@ async function expireIn(
     const token = store.withHmac(hmac);
     if (token === undefined) return refuse(ErrorCode.DELEGATION_TOKEN_NOT_FOUND, "no such token");
     const isTooLate = periodMs >= 0 && token.expiresMs <= nowMs;
-    // For a renewal, Kafka checks the time first.
-    if (!holdersOf(token).includes(context.principal.id) && !(isRenewal && isTooLate)) {
+    // As in Kafka, having requested a token is not enough, and for a renewal the time is checked first.
+    if (![token.owner, ...token.renewers].includes(context.principal.id) && !(isRenewal && isTooLate)) {
       return refuse(ErrorCode.DELEGATION_TOKEN_OWNER_MISMATCH, "not a renewer");
     }
     if (isTooLate) return refuse(ErrorCode.DELEGATION_TOKEN_EXPIRED, "expired");
