@@ -161,6 +161,7 @@ export class Authentication {
     return {
       ...{ clock, config, audit, security },
       pending: new PendingLogins(
+        clock,
         config.get("max.unauthenticated.connections"),
         security.get("sasl.server.max.receive.size"),
       ),

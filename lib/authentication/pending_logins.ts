@@ -1,6 +1,6 @@
 /** Bounds what the clients of one listener can cost before they have logged in. */
 
-import { othersTurn } from "../clock.ts";
+import { type Clock, othersTurn, sleep } from "../clock.ts";
 
 /** Enough for everything but an unusually large OAuth token. */
 const SMALL_FRAME_BYTES = 16 * 1024;
@@ -8,6 +8,8 @@ const SMALL_FRAME_BYTES = 16 * 1024;
 const MAX_LARGE_SENDERS = 64;
 /** Log-in steps that run before the clients that are already in get their turn. */
 const STEPS_PER_TURN = 2;
+/** The pause between turns while more steps wait, so that log-ins never take the whole event loop. */
+const REST_MS = 1;
 
 interface Pending {
   readonly clientHost: string;
@@ -21,7 +23,11 @@ export class PendingLogins {
   #count = 0;
   #isPacing = false;
 
-  constructor(private readonly maxCount: number, private readonly maxFrameBytes: number) {}
+  constructor(
+    private readonly clock: Clock,
+    private readonly maxCount: number,
+    private readonly maxFrameBytes: number,
+  ) {}
 
   /** Adds a connection. If there are too many, the address with the most loses its oldest, so a flood locks nobody else out. */
   add(connection: Pending): void {
@@ -62,7 +68,7 @@ export class PendingLogins {
     this.#isPacing = true;
     while (this.#waiting.size > 0) {
       for (const connection of this.#waiting.keys().take(STEPS_PER_TURN)) this.#release(connection);
-      await othersTurn();
+      await (this.#waiting.size > 0 ? sleep(this.clock, REST_MS) : othersTurn());
     }
     this.#isPacing = false;
   }
