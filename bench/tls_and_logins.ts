@@ -1,8 +1,9 @@
 /**
  * Throughput with TLS, and what many SCRAM log-ins at once cost a producer that is already in. Both brokers
- * acknowledge from the page cache. The client sends prebuilt batches, so that it takes little of the machine.
+ * acknowledge from the page cache, or with `--durable` after a sync. The client sends prebuilt batches, so that it
+ * takes little of the machine.
  *
- *     deno run -A bench/tls_and_logins.ts [--rounds N] [--megabytes N] [--logins N] [--without-kafka]
+ *     deno run -A bench/tls_and_logins.ts [--rounds N] [--megabytes N] [--logins N] [--durable] [--without-kafka]
  */
 
 import assert from "node:assert/strict";
@@ -25,6 +26,7 @@ const { values } = parseArgs({
     rounds: { type: "string", default: "3" },
     megabytes: { type: "string", default: "400" },
     logins: { type: "string", default: "1000" },
+    durable: { type: "boolean" },
     "without-kafka": { type: "boolean" },
     /** Makes this process the clients that log in, at this port. */
     storm: { type: "string" },
@@ -52,7 +54,7 @@ async function start(brokers: Brokers, pki: Pki, name: string): Promise<Contesta
   const own = Object.entries(ports).map(([listener, port]) => `${listener}://127.0.0.1:${port}`);
   const settings = [
     ...["ssl.keystore.type=PEM", `ssl.keystore.location=${pki.path("broker.pem")}`, "socket.listen.backlog.size=4096"],
-    ...["sasl.enabled.mechanisms=SCRAM-SHA-512", "log.flush.interval.messages=9223372036854775807"],
+    ...["sasl.enabled.mechanisms=SCRAM-SHA-512", `log.flush.interval.messages=${values.durable ? 1 : 2n ** 63n - 1n}`],
     ...Object.keys(ports).map((listener) =>
       `listener.name.${listener.toLowerCase()}.scram-sha-512.sasl.jaas.config=` +
       "org.apache.kafka.common.security.scram.ScramLoginModule required;"
@@ -116,6 +118,8 @@ async function logins(listener: string, port: number, topic: string, ca?: string
   let isOver = false;
   const storm = pause(1000).then(() => output("nice", ["-n19", Deno.execPath(), ...args, ...ca ? ["--ca", ca] : []]))
     .finally(() => isOver = true);
+  // It may reject before it is awaited.
+  storm.catch(() => {});
   while (!isOver) {
     const startMs = performance.now();
     await wire.append(topic, batchOf(["x"]));
@@ -172,4 +176,6 @@ else {
   const fromMs = Date.now();
   await Promise.all(Array.from({ length: Number(values.logins) }, () => connect(Number(values.storm), values.ca)));
   console.log(JSON.stringify([fromMs, Date.now()]));
+  // Deno 2.9.6 can crash while it tears down a runtime that was busy a moment ago.
+  Deno.exit();
 }

@@ -7,7 +7,7 @@ const SMALL_FRAME_BYTES = 16 * 1024;
 /** How many clients may send larger frames at once. */
 const MAX_LARGE_SENDERS = 64;
 /** Log-in steps that run before the clients that are already in get their turn. */
-const STEPS_PER_TURN = 2;
+const STEPS_PER_TURN = 1;
 /** The pause between turns while more steps wait, so that log-ins never take the whole event loop. */
 const REST_MS = 1;
 

@@ -6,7 +6,7 @@
  * backoff until closed connections free some.
  */
 
-import { type Clock, sleep } from "../clock.ts";
+import { type Clock, othersTurn, sleep } from "../clock.ts";
 import type { Logger } from "../observability/logger.ts";
 import type { Socket } from "./connection.ts";
 import type { ConnectionRegistry } from "./connection_registry.ts";
@@ -17,6 +17,8 @@ const FIRST_PAUSE_MS = 10;
 const LONGEST_PAUSE_MS = 1000;
 /** Accept failures are logged at most this often. */
 const COMPLAINT_EVERY_MS = 10_000;
+/** In a burst of connections, the open ones get their turn after this many. */
+const ACCEPTS_PER_TURN = 4;
 
 /** A listener's bind and advertised addresses. */
 export interface ListenerAddress {
@@ -82,6 +84,7 @@ export class BrokerListener {
   async #acceptAll(acceptor: Acceptor, registry: ConnectionRegistry, { clock, logger }: AcceptServices) {
     const { signal } = this.#stop;
     let pauseMs = 0;
+    let accepted = 0;
     let complainedAtMs = -Infinity;
     while (!signal.aborted) {
       let socket: AcceptedSocket;
@@ -101,6 +104,7 @@ export class BrokerListener {
       pauseMs = 0;
       const waitMs = this.#admit(socket, registry);
       if (waitMs > 0) await sleep(clock, waitMs, signal).catch(() => {});
+      else if (++accepted % ACCEPTS_PER_TURN === 0) await othersTurn();
     }
   }
 
