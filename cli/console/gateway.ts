@@ -8,7 +8,7 @@ import type { RunningBroker } from "../../lib/broker/start_broker.ts";
 import { interBrokerListener, type ListenerSecurity } from "../../lib/config/listener_security.ts";
 import { DiskError } from "../../lib/disk/disk.ts";
 import { ANONYMOUS_PRINCIPAL, type Principal } from "../../lib/principal.ts";
-import { WorkerThread } from "../../lib/workers/worker_thread.ts";
+import { Thread } from "../../lib/threads/thread.ts";
 import type { StartSettings } from "../broker_settings.ts";
 import { foreignRequest, protectiveHeaders } from "./browser_guard.ts";
 import { type Home, jsonReply, type Reply, type Task } from "./calls.ts";
@@ -30,7 +30,7 @@ const onVolume = new Map([
 
 export class Gateway {
   readonly #sessions = new Sessions();
-  readonly #thread = new WorkerThread<Task & { id: number }, string>({
+  readonly #thread = new Thread<Task & { id: number }, string>({
     name: "console",
     module: Deno.mainModule,
     errorOf: (text) => new Error(text),

@@ -5,7 +5,7 @@ import { jsonReply, type Reply, type Task } from "../../cli/console/calls.ts";
 import { CommandFailure, UsageError } from "../../cli/exit.ts";
 import { DiskError } from "../../lib/disk/disk.ts";
 import { KafkaError } from "../../lib/errors.ts";
-import { type FromThread, textOfFailure } from "../../lib/workers/worker_thread.ts";
+import { type FromThread, textOfFailure } from "../../lib/threads/thread.ts";
 import { webFile } from "./files.ts";
 import { access } from "./operations/access.ts";
 import { cluster } from "./operations/cluster.ts";

@@ -20,7 +20,7 @@ import { defaultLogConfig, type LogConfig } from "../storage/log/log_config.ts";
 import { FolderResources } from "../storage/log/resources.ts";
 import { Topics } from "../topics/topic_registry.ts";
 import { FolderTopicStore } from "../topics/topic_store.ts";
-import { Yielder } from "../workers/yielding.ts";
+import { Yielder } from "../threads/yielding.ts";
 import type { ClusterNodeOptions } from "./node_options.ts";
 import type { SessionPart } from "./session_part.ts";
 
@@ -119,7 +119,7 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
 }
 
 /** Returns storage resources that read records without stalling the event loop. */
-function storageResources({ batchWorker, clock }: ClusterNodeOptions): FolderResources {
+function storageResources({ batchThread, clock }: ClusterNodeOptions): FolderResources {
   const yielder = new Yielder();
   const inTurn = async <T>(work: () => T | Promise<T>): Promise<T> => {
     await yielder.beforeNext();
@@ -129,10 +129,10 @@ function storageResources({ batchWorker, clock }: ClusterNodeOptions): FolderRes
     return await outcome;
   };
   return new FolderResources({
-    findByTime: (batch, query) => inTurn(() => batchWorker.run("findByTime", [batch, query])),
+    findByTime: (batch, query) => inTurn(() => batchThread.run("findByTime", [batch, query])),
     summarize: (batch) =>
-      inTurn(() => batchWorker.run("summarize", [batch])).catch((cause) => {
-        // The worker is overloaded or has died. Retention retries at its next check.
+      inTurn(() => batchThread.run("summarize", [batch])).catch((cause) => {
+        // The thread is overloaded or has died. Retention retries at its next check.
         throw new DiskError("io", "decompress", "a stored batch", { cause });
       }),
   });

@@ -12,7 +12,7 @@ import type { Cluster } from "../partitions/cluster_view.ts";
 import type { CleaningExecutor } from "../storage/compaction/cleaning_task.ts";
 import type { DataFolders } from "../topics/data_folders.ts";
 import type { GuardedDisk } from "../volume/guarded_disk.ts";
-import type { BatchWorker } from "../workers/batch_worker.ts";
+import type { BatchThread } from "../threads/batch_thread.ts";
 import type { Instruments } from "./instruments.ts";
 
 /** The environment of a cluster node. Simulations supply their own. */
@@ -38,5 +38,5 @@ export interface ClusterNodeOptions {
   connect(cluster: Cluster, brokers: LeaseWatch<BrokerRecord>): Pick<BrokerConnections, "call" | "close">;
   readonly instruments?: Instruments | undefined;
   readonly cleaning: CleaningExecutor;
-  readonly batchWorker: BatchWorker;
+  readonly batchThread: BatchThread;
 }

@@ -18,7 +18,7 @@ import { HandoverWaits } from "../partitions/handover_waits.ts";
 import { ClientQuotas } from "../quotas/client_quotas.ts";
 import type { QuotaStore } from "../quotas/quota_store.ts";
 import type { DataFolders } from "../topics/data_folders.ts";
-import { Yielder } from "../workers/yielding.ts";
+import { Yielder } from "../threads/yielding.ts";
 import type { ClusterNode } from "./join_cluster.ts";
 import { measuringPart } from "./measuring_part.ts";
 import type { ClusterNodeOptions } from "./node_options.ts";
@@ -48,7 +48,7 @@ export function servingPart(
   { clusterId, folders, configStore, quotaStore, aclStore, authentication, listeners, counters, exported }:
     ServingOptions,
 ): Part {
-  const { disk, guard, clock, random, logger, config, batchWorker, authorizer, instruments } = options;
+  const { disk, guard, clock, random, logger, config, batchThread, authorizer, instruments } = options;
   const { partitions, links, membership: session } = node;
   const { nodeId } = session;
   const quotas = new ClientQuotas({ clock, config, table: () => quotaStore.table });
@@ -86,7 +86,7 @@ export function servingPart(
     heartbeats: node.heartbeats,
     handovers: new HandoverWaits({ nodeId, clock, session, cluster: node.cluster }),
     awaitedRetries: new AwaitedRetries(clock),
-    batchWorker,
+    batchThread,
     yielder: new Yielder(),
     fetchSessions: new FetchSessionCache(config.get("max.incremental.fetch.session.cache.slots"), random.next()),
     listeners: listeners.map(({ info }) => info),

@@ -12,7 +12,7 @@ import type { BrokerConnections } from "../network/broker_connections.ts";
 import type { Cluster } from "../partitions/cluster_view.ts";
 import { Labels, type Metric, metricsOver } from "../observability/metric.ts";
 import { describeLagRequest, describeLagResponse, MAX_LAG_POSITIONS } from "../protocol/messages/describe_lag.ts";
-import { YieldingItems } from "../workers/yielding.ts";
+import { YieldingItems } from "../threads/yielding.ts";
 import { type Lag, type LogPosition, type LogProbe, UNKNOWN_LAG } from "./log_probe.ts";
 import { OnDemand } from "./on_demand.ts";
 

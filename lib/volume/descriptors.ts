@@ -9,7 +9,7 @@ import { type Clock, repeat, type Timer } from "../clock.ts";
 import { DiskError } from "../disk/disk.ts";
 import type { Logger } from "../observability/logger.ts";
 
-/** For listings and whole-file reads in flight, worker threads, and connections to other brokers. */
+/** For listings and whole-file reads in flight, helper threads, and connections to other brokers. */
 const RESERVE = 64;
 /** Enough for the journals and a few logs. */
 const MIN_FILES = 32;

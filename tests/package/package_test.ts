@@ -74,7 +74,7 @@ async function commandLine(t: Deno.TestContext, project: NpmProject): Promise<vo
 
   await t.step("serves the console that it names", () => checkConsole(/Console: +(\S+)/.exec(broker.log())![1]));
 
-  await t.step("pipes, worker threads and exit codes", async () => {
+  await t.step("pipes, helper threads and exit codes", async () => {
     await says("head -c 5000000 /dev/zero >zeros; kaas produce large --whole -z zstd zeros");
     await says("kaas consume large -f %v | cmp - zeros");
     assert.equal(await says("kaas consume large --follow | head -c 1"), "\0");

@@ -8,7 +8,7 @@ import {
 } from "../../protocol/messages/alter_user_scram_credentials.ts";
 import type { InputOf, ValueOf } from "../../protocol/schema.ts";
 import { credentialOf, MAX_ITERATIONS, MIN_ITERATIONS, scramMechanismOf } from "../../sasl/scram.ts";
-import { YieldingItems } from "../../workers/yielding.ts";
+import { YieldingItems } from "../../threads/yielding.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import { repeatedKeys } from "../shared/repeated_keys.ts";
 import type { Broker } from "../shared/served_broker.ts";

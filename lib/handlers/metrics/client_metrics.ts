@@ -7,7 +7,7 @@ import {
 } from "../../protocol/messages/get_telemetry_subscriptions.ts";
 import { pushTelemetryRequest, pushTelemetryResponse } from "../../protocol/messages/push_telemetry.ts";
 import type { InputOf, ValueOf } from "../../protocol/schema.ts";
-import { andThen } from "../../workers/yielding.ts";
+import { andThen } from "../../threads/yielding.ts";
 import type { Broker } from "../shared/served_broker.ts";
 
 /** Serves GetTelemetrySubscriptions. */

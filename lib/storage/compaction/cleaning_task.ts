@@ -1,6 +1,6 @@
 /**
  * The record processing of a compaction pass: reads segments and writes the retained records to temporary files. It
- * takes plain data and opens its own files, so it can run on a worker thread. It never changes the log itself.
+ * takes plain data and opens its own files, so it can run on a helper thread. It never changes the log itself.
  *
  * A pass first calls `gather` for each dirty segment in order, then `write` for each group from the start of the log.
  * Segments are not removed while they are being read.
@@ -72,7 +72,7 @@ export interface CleaningParts {
   goOn(): void;
 }
 
-/** Runs cleaning tasks, inline or on a worker thread. */
+/** Runs cleaning tasks, inline or on a helper thread. */
 export interface CleaningExecutor {
   begin(order: CleaningOrder, parts: CleaningParts): CleaningTask;
   /** Signals that there is no work for now. */

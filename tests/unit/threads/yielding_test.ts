@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Yielder, YieldingItems } from "../../../lib/workers/yielding.ts";
+import { Yielder, YieldingItems } from "../../../lib/threads/yielding.ts";
 import { ErrorCode } from "../../../lib/errors.ts";
 import { fetchRequest, fetchResponse } from "../../../lib/protocol/messages/fetch.ts";
 import { produceRequest, produceResponse } from "../../../lib/protocol/messages/produce.ts";

@@ -1,6 +1,6 @@
 /**
  * Work on the records inside batches: validation, recompression, conversion for old clients, search by time. A 100 KiB
- * batch may decompress to 128 MiB, which takes seconds. So anything larger than a usual batch runs on a worker thread,
+ * batch may decompress to 128 MiB, which takes seconds. So anything larger than a usual batch runs on a helper thread,
  * one batch at a time, from a bounded queue.
  *
  * Invariant: the result is the same on either thread.
@@ -14,13 +14,13 @@ import { summarizeRecords } from "../records/summary.ts";
 import { findByTime, type TimeQuery } from "../records/time_lookup.ts";
 import { CloseConnection } from "../network/handler.ts";
 import { type Preparation, prepareBatch } from "../records/prepare_batch.ts";
-import { WorkerThread } from "./worker_thread.ts";
+import { Thread } from "./thread.ts";
 
 /** Slightly more than the clients' default maximum batch size. */
 const USUAL_BYTES = 1024 * 1024 + 64 * 1024;
-/** Limit on the compressed bytes queued for the worker. Beyond it, the client is disconnected and has to retry. */
+/** Limit on the compressed bytes queued for the thread. Beyond it, the client is disconnected and has to retry. */
 const MAX_WAITING_BYTES = 64 * 1024 * 1024;
-/** The worker is terminated after being idle this long. */
+/** The thread is terminated after being idle this long. */
 const IDLE_MS = 60_000;
 
 /** The operations. Each takes the maximum decompressed size of a batch. */
@@ -37,7 +37,7 @@ type Kind = keyof Kinds;
 type ParametersOf<K extends Kind> = Parameters<Kinds[K]> extends [number, ...infer Rest] ? Rest : never;
 type OutcomeOf<K extends Kind> = ReturnType<Kinds[K]>;
 
-/** A message to the worker. */
+/** A message to the thread. */
 export interface BatchCall {
   readonly id: number;
   readonly kind: Kind;
@@ -47,15 +47,15 @@ export interface BatchCall {
 /** A serialized result. A fault would otherwise lose its class between threads. */
 type Sent = { readonly outcome: unknown } | { readonly fault: Pick<RecordsFault, "errorCode" | "message"> };
 
-export interface BatchWorkerOptions {
-  /** The program's main module, see {@link WorkerThread}. If null, everything runs on the calling thread. */
+export interface BatchThreadOptions {
+  /** The program's main module, see {@link Thread}. If null, everything runs on the calling thread. */
   readonly module: string | null;
   readonly clock: Clock;
 }
 
-/** Runs batch operations inline, or on the worker thread for large batches. */
-export class BatchWorker {
-  readonly #thread: WorkerThread<BatchCall, string> | null;
+/** Runs batch operations inline, or on the helper thread for large batches. */
+export class BatchThread {
+  readonly #thread: Thread<BatchCall, string> | null;
   readonly #clock: Clock;
   #waitingBytes = 0;
   /** Settles when all currently queued calls are done. */
@@ -64,9 +64,9 @@ export class BatchWorker {
   #endings = 0;
   #idle: Timer | null = null;
 
-  constructor({ module, clock }: BatchWorkerOptions) {
+  constructor({ module, clock }: BatchThreadOptions) {
     const errorOf = (message: string) => new Error(`on the batches thread: ${message}`);
-    this.#thread = module === null ? null : new WorkerThread({ name: "batches", module, errorOf });
+    this.#thread = module === null ? null : new Thread({ name: "batches", module, errorOf });
     this.#clock = clock;
   }
 
@@ -86,7 +86,7 @@ export class BatchWorker {
     return isTooLarge(outcome) ? this.#runThere(thread, kind, parameters, isWanted) : outcome;
   }
 
-  /** Terminates the worker. Running and queued calls fail. */
+  /** Terminates the thread. Running and queued calls fail. */
   close(): void {
     this.#endings++;
     this.#idle?.cancel();
@@ -94,7 +94,7 @@ export class BatchWorker {
   }
 
   async #runThere<K extends Kind>(
-    thread: WorkerThread<BatchCall, string>,
+    thread: Thread<BatchCall, string>,
     kind: K,
     parameters: ParametersOf<K>,
     isWanted: () => boolean,
@@ -135,7 +135,7 @@ function isTooLarge(outcome: object | null): boolean {
   return outcome !== null && "isTooLarge" in outcome && outcome.isTooLarge === true;
 }
 
-/** Executes a call in the worker. */
+/** Executes a call in the thread. */
 export function answerBatchCall({ kind, parameters }: BatchCall): Sent {
   const outcome = runHere(kind, MAX_UNPACKED_BYTES, parameters as ParametersOf<Kind>);
   if (!(outcome instanceof RecordsFault)) return { outcome };

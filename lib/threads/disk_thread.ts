@@ -1,12 +1,12 @@
 /**
- * The machine's file systems through a worker thread. Each worker has its own pool of threads for file operations, so it
- * works while those of the main thread hang. Bytes are copied on the way. The worker ends when it is no longer used.
+ * The machine's file systems through a helper thread. Each thread has its own pool of threads for file operations, so it
+ * works while those of the main thread hang. Bytes are copied on the way. The thread ends when it is no longer used.
  */
 
 import type { Clock, Timer } from "../clock.ts";
 import { type Disk, DiskError, type DiskErrorKind, type FileHandle, ignoreDiskError } from "../disk/disk.ts";
 import { asDiskError } from "../disk/system_errors.ts";
-import { WorkerThread } from "./worker_thread.ts";
+import { Thread } from "./thread.ts";
 
 const IDLE_MS = 10_000;
 
@@ -26,9 +26,9 @@ export interface DiskFailure {
   readonly cause: string;
 }
 
-/** Returns such a disk. `module` is the program's main module. The worker starts with the first operation. */
-export function workerDisk(module: string, clock: Clock, writerId: string): Disk {
-  const thread = new WorkerThread<DiskCall, DiskFailure>({
+/** Returns such a disk. `module` is the program's main module. The thread starts with the first operation. */
+export function threadDisk(module: string, clock: Clock, writerId: string): Disk {
+  const thread = new Thread<DiskCall, DiskFailure>({
     name: "disk",
     module,
     errorOf: ({ kind, operation, path, cause }) => new DiskError(kind, operation, path, { cause: new Error(cause) }),

@@ -1,14 +1,14 @@
-/** The cleaner thread: executes the calls of `cleaner_worker.ts` on the real disk. */
+/** The cleaner thread: executes the calls of `cleaner_thread.ts` on the real disk. */
 
 import { systemClock } from "../clock.ts";
 import { makeThreadGiveWay, napThread } from "../disk/machine.ts";
 import { realDisk } from "../disk/real_disk.ts";
 import { CleaningInterrupted } from "../storage/compaction/cleaner_pace.ts";
 import { type CleaningTask, InlineCleaningTask } from "../storage/compaction/cleaning_task.ts";
-import { CleanerPace } from "./cleaner_worker_pace.ts";
+import { CleanerPace } from "./cleaner_thread_pace.ts";
 import { CleanerThrottle } from "./cleaner_throttle.ts";
-import { type Failure, failureOf, type ToCleaner } from "./cleaner_worker.ts";
-import type { FromThread } from "./worker_thread.ts";
+import { type Failure, failureOf, type ToCleaner } from "./cleaner_thread.ts";
+import type { FromThread } from "./thread.ts";
 
 /**
  * How long the thread runs before it yields the CPU, in ms. Linux does not preempt a running thread for several ms,
@@ -19,13 +19,13 @@ const RUN_MS = { whileServing: 0.2, otherwise: 0.5 };
 /** Sleep between runs while clients are being served. */
 const REST_MS = 0.6;
 
-/** The worker's global scope. */
+/** The thread's global scope. */
 declare const self: {
   onmessage: (event: MessageEvent<ToCleaner>) => void;
   postMessage(message: FromThread<Failure>): void;
 };
 
-/** Serves calls from the main thread until this worker is terminated. */
+/** Serves calls from the main thread until this thread is terminated. */
 export function serveAsCleaner(): void {
   makeThreadGiveWay();
   // Kept until the next pass: V8 discards optimized code for an object shape once no such object is left.

@@ -1,7 +1,7 @@
 /** Compaction on its own thread: a real one, over real files. What passes do is tested where they are. */
 
 import assert from "node:assert/strict";
-import { CleanerWorker } from "../../../lib/workers/cleaner_worker.ts";
+import { CleanerThread } from "../../../lib/threads/cleaner_thread.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { Compression } from "../../../lib/records/batch.ts";
 import { buildEndTransactionMarker } from "../../../lib/records/control.ts";
@@ -15,10 +15,10 @@ const compacting = { deletes: false, compacts: true, segmentBytes: 700, indexInt
 const value = "v".repeat(200);
 
 async function withThread(
-  run: (clean: (log: PartitionLog) => Promise<CleaningOutcome>, thread: CleanerWorker) => Promise<void>,
+  run: (clean: (log: PartitionLog) => Promise<CleaningOutcome>, thread: CleanerThread) => Promise<void>,
   { bytesPerSecond = () => Infinity, requests = (): number => 0, module = MODULE } = {},
 ): Promise<void> {
-  const thread = new CleanerWorker({ module, clock: systemClock, bytesPerSecond, requests });
+  const thread = new CleanerThread({ module, clock: systemClock, bytesPerSecond, requests });
   const clean = (log: PartitionLog) =>
     log.clean({
       dedupeBytes: 100_000,

@@ -1,7 +1,7 @@
 /** Work on the records of batches: here where it is short, else on a real thread. */
 
 import assert from "node:assert/strict";
-import { BatchWorker } from "../../../lib/workers/batch_worker.ts";
+import { BatchThread } from "../../../lib/threads/batch_thread.ts";
 import type { Preparation } from "../../../lib/records/prepare_batch.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { ErrorCode } from "../../../lib/errors.ts";
@@ -21,8 +21,8 @@ function packed(compression: Compression, { lastKey = "c" as string | null } = {
   return buildBatch({ compression, records: keys.map((key, at) => ({ key, value, timestamp: nowMs + at })) });
 }
 
-async function withWork(run: (work: BatchWorker) => Promise<void>, module: string | null = MODULE): Promise<void> {
-  const work = new BatchWorker({ module, clock: systemClock });
+async function withWork(run: (work: BatchThread) => Promise<void>, module: string | null = MODULE): Promise<void> {
+  const work = new BatchThread({ module, clock: systemClock });
   try {
     await run(work);
   } finally {
@@ -48,7 +48,7 @@ for (const codec of ["gzip", "snappy", "lz4", "zstd"] as const) {
     const batch = packed(Compression[codec]);
     const records = new Uint8Array(batch.length + 20).subarray(20);
     records.set(batch);
-    const outcomes = (work: BatchWorker) => [
+    const outcomes = (work: BatchThread) => [
       work.run("prepare", [records, preparation]),
       work.run("prepare", [packed(Compression[codec], { lastKey: null }), preparation]),
       work.run("findByTime", [records, { timestampMs: nowMs + 1, fromOffset: 0 }]),

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { CleanerThrottle } from "../../../lib/workers/cleaner_throttle.ts";
+import { CleanerThrottle } from "../../../lib/threads/cleaner_throttle.ts";
 
 Deno.test("What the owner sets is seen through the same memory", () => {
   const owned = new CleanerThrottle();

@@ -1,12 +1,12 @@
-/** The thread of `disk_worker.ts`. */
+/** The thread of `disk_thread.ts`. */
 
 import { DiskError, type FileHandle, type OpenMode } from "../disk/disk.ts";
 import { realDisk } from "../disk/real_disk.ts";
 import { asDiskError } from "../disk/system_errors.ts";
-import type { DiskCall, DiskFailure } from "./disk_worker.ts";
-import type { FromThread } from "./worker_thread.ts";
+import type { DiskCall, DiskFailure } from "./disk_thread.ts";
+import type { FromThread } from "./thread.ts";
 
-/** The worker's global scope. */
+/** The thread's global scope. */
 declare const self: {
   onmessage: (event: MessageEvent<DiskCall>) => void;
   postMessage(message: FromThread<DiskFailure>): void;
@@ -14,7 +14,7 @@ declare const self: {
 
 const files = new Map<number, FileHandle>();
 
-/** Serves calls from the main thread until this worker is terminated. */
+/** Serves calls from the main thread until this thread is terminated. */
 export function serveDisk(): void {
   self.onmessage = async ({ data }) => {
     try {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { sleep } from "../../../lib/clock.ts";
-import { CleanerPace } from "../../../lib/workers/cleaner_worker_pace.ts";
+import { CleanerPace } from "../../../lib/threads/cleaner_thread_pace.ts";
 import { ManualClock } from "../storage/support.ts";
 
 function paceOf(clock: ManualClock, bytesPerSecond = () => Number.MAX_VALUE): CleanerPace {

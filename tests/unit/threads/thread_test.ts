@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 
 const program = `
-  import { WorkerThread } from "${import.meta.resolve("../../../lib/workers/worker_thread.ts")}";
+  import { Thread } from "${import.meta.resolve("../../../lib/threads/thread.ts")}";
   const module = "${import.meta.resolve("../../support/processes/thread.ts")}";
-  const thread = new WorkerThread({ name: "disk", module, errorOf: ({ kind }) => new Error(kind) });
+  const thread = new Thread({ name: "disk", module, errorOf: ({ kind }) => new Error(kind) });
   const stat = () => thread.call((id) => ({ id, method: "stat", args: ["/"] })).then(() => "ok", ({ kind }) => kind);
   const files = [];
   try {

@@ -10,7 +10,7 @@ const IS_ENDING = 2;
 export class CleanerThrottle {
   readonly #words: Uint32Array<SharedArrayBuffer>;
 
-  /** @param memory in the worker, the memory of the main thread's instance */
+  /** @param memory in the thread, the memory of the main thread's instance */
   constructor(readonly memory: SharedArrayBuffer = new SharedArrayBuffer(3 * 4)) {
     this.#words = new Uint32Array(memory);
   }

@@ -1,5 +1,5 @@
 /**
- * A worker thread that serves calls. It starts with the first message, and starts again with the next one after it was
+ * A helper thread that serves calls. It starts with the first message, and starts again with the next one after it was
  * terminated. Messages are queued until it is ready. It runs `thread_entry.ts`.
  */
 
@@ -8,10 +8,10 @@ import { requireDescriptors } from "../disk/machine.ts";
 /** Deno aborts the process if a thread that starts gets no descriptor. This allows for the opens in flight. */
 const START_DESCRIPTORS = 48;
 
-/** The kinds of worker thread; see `thread_entry.ts`. */
+/** The kinds of helper thread; see `thread_entry.ts`. */
 export type ThreadName = "cleaner" | "batches" | "disk";
 
-/** Messages from a worker: first "ready", then the results of calls. */
+/** Messages from a thread: first "ready", then the results of calls. */
 export type FromThread<Failure> =
   | "ready"
   | { readonly id: number; readonly value: unknown }
@@ -27,25 +27,25 @@ interface Call {
   reject(error: Error): void;
 }
 
-export interface WorkerThreadOptions<Failure> {
+export interface ThreadOptions<Failure> {
   /** The console's thread is outside lib/; see `main.ts`. */
   readonly name: ThreadName | "console";
-  /** The program's main module. When evaluated in a worker, it runs that worker. */
+  /** The program's main module. When evaluated in a thread, it runs that thread. */
   readonly module: string;
   /** Rebuilds an error, since error classes are lost between threads. */
   errorOf(failure: Failure): Error;
 }
 
-/** The main thread's handle on a worker. `Message` is the type sent to it; a call is a message with an `id`. */
-export class WorkerThread<Message, Failure> {
-  readonly #options: WorkerThreadOptions<Failure>;
+/** The main thread's handle on a thread. `Message` is the type sent to it; a call is a message with an `id`. */
+export class Thread<Message, Failure> {
+  readonly #options: ThreadOptions<Failure>;
   #worker: Worker | null = null;
-  /** Messages queued until the worker is ready; null once it is. */
+  /** Messages queued until the thread is ready; null once it is. */
   #queued: Message[] | null = null;
   readonly #calls = new Map<number, Call>();
   #lastId = 0;
 
-  constructor(options: WorkerThreadOptions<Failure>) {
+  constructor(options: ThreadOptions<Failure>) {
     this.#options = options;
   }
 

@@ -1,9 +1,9 @@
 /**
- * Runs compaction on a low-priority worker thread, so that it does not slow down clients. The main thread keeps the
- * log, its segment list and all durable state. The worker only gets the files to read and write.
+ * Runs compaction on a low-priority helper thread, so that it does not slow down clients. The main thread keeps the
+ * log, its segment list and all durable state. The thread only gets the files to read and write.
  *
  * Invariants:
- * - When a task is reported as finished, the worker has none of its files open.
+ * - When a task is reported as finished, the thread has none of its files open.
  * - A cancellation takes effect within a few ms, unless the machine is too busy to run low-priority threads.
  */
 
@@ -17,17 +17,17 @@ import type {
   CleaningTask,
 } from "../storage/compaction/cleaning_task.ts";
 import { CleanerThrottle } from "./cleaner_throttle.ts";
-import { textOfFailure, WorkerThread } from "./worker_thread.ts";
+import { textOfFailure, Thread } from "./thread.ts";
 
 /** Interval between checks for cancellation. */
 const LOOK_MS = 5;
 /** The broker counts as serving clients for this long after a request. */
 const SERVING_MS = 50;
 
-/** The worker is terminated after being idle this long. Starting one blocks the main thread for a few ms. */
+/** The thread is terminated after being idle this long. Starting one blocks the main thread for a few ms. */
 const IDLE_MS = 60_000;
 
-/** Messages to the worker. Only calls get a response. */
+/** Messages to the thread. Only calls get a response. */
 export type ToCleaner =
   /** `conditions` is the shared memory of a {@link CleanerThrottle}. */
   | { readonly kind: "begin"; readonly order: CleaningOrder; readonly conditions: SharedArrayBuffer }
@@ -56,8 +56,8 @@ function errorOf(failure: Failure): Error {
   return new Error(`on the cleaner thread: ${failure.message}`);
 }
 
-export interface CleanerWorkerOptions {
-  /** The program's main module. When evaluated in a worker, it runs that worker. */
+export interface CleanerThreadOptions {
+  /** The program's main module. When evaluated in a thread, it runs that thread. */
   readonly module: string;
   readonly clock: Clock;
   /** Returns the current I/O limit. Polled, since it may change. */
@@ -66,10 +66,10 @@ export interface CleanerWorkerOptions {
   requests(): number;
 }
 
-/** Runs cleaning tasks on the worker thread, which starts with the first pass. */
-export class CleanerWorker implements CleaningExecutor {
-  readonly #options: CleanerWorkerOptions;
-  readonly #thread: WorkerThread<ToCleaner, Failure>;
+/** Runs cleaning tasks on the helper thread, which starts with the first pass. */
+export class CleanerThread implements CleaningExecutor {
+  readonly #options: CleanerThreadOptions;
+  readonly #thread: Thread<ToCleaner, Failure>;
   /** When the thread was last called, monotonic ms. */
   #usedMs = -Infinity;
   /** The throttle of the current pass. */
@@ -78,9 +78,9 @@ export class CleanerWorker implements CleaningExecutor {
   /** When the latest request was seen, monotonic ms. */
   #requestedMs = -Infinity;
 
-  constructor(options: CleanerWorkerOptions) {
+  constructor(options: CleanerThreadOptions) {
     this.#options = options;
-    this.#thread = new WorkerThread({ name: "cleaner", module: options.module, errorOf });
+    this.#thread = new Thread({ name: "cleaner", module: options.module, errorOf });
   }
 
   /** Starts a pass. Only one may run at a time. */
@@ -124,7 +124,7 @@ export class CleanerWorker implements CleaningExecutor {
     return this.#thread.call((id) => ({ kind: "call", id, method, parameters })) as ReturnType<CleaningTask[M]>;
   }
 
-  /** Calls the worker and polls `goOn`. If that throws, cancels the call and rethrows the error. */
+  /** Calls the thread and polls `goOn`. If that throws, cancels the call and rethrows the error. */
   async #watched<M extends "gather" | "write">(
     method: M,
     parameters: Parameters<CleaningTask[M]>,

@@ -1,15 +1,15 @@
-/** The thread of `batch_worker.ts`. */
+/** The thread of `batch_thread.ts`. */
 
-import { answerBatchCall, type BatchCall } from "./batch_worker.ts";
-import { type FromThread, textOfFailure } from "./worker_thread.ts";
+import { answerBatchCall, type BatchCall } from "./batch_thread.ts";
+import { type FromThread, textOfFailure } from "./thread.ts";
 
-/** The worker's global scope. */
+/** The thread's global scope. */
 declare const self: {
   onmessage: (event: MessageEvent<BatchCall>) => void;
   postMessage(message: FromThread<string>): void;
 };
 
-/** Serves calls from the main thread until this worker is terminated. */
+/** Serves calls from the main thread until this thread is terminated. */
 export function serveBatchWork(): void {
   self.onmessage = ({ data }) => {
     try {
