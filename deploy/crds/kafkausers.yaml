@@ -70,7 +70,9 @@ spec:
                           properties:
                             secretKeyRef:
                               type: object
-                              description: The Secret, in this namespace, and the key in it.
+                              description: >-
+                                The Secret, in this namespace, and the key in it. Its annotation kaas.dev/password-for
+                                must list this user.
                               required: [name, key]
                               properties:
                                 name: { type: string, minLength: 1, description: Name of the Secret. }

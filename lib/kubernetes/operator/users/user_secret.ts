@@ -8,7 +8,12 @@ import { type KeyPair, toPkcs12 } from "../../../tls/issuing.ts";
 import type { KubeObject } from "../../api.ts";
 import { secrets, type UserSpec } from "../shared/kinds.ts";
 import type { OperatorContext } from "../shared/operator_context.ts";
-import { belongsTo, dataOf, secretData, Secrets, secretText } from "../shared/secrets.ts";
+import { belongsTo, dataOf, secretData, SecretError, Secrets, secretText } from "../shared/secrets.ts";
+
+/** Lists the users that may take a password from a Secret. Otherwise a KafkaUser could have any Secret copied. */
+const PASSWORD_FOR = "kaas.dev/password-for";
+/** A user's Secret that came first would be taken for these, and decide whom clients or brokers trust. */
+const CLUSTER_SECRET = /-((cluster|clients)-ca(-cert)?|broker-certificates)$/;
 
 /**
  * Makes the Secret match the spec. Returns the user's password, or null if it has none.
@@ -29,6 +34,7 @@ export async function reconcileSecret(
     if (present !== null && !isForeign) await context.api.delete(secrets, name, { uid: present.metadata.uid });
     return null;
   }
+  if (CLUSTER_SECRET.test(name)) throw new SecretError(`the name ${name} is reserved for a Secret of a cluster`);
   if (authentication.type === "tls") {
     const pair = await store.keyPair(present, "user", "clients", { commonName: name });
     const isKept = secretText(present, "user.crt") === pair.cert;
@@ -39,9 +45,10 @@ export async function reconcileSecret(
   // A password that Strimzi has made stays valid, so that clients need no change.
   const isStrimzis = isForeign && present.metadata.labels?.["strimzi.io/kind"] === user.kind;
   const source = authentication.password?.valueFrom.secretKeyRef ?? (isStrimzis ? { name, key: "password" } : null);
-  const password = source
-    ? await store.require(source.name, source.key)
-    : secretText(present, "password") || randomText();
+  const isOwn = source?.name === name && (!isForeign || isStrimzis);
+  const password = source === null
+    ? secretText(present, "password") || randomText()
+    : await (isOwn ? store.require(name, source.key) : offeredPassword(store, source, name));
   if (source?.name === name || isStrimzis) return password;
   const login = `username=${JSON.stringify(name)} password=${JSON.stringify(password)}`;
   const jaas = `org.apache.kafka.common.security.scram.ScramLoginModule required ${login};`;
@@ -51,6 +58,17 @@ export async function reconcileSecret(
     annotations,
   });
   return password;
+}
+
+/** The error is the same whether or not the Secret exists. @throws {SecretError} */
+async function offeredPassword(store: Secrets, { name, key }: { name: string; key: string }, user: string) {
+  const secret = await store.get(name);
+  const users = secret?.metadata.annotations?.[PASSWORD_FOR]?.split(",").map((one) => one.trim()) ?? [];
+  const password = users.includes(user) || users.includes("*") ? secretText(secret, key) : "";
+  if (password !== "") return password;
+  throw new SecretError(
+    `there is no Secret ${name} with a value for ${key} and the annotation ${PASSWORD_FOR}=${user}`,
+  );
 }
 
 function certificateData(name: string, pair: KeyPair, authority: string) {
