@@ -10,13 +10,14 @@ import type { BrokerConfig } from "../config/broker_config.ts";
 import { ErrorCode } from "../errors.ts";
 import type { Actor, Audit } from "../observability/audit.ts";
 import type { LogFields } from "../observability/logger.ts";
-import type { Principal } from "../principal.ts";
+import { ANONYMOUS_PRINCIPAL, type Principal } from "../principal.ts";
 import { type Acl, type AclOperation, CLUSTER, operationBits, operationCodes, type ResourceKind } from "./acl.ts";
 import { type AclPolicy, AclTable, EVERY_OPERATION, type Subject, superUsersOf } from "./acl_table.ts";
 
 /** Clients choose the names, so the cache starts anew when it has about this size. */
 const MAX_CACHE_BYTES = 32 << 20;
 const ENTRY_BYTES = 64;
+const LOOPBACK = /^(127\.|::1$)/;
 
 const denials: Record<ResourceKind, ErrorCode> = {
   topic: ErrorCode.TOPIC_AUTHORIZATION_FAILED,
@@ -142,6 +143,22 @@ export class Access {
   /** Returns the bit set of the operations that would succeed. */
   operations(type: ResourceKind, name = CLUSTER): number {
     return this.authorizer.mode === "trial" ? EVERY_OPERATION : this.authorizer.granted(this.caller, type, name);
+  }
+
+  /**
+   * Whether the caller may use what only brokers need of an API, provided that it has the ACLs for that API. While ACLs
+   * are not enforced, only brokers may, and local clients of an open listener.
+   */
+  get mayActAsBroker(): boolean {
+    const { principal, clientHost } = this.caller;
+    return principal.isBroker || this.authorizer.mode === "enforcing" ||
+      (principal === ANONYMOUS_PRINCIPAL && LOOPBACK.test(clientHost));
+  }
+
+  /** Audits the denial of a call that is only for brokers, and returns its error. */
+  denyInternalCall(): ErrorCode {
+    this.authorizer.audit.denied("access denied", this.caller, { api: this.api }, () => "only for brokers");
+    return denials.cluster;
   }
 
   /** Records in the audit trail a change that the caller has made. */

@@ -1,6 +1,7 @@
 /** What the comparison with Kafka cannot show: effects, rights that change, the file, trial mode, audit and commands. */
 
 import assert from "node:assert/strict";
+import { GROUP_SHARDS } from "../../lib/cluster/shard_layout.ts";
 import { ErrorCode } from "../../lib/errors.ts";
 import { type Loose, LooseClient, plainUsers } from "../support/clients/loose_client.ts";
 import { until } from "../support/processes/broker_process.ts";
@@ -282,5 +283,33 @@ for (const way of ["--bootstrap", "--data"]) {
     for (const wrong of ["--read", "--topic t* --read", "--topic t --operation fly", "--topic t --read --host pc"]) {
       await acls(`deny alice ${wrong}`, 2);
     }
+  });
+}
+
+for (const isTrial of [false, true]) {
+  const name = `${
+    isTrial ? "In a trial" : "Without an authorizer"
+  }, a user gets of internal calls only what clients need`;
+  securedTest(name, { "authorizer.class.name": "", "authorizer.trial.enable": isTrial }, async ({ as, logged }) => {
+    const [alice, local] = [await as("alice"), await as()];
+    const id = { transactionalId: "x", transactionTimeoutMs: 60_000 };
+    let producer: Loose;
+    await until(async () => (producer = await alice.call("InitProducerId", id, 4)).errorCode === 0, "a producer id");
+    const add = async (client: LooseClient, name: string, verifyOnly = false) => {
+      const transactions = [{ ...id, ...producer, verifyOnly, topics: [{ name, partitions: [0] }] }];
+      const { errorCode, resultsByTransaction: [result] } = await client.call("AddPartitionsToTxn", { transactions });
+      return errorCode || result.topicResults[0].resultsByPartition[0].partitionErrorCode;
+    };
+    const mark = async (client: LooseClient, transactionResult: boolean) => {
+      const markers = [{ ...producer, transactionResult, topics: [{ name: "t", partitionIndexes: [0] }] }];
+      return (await client.call("WriteTxnMarkers", { markers })).markers[0].topics[0].partitions[0].errorCode;
+    };
+    const internal = async (
+      client: LooseClient,
+    ) => [await add(client, "t", true), await add(client, GROUP_SHARDS), await mark(client, true)];
+    assert.deepEqual([await add(alice, "t"), await mark(alice, false)], [0, 0]);
+    assert.deepEqual(await internal(alice), [31, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, 31]);
+    assert.deepEqual(await internal(local), [0, 0, 0]);
+    assert.match(JSON.stringify(logged), /"WriteTxnMarkers","rule":"only for brokers"/);
   });
 }

@@ -39,8 +39,8 @@ export function onCluster(operation: AclOperation, alternative = operation): Acc
 }
 
 /** Requires the secret of brokers, also without an authorizer. */
-export const brokersOnly: AccessRule = (_access, _request, { principal }) =>
-  principal.isBroker ? ErrorCode.NONE : ErrorCode.CLUSTER_AUTHORIZATION_FAILED;
+export const brokersOnly: AccessRule = (access, _request, { principal }) =>
+  principal.isBroker ? ErrorCode.NONE : access.denyInternalCall();
 
 /** Requires Alter on the cluster, in trial mode too. For changes of ACLs and users. */
 export const administrator: AccessRule = (access) =>
