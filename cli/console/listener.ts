@@ -2,10 +2,14 @@
 
 import type { RunningBroker } from "../../lib/broker/start_broker.ts";
 import { listenerSecurities, type ListenerSecurity } from "../../lib/config/listener_security.ts";
+import { HttpServer } from "../../lib/observability/http_server.ts";
 import { errorText, type Logger } from "../../lib/observability/logger.ts";
 import type { StartSettings } from "../broker_settings.ts";
 import type { Gateway } from "./gateway.ts";
 import { type ConsoleSettings, DEFAULT_ADDRESS } from "./settings.ts";
+
+/** A browser opens up to six. */
+const MAX_CONNECTIONS = 256;
 
 export interface RunningConsole {
   readonly url: string;
@@ -43,30 +47,19 @@ function listen(
     logger.error("the console failed", { error });
     return Response.json({ error: "the console failed; see the broker's log" }, { status: 500 });
   };
-  const serve = (port: number) => {
-    const closing = new AbortController();
-    const identity = tls && { cert: tls.identity.cert, key: tls.identity.key };
-    const options = { hostname, port, ...identity, signal: closing.signal, onListen() {}, onError };
-    const { addr, finished } = Deno.serve(options, async (request, { remoteAddr }) => {
-      gateway ??= import("./gateway.ts").then(({ Gateway }) => new Gateway(broker, settings, entrances));
-      return await (await gateway).answer(request, remoteAddr.hostname.replace(/^::ffff:(?=\d+\.)/, ""));
-    });
-    return {
-      port: addr.port,
-      close() {
-        closing.abort();
-        return finished.catch(() => {});
-      },
-    };
+  const answer = async (request: Request, clientHost: string) => {
+    gateway ??= import("./gateway.ts").then(({ Gateway }) => new Gateway(broker, settings, entrances));
+    return await (await gateway).answer(request, clientHost);
   };
-  let server: ReturnType<typeof serve>;
+  const serve = (port: number) =>
+    new HttpServer({ hostname, port, tls, maxConnections: MAX_CONNECTIONS, answer, onError });
+  let server: HttpServer;
   try {
     server = serve(wantedPort);
   } catch (error) {
     if (settings.address !== null) throw error;
     server = serve(0);
   }
-  tls?.onRenewal(() => void server.close().then(() => server = serve(server.port)).catch(onError));
   if (!isLocal && !broker.authentication.isSecured) {
     logger.warn("anyone on the network can use the console without logging in");
   }
@@ -75,7 +68,7 @@ function listen(
     url: `${tls ? "https" : "http"}://${host}:${server.port}`,
     async stop() {
       await gateway?.then((one) => one.close(), () => {});
-      await server.close();
+      await server.close(0);
     },
   };
 }

@@ -5,10 +5,8 @@ import type { ClusterSecret } from "../authentication/cluster_secret.ts";
 import type { Authorizer } from "../authorization/authorizer.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
 import { healthAccess, healthNeedsLogin } from "../controller/health_access.ts";
-import { Turns } from "../disk/turns.ts";
 import type { Part } from "../lifecycle.ts";
 import { type HealthAddress, serveHealth } from "../observability/health_server.ts";
-import type { Logger } from "../observability/logger.ts";
 import type { MetricExport } from "../observability/metric_export.ts";
 import { BROKER_PRINCIPAL, type Principal } from "../principal.ts";
 import type { ListenerTls } from "../tls/listener_tls.ts";
@@ -16,7 +14,6 @@ import type { BrokerHealth } from "./broker_health.ts";
 
 export interface HealthPartOptions {
   readonly config: BrokerConfig;
-  readonly logger: Logger;
   readonly authorizer: Authorizer;
   readonly health: BrokerHealth;
   readonly exported: MetricExport;
@@ -30,29 +27,19 @@ export class HealthPart implements Part {
   port: number | null = null;
   #logins: { readonly authentication: Authentication; readonly secret: ClusterSecret } | null = null;
   readonly #servers = new Set<ReturnType<typeof serveHealth>>();
-  readonly #turns = new Turns();
 
   constructor(private readonly address: HealthAddress | null, private readonly options: HealthPartOptions) {}
 
   /** @throws {Error} if a port cannot be listened on */
   listen(): void {
-    const { address, options: { config, logger, tls: [tls] } } = this;
+    const { address, options: { config, tls: [tls] } } = this;
     const port = config.get("health.ssl.port");
     if (address !== null) this.port = this.#serve(address).port;
     if (port === null) return;
     if (address === null || tls === undefined) {
       throw new Error("health.ssl.port needs --health-listen and a listener with TLS");
     }
-    const serve = () => this.#serve({ ...address, port, cert: tls.identity.cert, key: tls.identity.key });
-    let server = serve();
-    // The runtime cannot change the certificate of a running server.
-    const renew = async () => {
-      if (this.#servers.delete(server)) await server.close();
-      if (this.#servers.size > 0) server = serve();
-    };
-    tls.onRenewal(() =>
-      this.#turns.run(renew).catch((error) => logger.error("cannot serve health.ssl.port", { error }))
-    );
+    this.#serve({ ...address, port, tls });
   }
 
   /** Lets users log in from now on. @throws {Error} if the volume cannot be used */
@@ -63,11 +50,9 @@ export class HealthPart implements Part {
     this.#logins = { authentication, secret };
   }
 
-  stop(): Promise<void> {
-    return this.#turns.run(async () => {
-      await Promise.all(this.#servers.values().map((server) => server.close()));
-      this.#servers.clear();
-    });
+  async stop(): Promise<void> {
+    await Promise.all(this.#servers.values().map((server) => server.close()));
+    this.#servers.clear();
   }
 
   #serve(address: Parameters<typeof serveHealth>[0]) {

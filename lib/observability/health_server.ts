@@ -3,8 +3,8 @@
  * all; the details of `/healthz`, `/metrics` and further paths are not. They run on the main event loop, so a hung
  * process does not respond.
  */
-import { finishesWithin, systemClock } from "../clock.ts";
 import { metricsResponse } from "./exposition.ts";
+import { type HttpOptions, HttpServer } from "./http_server.ts";
 import type { MetricSource } from "./metric.ts";
 
 /** The result of a check. `reasons` is empty if `ok`. */
@@ -37,27 +37,23 @@ export type HealthAccess = (
 ) => Promise<"allowed" | "unauthenticated" | "denied">;
 
 const CLOSE_MS = 2000;
+const MAX_CONNECTIONS = 64;
 
 /** Serves until it is closed. @throws {Error} when the address cannot be listened on */
 export function serveHealth(
-  { hostname, port, cert, key }: HealthAddress & Partial<Deno.TlsCertifiedKeyPem>,
+  { hostname, port, tls }: HealthAddress & Pick<HttpOptions, "tls">,
   source: HealthSource,
   { access, metrics }: { readonly access: HealthAccess; readonly metrics: MetricSource },
 ) {
-  let server: Deno.HttpServer<Deno.NetAddr>;
+  let server: HttpServer;
   try {
-    server = Deno.serve({
-      hostname,
-      port,
-      ...cert && { cert, key },
-      onListen: () => {},
-      onError: () => text(500, "failed"),
-    }, answer);
+    const onError = () => text(500, "failed");
+    server = new HttpServer({ hostname, port, tls, maxConnections: MAX_CONNECTIONS, answer, onError });
   } catch (error) {
     throw new Error(`health checks cannot listen on ${hostname}:${port}`, { cause: error });
   }
 
-  async function answer(request: Request, { remoteAddr }: Deno.ServeHandlerInfo<Deno.NetAddr>): Promise<Response> {
+  async function answer(request: Request, clientHost: string): Promise<Response> {
     const { pathname, searchParams } = new URL(request.url);
     if (request.method !== "GET" && request.method !== "HEAD") {
       return text(405, "only GET and HEAD", { allow: "GET, HEAD" });
@@ -67,7 +63,7 @@ export function serveHealth(
     if (pathname === "/livez") return short(source.livez());
     if (pathname === "/readyz") return short(source.readyz());
     const { headers } = request;
-    const verdict = await access(headers.get("authorization"), remoteAddr.hostname.replace(/^::ffff:/, ""), pathname);
+    const verdict = await access(headers.get("authorization"), clientHost, pathname);
     if (pathname === "/healthz") {
       const { ok, reasons } = source.healthz();
       const details = verdict === "allowed" ? { reasons, ...source.details() } : {};
@@ -81,9 +77,9 @@ export function serveHealth(
   }
 
   return {
-    port: server.addr.port,
+    port: server.port,
     /** Stops the server. A client that does not read its response is not waited for. */
-    close: async () => void await finishesWithin(systemClock, CLOSE_MS, server.shutdown()),
+    close: () => server.close(CLOSE_MS),
   };
 }
 

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { type HealthVerdict, serveHealth } from "../../../lib/observability/health_server.ts";
+import { until } from "../../support/processes/broker_process.ts";
 
 const open = { access: () => Promise.resolve("allowed" as const), metrics: () => [] };
 
@@ -88,3 +89,21 @@ Deno.test("An address that is taken is named", async () => {
 function no(): HealthVerdict {
   return { ok: false, reasons: ["no"] };
 }
+
+Deno.test("Connections that are idle or stuck displace one another, and not a client that keeps asking", () =>
+  withServer({}, async (ask, port) => {
+    using sockets = new DisposableStack();
+    const connect = async () => sockets.use(await Deno.connect({ hostname: "127.0.0.1", port }));
+    const request = new TextEncoder().encode("HEAD /livez HTTP/1.1\r\nHost: kaas\r\n\r\n");
+    const scraper = await connect();
+    let closed = 0;
+    for (let count = 0; count < 100; count++) {
+      const stranger = await connect();
+      if (count % 2 === 1) await stranger.write(request.subarray(0, 25));
+      stranger.read(new Uint8Array(1)).catch(() => {}).then(() => closed++);
+      await scraper.write(request);
+      assert.ok(await scraper.read(new Uint8Array(1000)));
+    }
+    await until(() => closed === 101 - 64, "the oldest strangers to be closed");
+    assert.equal((await ask("/livez")).status, 200);
+  }));
