@@ -9,8 +9,6 @@
 /** Chunk sizes grow up to this, so a quiet log uses little memory and a busy one gets large writes. */
 const MAX_CHUNK_BYTES = 1 << 20;
 const MIN_CHUNK_BYTES = 1 << 10;
-/** Maximum number of full-size chunks kept for reuse. */
-const MAX_SPARE_CHUNKS = 4;
 
 interface Chunk {
   readonly owner: MemoryTail;
@@ -25,7 +23,8 @@ interface Chunk {
 export class TailMemory {
   /** Oldest first. Chunks that could not be evicted move to the back. */
   readonly #chunks = new Set<Chunk>();
-  readonly #spare: Uint8Array[] = [];
+  /** Full-size chunks for reuse, since a new one costs 256 page faults. Held weakly, so that a burst is not kept. */
+  readonly #spare: WeakRef<Uint8Array>[] = [];
   #keptBytes = 0;
   #unwrittenBytes = 0;
   /** Resolves when the unwritten bytes drop below their limit; null if no caller is waiting. */
@@ -59,7 +58,7 @@ export class TailMemory {
 
   /** Allocates a chunk of `size` bytes. For {@link MemoryTail} only. */
   take(owner: MemoryTail, position: number, size: number): Chunk {
-    const bytes = size === MAX_CHUNK_BYTES ? this.#spare.pop() ?? new Uint8Array(size) : new Uint8Array(size);
+    const bytes = size === MAX_CHUNK_BYTES ? this.#spare.pop()?.deref() ?? new Uint8Array(size) : new Uint8Array(size);
     const chunk = { owner, position, bytes, length: 0 };
     this.#chunks.add(chunk);
     this.#keptBytes += size;
@@ -75,7 +74,7 @@ export class TailMemory {
     this.#chunks.delete(chunk);
     this.#keptBytes -= chunk.bytes.byteLength;
     const isFullSize = chunk.bytes.byteLength === MAX_CHUNK_BYTES;
-    if (mayServeAgain && isFullSize && this.#spare.length < MAX_SPARE_CHUNKS) this.#spare.push(chunk.bytes);
+    if (mayServeAgain && isFullSize) this.#spare.push(new WeakRef(chunk.bytes));
   }
 
   #makeRoom(newest: Chunk | null): void {
@@ -144,12 +143,15 @@ export class MemoryTail {
     }
   }
 
+  /** Whether everything from `position` on is in memory. */
+  holds(position: number): boolean {
+    return this.#chunks.length > 0 && position >= this.#chunks[0].position;
+  }
+
   /** Fills `into` with the bytes at `position`. Returns false unless the whole range is in memory. */
   read(position: number, into: Uint8Array): boolean {
     const chunks = this.#chunks;
-    if (chunks.length === 0 || position < chunks[0].position || position + into.byteLength > this.#endPosition) {
-      return false;
-    }
+    if (!this.holds(position) || position + into.byteLength > this.#endPosition) return false;
     let at = chunks.findLastIndex((chunk) => chunk.position <= position);
     for (let done = 0; done < into.byteLength; at++) {
       const { position: start, bytes, length } = chunks[at];
