@@ -21,6 +21,7 @@ const scenarios: readonly string[] = [
   "produce 1K zstd: produce --records 300000 --size 1000 --compression zstd --linger 5ms",
   "produce 1K acks=1: produce --records 500000 --size 1000 --acks 1",
   "produce 4 clients: produce --records 500000 --size 1000 --producers 4 --partitions 12",
+  "produce 16 clients: produce --records 1000000 --size 1000 --producers 16 --partitions 12",
   "produce small reqs: produce --records 30000 --size 1000 --batch-bytes 2048 --buffer 40000 --producers 2",
   "latency 200/s: latency --rate 200 --duration 5s",
   "latency 2000/s: latency --rate 2000 --duration 5s",
