@@ -7,7 +7,7 @@ import { whenSettled } from "../clock.ts";
 
 /** The waits of one connection. Requests that wait for the same promise share one entry. */
 export class ConnectionWaits {
-  readonly #pending = new Map<Promise<unknown>, { readonly promise: Promise<unknown>; end(): void }>();
+  #pending = new Map<Promise<unknown>, { readonly promise: Promise<unknown>; end(): void }>();
   #isClosed = false;
 
   /** Settles like `work`, or resolves to null when the connection is closed. The work is not stopped. */
@@ -18,6 +18,8 @@ export class ConnectionWaits {
     const { promise, resolve, reject } = Promise.withResolvers<T | null>();
     const watcher = whenSettled(work, () => {
       this.#pending.delete(work);
+      // A map that has grown old keeps its deleted entries alive through minor collections, which makes those slow.
+      if (this.#pending.size === 0) this.#pending = new Map();
       work.then(resolve, reject);
     });
     const end = () => {

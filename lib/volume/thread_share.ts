@@ -76,9 +76,9 @@ export class ThreadShare {
   readonly waits: Timings;
   readonly times: NamedTimings;
   readonly #pools: Pool[];
-  readonly #scopes = new Map<string, Scope>();
+  #scopes = new Map<string, Scope>();
   readonly #ready: Task[] = [];
-  readonly #running = new Set<Task>();
+  #running = new Set<Task>();
   readonly #hungTicks: number;
   #slow = 0;
   #hung = 0;
@@ -171,6 +171,10 @@ export class ThreadShare {
     const next = scope.waiting.shift();
     if (next !== undefined) this.#ready.push(next);
     else if (--scope.admitted === 0) this.#scopes.delete(operation.scope);
+    if (this.#scopes.size > 0) return;
+    // A collection that has grown old keeps its deleted entries alive through minor collections, which makes those slow.
+    this.#scopes = new Map();
+    this.#running = new Set();
   }
 
   #tick(): void {
