@@ -29,7 +29,7 @@ import { isRefusal } from "../errors.ts";
 import { isInternalTopic, OFFSETS_TOPIC, topicNameProblem } from "../topics/topic_name.ts";
 import { writeTopicFiles } from "../topics/topic_store.ts";
 import { type Commit, committingProducers, readCommits, writeCommits } from "./coordinator_state.ts";
-import { newestReplica, type Reading } from "./kafka_log.ts";
+import { endOf, newest, type Reading, type ReplicaEnd } from "./kafka_log.ts";
 import { type KafkaTopic, KraftMetadata } from "./kraft_metadata.ts";
 import { ImportError, type LogFolder, METADATA_TOPIC, readLogFolder, type Replica } from "./log_folders.ts";
 import { copyPartition } from "./partition_copy.ts";
@@ -82,11 +82,13 @@ class Import {
   readonly #reading: Reading;
   /** By topic. */
   readonly #replicas: Map<string, Replica[]>;
+  /** For each replica that was chosen, the others of its partition. */
+  readonly #spares = new Map<Replica, Replica[]>();
   /** Null for a cluster with ZooKeeper. */
   #metadata: KraftMetadata | null = null;
   #committing: ReadonlySet<number> = new Set();
 
-  constructor(private readonly options: ImportOptions, folders: readonly LogFolder[]) {
+  constructor(private readonly options: ImportOptions, private readonly folders: readonly LogFolder[]) {
     this.#reading = { disk: options.disk, note: (text) => this.#report.notes.push(text) };
     this.#replicas = Map.groupBy(folders.flatMap(({ replicas }) => replicas), ({ topic }) => topic);
   }
@@ -136,6 +138,9 @@ class Import {
     const { note } = this.#reading;
     const log = this.#replicas.get(METADATA_TOPIC);
     if (log === undefined) {
+      if (this.folders.some(({ isKraft }) => isKraft)) {
+        this.#report.missing.push("Topics and partitions may be missing: add the folder that metadata.log.dir names.");
+      }
       note(
         "The folders have no metadata log, as with ZooKeeper or metadata.log.dir. The settings of topics, ACLs, users " +
           "and quotas are unknown, and partitions are counted as found. Topics keep all records until you alter them.",
@@ -147,24 +152,79 @@ class Import {
         return { name, topicId: this.options.random.uuid(), partitions };
       });
     }
-    const metadata = this.#metadata = await KraftMetadata.read(this.#reading, await newestReplica(this.#reading, log));
+    const metadata = this.#metadata = await KraftMetadata.read(this.#reading, await this.#choose(log));
     if (metadata.others.size > 0) note(`Not imported: ${[...metadata.others].join(", ")}.`);
     const defaults = [...metadata.defaults.keys()].filter((name) => brokerSetting(name)?.effect !== "accepted");
     if (defaults.length > 0) {
       note(`Set these cluster-wide settings again; imported topics have them as their own: ${defaults.join(", ")}.`);
     }
-    const topics = [...metadata.topics.values()].sort((a, b) => a.name < b.name ? -1 : 1);
-    const known = new Set([METADATA_TOPIC, ...topics.map(({ name }) => name)]);
-    for (const name of this.#replicas.keys()) if (!known.has(name)) note(`Not imported: ${name}, a deleted topic.`);
-    return topics;
+    this.#reportStrays(metadata);
+    return [...metadata.topics.values()].sort((a, b) => a.name < b.name ? -1 : 1);
+  }
+
+  /** Names the replicas that the metadata log does not account for. It may be older than they are. */
+  #reportStrays({ topics, deleted }: KraftMetadata): void {
+    const byName = new Map(topics.values().map((topic) => [topic.name, topic]));
+    const deletedIds = new Set<string | undefined>(deleted.map(uuidText));
+    for (const replica of this.folders.flatMap(({ replicas }) => replicas)) {
+      const { topic, partition, topicId, path } = replica;
+      const known = byName.get(topic);
+      if (topic === METADATA_TOPIC || (known?.partitions[partition] && hasIdOf(replica, known))) continue;
+      if (deletedIds.has(topicId)) this.#reading.note(`Not imported: ${path}, of a deleted topic.`);
+      else {this.#report.missing.push(
+          `${path} was not imported: its topic was deleted, or the metadata log is too old.`,
+        );}
+    }
+  }
+
+  /** Returns the replica to copy, and reports any sign that it lacks records. */
+  async #choose(replicas: readonly Replica[], leader?: number): Promise<Replica> {
+    const ends: ReplicaEnd[] = [];
+    const damages: ImportError[] = [];
+    for (const replica of replicas) {
+      try {
+        ends.push(await endOf(this.options.disk, replica));
+      } catch (error) {
+        if (!(error instanceof ImportError)) throw error;
+        damages.push(error);
+      }
+    }
+    if (ends.length === 0) throw damages[0];
+    const { replica, offset } = newest(ends, leader);
+    for (const damage of damages) this.#reportReplaced(replica, damage);
+    const acknowledged = Math.max(...replicas.map(({ highWatermark }) => highWatermark));
+    if (offset < acknowledged) {
+      this.#report.missing.push(`${replica.path} ends at offset ${offset}, but Kafka had reached ${acknowledged}.`);
+    }
+    this.#spares.set(replica, ends.map((end) => end.replica).filter((one) => one !== replica));
+    return replica;
+  }
+
+  #reportReplaced({ topic, partition }: Replica, { message }: ImportError): void {
+    this.#report.missing.push(`${topic}-${partition} is from another replica, and may lack records: ${message}.`);
+  }
+
+  /** Calls `read` with a replica, and with the next best while it meets damage. */
+  async #withSpares<T>(replica: Replica, read: (replica: Replica) => Promise<T>): Promise<T> {
+    try {
+      return await read(replica);
+    } catch (error) {
+      const spares = this.#spares.get(replica)!;
+      if (!(error instanceof ImportError) || spares.length === 0) throw error;
+      this.#reportReplaced(replica, error);
+      return await this.#withSpares(await this.#choose(spares), read);
+    }
   }
 
   /** Returns the replica to copy for each partition. */
-  async #logsOf({ name, topicId, partitions }: KafkaTopic): Promise<Replica[]> {
+  async #logsOf(topic: KafkaTopic): Promise<Replica[]> {
+    const { name, partitions } = topic;
     // A broker that was down may still have an earlier topic of this name.
-    const id = uuidText(topicId);
-    const own = this.#replicas.get(name)?.filter((one) => this.#metadata === null || (one.topicId ?? id) === id);
-    const byPartition = Map.groupBy(own ?? [], ({ partition }) => partition);
+    const own = this.#replicas.get(name)?.filter((one) => this.#metadata === null || hasIdOf(one, topic)) ?? [];
+    if (new Set(own.flatMap(({ topicId }) => topicId ?? [])).size > 1) {
+      throw new ImportError("its folders have different topic IDs; leave out the broker that missed its deletion");
+    }
+    const byPartition = Map.groupBy(own, ({ partition }) => partition);
     return await Array.fromAsync(partitions, ({ lastLeader }, index) => {
       const replicas = byPartition.get(index);
       if (replicas === undefined) throw new ImportError(`partition ${index} is in none of the folders`);
@@ -173,7 +233,7 @@ class Import {
           `${name}-${index} may lack records: add the folders of broker ${lastLeader}, its leader.`,
         );
       }
-      return newestReplica(this.#reading, replicas);
+      return this.#choose(replicas, lastLeader);
     });
   }
 
@@ -190,7 +250,14 @@ class Import {
     const copying = { ...this.#reading, clock, config, committing: this.#committing, onCopied };
     try {
       for (const [index, log] of logs.entries()) {
-        await copyPartition({ ...copying, leaderEpoch: partitions[index].leaderEpoch }, log, `${folder}/${index}`);
+        await this.#withSpares(log, async (replica) => {
+          if (replica !== log) await disk.remove(`${folder}/${index}`, { recursive: true });
+          await copyPartition(
+            { ...copying, leaderEpoch: partitions[index].leaderEpoch },
+            replica,
+            `${folder}/${index}`,
+          );
+        });
       }
     } catch (error) {
       if (error instanceof ImportError) await disk.remove(folder, { recursive: true });
@@ -225,14 +292,18 @@ class Import {
     const { disk, clock, dataFolder } = this.options;
     const found: Commit[][] = [];
     for (const log of logs) {
-      const read = async () => found.push(await readCommits(this.#reading, log, this.#committing));
-      await this.#attempt(`${OFFSETS_TOPIC}-${log.partition}`, read);
+      const read = async (replica: Replica) => found.push(await readCommits(this.#reading, replica, this.#committing));
+      await this.#attempt(`${OFFSETS_TOPIC}-${log.partition}`, () => this.#withSpares(log, read));
     }
     const imported = new Set(this.#report.topics.map(({ topic }) => topic));
     const commits = found.flat().filter(({ topic }) => imported.has(topic));
     await writeCommits(disk, dataFolder, commits, clock.wallMs());
     this.#report.groups = new Set(commits.map(({ groupId }) => groupId)).size;
   }
+}
+
+function hasIdOf({ topicId }: Replica, topic: KafkaTopic): boolean {
+  return topicId === undefined || topicId === uuidText(topic.topicId);
 }
 
 function bytesOf(logs: readonly Replica[]): number {

@@ -68,7 +68,7 @@ function isOldFormat(bytes: Uint8Array): boolean {
 }
 
 /** Yields the batches of a replica, from segment `first` on, each with the index of its segment. Throws likewise. */
-export async function* batchesOfReplica(reading: Reading, { path, files, segments }: Replica, first = 0) {
+export async function* batchesOfReplica(reading: Reading, { path, files, segments, isClosed }: Replica, first = 0) {
   if (files.some((name) => name.endsWith(".log.swap"))) {
     throw new ImportError(`${path} is in the middle of a compaction; start and stop Kafka once`);
   }
@@ -76,7 +76,7 @@ export async function* batchesOfReplica(reading: Reading, { path, files, segment
   for (let segment = first; segment < segments.length; segment++) {
     const file = segments[segment];
     const endOffset = segments.at(segment + 1)?.baseOffset ?? Number.MAX_SAFE_INTEGER;
-    for await (const batch of batchesOfFile(reading, file.path, segment === segments.length - 1)) {
+    for await (const batch of batchesOfFile(reading, file.path, !isClosed && segment === segments.length - 1)) {
       if (baseOffset(batch) < Math.max(next, file.baseOffset) || nextOffset(batch) > endOffset) {
         throw new ImportError(`${file.path} is damaged: offset ${baseOffset(batch)} is out of order`);
       }
@@ -93,24 +93,34 @@ export function dataRecords(batch: Uint8Array): BatchRecord[] {
   return records;
 }
 
-/** Returns the most recent of a partition's replicas: by the leader epoch of its last batch, then by its end. */
-export async function newestReplica(reading: Reading, replicas: readonly Replica[]): Promise<Replica> {
-  if (replicas.length === 1) return replicas[0];
-  const ends = [];
-  for (const replica of replicas) {
-    const end = { replica, epoch: -1, offset: replica.segments.at(-1)?.baseOffset ?? 0 };
-    // A crash can leave the last segments without a whole batch.
-    for (let first = replica.segments.length - 1; first >= 0 && end.epoch < 0; first--) {
-      for await (const { batch } of batchesOfReplica({ ...reading, note() {} }, replica, first)) {
-        end.epoch = leaderEpoch(batch);
-        end.offset = Math.max(end.offset, nextOffset(batch));
-      }
+/** A replica, with the leader epoch of its last batch (-1 without one) and its end offset. */
+export interface ReplicaEnd {
+  readonly replica: Replica;
+  epoch: number;
+  offset: number;
+}
+
+/** Reads the last segment of a replica. @throws {ImportError} @throws {DiskError} */
+export async function endOf(disk: Disk, replica: Replica): Promise<ReplicaEnd> {
+  const end = { replica, epoch: -1, offset: replica.segments.at(-1)?.baseOffset ?? 0 };
+  // A crash can leave the last segments without a whole batch.
+  for (let first = replica.segments.length - 1; first >= 0 && end.epoch < 0; first--) {
+    for await (const { batch } of batchesOfReplica({ disk, note() {} }, replica, first)) {
+      end.epoch = leaderEpoch(batch);
+      end.offset = Math.max(end.offset, nextOffset(batch));
     }
-    ends.push(end);
   }
-  // A replica that retention has emptied has no epoch.
-  return ends.reduce((a, b) =>
-    (Math.min(a.epoch, b.epoch) >= 0 && b.epoch - a.epoch || b.offset - a.offset) > 0 ? b : a
-  )
-    .replica;
+  return end;
+}
+
+/**
+ * Returns the most recent of a partition's replicas. Each applies retention on its own, so of those that end alike it
+ * takes what clients saw, the leader's, or else the longest.
+ */
+export function newest(ends: readonly ReplicaEnd[], leader = -1): ReplicaEnd {
+  const lead = (a: ReplicaEnd, b: ReplicaEnd) =>
+    (Math.min(a.epoch, b.epoch) >= 0 && a.epoch - b.epoch) || a.offset - b.offset ||
+    Number(a.replica.nodeId === leader) - Number(b.replica.nodeId === leader) ||
+    b.replica.startOffset - a.replica.startOffset;
+  return ends.reduce((best, one) => lead(one, best) > 0 ? one : best);
 }

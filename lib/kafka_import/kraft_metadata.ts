@@ -29,6 +29,8 @@ const Resource = { topic: 2, broker: 4 } as const;
 export class KraftMetadata {
   /** By id. */
   readonly topics = new Map<string, KafkaTopic>();
+  /** The ids of the topics that were deleted since the snapshot. */
+  readonly deleted: string[] = [];
   /** The kinds of state in the log that are not imported. */
   readonly others = new Set<string>();
   readonly #settings = new Map<string, Map<string, string>>();
@@ -75,6 +77,7 @@ export class KraftMetadata {
       const { topicId } = read(removeTopicRecord);
       this.#settingsOf(Resource.topic, this.#topic(topicId).name).clear();
       this.topics.delete(topicId);
+      this.deleted.push(topicId);
     } else if (type === Type.partition) {
       const { topicId, partition, replicas, leader, leaderEpoch } = read(partitionRecord);
       this.#topic(topicId).partitions[partition] = {

@@ -23,6 +23,10 @@ export interface Replica {
   readonly files: readonly string[];
   readonly segments: readonly { readonly path: string; readonly baseOffset: number; readonly bytes: number }[];
   readonly startOffset: number;
+  /** As its broker last saved it. The records before it were acknowledged. */
+  readonly highWatermark: number;
+  /** Whether it was closed in order, and so cannot end in an unfinished write. */
+  readonly isClosed: boolean;
 }
 
 /** A folder that `log.dirs` or `metadata.log.dir` names. */
@@ -31,6 +35,8 @@ export interface LogFolder {
   readonly clusterId: string | undefined;
   /** False if its broker runs, or has crashed. */
   readonly isClean: boolean;
+  /** Whether its cluster has a metadata log, rather than ZooKeeper. */
+  readonly isKraft: boolean;
   readonly replicas: readonly Replica[];
 }
 
@@ -44,9 +50,14 @@ export async function readLogFolder(disk: Disk, folder: string): Promise<LogFold
   const meta = parseProperties(await textOf(`${folder}/meta.properties`));
   if (meta.size === 0) throw new ImportError(`${folder} is not a log folder of Kafka: it has no meta.properties`);
   const nodeId = Number((meta.get("node.id") ?? meta.get("broker.id"))?.value);
-  const rows = (await textOf(`${folder}/log-start-offset-checkpoint`)).matchAll(/^(\S+) (\d+) (\d+)/gm);
-  const starts = new Map(rows.map(([, topic, partition, offset]) => [`${topic}-${partition}`, Number(offset)]));
+  const offsetsIn = async (file: string) => {
+    const rows = (await textOf(`${folder}/${file}`)).matchAll(/^(\S+) (\d+) (\d+)/gm);
+    return new Map(rows.map(([, topic, partition, offset]) => [`${topic}-${partition}`, Number(offset)]));
+  };
+  const starts = await offsetsIn("log-start-offset-checkpoint");
+  const highWatermarks = await offsetsIn("replication-offset-checkpoint");
   const entries = await disk.list(folder);
+  const wasShutDown = entries.some(({ name }) => name === ".kafka_cleanshutdown");
   const replicas: Replica[] = [];
   for (const { name, isFile } of entries) {
     const [, topic, partition] = /^(.+)-(\d+)$/.exec(name) ?? [];
@@ -60,10 +71,14 @@ export async function readLogFolder(disk: Disk, folder: string): Promise<LogFold
     }
     const topicId = parseProperties(await textOf(`${path}/partition.metadata`)).get("topic_id")?.value;
     const startOffset = Math.max(starts.get(name) ?? 0, segments.at(0)?.baseOffset ?? 0);
-    replicas.push({ topic, partition: Number(partition), topicId, nodeId, path, files, segments, startOffset });
+    replicas.push({
+      ...{ topic, partition: Number(partition), topicId, nodeId, path, files, segments, startOffset },
+      highWatermark: highWatermarks.get(name) ?? 0,
+      isClosed: wasShutDown && topic !== METADATA_TOPIC,
+    });
   }
-  // A controller leaves no such file.
-  const isClean = entries.some(({ name }) => name === ".kafka_cleanshutdown") ||
-    replicas.every(({ topic }) => topic === METADATA_TOPIC);
-  return { path: folder, clusterId: meta.get("cluster.id")?.value, isClean, replicas };
+  // A controller does not mark its shutdown.
+  const isClean = wasShutDown || replicas.every(({ topic }) => topic === METADATA_TOPIC);
+  const isKraft = meta.get("version")?.value === "1";
+  return { path: folder, clusterId: meta.get("cluster.id")?.value, isClean, isKraft, replicas };
 }

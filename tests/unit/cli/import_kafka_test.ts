@@ -20,8 +20,8 @@ function batch(baseOffset: number, more: Partial<BatchInput> = {}): Uint8Array {
   return buildBatch({ baseOffset, leaderEpoch: 0, timestamp: 1000, records: [{ value: "v" }], ...more });
 }
 
-/** Replaces the broker's data folder with an import of the cluster. */
-async function importInto(wire: WireBroker, cluster: Cluster): Promise<Ran> {
+/** Replaces the broker's data folder with an import of the cluster. `files` are added to the brokers' folders. */
+async function importInto(wire: WireBroker, cluster: Cluster, files: Record<string, string>[] = []): Promise<Ran> {
   const sources = cluster.map((partitions, id) => {
     const folder = Deno.makeTempDirSync({ prefix: "kaas-import-" });
     Deno.writeTextFileSync(`${folder}/meta.properties`, `broker.id=${id}\ncluster.id=old`);
@@ -31,6 +31,7 @@ async function importInto(wire: WireBroker, cluster: Cluster): Promise<Ran> {
         Deno.writeFileSync(`${folder}/${name}/${base.padStart(20, "0")}.log`, concatenate(pieces));
       }
     }
+    for (const [name, text] of Object.entries(files[id] ?? {})) Deno.writeTextFileSync(`${folder}/${name}`, text);
     return folder;
   });
   const into = (folder: string) => run(["admin", "import-kafka", ...sources, "--unclean", "--data", folder]);
@@ -98,6 +99,40 @@ Deno.test("An import names the topics that it cannot take, and takes the others"
     assert.match(out, line);
   }
   assert.equal(wire.broker.topicCount, 1);
+});
+
+Deno.test("An import fails at any sign of missing records", async () => {
+  await using wire = await WireBroker.start();
+  const { code, out } = await importInto(wire, [
+    { "rotten-0": { 0: [batch(0), batch(1).with(66, 0xff)] }, "short-0": { 0: [batch(0)] }, "twice-0": { 0: [] } },
+    { "twice-0": { 0: [batch(0)] } },
+  ], [
+    {
+      ".kafka_cleanshutdown": "",
+      "replication-offset-checkpoint": "0\n1\nshort 0 5\n",
+      "twice-0/partition.metadata": "topic_id: new",
+    },
+    { "meta.properties": "version=1\nnode.id=1", "twice-0/partition.metadata": "topic_id: old" },
+  ]);
+  assert.equal(code, 1);
+  for (const line of [/^rotten was not/m, /short-0 ends at offset 1, .* 5/, /^twice .* topic IDs/m, /add the folder/]) {
+    assert.match(out, line);
+  }
+  const stale = await importInto(wire, [{ "__cluster_metadata-0": { 0: [] }, "newer-0": { 0: [batch(0)] } }]);
+  assert.equal(stale.code, 1);
+  assert.match(stale.out, /newer-0 was not imported/);
+});
+
+Deno.test("An import takes another replica if one is damaged or begins later", async () => {
+  await using wire = await WireBroker.start();
+  const whole = { 0: [batch(0)], 1: [batch(1)] };
+  const broken = batch(0).with(66, 0xff);
+  const { out } = await importInto(wire, [
+    { "early-0": { ...whole, 0: [broken] }, "late-0": { 0: [broken, batch(1)] }, "trimmed-0": { 1: [batch(1)] } },
+    { "early-0": whole, "late-0": whole, "trimmed-0": whole },
+  ]);
+  assert.deepEqual(out.match(/^\w+(?=-0 is from another replica)/gm), ["late", "early"]);
+  for (const topic of ["early", "late", "trimmed"]) assert.deepEqual(await offsetsOf(wire, topic), [0, 1]);
 });
 
 Deno.test("An import completes a commit that Kafka had decided, and aborts other open transactions", async () => {
