@@ -20,9 +20,9 @@ export function certificatesCommand(context: CommandContext) {
     .addCommand(
       new Command("show")
         .description("Show the certificates in a file, and the principals that they map to.")
-        .argument("<FILE>", "PEM or PKCS#12")
+        .argument("<FILE>", "PEM, PKCS#12 or JKS")
         .option("--rules <RULES>", "the brokers' ssl.principal.mapping.rules", "DEFAULT")
-        .option("--password-file <FILE>", "password of a PKCS#12 file")
+        .option("--password-file <FILE>", "password of a PKCS#12 or JKS file")
         .option("--json", "print JSON instead of a table")
         .action(async (file, options) => (await actions()).show(context, file, options)),
     );

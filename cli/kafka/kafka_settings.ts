@@ -40,8 +40,27 @@ function split(all: readonly GivenSetting[], isKnown: (name: string) => boolean)
   return { settings, foreign, problems: [] };
 }
 
+type Reasons = readonly (readonly [names: RegExp, reason: string])[];
+
+/** Settings for TLS and SASL that have no bearing on who is admitted. */
+const harmless: Reasons = [
+  [/^(security\.protocol|sasl\.mechanism)$/, "it is a setting of clients, which Kafka's brokers ignore too"],
+  [
+    /\bsasl\.(login\.(refresh|retry)|oauthbearer\.(assertion|jwt\.retriever))\./,
+    "brokers log in with a secret on the volume",
+  ],
+  [/\bsasl\.kerberos\./, "no listener uses Kerberos"],
+  [/\bsasl\.oauthbearer\.jwks\.endpoint\.retry\./, "kaas has its own delays"],
+  [/\bssl\.(secure\.random\.implementation|keymanager\.algorithm)$/, "kaas does not run on a JVM"],
+];
+
+/** Values that name Kafka's default implementation, which kaas follows. */
+const standard = /^(PKIX|org\.apache\.kafka\.[\w.]+\.Default\w+)$/;
+
 /** Explanations for the settings of earlier versions, and for variables that are not settings. */
-const reasons: readonly (readonly [names: RegExp, reason: string])[] = [
+const reasons: Reasons = [
+  ...harmless,
+  [/^cfg\./, "only Bitnami's image has such names; remove CFG_"],
   [/^(advertised\.)?(port|host\.name)$/, "listeners and advertised.listeners replace it"],
   [/^zookeeper\./, "kaas needs no ZooKeeper; brokers form a cluster by sharing a data folder"],
   [/^inter\.broker\.protocol\.version$/, "brokers need no common protocol version"],
@@ -68,5 +87,6 @@ const listenerSecurity = /^(listener\.name\..+\.)?(ssl|sasl|security|principal|d
 
 /** Returns whether a setting may protect the cluster. `isSecured` says whether some listener uses TLS or SASL. */
 export function isProtective({ name, values }: GivenSetting, isSecured: boolean): boolean {
-  return values[0] !== "" && (accessControl.test(name) || (isSecured && listenerSecurity.test(name)));
+  if (values[0] === "" || standard.test(values[0]) || harmless.some(([names]) => names.test(name))) return false;
+  return accessControl.test(name) || (isSecured && listenerSecurity.test(name));
 }

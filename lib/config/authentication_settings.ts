@@ -20,7 +20,7 @@ import {
 } from "./setting.ts";
 
 const accepted = { effect: "accepted" } as const;
-const byContent = "No effect: PEM and PKCS#12 are recognized by their content. JKS files are refused.";
+const byContent = "No effect: PEM, PKCS#12 and JKS are recognized by their content.";
 const bySecret = "No effect: brokers identify each other by a secret on the volume.";
 const anyRenewal = "No effect: a renewed certificate may have other names.";
 
@@ -92,7 +92,7 @@ const listenerSettings = named({
     "File of certificate revocation lists, PEM or DER. Reloaded when it changes. Not a Kafka setting.",
   ),
   "ssl.enabled.protocols": list(["TLSv1.2", "TLSv1.3"], someOf("TLSv1.2", "TLSv1.3"), "Allowed versions of TLS."),
-  "ssl.key.password": password("Password of an encrypted PEM key."),
+  "ssl.key.password": password("Password of an encrypted PEM key, or of the key in a JKS file."),
   "ssl.keystore.certificate.chain": password("The broker's certificate chain as PEM text, instead of a file."),
   "ssl.keystore.key": password("The broker's private key as PEM text, instead of a file."),
   "ssl.keystore.key.location": optionalString(
@@ -101,9 +101,9 @@ const listenerSettings = named({
   ),
   "ssl.keystore.location": optionalString(
     null,
-    "File of the broker's certificate chain and private key, PEM or PKCS#12. Reloaded when it changes.",
+    "File of the broker's certificate chain and private key, PEM, PKCS#12 or JKS. Reloaded when it changes.",
   ),
-  "ssl.keystore.password": password("Password of a PKCS#12 key store."),
+  "ssl.keystore.password": password("Password of a PKCS#12 or JKS key store."),
   "ssl.keystore.type": string("JKS", null, byContent, accepted),
   "ssl.principal.mapping.rules": string(
     "DEFAULT",
@@ -113,9 +113,9 @@ const listenerSettings = named({
   "ssl.truststore.certificates": password("The authorities of client certificates as PEM text, instead of a file."),
   "ssl.truststore.location": optionalString(
     null,
-    "File of the authorities of client certificates, PEM or PKCS#12. Reloaded when it changes.",
+    "File of the authorities of client certificates, PEM, PKCS#12 or JKS. Reloaded when it changes.",
   ),
-  "ssl.truststore.password": password("Password of a PKCS#12 trust store."),
+  "ssl.truststore.password": password("Password of a PKCS#12 or JKS trust store."),
   "ssl.truststore.type": string("JKS", null, byContent, accepted),
 });
 

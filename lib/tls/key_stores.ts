@@ -1,7 +1,8 @@
-/** Reads key stores and trust stores, PEM or PKCS#12. No error quotes their content or a password. */
+/** Reads key stores and trust stores, PEM, PKCS#12 or JKS. No error quotes their content or a password. */
 
 // @ts-types="npm:@types/node-forge@1.3.14"
 import forge from "node-forge";
+import jks from "jks-js";
 import { Buffer } from "node:buffer";
 import { createPrivateKey, createPublicKey, type KeyObject } from "node:crypto";
 import { Certificate } from "./certificates.ts";
@@ -13,18 +14,22 @@ export interface Identity extends KeyPair {
   readonly certificate: Certificate;
 }
 
-/** The first bytes of JKS and JCEKS files. */
-const JAVA_MAGIC = ["feedfeed", "cececece"];
+/** The first bytes of Java's own formats. */
+const Magic = { jks: "feedfeed", jceks: "cececece" };
+/** The label for a key of a JKS file that is still encrypted. */
+const JKS_KEY = "JKS PRIVATE KEY";
 /** The runtime fails every handshake with a shorter key. */
 const MIN_RSA_BITS = 2048;
 
 /** Returns the content of a store as PEM. @throws {Error} */
 export function storeAsPem(file: Uint8Array, password: string | null): string {
   const bytes = Buffer.from(file);
-  if (JAVA_MAGIC.includes(bytes.toString("hex", 0, 4))) {
+  const magic = bytes.toString("hex", 0, 4);
+  if (magic === Magic.jks) return jksAsPem(bytes, password ?? "");
+  if (magic === Magic.jceks) {
     throw new Error(
-      "JKS is not supported; convert it: " +
-        "keytool -importkeystore -srckeystore FILE.jks -destkeystore FILE.p12 -deststoretype PKCS12",
+      "JCEKS is not supported; convert it: " +
+        "keytool -importkeystore -srckeystore FILE.jceks -destkeystore FILE.p12 -deststoretype PKCS12",
     );
   }
   if (bytes.includes("-----BEGIN ")) return bytes.toString();
@@ -40,7 +45,29 @@ export function storeAsPem(file: Uint8Array, password: string | null): string {
         : toPem("PRIVATE KEY", toDer(asn1))
     ).join("");
   } catch {
-    throw new Error("it is neither PEM nor PKCS#12, or its password is wrong");
+    throw new Error("it is not PEM, PKCS#12 or JKS, or its password is wrong");
+  }
+}
+
+/** As in Java, a store can be read without its password, and a key may have a password of its own. */
+function jksAsPem(bytes: Buffer, password: string): string {
+  const certificate = ({ value }: { value: Buffer }) => toPem("CERTIFICATE", value);
+  const key = (encrypted: Buffer) => {
+    try {
+      return jks.decrypt(encrypted, password);
+    } catch {
+      return toPem(JKS_KEY, encrypted);
+    }
+  };
+  try {
+    const entries = jks.parseJks(bytes, password);
+    // Chains come first, so that they stay in order.
+    return [
+      ...entries.flatMap((one) => "chain" in one ? [key(one.protectedPrivateKey), ...one.chain.map(certificate)] : []),
+      ...entries.flatMap((one) => "cert" in one ? certificate(one.cert) : []),
+    ].join("");
+  } catch {
+    throw new Error("the JKS file is damaged, or its password is wrong");
   }
 }
 
@@ -73,6 +100,7 @@ function privateKeyIn(pem: string, password: string | null): KeyObject {
   const [block] = pemBlocks(pem, "PRIVATE KEY");
   if (block === undefined) throw new Error("it has no private key");
   try {
+    if (block.label === JKS_KEY) return createPrivateKey(jks.decrypt(block.der, password ?? ""));
     if (block.text.includes("DEK-Info:")) return createPrivateKey({ key: block.text, passphrase: password ?? "" });
     if (!block.label.startsWith("ENCRYPTED")) return createPrivateKey(toPem(block.label, block.der));
     // The runtime lacks the older encryption schemes, which Java's keys use.

@@ -40,7 +40,7 @@ securityTest("Key stores are read in every format, and bad ones are refused", (p
   assert.throws(() => identityIn(pki.read("broker.pem"), null, Date.now() + 1e9), /expired/);
   assert.throws(() => read("broker.crt"), /no private key/);
   assert.throws(() => certificatesIn(pki.read("ca.crt") + pki.read("alice.crt").slice(0, 99)), /incomplete/);
-  assert.throws(() => storeAsPem(Uint8Array.of(0xfe, 0xed, 0xfe, 0xed), null), /keytool -importkeystore/);
+  assert.throws(() => storeAsPem(Uint8Array.of(0xce, 0xce, 0xce, 0xce), null), /keytool -importkeystore/);
   pki.openssl(`crl -in ${pki.revoke("alice")} -outform DER -out der`);
   assert.deepEqual([...revokedIds(Deno.readFileSync(pki.path("der")))], [read("alice.pem").certificate.id]);
   assert.throws(() => revokedIds(read("alice.pem").certificate.der), /not a revocation list/);
@@ -127,3 +127,24 @@ securityTest("Brokers are not reached at a version 1 certificate, which anybody 
   await assert.rejects(ListenerTls.load(forBrokers, environment), /version 3/);
   await ListenerTls.load(forClients, environment);
 });
+
+securityTest("JKS files of keytool are read, also if the key has its own password", (pki) => {
+  pki.issue("rsa", { key: "rsa:2048" });
+  const keytool = (words: string) => pki.run("keytool", "-J-XX:TieredStopAtLevel=1", "-noprompt", ...words.split(" "));
+  const open = (name: string, password: string | null) =>
+    storeAsPem(Deno.readFileSync(pki.path(`${name}.jks`)), password);
+  for (const [name, keyPassword] of [["broker", null], ["rsa", "of-the-key"]] as const) {
+    pki.openssl(`pkcs12 -export -in ${name}.pem -name own -out store -passout pass:secret`);
+    keytool(
+      `-importkeystore -srckeystore store -srcstorepass secret -srcalias own -destkeystore ${name}.jks ` +
+        `-deststoretype JKS -deststorepass secret -destkeypass ${keyPassword ?? "secret"}`,
+    );
+    const { cert, key } = identityIn(open(name, "secret"), keyPassword, Date.now());
+    const expected = identityIn(pki.read(`${name}.pem`), null, Date.now());
+    assert.deepEqual([cert, key], [expected.cert, expected.key]);
+  }
+  assert.throws(() => open("rsa", "wrong"), /its password is wrong/);
+  assert.throws(() => identityIn(open("rsa", "secret"), "wrong", Date.now()), /ssl.key.password is wrong/);
+  keytool("-importcert -file ca.crt -keystore ca.jks -storetype JKS -storepass secret");
+  assert.equal(open("ca", null), pki.read("ca.crt"));
+}, "kafka-tools");

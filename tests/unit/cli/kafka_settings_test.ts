@@ -121,6 +121,17 @@ Deno.test("A security setting that kaas cannot obey stops the start, and its val
   await problemsOf(inImage({ KAFKA_PRINCIPAL_BUILDER_CLASS: "org.example.Own" }));
 });
 
+Deno.test("Security settings that protect nothing do not stop the start", async () => {
+  const { ignored } = await inImage({
+    KAFKA_LISTENERS: "SSL://:1",
+    KAFKA_SSL_KEYSTORE_FILENAME: "store.jks",
+    KAFKA_SECURITY_PROTOCOL: "SSL",
+    KAFKA_SSL_SECURE_RANDOM_IMPLEMENTATION: "SHA1PRNG",
+    KAFKA_PRINCIPAL_BUILDER_CLASS: "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder",
+  });
+  assert.equal(ignored.length, 3);
+});
+
 Deno.test("The image finds key stores, passwords and PLAIN users where Kafka's image does", async () => {
   const environment = {
     KAFKA_LISTENERS: "SSL-IN://:1,SASL_OUT://:2,CONTROLLER://:3",
