@@ -36,16 +36,23 @@ export function sameBoot(a: MachineIdentity, b: MachineIdentity): boolean {
 /** `held`: another process has the lock. `unsupported`: locking failed, as with ENOLCK, so nothing is known. */
 export type LockOutcome = "locked" | "held" | "unsupported";
 
-/** Locks the file at `path` (created if missing) until this process exits. Waits for a holder for `waitMs`. */
+/** Locks the file at `path` (created if missing) until exit or {@link unlock}. Waits for a holder for `waitMs`. */
 export async function lockForLife(path: string, waitMs: number): Promise<LockOutcome> {
   const file = await Deno.open(path, { read: true, write: true, create: true }).catch(() => null);
   if (file === null) return "unsupported";
   const locking = file.lock(true).then(() => "locked" as const, () => "unsupported" as const);
   const outcome = await within(waitMs, locking) ?? "held";
-  if (outcome === "locked") locked.push(file);
+  if (outcome === "locked") locked.set(path, file);
   // Release the lock if it is granted later.
   else void locking.then(() => file.close());
   return outcome;
+}
+
+/** Releases a lock that {@link lockForLife} has granted. */
+async function unlock(path: string): Promise<void> {
+  using file = locked.get(path);
+  locked.delete(path);
+  await file?.unlock().catch(() => {}); // waits on another thread if the volume hangs
 }
 
 /**
@@ -167,13 +174,15 @@ export function requireDescriptors(count: number): void {
 export interface MachineLocks {
   lockForLife(path: string, waitMs: number): Promise<LockOutcome>;
   isLockFree(path: string): Promise<boolean>;
+  /** Without it, a lock lasts until the process exits. */
+  unlock?(path: string): Promise<void>;
 }
 
 /** The real file locks. */
-export const machineLocks: MachineLocks = { lockForLife, isLockFree };
+export const machineLocks: MachineLocks = { lockForLife, isLockFree, unlock };
 
 /** Files whose lock is being waited for. */
 const awaited = new Set<string>();
 
 /** Referenced so that the garbage collector does not close them, which would release the locks. */
-const locked: Deno.FsFile[] = [];
+const locked = new Map<string, Deno.FsFile>();
