@@ -2,6 +2,7 @@
 
 import { systemClock } from "../../../lib/clock.ts";
 import { type Assignment, type PartitionAssignment, partitionKey } from "../../../lib/cluster/assignment.ts";
+import type { ReportedBroker } from "../../../lib/cluster/cluster_report.ts";
 import { planAssignment, type PlanInput } from "../../../lib/controller/assignment_plan.ts";
 import { type BalancePolicy, readBalancePolicy, writeBalancePolicy } from "../../../lib/cluster/balance_policy.ts";
 import { costOfLoad, type PartitionLoads, readLoads } from "../../../lib/cluster/broker_load.ts";
@@ -82,7 +83,7 @@ async function rebalanceVolume(context: CommandContext, folder: string, options:
   }
   if (!volume.brokers.some(({ state }) => state === "alive")) throw new CommandFailure("no broker is alive");
   if (isPolicyNew) await writeBalancePolicy(realDisk, folder, policy);
-  const left = await watch(context, folder, policy, moves.length, options);
+  const left = await watch(context, folder, volume, policy, moves.length, options);
   if (left !== null) {
     throw new CommandFailure(
       `${left}; the policy stays in effect and rebalancing continues. See kaas admin partitions`,
@@ -96,6 +97,7 @@ async function rebalanceVolume(context: CommandContext, folder: string, options:
 async function watch(
   { terminal }: CommandContext,
   folder: string,
+  volume: VolumeCluster,
   policy: BalancePolicy,
   total: number,
   { timeout }: RebalanceOptions,
@@ -107,7 +109,7 @@ async function watch(
       const assignment = await readAssignment(folder);
       const isObeyed = (assignment?.balance?.releases ?? 0) >= policy.releases &&
         (assignment?.balance?.by ?? "count") === policy.by;
-      const moving = entriesOf(assignment).filter(({ moveTo }) => moveTo !== undefined).length;
+      const moving = assignment === null ? total : await movesLeft(folder, volume, assignment, policy);
       if (isObeyed && moving === 0) return null;
       if (systemClock.monotonicMs() >= deadline) {
         return isObeyed ? `${counted(moving, "partition")} still moving` : "no controller has applied the policy yet";
@@ -119,6 +121,20 @@ async function watch(
   } finally {
     bar.end();
   }
+}
+
+/** Counts the moves in progress, and those that the controller has yet to start: it learns of brokers and loads late. */
+async function movesLeft(folder: string, volume: VolumeCluster, assignment: Assignment, policy: BalancePolicy) {
+  // About a session that it knows, the controller has later news than the first look at the volume.
+  const brokers = (await readVolume(folder, { watch: false })).brokers.map((broker): ReportedBroker => {
+    const known = assignment.brokers.find(({ id, tenure }) =>
+      id === brokerName(broker.nodeId) && tenure === broker.brokerEpoch
+    );
+    if (known !== undefined) return { ...broker, state: known.health === "dead" ? "silent" : "alive" };
+    return volume.brokers.find(({ nodeId }) => nodeId === broker.nodeId) ?? broker;
+  });
+  const loads = await readLoads(realDisk, folder);
+  return movesOf(planOf({ ...volume, brokers }, assignment, policy, loads), loads).length;
 }
 
 function entriesOf(assignment: Assignment | null): readonly PartitionAssignment[] {
