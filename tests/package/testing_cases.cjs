@@ -31,6 +31,8 @@ test("clusters run side by side, and leave nothing behind", async (t) => {
   await assert.rejects(a.movePartition("a"), /brokers: 2/);
   await assert.rejects(a.createTopic("a"), /exists/);
   await assert.rejects(a.refuseWrites({ error: "NO" }), /not the name of a Kafka error/);
+  await assert.rejects(a.refuseWrites("a"), /expected { topic, error }/);
+  await assert.rejects(a.createTopic({ name: "c", numPartitions: 3 }), /unknown option numPartitions/);
   await assert.rejects(a.advanceClock(-1), /at least 0/);
   abort.abort();
   await assert.rejects(b.acceptWrites(), /stopped/);

@@ -36,8 +36,9 @@ export class TestCluster {
   constructor(private readonly dataFolder: string, private readonly logger: Logger) {}
 
   /** Returns the addresses of the brokers, by node id. */
-  async start({ brokers = 1, topics = [], settings = {}, ...others }: Omit<KaasOptions, "signal">): Promise<string[]> {
-    for (const name in others) throw new Error(`unknown option ${name}`);
+  async start(options: Omit<KaasOptions, "signal">): Promise<string[]> {
+    const { brokers = 1, topics = [], settings = {} } = only(options, "brokers", "topics", "settings");
+    if (!Array.isArray(topics)) throw new Error("topics must be an array");
     if (!Number.isInteger(brokers) || brokers < 1) throw new Error("brokers must be a positive integer");
     const addresses: string[] = [];
     while (addresses.length < brokers) addresses.push(await this.#startBroker(addresses.length, settings));
@@ -47,7 +48,11 @@ export class TestCluster {
   }
 
   async createTopic(topic: string | TopicOptions): Promise<void> {
-    const { name, partitions = -1, config = {} } = typeof topic === "string" ? { name: topic } : topic;
+    const { name, partitions = -1, config = {} } = typeof topic === "string"
+      ? { name: topic }
+      : only(topic, "name", "partitions", "config");
+    if (typeof name !== "string") throw new Error("a topic needs a name");
+    if (!Number.isInteger(partitions)) throw new Error("partitions must be a positive integer");
     const configs = Object.entries(config).map(([name, value]) => ({ name, value: String(value) }));
     const spec = { name, numPartitions: partitions, replicationFactor: -1, assignments: [], configs };
     const outcome = await createTopic(this.#nodes[0].broker, spec);
@@ -55,7 +60,8 @@ export class TestCluster {
     await this.#until(`topic ${name}`, ({ topics, cluster }) => !!topics.get(name) && !!cluster.placeOf(name, 0));
   }
 
-  refuseWrites({ topic, error = "NOT_ENOUGH_REPLICAS" }: RefusalOptions = {}): void {
+  refuseWrites(options: RefusalOptions = {}): void {
+    const { topic, error = "NOT_ENOUGH_REPLICAS" } = only(options, "topic", "error");
     const code = new Map(Object.entries(ErrorCode)).get(error);
     if (!code) throw new Error(`${error} is not the name of a Kafka error`);
     this.#refusals.set(topic, code);
@@ -131,6 +137,14 @@ export class TestCluster {
       await sleep(systemClock, POLL_MS);
     }
   }
+}
+
+/** Returns the options, unless one has another name: a test would silently run without it. */
+function only<Options extends object>(options: Options, ...names: (keyof Options & string)[]): Options {
+  const expected = `expected { ${names.join(", ")} }`;
+  if (typeof options !== "object") throw new Error(expected);
+  for (const name in options) if (!names.includes(name)) throw new Error(`unknown option ${name}, ${expected}`);
+  return options;
 }
 
 /** Nothing is made durable, since the folder goes with the process. */
