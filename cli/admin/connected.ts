@@ -1,9 +1,10 @@
 /** Shared by the commands that connect to brokers: bootstrap address, timeout and output formatting. */
 
 import { type Command, InvalidArgumentError } from "@commander-js/extra-typings";
+import { KafkaError } from "../../lib/errors.ts";
 import { ClusterClient, type HostAndPort } from "../client/cluster_client.ts";
 import type { CommandContext } from "../command_context.ts";
-import { UsageError } from "../exit.ts";
+import { CommandFailure, UsageError } from "../exit.ts";
 import { type Column, textTable } from "../text_table.ts";
 import type { KubePlace } from "./kube_bootstrap.ts";
 import { exactJson, type Int64 } from "../../lib/int64.ts";
@@ -26,7 +27,7 @@ export function connected<Args extends unknown[], Opts extends Record<string, un
 ) {
   const result = command
     .option(
-      "--bootstrap <HOST:PORT>",
+      "-b, --bootstrap <HOST:PORT>",
       `comma-separated bootstrap brokers (default: ${DEFAULT_BOOTSTRAP}; environment: KAAS_BOOTSTRAP)`,
     )
     .option("--cluster <NAME>", "find this cluster's brokers through Kubernetes (default: the only cluster)")
@@ -51,6 +52,8 @@ export async function withCluster<T>(
   const client = new ClusterClient({ bootstrap, timeoutMs, security });
   try {
     return await run(client);
+  } catch (error) {
+    throw error instanceof KafkaError ? new CommandFailure(error.message) : error;
   } finally {
     client.close();
   }

@@ -5,6 +5,8 @@
  * failures throw an error that carries the error code.
  */
 
+import { Leaders } from "../../lib/client/leaders.ts";
+import { systemClock } from "../../lib/clock.ts";
 import { ErrorCode, errorName, isRetriable } from "../../lib/errors.ts";
 import { findCoordinatorRequest, findCoordinatorResponse } from "../../lib/protocol/messages/find_coordinator.ts";
 import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
@@ -67,6 +69,11 @@ export class ClusterClient {
 
   get timeoutMs(): number {
     return this.#timeoutMs;
+  }
+
+  /** Returns a new router to the leaders of partitions. */
+  leaders(): Leaders {
+    return new Leaders(this, systemClock);
   }
 
   close(): void {
@@ -159,34 +166,6 @@ export class ClusterClient {
       if (isMoving(code)) throw new Refused(`${of} ${key}`, code);
       return reply;
     });
-  }
-
-  /**
-   * Groups partitions by leader and calls `ask` once per leader. `ask` returns an error code per partition. Partitions
-   * with a retriable error are retried.
-   */
-  async leaders<Key extends { readonly topic: string; readonly partition: number }>(
-    keys: readonly Key[],
-    ask: (nodeId: number, led: readonly Key[]) => Promise<ReadonlyMap<Key, number>>,
-  ): Promise<ReadonlyMap<Key, number>> {
-    const outcome = new Map<Key, number>();
-    let left = [...keys];
-    const deadline = performance.now() + this.#timeoutMs;
-    for (;;) {
-      const { topics } = await this.metadata([...new Set(left.map(({ topic }) => topic))]);
-      const byLeader = Map.groupBy(left, ({ topic, partition }) => {
-        const found = topics.find(({ name }) => name === topic);
-        return found?.partitions.find(({ partitionIndex }) => partitionIndex === partition)?.leaderId ?? null;
-      });
-      for (const [nodeId, led] of byLeader) {
-        if (nodeId === null) { for (const key of led) outcome.set(key, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION); }
-        else if (nodeId < 0) { for (const key of led) outcome.set(key, ErrorCode.LEADER_NOT_AVAILABLE); }
-        else for (const [key, code] of await ask(nodeId, led)) outcome.set(key, code);
-      }
-      left = left.filter((key) => isMoving(outcome.get(key) ?? ErrorCode.NONE));
-      if (left.length === 0 || performance.now() > deadline) return outcome;
-      await pause();
-    }
   }
 
   async #anyConnection(): Promise<Connection> {

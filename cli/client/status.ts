@@ -1,6 +1,5 @@
 /** Asks brokers for what they have measured. Only kaas has these APIs. */
 
-import { ErrorCode } from "../../lib/errors.ts";
 import {
   describeLagRequest,
   describeLagResponse,
@@ -10,6 +9,7 @@ import { describeStatusRequest, describeStatusResponse } from "../../lib/protoco
 import type { InputOf, ValueOf } from "../../lib/protocol/schema.ts";
 import type { ClusterClient } from "./cluster_client.ts";
 import type { Committed } from "./groups.ts";
+import { existingPartitions } from "./partitions.ts";
 
 /** Rates, moves, data folders and lag of one broker; see `describe_status.ts`. */
 export type BrokerStatus = ValueOf<typeof describeStatusResponse>;
@@ -30,7 +30,8 @@ export async function secondsBehind(
   offsets: readonly Committed[],
 ): Promise<Map<Committed, number>> {
   const seconds = new Map<Committed, number>();
-  await client.leaders(offsets, async (nodeId, led) => {
+  await client.leaders().ask(await existingPartitions(client, offsets), async (nodeId, topics) => {
+    const led = topics.flatMap(({ keys }) => [...keys.values()]);
     const isServed = await client.serves(nodeId, describeLagRequest);
     for (let from = 0; isServed && from < led.length; from += MAX_LAG_POSITIONS) {
       const positions = led.slice(from, from + MAX_LAG_POSITIONS)
@@ -38,7 +39,7 @@ export async function secondsBehind(
       const { results } = await client.node(nodeId, describeLagRequest, describeLagResponse, { positions });
       for (const [at, { lagMs }] of results.entries()) if (lagMs >= 0) seconds.set(led[from + at], lagMs / 1000);
     }
-    return new Map(led.map((one) => [one, ErrorCode.NONE]));
+    return [];
   });
   return seconds;
 }

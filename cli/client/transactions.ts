@@ -1,5 +1,6 @@
 /** Transaction queries: transactional ids from the coordinators, producer state from the leaders. */
 
+import { keysOf, type PartitionKey } from "../../lib/client/leaders.ts";
 import { ErrorCode } from "../../lib/errors.ts";
 import { describeProducersRequest, describeProducersResponse } from "../../lib/protocol/messages/describe_producers.ts";
 import {
@@ -9,7 +10,6 @@ import {
 import { listTransactionsRequest, listTransactionsResponse } from "../../lib/protocol/messages/list_transactions.ts";
 import { CommandFailure } from "../exit.ts";
 import { type ClusterClient, Refused } from "./cluster_client.ts";
-import type { PartitionKey } from "./partitions.ts";
 import type { Int64 } from "../../lib/int64.ts";
 
 export interface ListedTransaction {
@@ -98,35 +98,26 @@ export async function describeTransaction(client: ClusterClient, id: string): Pr
   };
 }
 
-/** Returns the active producers of these partitions. @throws {Refused} */
+/** Returns the active producers of these partitions. @throws {KafkaError} */
 export async function activeProducers(client: ClusterClient, keys: readonly PartitionKey[]): Promise<ActiveProducer[]> {
   const producers: ActiveProducer[] = [];
-  const codes = await client.leaders(keys, async (nodeId, led) => {
-    const reply = await client.node(nodeId, describeProducersRequest, describeProducersResponse, {
-      topics: [...Map.groupBy(led, ({ topic }) => topic)].map(([name, partitions]) => ({
-        name,
-        partitionIndexes: partitions.map(({ partition }) => partition),
-      })),
+  await client.leaders().ask(keys, async (nodeId, led) => {
+    const { topics } = await client.node(nodeId, describeProducersRequest, describeProducersResponse, {
+      topics: led.map(({ name, keys }) => ({ name, partitionIndexes: [...keys.keys()] })),
     });
-    const answered = new Map<PartitionKey, number>();
-    for (const key of led) {
-      const found = reply.topics.find(({ name }) => name === key.topic)?.partitions
-        .find(({ partitionIndex }) => partitionIndex === key.partition);
-      answered.set(key, found?.errorCode ?? ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
-      if (found?.errorCode !== ErrorCode.NONE) continue;
-      for (const producer of found.activeProducers) {
-        const { producerId, producerEpoch, lastTimestamp, coordinatorEpoch, currentTxnStartOffset } = producer;
-        const { topic, partition } = key;
-        producers.push({
-          ...{ topic, partition, producerId, producerEpoch, lastTimestamp, coordinatorEpoch },
-          transactionStart: currentTxnStartOffset,
-        });
-      }
-    }
-    return answered;
+    return topics.flatMap(({ name: topic, partitions }) =>
+      partitions.map(({ partitionIndex: partition, errorCode, activeProducers }) => {
+        for (const producer of activeProducers) {
+          const { producerId, producerEpoch, lastTimestamp, coordinatorEpoch, currentTxnStartOffset } = producer;
+          producers.push({
+            ...{ topic, partition, producerId, producerEpoch, lastTimestamp, coordinatorEpoch },
+            transactionStart: currentTxnStartOffset,
+          });
+        }
+        return { key: keysOf(led, topic).get(partition)!, errorCode };
+      })
+    );
   });
-  for (const [{ topic, partition }, code] of codes) {
-    if (code !== ErrorCode.NONE) throw new Refused(`${topic}/${partition}`, code);
-  }
-  return producers;
+  // Brokers answer in any order.
+  return producers.sort((a, b) => a.topic.localeCompare(b.topic) || a.partition - b.partition);
 }

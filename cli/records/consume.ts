@@ -3,7 +3,7 @@
 import { type ReadRecord, RecordReader } from "../../lib/client/record_reader.ts";
 import { sleep } from "../../lib/clock.ts";
 import { concatenate } from "../../lib/records/concatenate.ts";
-import { type ConnectedOptions, counted } from "../admin/connected.ts";
+import { type ConnectedOptions, counted, withCluster } from "../admin/connected.ts";
 import { topicsAndPartitions } from "../admin/topic_arguments.ts";
 import { existingTopics } from "../client/partitions.ts";
 import type { CommandContext } from "../command_context.ts";
@@ -14,7 +14,6 @@ import { DEFAULT_FORMAT, formatPrinter, type Printer } from "./format.ts";
 import { GroupMember } from "./group_member.ts";
 import { jsonPrinter } from "./json_lines.ts";
 import { parsePosition } from "./position.ts";
-import { withLeaders } from "./with_leaders.ts";
 
 export interface ConsumeOptions extends ConnectedOptions {
   readonly from?: string | undefined;
@@ -40,7 +39,8 @@ export async function consume(context: CommandContext, names: readonly string[],
   if (groupId !== undefined && names.some((name) => name.includes(":"))) {
     throw new UsageError(["--group: the group assigns the partitions; name whole topics"]);
   }
-  await withLeaders(context, options, async (leaders, client) => {
+  await withCluster(context, options, async (client) => {
+    const leaders = client.leaders();
     const { clock } = leaders;
     const reader = new RecordReader(leaders, options.uncommitted ? "read_uncommitted" : "read_committed");
     const member = groupId === undefined

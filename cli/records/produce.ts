@@ -7,7 +7,7 @@ import { isRetriable, KafkaError } from "../../lib/errors.ts";
 import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { Compression } from "../../lib/records/batch.ts";
-import { type ConnectedOptions, counted } from "../admin/connected.ts";
+import { type ConnectedOptions, counted, withCluster } from "../admin/connected.ts";
 import type { ClusterClient } from "../client/cluster_client.ts";
 import type { CommandContext } from "../command_context.ts";
 import { CommandFailure } from "../exit.ts";
@@ -16,7 +16,6 @@ import type { Input } from "../streams.ts";
 import { sizeText } from "../text_table.ts";
 import { DEFAULT_FORMAT, formatLayout, type InputLayout, parseHeader } from "./format.ts";
 import { jsonLayout } from "./json_lines.ts";
-import { withLeaders } from "./with_leaders.ts";
 
 export interface ProduceOptions extends ConnectedOptions {
   readonly key?: string | undefined;
@@ -45,7 +44,8 @@ export async function produce(
   const layout = layoutOf(options);
   const inputs = await Promise.all((files.length === 0 ? ["-"] : files).map(streams.input));
   const isTyped = inputs.some(({ isTerminal }) => isTerminal);
-  const count = await withLeaders(context, options, async (leaders, client) => {
+  const count = await withCluster(context, options, async (client) => {
+    const leaders = client.leaders();
     await createIfMissing(client, leaders.clock, topic);
     await leaders.partitionsOf(topic);
     if (isTyped) terminal.err("Type one record per line. Ctrl-D ends.\n");

@@ -11,13 +11,13 @@
 
 import { ErrorCode } from "../errors.ts";
 import { fetchRequest, fetchResponse } from "../protocol/messages/fetch.ts";
-import { listOffsetsRequest, listOffsetsResponse } from "../protocol/messages/list_offsets.ts";
 import type { ValueOf } from "../protocol/schema.ts";
 import { checkBatch, isControl, isTransactional, nextOffset, producerId, sizeInBytes } from "../records/batch.ts";
 import { readEndTransactionMarker } from "../records/control.ts";
 import { RecordsFault } from "../records/fault.ts";
 import { type BatchRecord, openRecords } from "../records/record.ts";
 import { keysOf, type Leaders, nameOf, type PartitionKey, refusalOf } from "./leaders.ts";
+import { EARLIEST, LATEST, offsetsAt } from "./offsets.ts";
 
 /** A place in a partition. `last` counts offsets back from the end, `timeMs` is in ms since 1970. */
 export type Position =
@@ -42,8 +42,6 @@ export interface Range extends PartitionKey {
 
 type Fetched = ValueOf<typeof fetchResponse>["responses"][number]["partitions"][number];
 
-const LATEST = -1;
-const EARLIEST = -2;
 /** A poll waits for all brokers, so an idle one delays the records of the others by this much at most. */
 const IDLE_WAIT_MS = 200;
 const PARTITION_BYTES = 1024 * 1024;
@@ -90,18 +88,20 @@ export class RecordReader {
   ): Promise<void> {
     const starts = await this.#offsetsAt(keys, EARLIEST);
     const ends = await this.#offsetsAt(keys, LATEST);
+    // An offset behind an open transaction is in the log, and must not be moved back.
+    const logEnds = this.#isolationLevel === 0 ? ends : await offsetsAt(this.leaders, keys, LATEST);
     const resolve = async (position: Position): Promise<number[]> => {
       if (typeof position === "string") return position === "start" ? starts : ends;
       if ("offset" in position) return keys.map(() => position.offset);
       if ("last" in position) return ends.map((end) => end - position.last);
       const found = await this.#offsetsAt(keys, Math.max(0, position.timeMs));
-      return found.map((offset) => offset < 0 ? Infinity : offset);
+      return found.map((offset, at) => offset < 0 ? ends[at] : offset);
     };
     const firsts = await resolve(from);
     const lasts = until === null ? null : await resolve(until);
     keys.forEach(({ topic, partition, offset }, at) => {
-      const inLog = (wanted: number) => Math.max(starts[at], Math.min(wanted, ends[at]));
-      const endOffset = lasts === null ? Infinity : inLog(lasts[at]);
+      const inLog = (wanted: number) => Math.max(starts[at], Math.min(wanted, logEnds[at]));
+      const endOffset = lasts === null ? Infinity : inLog(Math.min(lasts[at], ends[at]));
       this.#ranges.add({ topic, partition, offset: inLog(offset ?? firsts[at]), endOffset });
     });
   }
@@ -165,28 +165,8 @@ export class RecordReader {
     }
   }
 
-  /** Returns the offsets in the order of `keys`; −1 where all records are older. */
-  async #offsetsAt(keys: readonly PartitionKey[], timestamp: number): Promise<number[]> {
-    const { brokers } = this.leaders;
-    const offsets = new Map<PartitionKey, number>();
-    await this.leaders.ask(keys, async (nodeId, led) => {
-      const { topics } = await brokers.node(nodeId, listOffsetsRequest, listOffsetsResponse, {
-        replicaId: -1,
-        isolationLevel: this.#isolationLevel,
-        timeoutMs: brokers.timeoutMs,
-        topics: led.map(({ name, keys }) => (
-          { name, partitions: Array.from(keys.keys(), (partitionIndex) => ({ partitionIndex, timestamp })) }
-        )),
-      });
-      return topics.flatMap(({ name, partitions }) =>
-        partitions.map(({ partitionIndex, errorCode, offset }) => {
-          const key = keysOf(led, name).get(partitionIndex)!;
-          offsets.set(key, offset);
-          return { key, errorCode };
-        })
-      );
-    });
-    return keys.map((key) => offsets.get(key)!);
+  #offsetsAt(keys: readonly PartitionKey[], timestamp: number): Promise<number[]> {
+    return offsetsAt(this.leaders, keys, timestamp, this.#isolationLevel);
   }
 }
 

@@ -37,6 +37,9 @@ interface Batch extends PartitionKey {
   readonly queue: number[];
 }
 
+/** For `max.message.bytes` and for `segment.bytes`. */
+const TOO_LARGE: readonly number[] = [ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE];
+
 /** Writes to one topic. One `write` at a time. */
 export class RecordWriter {
   /** How many records were acknowledged, including those of a `write` that failed halfway. */
@@ -119,7 +122,7 @@ export class RecordWriter {
       return reply.partitionResponses.flatMap(({ index, errorCode, errorMessage, baseOffset }) => {
         const key = keysOf(led, this.topic).get(index)!;
         if (errorCode === ErrorCode.NONE) stored(key, baseOffset);
-        else if (errorCode === ErrorCode.MESSAGE_TOO_LARGE && recordsCount(key.bytes) > 1) this.#batchBytes = halfBytes;
+        else if (TOO_LARGE.includes(errorCode) && recordsCount(key.bytes) > 1) this.#batchBytes = halfBytes;
         else return [{ key, errorCode, errorMessage }];
         return [];
       });

@@ -85,7 +85,9 @@ Deno.test("consume: positions and transactions", async () => {
     await until(async () => !(await says("admin transactions list")).includes("Prepare"), "the marker");
   }
   assert.equal(await says("consume x -f %v"), "b");
-  assert.equal(await says("consume x -f %v --uncommitted"), "abcd");
+  assert.equal(await says("consume x -f %v --uncommitted -g g"), "abcd");
+  assert.equal(await says("consume x -g g"), "");
+  assert.equal(await says("consume x -g g --uncommitted"), "", "the open transaction has not set the group back");
 });
 
 Deno.test("produce and consume: failures and exit codes", async () => {
@@ -96,6 +98,9 @@ Deno.test("produce and consume: failures and exit codes", async () => {
   const lines = Array.from({ length: 100 }, (_, at) => `${at}\n`).join("");
   await fails(1, /small\/0: .*\(100 records acknowledged\)/, "produce small", `${lines}${"x".repeat(300)}\nlast\n`);
   assert.equal(await says("consume small"), lines);
+  await wire.createTopic("short", { "segment.bytes": "1024" });
+  await says("produce short", lines + lines);
+  assert.equal(await says("consume short"), lines + lines);
   await fails(1, /input, record 2: does not match.*\(1 record ack/, "produce small -f %k:%v", "a:b\nc\nd:e\n");
   await fails(1, /record 1: "value" must be/, "produce small --json", '{"name":1}');
   await fails(1, /has no partition 7/, "produce small -p 7", "a");

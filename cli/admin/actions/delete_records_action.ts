@@ -1,9 +1,10 @@
 /** Implements `kaas admin delete-records`. */
 
-import { ErrorCode } from "../../../lib/errors.ts";
+import { keysOf, type PartitionKey } from "../../../lib/client/leaders.ts";
+import { ErrorCode, isRetriable } from "../../../lib/errors.ts";
 import { deleteRecordsRequest, deleteRecordsResponse } from "../../../lib/protocol/messages/delete_records.ts";
 import { Refused } from "../../client/cluster_client.ts";
-import type { PartitionKey } from "../../client/partitions.ts";
+import { existingPartitions } from "../../client/partitions.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { CommandFailure, UsageError } from "../../exit.ts";
 import { type ConnectedOptions, counted, say, table, withCluster } from "../connected.ts";
@@ -39,29 +40,33 @@ export async function deleteRecords(context: CommandContext, options: DeleteReco
       throw new CommandFailure("nothing was deleted: confirm at the prompt or use --yes");
     }
     const starts = new Map<Cut, number>();
-    const codes = await client.leaders(cuts, async (nodeId, led) => {
-      const reply = await client.node(nodeId, deleteRecordsRequest, deleteRecordsResponse, {
-        topics: [...Map.groupBy(led, (cut) => cut.topic)].map(([name, partitions]) => ({
+    const codes = new Map<Cut, number>(cuts.map((cut) => [cut, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]));
+    const failure = await client.leaders().ask(await existingPartitions(client, cuts), async (nodeId, led) => {
+      const { topics } = await client.node(nodeId, deleteRecordsRequest, deleteRecordsResponse, {
+        topics: led.map(({ name, keys }) => ({
           name,
-          partitions: partitions.map(({ partition, offset }) => ({ partitionIndex: partition, offset })),
+          partitions: Array.from(keys, ([partitionIndex, { offset }]) => ({ partitionIndex, offset })),
         })),
         timeoutMs: client.timeoutMs,
       });
-      const answered = new Map<Cut, number>();
-      for (const cut of led) {
-        const found = reply.topics.find(({ name }) => name === cut.topic)?.partitions
-          .find(({ partitionIndex }) => partitionIndex === cut.partition);
-        answered.set(cut, found?.errorCode ?? ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
-        if (found?.errorCode === ErrorCode.NONE) starts.set(cut, found.lowWatermark);
-      }
-      return answered;
-    });
-    const done = [...starts].map(([{ topic, partition }, logStartOffset]) => ({ topic, partition, logStartOffset }));
+      return topics.flatMap(({ name, partitions }) =>
+        partitions.flatMap(({ partitionIndex, errorCode, lowWatermark }) => {
+          const key = keysOf(led, name).get(partitionIndex)!;
+          codes.set(key, errorCode);
+          if (errorCode === ErrorCode.NONE) starts.set(key, lowWatermark);
+          // One refusal does not stop the other partitions.
+          return isRetriable(errorCode) ? { key, errorCode } : [];
+        })
+      );
+    }).catch((error: Error) => error);
+    const done = cuts.filter((cut) => starts.has(cut))
+      .map((cut) => ({ topic: cut.topic, partition: cut.partition, logStartOffset: starts.get(cut)! }));
     say(context, options, done, (done) =>
       done.length === 0 ? "" : table(
         ["TOPIC", "#PARTITION", "#LOG START"],
         done.map((one) => [one.topic, one.partition, one.logStartOffset]),
       ));
+    if (failure) throw failure;
     const failed = [...codes].filter(([, code]) => code !== ErrorCode.NONE)
       .map(([{ topic, partition }, code]) => new Refused(`${topic}/${partition}`, code).message);
     if (failed.length > 0) throw new CommandFailure(failed.join("; "));

@@ -3,8 +3,9 @@
  * coordinators. A transaction that no coordinator knows never ends, and blocks every read_committed consumer.
  */
 
+import type { PartitionKey } from "../../../lib/client/leaders.ts";
 import type { ClusterClient } from "../../client/cluster_client.ts";
-import { type PartitionKey, partitionsOf } from "../../client/partitions.ts";
+import { partitionsOf } from "../../client/partitions.ts";
 import { activeProducers, describeTransaction, listTransactions } from "../../client/transactions.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { CommandFailure } from "../../exit.ts";

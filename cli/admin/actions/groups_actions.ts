@@ -1,10 +1,12 @@
 /** Implements `kaas admin groups list|describe|delete|delete-offsets`. */
 
+import { LATEST, offsetsAt } from "../../../lib/client/offsets.ts";
+import type { PartitionKey } from "../../../lib/client/leaders.ts";
 import { ErrorCode, errorName } from "../../../lib/errors.ts";
 import { offsetDeleteRequest, offsetDeleteResponse } from "../../../lib/protocol/messages/offset_delete.ts";
 import { type ClusterClient, Refused } from "../../client/cluster_client.ts";
 import { committedOffsets, deleteGroup, type DescribedGroup, describeGroup, listGroups } from "../../client/groups.ts";
-import { offsetsAt, type PartitionKey, SpecialTimestamp } from "../../client/partitions.ts";
+import { existingPartitions } from "../../client/partitions.ts";
 import { secondsBehind } from "../../client/status.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { CommandFailure, UsageError } from "../../exit.ts";
@@ -85,14 +87,9 @@ export async function groupReport(client: ClusterClient, groupId: string): Promi
 
 /** Returns the log end offsets of the partitions that exist. */
 async function endsOf(client: ClusterClient, keys: readonly PartitionKey[]): Promise<Map<string, number>> {
-  const { topics } = await client.metadata([...new Set(keys.map(({ topic }) => topic))]);
-  const isThere = ({ topic, partition }: PartitionKey) =>
-    topics.some(({ name, partitions }) =>
-      name === topic && partitions.some(({ partitionIndex }) => partitionIndex === partition)
-    );
-  const asked = keys.filter(isThere).map((key) => ({ ...key, timestamp: SpecialTimestamp.latest }));
-  const ends = asked.length === 0 ? new Map() : await offsetsAt(client, asked);
-  return new Map([...ends].map(([key, offset]) => [keyOf(key), offset]));
+  const asked = await existingPartitions(client, keys);
+  const ends = await offsetsAt(client.leaders(), asked, LATEST);
+  return new Map(asked.map((key, at) => [keyOf(key), ends[at]]));
 }
 
 function reportText({ groupId, type, state, assignor, members, offsets, totalLag }: GroupReport): string {

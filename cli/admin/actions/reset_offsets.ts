@@ -3,11 +3,12 @@
  * Groups with members are rejected, because the members would overwrite the offsets.
  */
 
+import { EARLIEST, LATEST, offsetsAt } from "../../../lib/client/offsets.ts";
+import type { PartitionKey } from "../../../lib/client/leaders.ts";
 import { ErrorCode } from "../../../lib/errors.ts";
 import { offsetCommitRequest, offsetCommitResponse } from "../../../lib/protocol/messages/offset_commit.ts";
 import { type ClusterClient, Refused } from "../../client/cluster_client.ts";
 import { committedOffsets, describeGroup } from "../../client/groups.ts";
-import { offsetsAt, type PartitionKey, SpecialTimestamp } from "../../client/partitions.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { CommandFailure, UsageError } from "../../exit.ts";
 import { type ConnectedOptions, counted, say, table, withCluster } from "../connected.ts";
@@ -112,12 +113,8 @@ export async function planResets(
   committed: ReadonlyMap<string, Int64>,
   target: Target,
 ): Promise<Reset[]> {
-  const at = async (timestamp: number) => {
-    const asked = keys.map(({ topic, partition }) => ({ topic, partition, timestamp }));
-    const found = await offsetsAt(client, asked);
-    return asked.map((key) => found.get(key) ?? -1);
-  };
-  const [starts, ends] = [await at(SpecialTimestamp.earliest), await at(SpecialTimestamp.latest)];
+  const at = (timestamp: number) => offsetsAt(client.leaders(), keys, timestamp);
+  const [starts, ends] = [await at(EARLIEST), await at(LATEST)];
   const times = target.kind === "time" ? await at(target.ms) : [];
   return keys.map(({ topic, partition }, index) => {
     const currentOffset = committed.get(`${topic}/${partition}`) ?? null;

@@ -1,5 +1,6 @@
 /** Implements `kaas admin topics`. */
 
+import { EARLIEST, LATEST, offsetsAt } from "../../../lib/client/offsets.ts";
 import { ErrorCode } from "../../../lib/errors.ts";
 import { createPartitionsRequest, createPartitionsResponse } from "../../../lib/protocol/messages/create_partitions.ts";
 import { createTopicsRequest, createTopicsResponse } from "../../../lib/protocol/messages/create_topics.ts";
@@ -7,7 +8,7 @@ import { deleteTopicsRequest, deleteTopicsResponse } from "../../../lib/protocol
 import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
 import { Refused, type TopicMetadata } from "../../client/cluster_client.ts";
 import { describeConfigs, ResourceType } from "../../client/configs.ts";
-import { existingTopics, offsetsAt, partitionsOf, SpecialTimestamp } from "../../client/partitions.ts";
+import { existingTopics, partitionsOf } from "../../client/partitions.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { CommandFailure, UsageError } from "../../exit.ts";
 import { type ConnectedOptions, counted, say, table, withCluster } from "../connected.ts";
@@ -57,14 +58,14 @@ export async function describe(context: CommandContext, names: string[], options
     const offsets = async (timestamp: number, topic: TopicMetadata) => {
       const led = topic.partitions.filter(({ leaderId }) => leaderId >= 0).map(({ partitionIndex }) => partitionIndex);
       const keys = partitionsOf([topic]).filter(({ partition }) => led.includes(partition));
-      const found = await offsetsAt(client, keys.map((key) => ({ ...key, timestamp })));
-      return new Map([...found].map(([{ partition }, offset]) => [partition, offset]));
+      const found = await offsetsAt(client.leaders(), keys, timestamp);
+      return new Map(keys.map(({ partition }, at) => [partition, found[at]]));
     };
     const described = [];
     for (const topic of topics) {
       const [starts, ends] = [
-        await offsets(SpecialTimestamp.earliest, topic),
-        await offsets(SpecialTimestamp.latest, topic),
+        await offsets(EARLIEST, topic),
+        await offsets(LATEST, topic),
       ];
       const [{ configs }] = await describeConfigs(client, [{ type: ResourceType.topic, name: topic.name ?? "" }]);
       const own = configs.filter(({ source }) => source === "topic");

@@ -111,21 +111,18 @@ export async function abortHanging(client: ClusterClient, topicText: string, sta
     throw new CommandFailure(`no open transaction starts at ${startOffset} of ${topicText}`);
   }
   const { producerId, producerEpoch, coordinatorEpoch } = producer;
-  const codes = await client.leaders(keys, async (nodeId, led) => {
+  await client.leaders().ask(keys, async (nodeId) => {
     const reply = await client.node(nodeId, writeTxnMarkersRequest, writeTxnMarkersResponse, {
       markers: [{
         producerId,
         producerEpoch,
         transactionResult: false,
-        topics: led.map(({ topic, partition }) => ({ name: topic, partitionIndexes: [partition] })),
+        topics: keys.map(({ topic, partition }) => ({ name: topic, partitionIndexes: [partition] })),
         // A log that has not seen a coordinator epoch yet accepts any.
         coordinatorEpoch: Math.max(0, coordinatorEpoch),
       }],
     });
     const code = reply.markers[0]?.topics[0]?.partitions[0]?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
-    return new Map(led.map((key) => [key, code]));
+    return [{ key: keys[0], errorCode: code }];
   });
-  for (const [{ topic, partition }, code] of codes) {
-    if (code !== ErrorCode.NONE) throw new Refused(`${topic}/${partition}`, code);
-  }
 }

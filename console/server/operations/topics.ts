@@ -1,9 +1,9 @@
 /** Topics and settings. Nothing is asked that the user may not know, since each refusal goes to the audit trail. */
 
+import { EARLIEST, LATEST, offsetsAt } from "../../../lib/client/offsets.ts";
 import { z } from "zod";
 import { type ClusterClient, Refused } from "../../../cli/client/cluster_client.ts";
 import { alterConfigs, describeConfigs, ResourceType } from "../../../cli/client/configs.ts";
-import { offsetsAt, SpecialTimestamp } from "../../../cli/client/partitions.ts";
 import { createPartitionsRequest, createPartitionsResponse } from "../../../lib/protocol/messages/create_partitions.ts";
 import { createTopicsRequest, createTopicsResponse } from "../../../lib/protocol/messages/create_topics.ts";
 import { deleteTopicsRequest, deleteTopicsResponse } from "../../../lib/protocol/messages/delete_topics.ts";
@@ -78,12 +78,9 @@ export const topics = {
   ),
   topic: query({ topic: text }, async ({ topic }, client, visitor) => (await describe(topic, client, visitor))[0]),
   offsets: query({ topic: text, partitions: index.array().max(100) }, async ({ topic, partitions }, client) => {
-    const at = async (timestamp: number) => {
-      const keys = partitions.map((partition) => ({ topic, partition, timestamp }));
-      const offsets = await offsetsAt(client, keys);
-      return keys.map((key) => offsets.get(key)!);
-    };
-    const [starts, ends] = [await at(SpecialTimestamp.earliest), await at(SpecialTimestamp.latest)];
+    const keys = partitions.map((partition) => ({ topic, partition }));
+    const at = (timestamp: number) => offsetsAt(client.leaders(), keys, timestamp);
+    const [starts, ends] = [await at(EARLIEST), await at(LATEST)];
     return partitions.map((partition, at) => ({ partition, start: starts[at], end: ends[at] }));
   }),
   createTopic: change({ topic: text, partitions: z.int32(), settings: z.record(text, text) }, async (input, client) => {
