@@ -6,11 +6,15 @@
 
 import { Command } from "@commander-js/extra-typings";
 import type { RunningBroker } from "../lib/broker/start_broker.ts";
-import { systemClock } from "../lib/clock.ts";
+import { systemClock, systemRandom } from "../lib/clock.ts";
+import type { BrokerConfig } from "../lib/config/broker_config.ts";
 import { ListenerSecurity } from "../lib/config/listener_security.ts";
 import { spareDescriptor } from "../lib/disk/machine.ts";
+import { isLoopback } from "../lib/network/listener_plan.ts";
 import { createLogger, errorText, type Logger } from "../lib/observability/logger.ts";
 import { otlpSettingsOf } from "../lib/observability/otlp/otlp_settings.ts";
+import type { WorkerSetup } from "../lib/workers/worker_calls.ts";
+import { withWorkerCount } from "../lib/workers/worker_plan.ts";
 import { isControllerOnly, type StartSettings } from "./broker_settings.ts";
 import { type CommandContext, type EndWith, unlessStopped } from "./command_context.ts";
 import { startConsole } from "./console/listener.ts";
@@ -45,21 +49,20 @@ SIGTERM or SIGINT stops the broker cleanly; another signal, a second or more lat
 /** Runs the broker until it receives a stop signal or is superseded. Returns whether it stopped cleanly. */
 async function serve(settings: StartSettings, context: CommandContext): Promise<boolean> {
   const { terminal, nextStopSignal, giveUp, reportUnhandled } = context;
-  const logger = createLogger({
-    level: settings.logLevel,
-    format: settings.logFormat ?? (terminal.outIsTerminal ? "text" : "json"),
-    clock: systemClock,
-    write: terminal.out,
-  });
+  const log = { level: settings.logLevel, format: settings.logFormat ?? (terminal.outIsTerminal ? "text" : "json") };
+  const logger = createLogger({ ...log, clock: systemClock, write: terminal.out });
   const stopSignal = nextStopSignal();
   reportUnhandled((error) => logger.error("unexpected failure; please report it", { error }));
   const { startBroker } = await import("../lib/broker/start_broker.ts");
   await giveUp("env");
   let broker: RunningBroker;
   try {
-    const { config, healthAddress } = settings;
+    const { healthAddress } = settings;
+    const config = withWorkerCount(settings.config, navigator.hardwareConcurrency);
+    const setup = { module: Deno.mainModule, log, environment: context.environment };
+    const workers = config.workers > 1 ? await loadWorkers(config, setup) : undefined;
     const otlp = otlpSettingsOf(context.environment, logger);
-    const environment = { healthAddress, otlp, threadModule: Deno.mainModule, spareDescriptor };
+    const environment = { healthAddress, otlp, threadModule: Deno.mainModule, spareDescriptor, workers };
     broker = await unlessStopped(startBroker(config, logger, environment), stopSignal);
   } catch (error) {
     throw new CommandFailure(`cannot start: ${errorText(error, { forPeople: true })}`);
@@ -88,6 +91,13 @@ async function serve(settings: StartSettings, context: CommandContext): Promise<
   return true;
 }
 
+async function loadWorkers(config: BrokerConfig, setup: WorkerSetup) {
+  const { OtherWorkers } = await import("../lib/workers/other_workers.ts");
+  const workers = new OtherWorkers({ config, clock: systemClock, random: systemRandom, setup });
+  await workers.load();
+  return workers;
+}
+
 function sayStarted(
   broker: RunningBroker,
   settings: StartSettings,
@@ -97,6 +107,7 @@ function sayStarted(
   logger.info("kaas broker started", {
     version,
     nodeId: broker.nodeId,
+    ...broker.workers > 1 && { workers: broker.workers },
     listeners: broker.listeners.map(({ name, host, port }) =>
       `${name}://${host.includes(":") ? `[${host}]` : host}:${port}`
     )
@@ -115,7 +126,7 @@ function sayStarted(
 /** Names the listeners that serve other machines without asking who they are. */
 function openListenersWarning({ listeners }: RunningBroker, { config }: StartSettings): { warning?: string } {
   const open = listeners.filter(({ name, host }) =>
-    !/^(localhost|127\.[\d.]+|::1)$/i.test(host) && new ListenerSecurity(config, name).admitsAnonymous
+    !isLoopback(host) && new ListenerSecurity(config, name).admitsAnonymous
   ).map(({ name }) => name).join(" or ");
   return open === "" ? {} : { warning: `anyone on the network can use listener ${open} without logging in` };
 }

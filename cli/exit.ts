@@ -19,3 +19,15 @@ export class CommandFailure extends Error {
 
 /** The signals that ask a process to stop. */
 export const stopSignals = ["SIGINT", Deno.build.os === "windows" ? "SIGBREAK" : "SIGTERM"] as const;
+
+/** Passes the unhandled errors of this thread to `report`, instead of ending it. */
+export function reportUnhandled(report: (error: unknown) => void): void {
+  globalThis.addEventListener("unhandledrejection", (event) => {
+    event.preventDefault();
+    report(event.reason);
+  });
+  globalThis.addEventListener("error", (event) => {
+    event.preventDefault();
+    report(event.error);
+  });
+}

@@ -7,7 +7,7 @@
 
 import { keepAlive } from "../lib/clock.ts";
 import type { CommandContext } from "./command_context.ts";
-import { exitCode, stopSignals } from "./exit.ts";
+import { exitCode, reportUnhandled, stopSignals } from "./exit.ts";
 import { runCommandLine } from "./program.ts";
 import { processStreams } from "./streams.ts";
 import { processTerminal } from "./terminal.ts";
@@ -42,16 +42,5 @@ function nextStopSignal(): Promise<string> {
         resolve(signal);
       });
     }
-  });
-}
-
-function reportUnhandled(report: (error: unknown) => void): void {
-  globalThis.addEventListener("unhandledrejection", (event) => {
-    event.preventDefault();
-    report(event.reason);
-  });
-  globalThis.addEventListener("error", (event) => {
-    event.preventDefault();
-    report(event.error);
   });
 }

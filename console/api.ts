@@ -89,6 +89,8 @@ export interface Broker {
   state: "up" | "stopped" | "down";
   isDraining: boolean;
   isController: boolean;
+  /** How many of its workers are up. */
+  workers: number;
   rates: Rates | null;
 }
 

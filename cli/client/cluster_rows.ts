@@ -1,5 +1,6 @@
 /** Cluster information for display, from the data folder or a broker. Values that the source lacks are null. */
 import type { ReportedBroker } from "../../lib/cluster/cluster_report.ts";
+import { byBroker } from "../../lib/cluster/worker_ids.ts";
 
 export interface ClusterFacts {
   /** The data folder, or the cluster's id. */
@@ -27,7 +28,25 @@ export interface PartitionRow {
   readonly chosen: number | null;
 }
 
-export function countBrokers(brokers: readonly ReportedBroker[]): ClusterFacts["brokers"] {
+/** Returns one row for each broker, given those of all workers in the order of their node ids. */
+export function brokerRows(nodes: readonly BrokerRow[]): (BrokerRow & { readonly workers?: readonly BrokerRow[] })[] {
+  return Array.from(byBroker(nodes), ([nodeId, workers]) => {
+    const [first] = workers;
+    if (workers.length === 1) return first;
+    const sum = (name: "partitions" | "coordinators") => workers.reduce((sum, one) => sum + (one[name] ?? 0), 0);
+    return {
+      ...first,
+      nodeId,
+      state: workers.some(({ state }) => state === "alive") ? "alive" : first.state,
+      partitions: sum("partitions"),
+      coordinators: first.coordinators === null ? null : sum("coordinators"),
+      workers,
+    };
+  });
+}
+
+export function countBrokers(nodes: readonly ReportedBroker[]): ClusterFacts["brokers"] {
+  const brokers = brokerRows(nodes);
   return {
     alive: brokers.filter(({ state }) => state === "alive").length,
     known: brokers.length,

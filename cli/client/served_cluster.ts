@@ -1,6 +1,7 @@
 /** Reads cluster information over the Kafka protocol. Values that only the report of kaas has may be null. */
 
 import { REPORT_KEY, type ReportEntry } from "../../lib/cluster/cluster_report.ts";
+import { brokerIdOf } from "../../lib/cluster/worker_ids.ts";
 import { describeClusterRequest, describeClusterResponse } from "../../lib/protocol/messages/describe_cluster.ts";
 import { describeConfigsRequest, describeConfigsResponse } from "../../lib/protocol/messages/describe_configs.ts";
 import {
@@ -57,15 +58,14 @@ export async function servedFacts(client: ClusterClient): Promise<ClusterFacts> 
   if (errorCode !== 0) throw new Refused("cluster", errorCode, errorMessage);
   const report = await reportOf(client);
   const known = report.flatMap(({ broker }) => broker ?? []);
+  const alive = new Set(brokers.map(({ brokerId }) => brokerIdOf(brokerId))).size;
   return {
     source: clusterId,
     controller: controllerId < 0 ? null : `kaas-${controllerId}`,
     controllerEpoch: null,
     assignmentVersion: null,
     ...report.find(({ assignment }) => assignment)?.assignment,
-    brokers: known.length === 0
-      ? { alive: brokers.length, known: brokers.length, draining: null }
-      : countBrokers(known),
+    brokers: known.length === 0 ? { alive, known: alive, draining: null } : countBrokers(known),
     topics: new Set(partitions.map(({ topic }) => topic)).size,
     partitions: partitions.length,
     moving: partitions.filter(({ movesTo }) => movesTo !== null).length,

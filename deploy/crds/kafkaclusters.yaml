@@ -72,6 +72,14 @@ spec:
                   description: >-
                     Number of brokers. Each leads its share of the partitions; a broker that goes hands over what it leads
                     before. 0 hibernates the cluster: data and addresses are kept.
+                workers:
+                  type: integer
+                  format: int32
+                  minimum: 1
+                  maximum: 64
+                  description: >-
+                    Event loops of each broker; 1 if it is not set. Each further worker listens 100 ports higher, and its
+                    node ports are 100 higher too. Give each one a core and its own share of memory.
                 image:
                   type: string
                   minLength: 1

@@ -1,6 +1,7 @@
 /** The part of a broker that follows the assignment and campaigns to be the controller. */
 import { AssignmentFollower } from "../cluster/assignment_follower.ts";
 import { LEASE_POLL_MS } from "../cluster/lease_watch.ts";
+import { workerOf } from "../cluster/worker_ids.ts";
 import type { Controller } from "../controller/controller.ts";
 import { createController, watchControllers } from "../controller/create_controller.ts";
 import { ignoreDiskError } from "../disk/disk.ts";
@@ -42,8 +43,8 @@ export function controllingPart(
     topics,
     folders,
     remembered: () => follower.latest,
-    // A dedicated controller takes precedence.
-    shouldYield: () => controllers.sightings().some(({ alive }) => alive),
+    // A dedicated controller takes precedence. Of a broker's workers, only the first is a candidate.
+    shouldYield: () => workerOf(membership.nodeId) > 0 || controllers.sightings().some(({ alive }) => alive),
     onAssigned({ assignmentVersion }) {
       void follower.lookAgain();
       for (const id of cluster.nodeIds()) heartbeats.tell(id, assignmentVersion);

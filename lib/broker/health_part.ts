@@ -10,13 +10,16 @@ import { type HealthAddress, serveHealth } from "../observability/health_server.
 import type { MetricExport } from "../observability/metric_export.ts";
 import { BROKER_PRINCIPAL, type Principal } from "../principal.ts";
 import type { ListenerTls } from "../tls/listener_tls.ts";
+import type { OtherWorkers } from "../workers/other_workers.ts";
 import type { BrokerHealth } from "./broker_health.ts";
+import { healthOfAll } from "./workers_part.ts";
 
 export interface HealthPartOptions {
   readonly config: BrokerConfig;
   readonly authorizer: Authorizer;
   readonly health: BrokerHealth;
   readonly exported: MetricExport;
+  readonly workers?: OtherWorkers;
   /** The TLS files of the Kafka listeners. */
   readonly tls: readonly ListenerTls[];
 }
@@ -56,10 +59,14 @@ export class HealthPart implements Part {
   }
 
   #serve(address: Parameters<typeof serveHealth>[0]) {
-    const { config, authorizer, health, exported } = this.options;
+    const { config, authorizer, health, exported, workers } = this.options;
     const needsLogin = healthNeedsLogin(config);
     const access = healthAccess({ config, authorizer, needsLogin: () => needsLogin, principalOf: this.#principalOf });
-    const server = serveHealth(address, health, { access, metrics: () => exported.metrics() });
+    const server = serveHealth(address, workers ? healthOfAll(health, workers) : health, {
+      access,
+      metrics: () => exported.metrics(),
+      workerMetrics: workers && ((isOpenMetrics) => workers.ask("metrics", isOpenMetrics)),
+    });
     this.#servers.add(server);
     return server;
   }

@@ -19,6 +19,7 @@ import { ClientQuotas } from "../quotas/client_quotas.ts";
 import type { QuotaStore } from "../quotas/quota_store.ts";
 import type { DataFolders } from "../topics/data_folders.ts";
 import { Yielder } from "../threads/yielding.ts";
+import type { SharedUsage } from "../workers/shared_usage.ts";
 import type { ClusterNode } from "./join_cluster.ts";
 import { measuringPart } from "./measuring_part.ts";
 import type { ClusterNodeOptions } from "./node_options.ts";
@@ -39,19 +40,21 @@ export interface ServingOptions {
   readonly listeners: readonly BrokerListener[];
   readonly counters: NetworkCounters;
   readonly exported: MetricExport;
+  /** Set if the broker has several workers. */
+  readonly usage?: SharedUsage;
 }
 
 /** Creates the part. When stopped, it keeps serving until the handover is done, then closes the connections. */
 export function servingPart(
   options: ClusterNodeOptions,
   node: ClusterNode,
-  { clusterId, folders, configStore, quotaStore, aclStore, authentication, listeners, counters, exported }:
+  { clusterId, folders, configStore, quotaStore, aclStore, authentication, listeners, counters, exported, usage }:
     ServingOptions,
 ): Part {
   const { disk, guard, clock, random, logger, config, batchThread, authorizer, instruments } = options;
   const { partitions, links, membership: session } = node;
   const { nodeId } = session;
-  const quotas = new ClientQuotas({ clock, config, table: () => quotaStore.table });
+  const quotas = new ClientQuotas({ clock, config, table: () => quotaStore.table, sharedBucket: usage?.bucket });
   const folderMoves = new FolderMoves({
     ...{ disk, clock, logger, config, folders, partitions, session },
     onLedOn: (topic, index) => node.leadership.ledOn(topic, index),
@@ -105,7 +108,7 @@ export function servingPart(
       loginOf: (connection) => authentication.loginOf(connection),
       maxRequestBytes: config.get("socket.request.max.bytes"),
     }),
-    { ...connectionLimitsOf(config), ...connectionRates(broker) },
+    { ...connectionLimitsOf(config), ...connectionRates(broker), sharedCount: usage?.count },
   );
   exported.add(() => connectionMetrics(registry.connections, broker.listeners, counters));
   if (guard) guard.descriptors.clients = registry;

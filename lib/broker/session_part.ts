@@ -43,6 +43,7 @@ export async function sessionPart(options: ClusterNodeOptions): Promise<SessionP
     preferredNodeId: ordinalOf(machine.host),
     rack: config.get("broker.rack"),
     listeners,
+    workers: config.workers,
     health: options.health,
     security: securityFeatures(options),
     healthNeedsLogin: healthNeedsLogin(config),

@@ -5,6 +5,7 @@
 
 import * as z from "zod";
 import { parseLease } from "./lease.ts";
+import { brokerIdOf } from "./worker_ids.ts";
 
 const partitionAt = z.object({
   topic: z.string(),
@@ -24,6 +25,8 @@ const recordSchema = z.looseObject({
     /** Marks the listener at which other brokers log in. Earlier versions have none. */
     interBroker: z.enum(["plain", "tls"]).optional(),
   })),
+  /** How many workers its broker has, each with a record of its own; 1 if absent. */
+  workers: z.int().positive().optional(),
   /** URL of its health checks; null if it has none. */
   health: z.string().nullable().optional(),
   /** How clients can log in (`tls`, or a SASL mechanism in lower case), and `acls` if those are enforced. */
@@ -71,6 +74,11 @@ export function brokerName(nodeId: number): string {
 /** The inverse of {@link brokerName}. Returns -1 for any other name, such as that of a dedicated controller. */
 export function nodeIdOf(name: string): number {
   return Number(/^kaas-(\d+)$/.exec(name)?.[1] ?? -1);
+}
+
+/** Returns the id of the broker whose worker has this name. */
+export function brokerIdByName(name: string): number {
+  return brokerIdOf(nodeIdOf(name));
 }
 
 /** Returns the listener at which other brokers reach a broker. */

@@ -5,10 +5,11 @@
 
 import type { Assignment } from "./assignment.ts";
 import { brokerName, type BrokerRecord, nodeIdOf } from "./broker_record.ts";
+import { retiredWorkers } from "./worker_ids.ts";
 
 export const REPORT_KEY = "kaas.cluster.report";
 
-/** A broker that the cluster knows, alive or not. */
+/** A broker or worker that the cluster knows, alive or not. */
 export interface ReportedBroker {
   readonly nodeId: number;
   readonly state: "alive" | "silent" | "left";
@@ -38,9 +39,11 @@ export function clusterReport(
   if (assignment === null) return [];
   const { controller, controllerEpoch, assignmentVersion, brokers, partitions } = assignment;
   const draining = new Set(brokers.filter(({ health }) => health === "draining").map(({ id }) => nodeIdOf(id)));
+  const retired = retiredWorkers(sightings.map(({ record }) => record));
+  const known = sightings.filter(({ record }) => !retired.has(record.nodeId));
   return [
     { assignment: { controller, controllerEpoch, assignmentVersion } },
-    ...sightings.toSorted((a, b) => a.record.nodeId - b.record.nodeId).map(({ record, alive }) => (
+    ...known.toSorted((a, b) => a.record.nodeId - b.record.nodeId).map(({ record, alive }) => (
       { broker: reportBroker(record, assignment, { alive, draining: draining.has(record.nodeId) }) }
     )),
     ...partitions.flatMap(({ topic, partition, preferred }) =>

@@ -1,7 +1,7 @@
 /** The metrics of the cluster as a whole. Only the active controller reports them, so they can be summed. */
 
 import type { Assignment } from "../cluster/assignment.ts";
-import { brokerName, type BrokerRecord } from "../cluster/broker_record.ts";
+import { brokerIdByName, brokerName, type BrokerRecord } from "../cluster/broker_record.ts";
 import type { LeaseWatch } from "../cluster/lease_watch.ts";
 import { gauge, type Metric } from "../observability/metric.ts";
 
@@ -18,8 +18,9 @@ export function* controllerMetrics(
   const alive = new Set(
     brokers.sightings().filter(({ alive }) => alive).map(({ record }) => brokerName(record.nodeId)),
   );
-  yield kafka("activebrokercount", "Brokers with a session.", alive.size);
-  yield gauge("kafka_brokers", "Brokers with a session.", alive.size);
+  const count = new Set(alive.values().map(brokerIdByName)).size;
+  yield kafka("activebrokercount", "Brokers with a session.", count);
+  yield gauge("kafka_brokers", "Brokers with a session.", count);
   if (assignment === null) return;
   const { partitions, topics = [] } = assignment;
   const offline = partitions.filter(({ broker }) => !alive.has(broker));

@@ -1,6 +1,7 @@
 /** Refuses two setups that are right for Apache Kafka, and with which kaas would only seem to work. */
 
 import { type Clock, sleep } from "../clock.ts";
+import { brokerIdOf } from "../cluster/worker_ids.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
 import { dataFoldersOf } from "../config/data_folder_settings.ts";
 import type { Disk } from "../disk/disk.ts";
@@ -56,10 +57,10 @@ export async function requireSharedFolder({ disk, clock, logger, config }: Setup
   // Kafka requires a node id, so settings without one were written for kaas.
   if (setting === undefined || nodeId === null) return;
   const marks = `${dataFolder}/__cluster/voters`;
-  await makeDurableFolder(disk, `${marks}/${nodeId}`);
+  await makeDurableFolder(disk, `${marks}/${brokerIdOf(nodeId)}`);
   const isShared = async () =>
     [...await listIfExists(disk, `${dataFolder}/__cluster/brokers`), ...await listUncached(disk, marks)]
-      .some(({ name }) => /^\d+(\.json)?$/.test(name) && parseInt(name) !== nodeId);
+      .some(({ name }) => /^\d+(\.json)?$/.test(name) && brokerIdOf(parseInt(name)) !== brokerIdOf(nodeId));
   if (await isShared()) return;
   logger.info("waiting for a second node on the data folder", { folder: dataFolder, setting });
   const deadlineMs = clock.monotonicMs() + WAIT_SESSIONS * config.get("broker.session.timeout.ms");

@@ -6,6 +6,8 @@
  */
 
 import type { PartitionAssignment } from "../cluster/assignment.ts";
+import { brokerIdByName, brokerName, nodeIdOf } from "../cluster/broker_record.ts";
+import { workerOf } from "../cluster/worker_ids.ts";
 
 /** A broker that may stand in lists. */
 export interface ListedBroker {
@@ -22,6 +24,8 @@ export class ReplicaLists {
   /** In how many lists each broker stands, and in how many it is first. */
   readonly #places = new Map<string, number>();
   readonly #firsts = new Map<string, number>();
+  /** The name of the broker of each worker but the first. */
+  readonly #brokers = new Map<string, string>();
   readonly #fairFirsts: number;
 
   /** @param eligible the brokers that may get partitions now; at least one */
@@ -30,6 +34,7 @@ export class ReplicaLists {
     brokers: readonly ListedBroker[],
     private readonly eligible: readonly string[],
   ) {
+    for (const { id } of brokers) if (workerOf(nodeIdOf(id)) > 0) this.#brokers.set(id, brokerName(brokerIdByName(id)));
     this.#racks = new Map(brokers.filter(({ gone }) => !gone).map(({ id, rack }) => [id, rack]));
     for (const { replicas, factor } of entries) if (replicas && factor === undefined) this.#count(replicas, 1);
     this.#fairFirsts = Math.floor(entries.filter((one) => one.replicas ?? one.factor).length / eligible.length);
@@ -48,7 +53,11 @@ export class ReplicaLists {
     const first = isNew || firstsOf(present) < this.#fairFirsts
       ? present
       : least([present, ...this.eligible], (id) => [firstsOf(id)]);
-    const replicas = [...new Set([first, ...entry.replicas ?? []])].slice(0, length);
+    const kept = [...entry.replicas ?? []];
+    // A worker takes the place of another one of its broker, so that the list keeps its other brokers.
+    const sibling = kept.findIndex((id) => this.#isSameBroker(id, first));
+    if (sibling >= 0 && !kept.includes(first)) kept[sibling] = first;
+    const replicas = [...new Set([first, ...kept])].slice(0, length);
     while (replicas.length < length) replicas.push(this.#addition(replicas, [...this.#racks.keys()])!);
     this.#count(replicas, 1);
     const { factor: _, ...rest } = entry;
@@ -58,7 +67,7 @@ export class ReplicaLists {
   #mended(entry: PartitionAssignment, before: readonly string[]): PartitionAssignment {
     const replicas = [...before];
     for (const [at, id] of before.entries()) {
-      if (!this.#racks.has(id)) replicas[at] = this.#addition(replicas, this.eligible) ?? id;
+      if (!this.#racks.has(id)) replicas[at] = this.#addition(replicas.toSpliced(at, 1), this.eligible) ?? id;
     }
     this.#count(before, -1);
     this.#count(replicas, 1);
@@ -66,15 +75,20 @@ export class ReplicaLists {
     return preferred === replicas[0] ? { ...entry, replicas } : { ...rest, replicas };
   }
 
-  /** Chooses one more broker for a list: if possible one that can lead now, in another rack, and in few lists. */
+  /** Chooses one more node for a list: if possible of another broker, able to lead, in another rack, and in few lists. */
   #addition(list: readonly string[], among: readonly string[]): string | undefined {
     const others = among.filter((id) => !list.includes(id));
     const racks = list.map((id) => this.#racks.get(id));
     return others.length === 0 ? undefined : least(others, (id) => [
+      list.filter((other) => this.#isSameBroker(id, other)).length,
       this.eligible.includes(id) ? 0 : 1,
       racks.filter((rack) => rack && rack === this.#racks.get(id)).length,
       this.#places.get(id) ?? 0,
     ]);
+  }
+
+  #isSameBroker(one: string, other: string): boolean {
+    return (this.#brokers.get(one) ?? one) === (this.#brokers.get(other) ?? other);
   }
 
   #count(list: readonly string[], times: 1 | -1): void {

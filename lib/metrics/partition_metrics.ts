@@ -41,7 +41,7 @@ export class PartitionMetrics {
   constructor(private readonly options: PartitionMetricsOptions) {
     const { clock, config, partitions, probe } = options;
     this.#survey = new OnDemand(clock, () => SURVEY_INTERVAL_MS, async (signal) => {
-      for (const partition of [...partitions.all()].slice(0, config.get("metrics.max.partitions"))) {
+      for (const partition of [...partitions.all()].slice(0, config.shareOf("metrics.max.partitions"))) {
         if (!signal.aborted && probe.extentOf(partition) === undefined) await probe.survey(partition);
       }
     });
@@ -74,7 +74,7 @@ export class PartitionMetrics {
       "Partitions of the topic, reported by the leader of its first.",
       ({ topic }) => topics.get(topic)?.partitionCount ?? null,
     );
-    this.omitted = rows.splice(config.get("metrics.max.partitions")).length;
+    this.omitted = rows.splice(config.shareOf("metrics.max.partitions")).length;
     yield* this.#ofEach(rows);
   }
 

@@ -3,7 +3,7 @@
  * all; the details of `/healthz`, `/metrics` and further paths are not. They run on the main event loop, so a hung
  * process does not respond.
  */
-import { metricsResponse } from "./exposition.ts";
+import { metricsResponse, type WorkerMetrics } from "./exposition.ts";
 import { type HttpOptions, HttpServer } from "./http_server.ts";
 import type { MetricSource } from "./metric.ts";
 
@@ -15,11 +15,11 @@ export interface HealthVerdict {
 
 /** The checks, evaluated for each request. */
 export interface HealthSource {
-  livez(): HealthVerdict;
-  readyz(): HealthVerdict;
-  healthz(): HealthVerdict;
+  livez(): HealthVerdict | Promise<HealthVerdict>;
+  readyz(): HealthVerdict | Promise<HealthVerdict>;
+  healthz(): HealthVerdict | Promise<HealthVerdict>;
   /** Returns additional fields for `/healthz`. */
-  details(): Readonly<Record<string, unknown>>;
+  details(): object | Promise<object>;
   /** Further paths, such as `/partitions`; each gets the query. */
   readonly lists?: Readonly<Record<string, (query: URLSearchParams) => unknown>>;
 }
@@ -43,7 +43,11 @@ const MAX_CONNECTIONS = 64;
 export function serveHealth(
   { hostname, port, tls }: HealthAddress & Pick<HttpOptions, "tls">,
   source: HealthSource,
-  { access, metrics }: { readonly access: HealthAccess; readonly metrics: MetricSource },
+  { access, metrics, workerMetrics }: {
+    readonly access: HealthAccess;
+    readonly metrics: MetricSource;
+    readonly workerMetrics?: WorkerMetrics;
+  },
 ) {
   let server: HttpServer;
   try {
@@ -60,20 +64,24 @@ export function serveHealth(
     }
     const paths = ["/livez", "/readyz", "/healthz", "/metrics", ...Object.keys(source.lists ?? {})];
     if (!paths.includes(pathname)) return text(404, `not found; available paths: ${paths.join(", ")}`);
-    if (pathname === "/livez") return short(source.livez());
-    if (pathname === "/readyz") return short(source.readyz());
+    if (pathname === "/livez") return short(await source.livez());
+    if (pathname === "/readyz") return short(await source.readyz());
     const { headers } = request;
     const verdict = await access(headers.get("authorization"), clientHost, pathname);
     if (pathname === "/healthz") {
-      const { ok, reasons } = source.healthz();
-      const details = verdict === "allowed" ? { reasons, ...source.details() } : {};
-      return json(ok ? 200 : 503, { healthy: ok, ready: source.readyz().ok, ...details });
+      const [{ ok, reasons }, ready, more] = await Promise.all([
+        source.healthz(),
+        source.readyz(),
+        verdict === "allowed" && source.details(),
+      ]);
+      const details = more && { reasons, ...more };
+      return json(ok ? 200 : 503, { healthy: ok, ready: ready.ok, ...details });
     }
     if (verdict === "unauthenticated") return text(401, "log in", { "www-authenticate": 'Basic realm="kaas"' });
     if (verdict === "denied") return text(403, "this needs Describe on the cluster");
     return pathname === "/metrics"
-      ? metricsResponse(metrics(), headers.get("accept"))
-      : json(200, source.lists![pathname](searchParams));
+      ? metricsResponse(metrics(), headers.get("accept"), workerMetrics)
+      : json(200, await source.lists![pathname](searchParams));
   }
 
   return {

@@ -14,8 +14,8 @@ export class MetricExport {
   readonly #process: ProcessMetrics;
   readonly #sources: MetricSource[] = [() => this.#process.metrics(), () => this.otlp?.metrics() ?? []];
 
-  constructor(private readonly clock: Clock, private readonly logger: Logger) {
-    this.#process = new ProcessMetrics(clock);
+  constructor(private readonly clock: Clock, private readonly logger: Logger, isMainThread = true) {
+    this.#process = new ProcessMetrics(clock, isMainThread);
   }
 
   add(...sources: MetricSource[]): void {

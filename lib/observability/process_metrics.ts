@@ -13,7 +13,8 @@ export class ProcessMetrics {
   #probe: Timer | null = null;
   #isStopped = false;
 
-  constructor(private readonly clock: Clock) {
+  /** Only the main thread reports what holds for the whole process. */
+  constructor(private readonly clock: Clock, private readonly isMainThread: boolean) {
     this.#delays = new Timings(clock);
   }
 
@@ -25,11 +26,13 @@ export class ProcessMetrics {
   *metrics(): Iterable<Metric> {
     if (!this.#isStopped) this.#probe ??= this.#startProbe();
     const { rss, heapUsed } = Deno.memoryUsage();
-    const { user, system } = process.cpuUsage();
-    yield counter("process_cpu_seconds_total", "CPU time of all threads.", (user + system) / 1e6);
-    yield gauge("process_resident_memory_bytes", "Resident memory.", rss);
-    yield gauge("process_start_time_seconds", "When the process started.", performance.timeOrigin / 1000);
-    yield gauge("kaas_heap_used_bytes", "JavaScript heap of the main thread.", heapUsed);
+    if (this.isMainThread) {
+      const { user, system } = process.cpuUsage();
+      yield counter("process_cpu_seconds_total", "CPU time of all threads.", (user + system) / 1e6);
+      yield gauge("process_resident_memory_bytes", "Resident memory.", rss);
+      yield gauge("process_start_time_seconds", "When the process started.", performance.timeOrigin / 1000);
+    }
+    yield gauge("kaas_heap_used_bytes", "JavaScript heap of the event loop.", heapUsed);
     yield metricsOver([this.#delays], () => ({}))
       .histogram("kaas_event_loop_delay_seconds", "How late a timer fires, probed ten times a second.", (one) => one);
   }

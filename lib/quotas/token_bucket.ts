@@ -13,26 +13,22 @@ export interface BucketTerms {
 
 /** A token bucket that starts full. */
 export class TokenBucket {
-  #tokens = Infinity;
-  #filledAtMs: number;
+  protected tokens = Infinity;
+  protected filledAtMs: number;
 
   /** @param nowMs monotonic, as in all methods */
   constructor(nowMs: number) {
-    this.#filledAtMs = nowMs;
+    this.filledAtMs = nowMs;
   }
 
   /** Refills the bucket and returns the available tokens; negative if it is in debt. */
   level(terms: BucketTerms, nowMs: number): number {
-    const gained = Math.max(0, nowMs - this.#filledAtMs) / 1000 * terms.rate;
-    this.#tokens = Math.min(terms.rate * terms.burstSeconds, this.#tokens + gained);
-    this.#filledAtMs = nowMs;
-    return this.#tokens;
+    return this.change(0, terms, nowMs);
   }
 
   /** Takes `count` tokens, going into debt if needed. Returns the ms until the debt is paid, or 0. */
   take(count: number, terms: BucketTerms, nowMs: number): number {
-    this.#tokens = this.level(terms, nowMs) - count;
-    return this.debtMs(terms, nowMs);
+    return waitMs(-this.change(count, terms, nowMs), terms.rate);
   }
 
   /** Returns the ms until the debt is paid, or 0 if there is none. */
@@ -43,6 +39,13 @@ export class TokenBucket {
   /** Returns whether the bucket is at capacity, like a new one. */
   isFull(terms: BucketTerms, nowMs: number): boolean {
     return this.level(terms, nowMs) >= terms.rate * terms.burstSeconds;
+  }
+
+  /** Refills the bucket, takes tokens, and returns its level. */
+  protected change(taken: number, terms: BucketTerms, nowMs: number): number {
+    const gained = Math.max(0, nowMs - this.filledAtMs) / 1000 * terms.rate;
+    this.filledAtMs = nowMs;
+    return this.tokens = Math.min(terms.rate * terms.burstSeconds, this.tokens + gained) - taken;
   }
 }
 

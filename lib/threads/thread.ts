@@ -28,8 +28,8 @@ interface Call {
 }
 
 export interface ThreadOptions<Failure> {
-  /** The console's thread is outside lib/; see `main.ts`. */
-  readonly name: ThreadName | "console";
+  /** The console and workers start outside lib/; see `main.ts`. */
+  readonly name: ThreadName | "console" | "worker";
   /** The program's main module. When evaluated in a thread, it runs that thread. */
   readonly module: string;
   /** Rebuilds an error, since error classes are lost between threads. */

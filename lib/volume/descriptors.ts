@@ -22,12 +22,24 @@ const SETTLE_MS = 1000;
 /** Interval between evictions while opens are waiting. */
 const EVICT_INTERVAL_MS = 10;
 
+/** The threads that use the same descriptors. */
+export interface DescriptorSharers {
+  readonly size: number;
+  /** Holds the limit that one of them has found, or 0. */
+  readonly limit: Int32Array<SharedArrayBuffer>;
+  /** Adds to a count that they share. Returns the sum. */
+  count(key: string, added: number): number;
+}
+
 /** Counts open files, and makes opens wait while their share is used up. */
 export class Descriptors {
   /** The cache of segment handles, once there is one. */
   cache: { shrinkTo(maxOpen: number): void } | null = null;
   /** The client connections, once they are served. */
-  clients: { readonly connections: { readonly size: number }; limitTo(maxOpen: number): void } | null = null;
+  clients: { total(): number; limitTo(maxOpen: number): void } | null = null;
+  /** The broker's workers, if it has several. They are in one process, and get equal shares of its limit. */
+  workers: DescriptorSharers | null = null;
+  #limit = 0;
   #opening = 0;
   #openFiles = 0;
   #probes = 0;
@@ -48,6 +60,7 @@ export class Descriptors {
     try {
       const file = await open();
       this.#openFiles++;
+      this.workers?.count("files", 1);
       return file;
     } finally {
       this.#opening--;
@@ -58,6 +71,7 @@ export class Descriptors {
   /** Records that a file was closed. */
   closed(): void {
     this.#openFiles--;
+    this.workers?.count("files", -1);
     this.#admit();
   }
 
@@ -65,9 +79,24 @@ export class Descriptors {
   exhausted(): void {
     const nowMs = this.clock.monotonicMs();
     if (nowMs - this.#learnedAtMs < SETTLE_MS) return this.#evict();
-    this.#learnedAtMs = nowMs;
-    const connections = this.clients?.connections.size ?? 0;
-    const usable = Math.max(2 * MIN_FILES, this.#openFiles + this.#probes + connections - RESERVE);
+    const files = this.workers?.count("files", 0) ?? this.#openFiles + this.#probes;
+    const limit = files + (this.clients?.total() ?? 0);
+    if (this.workers) Atomics.store(this.workers.limit, 0, limit);
+    this.#divide(limit);
+  }
+
+  /** Applies a limit that another worker has found. */
+  followWorkers(): void {
+    const limit = this.workers && Atomics.load(this.workers.limit, 0);
+    if (limit && limit !== this.#limit) this.#divide(limit);
+  }
+
+  #divide(limit: number): void {
+    this.#limit = limit;
+    this.#learnedAtMs = this.clock.monotonicMs();
+    const workers = this.workers?.size ?? 1;
+    const connections = (this.clients?.total() ?? 0) / workers;
+    const usable = Math.max(2 * MIN_FILES, Math.floor(limit / workers) - RESERVE);
     // Connections that exist are worth more than cached handles.
     const files = Math.min(usable / 2, Math.max(usable / 8, usable - connections));
     this.#maxFiles = Math.floor(Math.min(MAX_FILES, Math.max(MIN_FILES, files)));
@@ -83,12 +112,16 @@ export class Descriptors {
   async probe(open: () => Promise<{ close(): void }>): Promise<void> {
     const opened = [];
     try {
-      while (this.#probes < PROBED && this.#maxFiles === Infinity) this.#probes = opened.push(await open());
+      while (this.#probes < PROBED && this.#maxFiles === Infinity) {
+        this.#probes = opened.push(await open());
+        this.workers?.count("files", 1);
+      }
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
       if (error.kind === "no-descriptor") this.exhausted();
     } finally {
       for (const descriptor of opened) descriptor.close();
+      this.workers?.count("files", -this.#probes);
       this.#probes = 0;
     }
   }

@@ -147,7 +147,8 @@ export class FolderSpace {
     const size = await ballast.size();
     if (size === 0) this.#isExhausted = true;
     this.#publish();
-    const wanted = Math.floor(Math.min(config.get("log.dir.ballast.bytes"), this.#totalBytes * MAX_BALLAST_SHARE));
+    const ofBroker = Math.min(config.get("log.dir.ballast.bytes"), this.#totalBytes * MAX_BALLAST_SHARE);
+    const wanted = Math.floor(ofBroker / config.workers);
     // Some file systems report a total size that varies.
     const isRight = !this.#isExhausted && Math.abs((size ?? 0) - wanted) <= wanted / 8;
     if (isRight || this.#freeBytes < 2 * wanted || clock.monotonicMs() < this.#fillAtMs) return;

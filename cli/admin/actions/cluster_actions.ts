@@ -1,8 +1,15 @@
 /** Implements `kaas admin cluster|brokers|partitions`. */
 
 import { healthHeader } from "../../../lib/authentication/cluster_secret.ts";
+import { brokerIdOf } from "../../../lib/cluster/worker_ids.ts";
 import { realDisk } from "../../../lib/disk/real_disk.ts";
-import { type BrokerRow, type ClusterFacts, countBrokers, type PartitionRow } from "../../client/cluster_rows.ts";
+import {
+  type BrokerRow,
+  brokerRows,
+  type ClusterFacts,
+  countBrokers,
+  type PartitionRow,
+} from "../../client/cluster_rows.ts";
 import { partitionStates } from "../../client/health.ts";
 import { servedBrokers, servedFacts, servedPartitions } from "../../client/served_cluster.ts";
 import { readVolume } from "../../client/volume.ts";
@@ -72,12 +79,23 @@ async function volumeFacts(context: CommandContext, options: VolumeOptions): Pro
 }
 
 export async function brokers(context: CommandContext, options: SourceOptions): Promise<void> {
-  const rows: readonly BrokerRow[] = asksBroker(options)
+  const nodes: readonly BrokerRow[] = asksBroker(options)
     ? await withCluster(context, options, servedBrokers)
     : await volumeBrokers(context, options);
+  const rows = brokerRows(nodes);
+  const hasWorkers = rows.length < nodes.length;
   say(context, options, rows, (rows) =>
     table(
-      ["#NODE", "STATE", "#EPOCH", "#PARTITIONS", "#COORDINATORS", "HOST", "ADDRESSES"],
+      [
+        "#NODE",
+        "STATE",
+        "#EPOCH",
+        "#PARTITIONS",
+        "#COORDINATORS",
+        "HOST",
+        "ADDRESSES",
+        ...hasWorkers ? ["WORKERS"] : [],
+      ],
       rows.map((one) => [
         one.nodeId,
         one.draining === true ? `${one.state}, draining` : one.state,
@@ -86,8 +104,13 @@ export async function brokers(context: CommandContext, options: SourceOptions): 
         one.coordinators,
         one.host,
         one.addresses.join(" "),
+        ...hasWorkers ? [(one.workers ?? [one]).map(workerCell).join(" ")] : [],
       ]),
     ));
+}
+
+function workerCell({ nodeId, state }: BrokerRow): string {
+  return state === "alive" ? String(nodeId) : `${nodeId}(${state})`;
 }
 
 async function volumeBrokers(context: CommandContext, options: VolumeOptions): Promise<readonly BrokerRow[]> {
@@ -129,7 +152,9 @@ export async function partitions(
   if (unknown.length > 0) throw new CommandFailure(`there is no topic ${unknown.join(", ")}`);
   const shown = found.rows
     .filter(({ topic }) => topics.length === 0 || topics.includes(topic))
-    .filter(({ leader }) => options.broker === undefined || leader === options.broker);
+    .filter(({ leader }) =>
+      options.broker === undefined || [leader, brokerIdOf(leader ?? -1)].includes(options.broker)
+    );
   if (!wantsStates) {
     return say(context, options, shown, (rows) => table(PARTITION_TITLES, rows.map(partitionCells)));
   }

@@ -2,7 +2,8 @@
 
 import { systemClock } from "../../../lib/clock.ts";
 import { type PartitionAssignment, partitionKey } from "../../../lib/cluster/assignment.ts";
-import { brokerName } from "../../../lib/cluster/broker_record.ts";
+import { brokerIdByName } from "../../../lib/cluster/broker_record.ts";
+import { brokerIdOf, workerOf } from "../../../lib/cluster/worker_ids.ts";
 import { cancelDrain, readDrainRequests, requestDrain } from "../../../lib/controller/drain_requests.ts";
 import { DiskError } from "../../../lib/disk/disk.ts";
 import { realDisk } from "../../../lib/disk/real_disk.ts";
@@ -82,9 +83,10 @@ async function status(
 
 /** @throws {CommandFailure} unless the broker is known and another one can take over */
 export function checkDrainable({ brokers }: VolumeCluster, folder: string, nodeId: number): void {
+  if (workerOf(nodeId) > 0) throw new CommandFailure(`node ${nodeId} is a worker; drain broker ${brokerIdOf(nodeId)}`);
   const broker = brokers.find((one) => one.nodeId === nodeId);
   if (broker === undefined) throw new CommandFailure(`no broker ${nodeId} has ever registered in ${folder}`);
-  if (!brokers.some((one) => one.nodeId !== nodeId && one.state === "alive" && !one.draining)) {
+  if (!brokers.some((one) => brokerIdOf(one.nodeId) !== nodeId && one.state === "alive" && !one.draining)) {
     throw new CommandFailure("no other live broker can take over");
   }
 }
@@ -156,7 +158,7 @@ class Patience {
 async function dutiesOf(folder: string, nodeId: number): Promise<Duties> {
   const assignment = await readAssignment(folder);
   const ledOf = (entries: readonly PartitionAssignment[] = []) =>
-    entries.filter(({ broker }) => broker === brokerName(nodeId));
+    entries.filter(({ broker }) => brokerIdByName(broker) === nodeId);
   const partitions = ledOf(assignment?.partitions);
   const duties = [...partitions, ...ledOf(assignment?.coordinators)];
   const moving = duties.filter(({ moveTo }) => moveTo !== undefined);

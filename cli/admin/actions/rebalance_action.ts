@@ -6,11 +6,12 @@ import type { ReportedBroker } from "../../../lib/cluster/cluster_report.ts";
 import { planAssignment, type PlanInput } from "../../../lib/controller/assignment_plan.ts";
 import { type BalancePolicy, readBalancePolicy, writeBalancePolicy } from "../../../lib/cluster/balance_policy.ts";
 import { costOfLoad, type PartitionLoads, readLoads } from "../../../lib/cluster/broker_load.ts";
-import { brokerName } from "../../../lib/cluster/broker_record.ts";
+import { brokerIdByName, brokerName } from "../../../lib/cluster/broker_record.ts";
 import { DamagedFileError } from "../../../lib/disk/atomic_replace.ts";
 import { DiskError } from "../../../lib/disk/disk.ts";
 import { realDisk } from "../../../lib/disk/real_disk.ts";
 import { errorText } from "../../../lib/observability/logger.ts";
+import { brokerRows } from "../../client/cluster_rows.ts";
 import { readAssignment, readVolume, type VolumeCluster } from "../../client/volume.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { CommandFailure } from "../../exit.ts";
@@ -189,10 +190,10 @@ function movesOf(planned: Assignment, loads: PartitionLoads): Move[] {
 function sharesOf({ brokers }: VolumeCluster, before: Assignment, after: Assignment, loads: PartitionLoads): Share[] {
   const bytesOf = (entries: readonly PartitionAssignment[]) =>
     entries.reduce((sum, entry) => sum + (loads.get(partitionKey(entry)) ?? 0), 0);
-  return brokers.filter(({ state }) => state === "alive").map(({ nodeId }) => {
+  return brokerRows(brokers).filter(({ state }) => state === "alive").map(({ nodeId }) => {
     const broker = brokerName(nodeId);
-    const had = before.partitions.filter((entry) => entry.broker === broker);
-    const gets = after.partitions.filter((entry) => (entry.moveTo ?? entry.broker) === broker);
+    const had = before.partitions.filter((entry) => brokerIdByName(entry.broker) === nodeId);
+    const gets = after.partitions.filter((entry) => brokerIdByName(entry.moveTo ?? entry.broker) === nodeId);
     return {
       broker,
       partitions: [had.length, gets.length],

@@ -8,6 +8,7 @@ import { servedBrokers } from "../../../cli/client/served_cluster.ts";
 import { readVolume, type VolumeCluster } from "../../../cli/client/volume.ts";
 import { version } from "../../../cli/version.ts";
 import { writeBalancePolicy } from "../../../lib/cluster/balance_policy.ts";
+import { brokerIdOf } from "../../../lib/cluster/worker_ids.ts";
 import { cancelDrain, requestDrain } from "../../../lib/controller/drain_requests.ts";
 import { realDisk } from "../../../lib/disk/real_disk.ts";
 import type { Cluster, Volume } from "../../api.ts";
@@ -32,25 +33,29 @@ async function picture(_: unknown, client: ClusterClient, visitor: Visitor): Pro
   const { rights } = await describeCluster(client, visitor);
   const reported = rights.includes("DescribeConfigs") ? await servedBrokers(client) : [];
   const { brokers, controllerId, topics } = await client.metadata(null);
-  const nodeIds = [...new Set([...brokers, ...reported].map(({ nodeId }) => nodeId))].sort((a, b) => a - b);
+  const nodeIds = [...new Set([...brokers, ...reported].map(({ nodeId }) => brokerIdOf(nodeId)))].sort((a, b) => a - b);
   const names = new Set(topics.map(({ name }) => name));
   return {
     brokers: nodeIds.map((nodeId) => {
-      const live = brokers.find((one) => one.nodeId === nodeId);
-      const report = reported.find((one) => one.nodeId === nodeId);
-      const status = statuses.get(nodeId);
+      const workers = brokers.filter((one) => brokerIdOf(one.nodeId) === nodeId);
+      const live = workers.at(0);
+      const report = reported.find((one) => brokerIdOf(one.nodeId) === nodeId);
+      const measured = workers.flatMap((one) => statuses.get(one.nodeId) ?? []);
       return {
         nodeId,
         address: live ? `${live.host}:${live.port}` : report!.host,
         state: live ? "up" : report!.state === "left" ? "stopped" : "down",
         isDraining: live !== undefined && report?.draining === true,
         isController: nodeId === controllerId,
-        rates: status ? totalRates(status.topics) : null,
+        workers: workers.length,
+        rates: measured.length > 0 ? totalRates(measured.flatMap(({ topics }) => topics)) : null,
       };
     }),
     topics: topics.filter(({ isInternal }) => !isInternal).map(({ name, partitions }) => ({
       name: name!,
-      leaders: partitions.toSorted((a, b) => a.partitionIndex - b.partitionIndex).map(({ leaderId }) => leaderId),
+      leaders: partitions.toSorted((a, b) => a.partitionIndex - b.partitionIndex).map(({ leaderId }) =>
+        brokerIdOf(leaderId)
+      ),
     })).sort(byName),
     moves: measurements.moves.filter(({ topic }) => names.has(topic)),
   };

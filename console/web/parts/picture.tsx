@@ -121,7 +121,11 @@ function BrokerHeading({ broker, isEmpty }: { broker: Broker; isEmpty: boolean }
           </Action>
         )}
       </div>
-      <small class="clip">{broker.address}{broker.isController && " · controller"}</small>
+      <small class="clip">
+        {broker.address}
+        {broker.workers > 1 && ` · ${broker.workers} workers`}
+        {broker.isController && " · controller"}
+      </small>
     </div>
   );
 }

@@ -518,6 +518,8 @@ num.replica.fetchers:
   type: "int"
   wanted: "at least 1"
   least: 1
+num.workers:
+  type: "string"
 offset.metadata.max.bytes:
   type: "int"
   wanted: "at least 0"
@@ -786,4 +788,9 @@ unclean.leader.election.interval.ms:
   type: "long"
   wanted: "at least 1"
   least: 1
+worker.port.step:
+  type: "int"
+  wanted: "from 1 to 65535"
+  least: 1
+  most: 65535
 # <!-- end: types -->

@@ -40,6 +40,8 @@ securityContext:
 broker:
   # Applies until kubectl scale or an autoscaler sets another number. 0 hibernates; null leaves the field out.
   replicas: 3
+  # Event loops of each broker. Each further one listens 100 ports higher. Multiply the resources by this number.
+  workers: 1
   # Kafka's settings by name, such as log.retention.ms: "86400000".
   settings: {}
   logLevel: info

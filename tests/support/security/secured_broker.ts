@@ -40,7 +40,7 @@ export class SecuredBroker implements AsyncDisposable {
     settings: Record<string, string> = {},
     options: BrokerOptions = {},
   ) {
-    const ports = Object.fromEntries(listeners.map((listener) => [listener.split(":")[0], freePort()]));
+    const ports = Object.fromEntries(listeners.map((listener) => [listener.split(":")[0], freePort(options.workers)]));
     const flags = Object.entries(ports).flatMap(([name, port]) => ["--listen", `${name}=127.0.0.1:${port}`]);
     const process = await startBroker({
       ...options,

@@ -76,6 +76,9 @@ spec:
             - --listen=0.0.0.0:9092
             - --advertise=PLAINTEXT=$(POD_NAME).$(CLUSTER)-brokers.$(POD_NAMESPACE).svc:9092
             - --health-listen=0.0.0.0:9980
+            {{- if gt (int .Values.broker.workers) 1 }}
+            - --workers={{ .Values.broker.workers }}
+            {{- end }}
             {{- if ne .Values.broker.logLevel "info" }}
             - --log-level={{ .Values.broker.logLevel }}
             {{- end }}
@@ -105,6 +108,10 @@ spec:
           ports:
             - name: kafka
               containerPort: 9092
+            {{- range untilStep 1 (int $.Values.broker.workers) 1 }}
+            - name: kafka-w{{ . }}
+              containerPort: {{ add 9092 (mul . 100) }}
+            {{- end }}
             - name: health
               containerPort: 9980
           {{- include "kaas.probes" 2 | nindent 10 }}
@@ -144,6 +151,11 @@ spec:
     - name: kafka
       port: 9092
       targetPort: kafka
+    {{- range untilStep 1 (int $.Values.broker.workers) 1 }}
+    - name: kafka-w{{ . }}
+      port: {{ add 9092 (mul . 100) }}
+      targetPort: kafka-w{{ . }}
+    {{- end }}
 ---
 # Where clients begin: any broker that is ready.
 apiVersion: v1

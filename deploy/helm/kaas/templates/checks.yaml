@@ -29,7 +29,7 @@
   {{- $type := $rule.type }}
   {{- $text := include "kaas.settingText" $value | trim }}
   {{- $bound := get (dict "short" 32768.0 "int" 2147483648.0) (toString $type) }}
-  {{- if has $name (list "node.id" "broker.id" "listeners" "advertised.listeners" "log.dir" "log.dirs") }}
+  {{- if has $name (list "node.id" "broker.id" "listeners" "advertised.listeners" "log.dir" "log.dirs" "num.workers" "worker.port.step") }}
     {{- fail (printf "broker.settings: %s is set by the chart" $name) }}
   {{- else if not $type }}
     {{- fail (printf "broker.settings: %s is unknown; see settings.yaml in the chart" $name) }}
@@ -90,6 +90,17 @@
       {{- fail (printf "listeners: %s: certificates need tls: true" .name) }}
     {{- end }}
   {{- end }}
+  {{- $ports := list }}
+  {{- range $listener := . }}
+    {{- range until (int $.Values.broker.workers) }}
+      {{- $port := add $listener.port (mul . 100) }}
+      {{- if or (gt $port 65535) (and . (gt (add (default 0 $listener.nodePort) (mul . 100)) 32767)) }}
+        {{- fail (printf "broker.workers: a port of listener %s would be too high; each worker adds 100" $listener.name) }}
+      {{- end }}
+      {{- $ports = append $ports (dict "port" $port) }}
+    {{- end }}
+  {{- end }}
+  {{- include "kaas.distinct" (list "broker.workers" $ports "port" (list "9980")) }}
   {{- if not $hasInternal }}
     {{- fail "listeners: one must be internal, such as {name: plain, port: 9092}" }}
   {{- end }}

@@ -12,6 +12,9 @@ metadata:
     kaas.dev/chart-replicas: {{ toJson .Values.broker.replicas | quote }}
 spec:
   {{ include "kaas.replicas" (list . "kaas.dev/v1alpha1" "KafkaCluster" $cluster) }}
+  {{- if gt (int .Values.broker.workers) 1 }}
+  workers: {{ .Values.broker.workers }}
+  {{- end }}
   image: {{ include "kaas.image" . }}
   {{- if ne .Values.image.pullPolicy "IfNotPresent" }}
   imagePullPolicy: {{ .Values.image.pullPolicy }}

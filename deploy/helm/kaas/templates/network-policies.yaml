@@ -1,5 +1,10 @@
 {{- if .Values.networkPolicy.enabled }}
-{{- $cluster := include "kaas.cluster" . -}}
+{{- $cluster := include "kaas.cluster" . }}
+{{- /* Workers that an upgrade removes serve clients until their pods are replaced. */}}
+{{- $workers := .Values.broker.workers }}
+{{- if and .Release.IsUpgrade (eq .Values.brokersBy "operator") }}
+  {{- $workers = lookup "kaas.dev/v1alpha1" "KafkaCluster" .Release.Namespace $cluster | dig "spec" "workers" 1 | max $workers }}
+{{- end -}}
 # Brokers: clients in this namespace, and in those with the labels of networkPolicy.clientNamespaceLabels, reach the
 # listener; brokers reach each other, and so does `kaas admin` in one of them, which asks the others for their health. They
 # need no other way out but DNS. Volumes are mounted by the node, outside of these rules; so are probes.
@@ -28,6 +33,9 @@ spec:
       ports:
         # Any listener, but not the health checks. 9092 is also for network plugins without port ranges.
         - { port: 9092, protocol: TCP }
+        {{- range untilStep 1 (int $workers) 1 }}
+        - { port: {{ add 9092 (mul . 100) }}, protocol: TCP }
+        {{- end }}
         - { port: 1024, endPort: 9979, protocol: TCP }
         - { port: 9981, endPort: 65535, protocol: TCP }
     - from:
@@ -36,7 +44,12 @@ spec:
               {{- include "kaas.selector" (list . "broker") | nindent 14 }}
     {{- range .Values.listeners }}
     {{- if ne (default "internal" .type) "internal" }}
-    - ports: [{ port: {{ .port }}, protocol: TCP }]
+    {{- $port := .port }}
+    - ports:
+        - { port: {{ $port }}, protocol: TCP }
+        {{- range untilStep 1 (int $workers) 1 }}
+        - { port: {{ add $port (mul . 100) }}, protocol: TCP }
+        {{- end }}
       {{- with $.Values.networkPolicy.externalFrom }}
       from: {{ toJson . }}
       {{- end }}

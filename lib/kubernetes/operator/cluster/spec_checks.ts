@@ -1,10 +1,12 @@
 /** Finds mistakes in a KafkaCluster that the API server would accept, but that would keep brokers from running. Pure. */
 import { CLUSTER_LABEL, type ClusterSpec } from "../shared/kinds.ts";
 import type { OperatorContext } from "../shared/operator_context.ts";
-import { brokerFlags, brokerSettingsOf, selectorOf } from "./broker_pods.ts";
+import { brokerFlags, brokerSettingsOf, HEALTH_PORT, selectorOf } from "./broker_pods.ts";
 import { CERTIFICATES_VOLUME, securitySettings } from "./listener_security.ts";
+import { workerPorts } from "./listeners.ts";
 
 const reservedVariables = ["POD_NAME", "POD_NAMESPACE", "POD_INDEX", "HOST_IP", "KAAS_NODE_ID"];
+const workerSetting = /^((kaas|kafka)_)?((num.)?workers|worker.port.step)$/i;
 
 /** Returns all problems, each with its field. */
 export function specProblems(context: OperatorContext, spec: ClusterSpec): string[] {
@@ -16,6 +18,10 @@ export function specProblems(context: OperatorContext, spec: ClusterSpec): strin
   const volumeNames = volumes.map(({ name }) => name);
   return [
     ...settingProblems(context, spec),
+    ...[...Object.keys(spec.config), ...env.map(({ name }) => name)].filter((name) => workerSetting.test(name))
+      .map((name) => `spec.workers: use it instead of ${name}, so that Services get the ports of all workers`),
+    ...spec.listeners.filter((one) => workerPorts(one, spec.workers).some(({ port }) => port === HEALTH_PORT))
+      .map(({ name }) => `spec.workers: listener ${name} would need port ${HEALTH_PORT}, which the health checks have`),
     ...securitySettings(spec).keys().filter((name) => name in spec.config).map((name) =>
       `spec.config: ${name} follows from spec.listeners or spec.authorization`
     ),
@@ -42,6 +48,7 @@ function settingProblems({ cluster, checkSettings }: OperatorContext, spec: Clus
   );
   return checkSettings({ flags, set, environment }).map((problem) => {
     if (problem.startsWith("KAAS_")) return `spec.template.container.env: ${problem}`;
+    if (problem.startsWith("--workers")) return problem.replace("--workers: num.", "spec.");
     if (/^--(listen|advertise)/.test(problem)) return `spec.listeners: ${problem}`;
     return `spec.config: ${problem.replace(/^--set /, "")}`;
   });

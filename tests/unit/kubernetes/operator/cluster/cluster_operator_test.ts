@@ -215,3 +215,32 @@ Deno.test("Of brokers that are no KafkaCluster's, a rollout that is held up is t
   assert.equal((event.involvedObject as KubeObject["metadata"]).name, "kaas-broker");
   await world.operator.stop();
 });
+
+Deno.test("Each worker has its ports and its address, until the last pod with that worker is gone", async () => {
+  const world = new World();
+  const listeners = [
+    { name: "plain", port: 9092 },
+    { name: "lb", port: 9094, type: "loadbalancer" },
+    { name: "node", port: 9095, type: "nodeport", nodePort: 31000 },
+  ];
+  const ports = async (name: string) => {
+    const { ports } = (await world.api.get(services, name))!.spec as { ports: Record<string, unknown>[] };
+    return ports.map(({ targetPort, port, nodePort }) => `${targetPort}:${nodePort ?? port}`).join(" ");
+  };
+  await world.make({ ...spec, listeners, workers: 2 });
+  assert.match(JSON.stringify(await world.set()), /"--workers=2".*"name":"lb-w1","containerPort":9194/);
+  assert.equal(await ports("kaas-brokers"), "plain:9092 plain-w1:9192");
+  assert.equal(await ports("kaas-bootstrap"), "plain:9092");
+  assert.equal(await ports("kaas-node-0"), "node:31000 node-w1:31100");
+  const balancer = (await world.api.get(services, "kaas-lb-0"))!;
+  await world.api.replaceStatus(services, { ...balancer, status: { loadBalancer: { ingress: [{ ip: "1.2.3.4" }] } } });
+  world.brokers = [{ nodeId: 0, alive: true, workers: 2, draining: false, duties: 0, someDuties: [] }];
+  await world.edit({ ...spec, listeners });
+  assert.deepEqual(world.announced.at(-1), ["LB 0 1.2.3.4:9094", "LB 2001000000 1.2.3.4:9194"]);
+  world.brokers = [{ ...world.brokers[0], workers: 1 }];
+  await world.pass(6000);
+  assert.equal(await ports("kaas-lb-0"), "lb:9094");
+  await world.edit({ ...spec, config: { "num.workers": 2 } });
+  assert.match(JSON.stringify(await world.status()), /spec.workers: use it instead of num.workers/);
+  await world.operator.stop();
+});

@@ -1,0 +1,62 @@
+/** The thread of a worker other than the first; see `lib/workers/other_workers.ts`. */
+import { type RunningBroker, startBroker } from "../lib/broker/start_broker.ts";
+import { systemClock } from "../lib/clock.ts";
+import { workerOf } from "../lib/cluster/worker_ids.ts";
+import { BrokerConfig } from "../lib/config/broker_config.ts";
+import { metricTexts } from "../lib/observability/exposition.ts";
+import { createLogger, errorText, silentLogger } from "../lib/observability/logger.ts";
+import { otlpSettingsOf } from "../lib/observability/otlp/otlp_settings.ts";
+import type { FromThread } from "../lib/threads/thread.ts";
+import { SharedUsage } from "../lib/workers/shared_usage.ts";
+import type { WorkerCall, WorkerCalls, WorkerStart } from "../lib/workers/worker_calls.ts";
+import { reportUnhandled } from "./exit.ts";
+import { processTerminal } from "./terminal.ts";
+
+/** The thread's global scope. */
+declare const self: {
+  onmessage: (event: MessageEvent<WorkerCall>) => void;
+  postMessage(message: FromThread<string>): void;
+};
+
+/** Serves the calls of the first worker until the process ends. */
+export function serveAsWorker(): void {
+  const calls = workerCalls();
+  self.onmessage = async ({ data: { id, method, args } }) => {
+    try {
+      self.postMessage({ id, value: await Reflect.apply(calls[method], calls, args) });
+    } catch (error) {
+      self.postMessage({ id, failure: errorText(error, { forPeople: true }) });
+    }
+  };
+  self.postMessage("ready");
+}
+
+function workerCalls(): WorkerCalls {
+  let running: Promise<RunningBroker>;
+  return {
+    load() {},
+    join: (start) => new Promise((resolve, reject) => (running = startWorker(start, resolve)).catch(reject)),
+    started: async () => void await running,
+    superseded: async () => await (await running).superseded,
+    stop: async () => await (await running).stop(),
+    async health() {
+      const { health } = await running;
+      return { livez: health.livez(), readyz: health.readyz(), healthz: health.healthz(), details: health.details() };
+    },
+    partitions: async () => [...(await running).health.partitions(null)].filter(({ state }) => state !== "follower"),
+    async metrics(isOpenMetrics) {
+      const { exported, nodeId } = await running;
+      return await metricTexts(exported.metrics(), isOpenMetrics, workerOf(nodeId));
+    },
+  };
+}
+
+function startWorker(start: WorkerStart, onJoined: () => void): Promise<RunningBroker> {
+  const usage = new SharedUsage(start.usage, start.nowMs - systemClock.monotonicMs());
+  const logger = createLogger({ ...start.log, clock: systemClock, write: processTerminal().out })
+    .with({ worker: start.worker });
+  reportUnhandled((error) => logger.error("unexpected failure; please report it", { error }));
+  // The first worker has reported what is wrong with the variables.
+  const otlp = otlpSettingsOf(start.environment, silentLogger);
+  return startBroker(BrokerConfig.of(start.settings), logger, { otlp, threadModule: start.module, usage, onJoined });
+}

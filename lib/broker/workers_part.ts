@@ -1,0 +1,52 @@
+/** What makes several workers one broker: they start and stop together, and have one set of health checks. */
+import type { Clock } from "../clock.ts";
+import { partitionKey } from "../cluster/assignment.ts";
+import { inOrder, type Part, polling } from "../lifecycle.ts";
+import type { HealthSource } from "../observability/health_server.ts";
+import type { GuardedDisk } from "../volume/guarded_disk.ts";
+import type { OtherWorkers } from "../workers/other_workers.ts";
+import type { BrokerHealth } from "./broker_health.ts";
+import type { ClusterNode } from "./join_cluster.ts";
+
+const DESCRIPTOR_POLL_MS = 250;
+
+/** Creates the part. Only the first worker has `others`. Stopping it begins their shutdown, and does not wait for it. */
+export function workersPart(clock: Clock, disk: GuardedDisk, node: ClusterNode, others?: OtherWorkers): Part {
+  return inOrder(polling(clock, DESCRIPTOR_POLL_MS, () => disk.descriptors.followWorkers()), {
+    start: () => others?.started(),
+    stop() {
+      // A controller would pass partitions from the workers that have stopped to those that are about to.
+      if (node.successors().length === 0) void node.controller.stop();
+      // A failure is thrown by the part that waits for them.
+      others?.stop().catch(() => {});
+    },
+  });
+}
+
+/** Returns health checks that pass if those of all workers do. */
+export function healthOfAll(first: BrokerHealth, others: OtherWorkers): HealthSource {
+  const check = (name: "livez" | "readyz" | "healthz") => async () => {
+    const theirs = (await others.ask("health")).flatMap((health, at) =>
+      (health?.[name].reasons ?? ["does not respond"]).map((reason) => `worker ${at + 1}: ${reason}`)
+    );
+    const reasons = [...first[name]().reasons, ...theirs];
+    return { ok: reasons.length === 0, reasons };
+  };
+  return {
+    livez: check("livez"),
+    readyz: check("readyz"),
+    healthz: check("healthz"),
+    async details() {
+      const theirs = (await others.ask("health")).map((health) => health?.details ?? null);
+      const own = first.details();
+      return { nodeId: own.nodeId, draining: own.draining, workers: [own, ...theirs] };
+    },
+    lists: {
+      async "/partitions"(query) {
+        const theirs = (await others.ask("partitions")).flatMap((rows) => rows ?? []);
+        const held = new Map(theirs.map((row) => [partitionKey(row), row]));
+        return Array.from(first.partitions(query.get("topic")), (row) => held.get(partitionKey(row)) ?? row);
+      },
+    },
+  };
+}
