@@ -17,7 +17,11 @@ export function parseAddress(text: string): bigint | null {
 
 /** Returns a test for an address or a CIDR range, or null if the text is neither. A range has one address family. */
 export function parseRange(text: string): ((address: bigint) => boolean) | null {
-  const [, host = "", length] = /^([^/]*)(?:\/(\d{1,3}))?$/.exec(text) ?? [];
+  const [, spelled = "", length] = /^([^/]*)(?:\/(\d{1,3}))?$/.exec(text) ?? [];
+  // As in Kafka, the numbers of an IPv4 range are decimal even with leading zeros.
+  const host = length !== undefined && /^(\d{1,3}\.){3}\d{1,3}$/.test(spelled)
+    ? spelled.split(".").map(Number).join(".")
+    : spelled;
   const base = parseAddress(host);
   const freeBits = length === undefined ? 0n : (IPV4.test(host) ? 32n : 128n) - BigInt(length);
   if (base === null || freeBits < 0n) return null;

@@ -70,7 +70,9 @@ export function aclProblem({ type, name, principal, host }: Acl): string | null 
   if (type === "cluster" && name !== CLUSTER) return `the name of the cluster resource must be ${CLUSTER}`;
   if (name === "") return "the resource name is empty";
   if (!principal.includes(":")) return `the principal ${principal} must have the form User:NAME`;
-  return host.includes("/") && parseRange(host) === null ? `the host ${host} is not a valid CIDR range` : null;
+  // Kafka allows the length of an IPv4 range two digits.
+  const isBadRange = host.includes("/") && (parseRange(host) === null || /^[\d.]+\/\d{3}$/.test(host));
+  return isBadRange ? `the host ${host} is not a valid CIDR range` : null;
 }
 
 /** Returns whether the filter selects the ACL. */
