@@ -4,7 +4,7 @@
  *     deno run -A bench/authorization.ts [--rounds N] [--megabytes N] [--write]
  *
  * The cost is per request and partition, so the batches are small and nothing waits for a sync. The difference between
- * the two open brokers is the noise.
+ * the two open brokers is the noise. Turns are short, so that whatever else the machine does affects all three alike.
  */
 
 import assert from "node:assert/strict";
@@ -13,36 +13,40 @@ import { LooseClient } from "../tests/support/clients/loose_client.ts";
 import { batchOf, WireClient } from "../tests/support/brokers/wire_broker.ts";
 import { Brokers, type MeasuredBroker } from "./brokers.ts";
 import { putResults } from "./results.ts";
-import { cpuSeconds, median } from "./tools.ts";
+import { cpuSeconds } from "./tools.ts";
 
 const PARTITIONS = [0, 1, 2, 3, 4, 5];
-const RECORDS = 16;
+const RECORDS = 4;
+const TOPIC = "t1";
+const WARM_UP_ROUNDS = 50;
 
 const { values } = parseArgs({
   args: Deno.args,
   options: {
-    rounds: { type: "string", default: "9" },
-    megabytes: { type: "string", default: "600" },
+    rounds: { type: "string", default: "150" },
+    megabytes: { type: "string", default: "1" },
     write: { type: "boolean", default: false },
   },
 });
 
-/** Produces and fetches each batch in turn. Returns CPU seconds per GB. */
-async function measure({ port, pid }: MeasuredBroker, topic: string): Promise<number> {
-  using client = await LooseClient.connect(port);
+const batch = batchOf(new Array(RECORDS).fill("x".repeat(1024)));
+const requestBytes = batch.length * PARTITIONS.length;
+const requests = Math.ceil(Number(values.megabytes) * 1e6 / requestBytes);
+
+/** Returns a function that produces and fetches the batches of one round. */
+async function loadOf({ port }: MeasuredBroker): Promise<() => Promise<void>> {
+  const client = await LooseClient.connect(port);
   const wire = new WireClient(client.raw);
-  await wire.createTopic(topic, { "flush.messages": "1000000000" }, PARTITIONS.length);
-  const batch = batchOf(new Array(RECORDS).fill("x".repeat(1024)));
-  const input = wire.produceInput(topic, PARTITIONS.map(() => batch));
-  const [bytes, startCpu] = [Number(values.megabytes) * 1e6, cpuSeconds(pid)];
-  for (let sent = 0; sent * batch.length * PARTITIONS.length < bytes; sent++) {
-    await client.call("Produce", input);
-    const { responses } = await client.call("Fetch", wire.fetchInput(topic, PARTITIONS.map(() => sent * RECORDS)));
-    assert.equal(responses[0].partitions[0].records.length, batch.length);
-  }
-  const seconds = cpuSeconds(pid) - startCpu;
-  await wire.deleteTopic(topic);
-  return seconds * 1e9 / bytes;
+  await wire.createTopic(TOPIC, { "flush.messages": "1000000000" }, PARTITIONS.length);
+  const input = wire.produceInput(TOPIC, PARTITIONS.map(() => batch));
+  let offset = 0;
+  return async () => {
+    for (let sent = 0; sent < requests; sent++, offset += RECORDS) {
+      await client.call("Produce", input);
+      const { responses } = await client.call("Fetch", wire.fetchInput(TOPIC, PARTITIONS.map(() => offset)));
+      assert.equal(responses[0].partitions[0].records.length, batch.length);
+    }
+  };
 }
 
 const brokers = await Brokers.open({ kafka: "" });
@@ -56,18 +60,18 @@ try {
   using admin = await LooseClient.connect(all[2].port);
   const others = Array.from({ length: 9999 }, (_, at) => ({ principal: `User:u${at}`, name: `t${at % 1000}` }));
   await admin.grant({ principal: "User:ANONYMOUS", patternType: "prefix", operation: "All" }, ...others);
-  const runs: number[][] = all.map(() => []);
-  // The first round is a warm-up, and each round starts with another broker.
-  for (let round = 0; round <= Number(values.rounds); round++) {
-    for (const index of all.map((_, at) => (at + round) % all.length)) {
-      const cost = await measure(all[index], `t${round}`);
-      if (round > 0) runs[index].push(cost);
+  const loads = await Promise.all(all.map(loadOf));
+  const cpuAfter = async (rounds: number) => {
+    for (let round = 0; round < rounds; round++) {
+      for (const at of loads.keys()) await loads[(at + round) % loads.length]();
     }
-  }
-  const rows = runs.map((own, index) => {
-    const ratio = median(own.map((cost, round) => cost / runs[0][round]));
-    return `| ${all[index].name} | ${median(own).toFixed(2)} | ${ratio.toFixed(3)} |`;
-  });
+    return all.map(({ pid }) => cpuSeconds(pid));
+  };
+  const [before, after] = [await cpuAfter(WARM_UP_ROUNDS), await cpuAfter(Number(values.rounds))];
+  const costs = after.map((seconds, at) =>
+    (seconds - before[at]) * 1e9 / (Number(values.rounds) * requests * requestBytes)
+  );
+  const rows = costs.map((cost, at) => `| ${all[at].name} | ${cost.toFixed(2)} | ${(cost / costs[0]).toFixed(3)} |`);
   const table = ["| Broker | CPU s per GB | Against open |", "|---|---|---|", ...rows].join("\n");
   console.log(table);
   if (values.write) await putResults("authorization", table);

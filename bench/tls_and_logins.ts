@@ -4,20 +4,18 @@
  * takes little of the machine.
  *
  *     deno run -A bench/tls_and_logins.ts [--rounds N] [--megabytes N] [--logins N] [--durable] [--without-kafka]
+ *       [--only throughput|logins]
  */
 
 import assert from "node:assert/strict";
 import { parseArgs } from "node:util";
-import { scramLogIn } from "../lib/sasl/client.ts";
-import { type SaltedPassword, saltPassword } from "../lib/sasl/scram.ts";
 import { batchOf, WireClient } from "../tests/support/brokers/wire_broker.ts";
-import { RawClient } from "../tests/support/clients/raw_client.ts";
 import { Pki } from "../tests/support/security/pki.ts";
-import { handshake, step } from "../tests/support/security/sasl_steps.ts";
-import { PASSWORD } from "../tests/support/security/secured_broker.ts";
 import { run } from "../tests/unit/cli/support.ts";
-import { Brokers, freePort, kaasCommand, type MeasuredBroker } from "./brokers.ts";
-import { cpuSeconds, findTools, median, output, pause, touchMemory } from "./tools.ts";
+import { Brokers } from "./brokers.ts";
+import { Crowd, p99, produceLatencies } from "./crowd.ts";
+import { connectAsAlice, type Contestant, startSecured } from "./secured_brokers.ts";
+import { cpuSeconds, findTools, median, pause, touchMemory } from "./tools.ts";
 
 const CONNECTIONS = 4;
 const { values } = parseArgs({
@@ -26,65 +24,19 @@ const { values } = parseArgs({
     rounds: { type: "string", default: "3" },
     megabytes: { type: "string", default: "400" },
     logins: { type: "string", default: "1000" },
+    only: { type: "string" },
     durable: { type: "boolean" },
     "without-kafka": { type: "boolean" },
-    /** Makes this process the clients that log in, at this port. */
-    storm: { type: "string" },
-    ca: { type: "string" },
   },
 });
 
-/** Hashed once, since real clients do that on their own machines. */
-let salted: Promise<SaltedPassword> | undefined;
-
-async function connect(port: number, ca?: string): Promise<RawClient> {
-  const tcp = await RawClient.connect(port);
-  const client = ca ? await tcp.startTls([Deno.readTextFileSync(ca)]) : tcp;
-  await handshake(client, "SCRAM-SHA-512");
-  const hash = (salt: Uint8Array) => salted ??= saltPassword("SCRAM-SHA-512", PASSWORD, salt);
-  await scramLogIn("SCRAM-SHA-512", "alice", async (message) => (await step(client, message)).text, hash);
-  return client;
-}
-
-type Contestant = MeasuredBroker & { readonly ports: { readonly SASL_SSL: number; readonly SASL_PLAINTEXT: number } };
 type Figures = Record<string, number>;
-
-async function start(brokers: Brokers, pki: Pki, name: string): Promise<Contestant> {
-  const ports = { SASL_SSL: freePort(), SASL_PLAINTEXT: freePort() };
-  const own = Object.entries(ports).map(([listener, port]) => `${listener}://127.0.0.1:${port}`);
-  const settings = [
-    ...["ssl.keystore.type=PEM", `ssl.keystore.location=${pki.path("broker.pem")}`, "socket.listen.backlog.size=4096"],
-    ...["sasl.enabled.mechanisms=SCRAM-SHA-512", `log.flush.interval.messages=${values.durable ? 1 : 2n ** 63n - 1n}`],
-    ...Object.keys(ports).map((listener) =>
-      `listener.name.${listener.toLowerCase()}.scram-sha-512.sasl.jaas.config=` +
-      "org.apache.kafka.common.security.scram.ScramLoginModule required;"
-    ),
-  ];
-  const port = freePort();
-  const served = `PLAINTEXT://127.0.0.1:${port},${own}`;
-  const listeners = [`listeners=${served},CONTROLLER://127.0.0.1:${port + 10_000}`, `advertised.listeners=${served}`];
-  const map = `listener.security.protocol.map=CONTROLLER:PLAINTEXT,${served.replace(/(\w+):[^,]+/g, "$1:$1")}`;
-  const broker = name === "kaas"
-    ? await brokers.kaas(
-      name,
-      [...kaasCommand(), ...own.flatMap((one) => ["--listen", one.replace("://", "=")])],
-      settings,
-    )
-    : await brokers.kafka(name, "default", [...settings, ...listeners, map], port);
-  const password = ["--password-file", pki.write("password", PASSWORD)];
-  assert.equal(
-    (await run(["admin", "users", "create", "alice", ...password, "--bootstrap", `127.0.0.1:${broker.port}`])).err,
-    "",
-  );
-  await pause(500);
-  return { ...broker, ports };
-}
 
 async function throughput({ pid, ports }: Contestant, ca: string, topic: string): Promise<Figures> {
   using stack = new DisposableStack();
   const wires = await Array.fromAsync(
     { length: CONNECTIONS },
-    async () => new WireClient(stack.use(await connect(ports.SASL_SSL, ca))),
+    async () => new WireClient(stack.use(await connectAsAlice(ports.SASL_SSL, ca))),
   );
   await wires[0].createTopic(topic, {}, CONNECTIONS);
   await Promise.all(wires.map((wire, partition) => wire.opened(topic, partition)));
@@ -109,35 +61,20 @@ async function throughput({ pid, ports }: Contestant, ca: string, topic: string)
   };
 }
 
-async function logins(listener: string, port: number, topic: string, ca?: string): Promise<Figures> {
-  using client = await connect(port, ca);
-  const wire = new WireClient(client);
-  const samples: { atMs: number; ms: number }[] = [];
-  const args = ["run", "-A", import.meta.filename!, "--storm", String(port), "--logins", values.logins];
-  const beganMs = Date.now();
-  let isOver = false;
-  const storm = pause(1000).then(() => output("nice", ["-n19", Deno.execPath(), ...args, ...ca ? ["--ca", ca] : []]))
-    .finally(() => isOver = true);
-  // It may reject before it is awaited.
-  storm.catch(() => {});
-  while (!isOver) {
-    const startMs = performance.now();
-    await wire.append(topic, batchOf(["x"]));
-    samples.push({ atMs: Date.now(), ms: performance.now() - startMs });
-    await pause(1);
-  }
-  const p99 = (fromMs: number, toMs: number) => {
-    const sorted = samples.filter(({ atMs, ms }) => atMs >= fromMs && atMs - ms <= toMs).map(({ ms }) => ms).sort((
-      a,
-      b,
-    ) => a - b);
-    return sorted[Math.floor(sorted.length * 0.99)];
-  };
-  const [fromMs, toMs] = JSON.parse(await storm);
+async function logins({ ports, pid }: Contestant, listener: keyof Contestant["ports"], ca?: string): Promise<Figures> {
+  using client = await connectAsAlice(ports[listener], ca);
+  const [wire, topic] = [new WireClient(client), crypto.randomUUID()];
+  await wire.createTopic(topic);
+  await wire.opened(topic, 0);
+  await using crowd = await Crowd.prepare({ port: ports[listener], count: Number(values.logins), logsIn: true, ca });
+  const before = await produceLatencies(wire, topic, 1, pause(2000));
+  const [startMs, startCpu] = [performance.now(), cpuSeconds(pid)];
+  const meanwhile = await produceLatencies(wire, topic, 1, crowd.arrive());
   return {
-    [`${listener}, ${values.logins} log-ins, s`]: (toMs - fromMs) / 1000,
-    [`${listener}, produce p99 before, ms`]: p99(beganMs, beganMs + 1000),
-    [`${listener}, produce p99 meanwhile, ms`]: p99(fromMs, toMs),
+    [`${listener}, ${values.logins} log-ins, s`]: (performance.now() - startMs) / 1000,
+    [`${listener}, CPU meanwhile, s`]: cpuSeconds(pid) - startCpu,
+    [`${listener}, produce p99 before, ms`]: p99(before),
+    [`${listener}, produce p99 meanwhile, ms`]: p99(meanwhile),
   };
 }
 
@@ -145,20 +82,21 @@ async function main(): Promise<void> {
   await using stack = new AsyncDisposableStack();
   const pki = stack.use(new Pki());
   const brokers = stack.adopt(await Brokers.open(await findTools()), (brokers) => brokers.stop());
-  await touchMemory(brokers.folder("touch"), 3e6 * Number(values.megabytes));
+  if (values.only !== "logins") await touchMemory(brokers.folder("touch"), 3e6 * Number(values.megabytes));
   const names = values["without-kafka"] ? ["kaas"] : ["kafka", "kaas"];
   const all = await Array.fromAsync(
     names,
-    async (name) => ({ ...await start(brokers, pki, name), rounds: [] as Figures[] }),
+    async (name) => ({ ...await startSecured(brokers, pki, name, values.durable), rounds: [] as Figures[] }),
   );
   for (let round = 0; round <= Number(values.rounds); round++) {
     for (const broker of all) {
       const [topic, ca] = [`round-${round}`, pki.path("ca.crt")];
-      salted = undefined;
       broker.rounds.push({
-        ...await throughput(broker, ca, topic),
-        ...await logins("SASL_PLAINTEXT", broker.ports.SASL_PLAINTEXT, topic),
-        ...await logins("SASL_SSL", broker.ports.SASL_SSL, topic, ca),
+        ...values.only !== "logins" && await throughput(broker, ca, topic),
+        ...values.only !== "throughput" && {
+          ...await logins(broker, "SASL_PLAINTEXT"),
+          ...await logins(broker, "SASL_SSL", ca),
+        },
       });
       await run(["admin", "topics", "delete", topic, "--yes", "--bootstrap", `127.0.0.1:${broker.port}`]);
     }
@@ -171,11 +109,4 @@ async function main(): Promise<void> {
   }
 }
 
-if (values.storm === undefined) await main();
-else {
-  const fromMs = Date.now();
-  await Promise.all(Array.from({ length: Number(values.logins) }, () => connect(Number(values.storm), values.ca)));
-  console.log(JSON.stringify([fromMs, Date.now()]));
-  // Deno 2.9.6 can crash while it tears down a runtime that was busy a moment ago.
-  Deno.exit();
-}
+await main();
