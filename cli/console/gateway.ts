@@ -133,6 +133,7 @@ export class Gateway {
     return {
       ...{ dataFolder, isReadOnly, registryUrl },
       listener: { bound: listeners[at], advertised: advertised[at], hasTls },
+      authorities: authentication.tlsOf(name)?.knownIssuers ?? [],
       brokersKey: isOpen ? null : await secret.derive("brokers"),
       kcat: [
         ...["-b", `${host.includes(":") ? `[${host}]` : host}:${port}`],

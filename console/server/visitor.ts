@@ -60,13 +60,13 @@ export class Visitor {
   readonly #connect: ClientSecurity["connect"] = async (host, port) => {
     const { brokersKey, listener: { bound, advertised, hasTls } } = this.home;
     // Inside a container, the broker's advertised address may lead nowhere.
-    if (host === advertised.host && port === advertised.port) {
-      [host, port] = [loopbackOf[bound.host] ?? bound.host, bound.port];
-    }
+    const isOwn = host === advertised.host && port === advertised.port;
+    if (isOwn) [host, port] = [loopbackOf[bound.host] ?? bound.host, bound.port];
     const { socket, serverCertificate } = hasTls
       ? await (await import("../../lib/network/connection_to_broker.ts")).connectToBroker(
         host,
         port,
+        isOwn ? null : this.home.authorities,
         AbortSignal.timeout(TIMEOUT_MS),
       )
       : { socket: await Deno.connect({ hostname: host, port }), serverCertificate: null };

@@ -29,11 +29,8 @@ export async function bindListeners(
   const tls: ListenerTls[] = [];
   for (const security of listenerSecurities(config).filter(({ hasTls }) => hasTls)) {
     const { ListenerTls } = await import("../tls/listener_tls.ts");
-    tls.push(await ListenerTls.load(security, environment));
     const { hasFullTls } = await import("../network/listener_with_tls.ts");
-    if (security.isInterBroker && !hasFullTls) {
-      environment.logger.warn("on this runtime, TLS between brokers does not stop a man in the middle; use Deno 2.9");
-    }
+    tls.push(await ListenerTls.load(security, environment, !hasFullTls));
   }
   const listeners: BrokerListener[] = [];
   for (const address of plan) {
@@ -72,10 +69,12 @@ export function addressOfBroker(
   cluster: Cluster,
   brokers: LeaseWatch<BrokerRecord>,
   id: number,
+  tls: readonly ListenerTls[],
 ): InterBrokerAddress | null {
   const listener = listenerForBrokers(brokers.sightings().find(({ record }) => record.nodeId === id)?.record);
   const address = listener && cluster.addresses(listener.name).find(({ nodeId }) => nodeId === id);
-  return address ? { ...address, interBroker: listener.interBroker } : null;
+  const authorities = tls.find(({ security }) => security.name === listener?.name)?.knownIssuers;
+  return address ? { ...address, interBroker: listener.interBroker, authorities } : null;
 }
 
 /** Returns whether a live broker of a version without the secret calls the others at this listener. */

@@ -18,6 +18,8 @@ export interface InterBrokerAddress {
   readonly port: number;
   /** Absent if the broker is of a version that knows no log-in. */
   readonly interBroker?: "plain" | "tls";
+  /** Who may have issued its certificate, in PEM. See `connection_to_broker.ts`. */
+  readonly authorities?: readonly string[] | undefined;
 }
 
 interface Waiting {
@@ -46,7 +48,12 @@ export class BrokerConnection {
   static async open(address: InterBrokerAddress, clientId: string, signal: AbortSignal) {
     if (address.interBroker === "tls") {
       const { connectToBroker } = await import("./connection_to_broker.ts");
-      const { socket, serverCertificate } = await connectToBroker(address.host, address.port, signal);
+      const { socket, serverCertificate } = await connectToBroker(
+        address.host,
+        address.port,
+        address.authorities ?? [],
+        signal,
+      );
       return new BrokerConnection(socket, clientId, serverCertificate);
     }
     const socket = await Deno.connect({ hostname: address.host, port: address.port });

@@ -2,17 +2,33 @@
 
 import { once } from "node:events";
 import { connect } from "node:tls";
-import { BROKER_SERVER_NAME } from "./login.ts";
+import { hasFullTls } from "./listener_with_tls.ts";
+import { BROKER_SERVER_NAME, UntrustedBroker } from "./login.ts";
 import { StreamSocket } from "./stream_socket.ts";
 
-/** The certificate is not validated: the log-in that follows depends on it. See `cluster_secret.ts`. @throws {Error} */
-export async function connectToBroker(host: string, port: number, signal: AbortSignal) {
-  const stream = connect({ host, port, servername: BROKER_SERVER_NAME, rejectUnauthorized: false });
+/**
+ * The log-in that follows depends on the certificate (see `cluster_secret.ts`), so it suffices that the other side has
+ * its key. Deno 2.6 checks that only together with the issuer, which must then be public or among `authorities` (PEM).
+ * @param authorities null for a port that this process has bound, where nobody can be in between
+ * @throws {UntrustedBroker}
+ * @throws {Error} if the connection fails
+ */
+export async function connectToBroker(
+  host: string,
+  port: number,
+  authorities: readonly string[] | null,
+  signal: AbortSignal,
+) {
+  const trust = hasFullTls || authorities === null
+    ? { rejectUnauthorized: false }
+    : { rejectUnauthorized: true, ca: [...authorities], checkServerIdentity: () => undefined };
+  const stream = connect({ host, port, servername: BROKER_SERVER_NAME, ...trust });
   const socket = new StreamSocket(stream.setNoDelay(true));
   try {
     await once(stream, "secureConnect", { signal });
-    const { raw } = stream.getPeerCertificate();
-    if (!raw?.length) throw new Error("the other broker has no certificate");
+    // After a failed handshake, Deno 2.6 reports a connection without a certificate.
+    const raw = stream.getPeerCertificate()?.raw;
+    if (!raw?.length) throw new UntrustedBroker();
     return { socket, serverCertificate: new Uint8Array(raw) };
   } catch (error) {
     socket.close();

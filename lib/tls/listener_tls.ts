@@ -48,20 +48,37 @@ export class ListenerTls {
   readonly #reloads = new Turns();
   readonly #renewalListeners: (() => void)[] = [];
 
-  private constructor(readonly security: ListenerSecurity, private readonly environment: TlsEnvironment) {
+  private constructor(
+    readonly security: ListenerSecurity,
+    private readonly environment: TlsEnvironment,
+    validatesBrokers: boolean,
+  ) {
+    const hasTrustStore = security.get("ssl.truststore.location") || security.get("ssl.truststore.certificates");
     this.#nameOf = principalMapper(security.get("ssl.principal.mapping.rules"));
-    this.#sources = [
-      this.#keyStore(),
-      ...security.clientAuth === "none" ? [] : [this.#trustStore(), this.#revocations()],
-    ];
+    this.#sources = [this.#keyStore()];
+    if (security.clientAuth !== "none") this.#sources.push(this.#trustStore(), this.#revocations());
+    else if (validatesBrokers && hasTrustStore) this.#sources.push(this.#trustStore());
   }
 
-  /** Reads the files. @throws {Error} if a file or setting is not usable */
-  static async load(security: ListenerSecurity, environment: TlsEnvironment): Promise<ListenerTls> {
-    const tls = new ListenerTls(security, environment);
+  /**
+   * Reads the files.
+   * @param validatesBrokers whether {@link knownIssuers} is needed
+   * @throws {Error} if a file or setting is not usable
+   */
+  static async load(
+    security: ListenerSecurity,
+    environment: TlsEnvironment,
+    validatesBrokers = false,
+  ): Promise<ListenerTls> {
+    const tls = new ListenerTls(security, environment, validatesBrokers);
     const problems = await tls.reload();
     if (problems.length > 0) throw new Error(problems.join("; "));
     return tls;
+  }
+
+  /** The certificates of both stores, in PEM. */
+  get knownIssuers(): string[] {
+    return [this.identity.cert, ...this.authorities.map(({ pem }) => pem)];
   }
 
   /** Puts changed files into effect. Resolves to the problems of those that were refused. */

@@ -37,7 +37,9 @@ export async function create(
     return text;
   };
   const issue = (commonName: string, issuer: KeyPair | null, hosts: string[] = []) => () =>
-    issueCertificate({ commonName, issuer, hosts, nowMs, days }).then(({ cert, key }) => cert + key);
+    issueCertificate({ commonName, issuer, hosts, nowMs, days }).then(({ cert, key }) =>
+      cert + (issuer?.cert ?? "") + key
+    );
   try {
     await Deno.mkdir(folder, { recursive: true });
     const authority = identityIn(

@@ -25,9 +25,8 @@ export async function compileExecutable(): Promise<Executable | null> {
   const task: string = JSON.parse(Deno.readTextFileSync(`${repositoryFolder}deno.json`)).tasks.compile.command;
   const command = task.replace(" --output kaas ", ` --output ${path} `).replaceAll("deno ", '"$DENO" ');
   const toolchain = findToolchain();
-  const setUp = toolchain === null ? `DENO=${Deno.execPath()}` : `eval "$("${toolchain}")"`;
   const { success, stdout, stderr } = await new Deno.Command("bash", {
-    args: ["-c", `${setUp}; ${command}`],
+    args: ["-c", `${setUpOf(toolchain)}; ${command}`],
     cwd: repositoryFolder,
     env: { NO_COLOR: "1" },
     stdin: "null",
@@ -47,6 +46,16 @@ export async function compileExecutable(): Promise<Executable | null> {
   if (toolchain !== null || Deno.env.get("KAAS_TEST_CLIENTS") === "required") throw new Error(message);
   console.error(`tests: IGNORED: ${message}`);
   return null;
+}
+
+/** Returns the path of the Deno whose runtime the executable has. */
+export function executablesDeno(): string {
+  const args = ["-c", `${setUpOf(findToolchain())}; printf %s "$DENO"`];
+  return new TextDecoder().decode(new Deno.Command("bash", { args }).outputSync().stdout);
+}
+
+function setUpOf(toolchain: string | null): string {
+  return toolchain === null ? `DENO=${Deno.execPath()}` : `eval "$("${toolchain}")"`;
 }
 
 async function bundledSources(): Promise<string> {

@@ -91,7 +91,7 @@ export class BrokerCertificates {
     const files: Record<string, string> = { "broker.crt": issued.cert, "broker.key": issued.key };
     for (const { name, authentication, configuration } of secured) {
       const own = configuration?.brokerCertChainAndKey;
-      const pair = own === undefined ? issued : {
+      const pair = own === undefined ? { ...issued, cert: issued.cert + issued.authority } : {
         cert: await store.require(own.secretName, own.certificate),
         key: await store.require(own.secretName, own.key),
       };
