@@ -30,6 +30,8 @@ import { UserStore } from "./user_store.ts";
 
 /** With the polling of files, a change reaches open connections within a second. */
 const RECHECK_MS = 250;
+/** Thousands at once would hold up requests for milliseconds. */
+const RECHECKS_PER_TURN = 500;
 const RELOAD_MS = 500;
 
 export interface AuthenticationOptions extends StateOptions {
@@ -87,7 +89,7 @@ export class Authentication {
     for (const part of this.#parts()) part.start();
     this.#timers.push(...tls.map((one) => repeat(clock, RELOAD_MS, () => one.reload())));
     if (this.isSecured) {
-      this.#timers.push(repeat(clock, RECHECK_MS, () => this.#revocable.forEach((login) => login.recheck())));
+      this.#timers.push(repeat(clock, RECHECK_MS, () => this.#recheck()));
     }
   }
 
@@ -150,6 +152,14 @@ export class Authentication {
     if (name === undefined) throw new LoginFailure("malformed Authorization header");
     const configured = listeners.flatMap((security) => configuredPasswords(security, name));
     return await this.#accounts.checkPassword(name, password, configured, { clientHost });
+  }
+
+  async #recheck(): Promise<void> {
+    let count = 0;
+    for (const login of this.#revocable) {
+      login.recheck();
+      if (++count % RECHECKS_PER_TURN === 0) await sleep(this.options.clock, 1);
+    }
   }
 
   #parts() {
