@@ -16,7 +16,7 @@ import type { ListenerTls } from "../tls/listener_tls.ts";
 import type { AcceptedSocket, Acceptor, ListenerAddress } from "./listener.ts";
 import { listenOn } from "./listener_sockets.ts";
 import type { TlsSession } from "./login.ts";
-import { type Source, StreamSocket } from "./stream_socket.ts";
+import { StreamSocket } from "./stream_socket.ts";
 
 /** False on Deno 2.6. Its `node:tls` cannot serve, nor check that an unvalidated server has its certificate's key. */
 export const hasFullTls = "getPeerX509Certificate" in TLSSocket.prototype;
@@ -25,8 +25,10 @@ export const hasFullTls = "getPeerX509Certificate" in TLSSocket.prototype;
 const MAX_CHAIN_LENGTH = 8;
 /** Sockets that may wait for the broker to start. */
 const MAX_WAITING = 4096;
-/** Smaller buffers are left to the garbage collector. */
-const MIN_FREED_BYTES = 16 * 1024;
+/** All sockets of this thread read into these. Each chunk is passed on before the next is read. */
+const [ENCRYPTED, DECRYPTED] = [new Uint8Array(256 * 1024), new Uint8Array(512 * 1024)];
+/** The runtime keeps, for each connection, a buffer as large as the most that it has decrypted at once. */
+const DECRYPT_BYTES = 16 * 1024;
 
 /**
  * Binds an address.
@@ -113,7 +115,7 @@ class Handshakes {
           // Only so that a client without a certificate gets an alert that says so.
           rejectUnauthorized: clientAuth === "required" && !this.admitsBrokers,
         });
-        stream = new StreamSocket(socket, sourceOf(tcp));
+        stream = streamOf(socket, tcp);
         await new Promise((resolve, reject) => {
           const closed = () => reject(new Error("the connection is closed"));
           socket.once("secure", resolve).once("error", reject).once("end", closed).once("close", closed);
@@ -159,31 +161,40 @@ class Handshakes {
   }
 }
 
-/** The runtime's internal side of a TCP socket. */
-interface TcpHandle {
+/** The runtime's internal side of a TCP or TLS socket. */
+interface Handle {
   onread?(data: unknown): void;
+  receive?(encrypted: Uint8Array): void;
+  useUserBuffer(buffer: Uint8Array): void;
   readStop(): void;
   readStart(): void;
 }
 
 /**
  * Works around two traits of the runtime. A paused TLS socket goes on reading into memory, without limit, unless its TCP
- * handle is stopped. And each read allocates two buffers: freeing them at once nearly halves the CPU time per byte.
+ * handle is stopped. And each read allocates and fills two buffers, since the option `onread` is ignored for a wrapped
+ * socket. This does what that option would, if the runtime's internals are the known ones.
  */
-function sourceOf(tcp: TcpSocket): Source {
-  const handle = (tcp as unknown as { _handle: TcpHandle })._handle;
-  const free = (buffer: unknown) =>
-    buffer instanceof ArrayBuffer && buffer.byteLength >= MIN_FREED_BYTES && buffer.transfer(0);
-  const decrypt = handle.onread?.bind(handle);
-  handle.onread &&= (data) => {
-    decrypt!(data);
-    free(data);
+function streamOf(socket: TLSSocket, tcp: TcpSocket): StreamSocket {
+  const [outer, inner]: Handle[] = [tcp, socket].map((one) => Reflect.get(one, "_handle"));
+  const stream = new StreamSocket(socket, { pause: () => outer.readStop(), resume: () => outer.readStart() });
+  const symbols = Object.getOwnPropertySymbols(socket);
+  const [buffer, callback] = ["kBuffer", "kBufferCb"].map((name) => symbols.find((one) => one.description === name));
+  const [{ onread }, { receive }] = [outer, inner];
+  if (!buffer || !callback || !onread || !receive) return stream;
+  outer.useUserBuffer(ENCRYPTED);
+  outer.onread = (data) => onread.call(outer, data ?? ENCRYPTED);
+  inner.receive = (bytes) => {
+    for (let at = 0; at < bytes.length && !socket.destroyed; at += DECRYPT_BYTES) {
+      receive.call(inner, bytes.subarray(at, at + DECRYPT_BYTES));
+    }
   };
-  return {
-    pause: () => handle.readStop(),
-    resume: () => handle.readStart(),
-    release: ({ buffer, length }) => length === buffer.byteLength && free(buffer),
-  };
+  inner.useUserBuffer(DECRYPTED);
+  Object.assign(socket, {
+    [buffer]: DECRYPTED,
+    [callback]: (count: number) => stream.receive(DECRYPTED.subarray(0, count)),
+  });
+  return stream;
 }
 
 /** For runtimes whose `node:tls` cannot serve, such as Deno 2.6. It only encrypts, and binds again for a new key. */

@@ -11,16 +11,15 @@ const MAX_WRITE_BYTES = 256 * 1024;
 export interface Source {
   pause(): void;
   resume(): void;
-  /** Called for each chunk once it has been read. */
-  release?(chunk: Uint8Array): void;
 }
 
 /** One read and one write may be in flight. Both fail when the stream closes. */
 export class StreamSocket {
   readonly #unread: Uint8Array[] = [];
   #unreadBytes = 0;
-  /** How much of the first chunk has been read. */
-  #offset = 0;
+  /** The buffer of the read that is waiting, and how much it has received. */
+  #into: Uint8Array | null = null;
+  #received = 0;
   #isPaused = false;
   #hasEnded = false;
   #error: Error | null = null;
@@ -28,15 +27,7 @@ export class StreamSocket {
   #failWrite: ((error: Error) => void) | null = null;
 
   constructor(private readonly stream: Duplex, private readonly source: Source = stream) {
-    stream.on("data", (chunk: Uint8Array) => {
-      this.#unread.push(chunk);
-      this.#unreadBytes += chunk.length;
-      if (this.#unreadBytes >= MAX_UNREAD_BYTES) {
-        this.#isPaused = true;
-        source.pause();
-      }
-      this.#wake();
-    });
+    stream.on("data", (chunk: Uint8Array) => this.receive(chunk));
     stream.on("end", () => {
       this.#hasEnded = true;
       this.#wake();
@@ -45,31 +36,35 @@ export class StreamSocket {
     stream.on("close", () => this.close());
   }
 
+  /** Takes data from the stream. It is copied, if possible straight to the reader, so the caller may reuse `chunk`. */
+  receive(chunk: Uint8Array): void {
+    const rest = this.#deliver(chunk);
+    this.#wake();
+    if (rest.length === 0) return;
+    this.#unread.push(new Uint8Array(rest));
+    this.#unreadBytes += rest.length;
+    if (this.#unreadBytes < MAX_UNREAD_BYTES) return;
+    this.#isPaused = true;
+    this.source.pause();
+  }
+
   async read(into: Uint8Array): Promise<number | null> {
-    const unread = this.#unread;
-    while (unread.length === 0) {
-      if (this.#hasEnded) return null;
-      if (this.#error !== null) throw this.#error;
-      if (this.#isPaused) {
-        this.#isPaused = false;
-        this.source.resume();
-        continue;
+    this.#into = into;
+    this.#received = 0;
+    try {
+      this.#deliverUnread();
+      while (this.#received === 0) {
+        if (this.#hasEnded) return null;
+        if (this.#error !== null) throw this.#error;
+        if (this.#isPaused) {
+          this.#isPaused = false;
+          this.source.resume();
+        } else await new Promise<void>((resolve) => this.#wakeReader = resolve);
       }
-      await new Promise<void>((resolve) => this.#wakeReader = resolve);
+      return this.#received;
+    } finally {
+      this.#into = null;
     }
-    let count = 0;
-    while (unread.length > 0 && count < into.length) {
-      const piece = unread[0].subarray(this.#offset, this.#offset + into.length - count);
-      into.set(piece, count);
-      count += piece.length;
-      this.#offset += piece.length;
-      if (this.#offset < unread[0].length) break;
-      this.#offset = 0;
-      this.source.release?.(unread[0]);
-      unread.shift();
-    }
-    this.#unreadBytes -= count;
-    return count;
   }
 
   write(bytes: Uint8Array): Promise<number> {
@@ -87,6 +82,24 @@ export class StreamSocket {
     this.stream.destroy();
     this.#failWrite?.(this.#error);
     this.#wake();
+  }
+
+  /** Copies what fits into the buffer of the current read, and returns the rest. */
+  #deliver(chunk: Uint8Array): Uint8Array {
+    if (this.#into === null) return chunk;
+    const piece = chunk.subarray(0, this.#into.length - this.#received);
+    this.#into.set(piece, this.#received);
+    this.#received += piece.length;
+    return chunk.subarray(piece.length);
+  }
+
+  #deliverUnread(): void {
+    const unread = this.#unread;
+    while (unread.length > 0 && (unread[0] = this.#deliver(unread[0])).length === 0) {
+      // Freed at once, which is much cheaper than the garbage collections that it would cause.
+      (unread.shift()!.buffer as ArrayBuffer).transfer(0);
+    }
+    this.#unreadBytes -= this.#received;
   }
 
   #wake(): void {
