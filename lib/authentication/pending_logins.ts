@@ -1,14 +1,12 @@
 /** Bounds what the clients of one listener can cost before they have logged in. */
 
-import { type Clock, othersTurn, sleep } from "../clock.ts";
+import { type Clock, sleep } from "../clock.ts";
 
 /** Enough for everything but an unusually large OAuth token. */
 const SMALL_FRAME_BYTES = 16 * 1024;
 /** How many clients may send larger frames at once. */
 const MAX_LARGE_SENDERS = 64;
-/** Log-in steps that run before the clients that are already in get their turn. */
-const STEPS_PER_TURN = 1;
-/** The pause between turns while more steps wait, so that log-ins never take the whole event loop. */
+/** The pause after each step, so that log-ins never take the whole event loop. */
 const REST_MS = 1;
 
 interface Pending {
@@ -66,9 +64,9 @@ export class PendingLogins {
 
   async #pace(): Promise<void> {
     this.#isPacing = true;
-    while (this.#waiting.size > 0) {
-      for (const connection of this.#waiting.keys().take(STEPS_PER_TURN)) this.#release(connection);
-      await (this.#waiting.size > 0 ? sleep(this.clock, REST_MS) : othersTurn());
+    for (const connection of this.#waiting.keys()) {
+      this.#release(connection);
+      await sleep(this.clock, REST_MS);
     }
     this.#isPacing = false;
   }

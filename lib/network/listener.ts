@@ -103,8 +103,9 @@ export class BrokerListener {
       }
       pauseMs = 0;
       const waitMs = this.#admit(socket, registry);
+      accepted = waitMs > 0 ? 0 : accepted + 1;
       if (waitMs > 0) await sleep(clock, waitMs, signal).catch(() => {});
-      else if (++accepted % ACCEPTS_PER_TURN === 0) await othersTurn();
+      else if (accepted % ACCEPTS_PER_TURN === 0) await othersTurn();
     }
   }
 
