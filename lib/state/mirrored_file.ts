@@ -5,7 +5,7 @@
  * damaged. Both are durable before a change is answered, so the copy never lacks an answered change.
  */
 
-import { DamagedFileError, readJson, replaceFiles } from "../disk/atomic_replace.ts";
+import { DamagedFileError, JsonFile, replaceFiles } from "../disk/atomic_replace.ts";
 import type { Disk } from "../disk/disk.ts";
 import type { Logger } from "../observability/logger.ts";
 import type { ChangeLock, Fence } from "./change_lock.ts";
@@ -16,6 +16,8 @@ export type Content<T> = { readonly value: T; readonly text: string } | "missing
 /** A file and its copy. Every method throws `DiskError`. */
 export class MirroredFile<T> {
   readonly #copy: string;
+  /** By path. They parse only what has changed, since files of megabytes are polled. */
+  readonly #readers: Record<string, JsonFile<Content<T>>> = {};
 
   /** @param parse validates the content, and throws if it is invalid */
   constructor(
@@ -58,7 +60,8 @@ export class MirroredFile<T> {
 
   async #read(path: string): Promise<Content<T>> {
     try {
-      return await readJson(this.disk, path, (json, text) => ({ value: this.parse(json, text), text })) ?? "missing";
+      this.#readers[path] ??= new JsonFile(this.disk, path, (json, text) => ({ value: this.parse(json, text), text }));
+      return await this.#readers[path].read() ?? "missing";
     } catch (error) {
       if (error instanceof DamagedFileError) return "damaged";
       throw error;

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { replaceFile } from "../../../lib/disk/atomic_replace.ts";
 import { silentLogger } from "../../../lib/observability/logger.ts";
+import { MirroredFile } from "../../../lib/state/mirrored_file.ts";
 import { SeededRandom } from "../../simulation/machine/seeded_random.ts";
 import { SimulatedClock } from "../../simulation/machine/simulated_clock.ts";
 import { SimulatedDisk } from "../../simulation/machine/simulated_disk.ts";
@@ -101,4 +102,16 @@ Deno.test("A lost topic id comes from the assignment, or is replaced unless part
   assert.equal(await afterLoss(), undefined);
   await write(["__cluster/assignment.json"], JSON.stringify({ topics: [{ name: "t", topicId }] }));
   assert.equal(await afterLoss(), topicId);
+});
+
+Deno.test("A file that is polled is parsed only when it has changed", async () => {
+  const disk = new SimulatedDisk({ random: new SeededRandom(1) });
+  await disk.makeFolder("data");
+  const parsed: unknown[] = [];
+  const file = new MirroredFile(disk, "data/acls.json", (json) => parsed.push(json));
+  for (const text of ["1", "1", "2", "1"]) {
+    await file.write(disk, text);
+    await file.read();
+  }
+  assert.deepEqual(parsed, [1, 2, 1]);
 });
