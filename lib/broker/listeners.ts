@@ -12,6 +12,9 @@ import { planListeners } from "../network/listener_plan.ts";
 import type { Cluster } from "../partitions/cluster_view.ts";
 import type { ListenerTls, TlsEnvironment } from "../tls/listener_tls.ts";
 
+/** Accepts are paced. With Kafka's 50, the kernel would drop most of a burst, and clients would retry for seconds. */
+const DEFAULT_BACKLOG = 4096;
+
 /** The listeners of a broker, and the TLS files of those that have TLS. */
 export interface BoundListeners {
   readonly listeners: BrokerListener[];
@@ -58,7 +61,8 @@ export function recordedListeners(
 }
 
 async function bind(config: BrokerConfig, address: ListenerAddress, tls?: ListenerTls): Promise<BrokerListener> {
-  const backlog = config.get("socket.listen.backlog.size");
+  const setting = "socket.listen.backlog.size";
+  const backlog = config.given()[setting] === undefined ? DEFAULT_BACKLOG : config.get(setting);
   if (tls === undefined) return BrokerListener.bind(address, backlog);
   const { listenWithTls } = await import("../network/listener_with_tls.ts");
   return new BrokerListener(address, ...await listenWithTls(address, backlog, tls, tls.security.isInterBroker));

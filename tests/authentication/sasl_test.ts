@@ -309,3 +309,12 @@ securityTest("No secret is in the metrics or the health details", async (pki) =>
     assertNoSecret(text, pki.read("broker.key").split("\n")[2]);
   }
 });
+
+securityTest("A burst of connections waits for a busy broker instead of being dropped", async (pki) => {
+  await using broker = await SecuredBroker.start(pki, [SASL]);
+  using stack = new DisposableStack();
+  Deno.kill(broker.process.pid(), "SIGSTOP");
+  stack.defer(() => Deno.kill(broker.process.pid(), "SIGCONT"));
+  // Older kernels allow no more than 128.
+  for (let count = 0; count < 120; count++) stack.use(await broker.connect(SASL));
+});
