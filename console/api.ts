@@ -18,6 +18,8 @@ export interface Queries {
   message(input: Place & { offset: number }): Message;
   groups(input: Nothing): GroupSummary[];
   group(input: { group: string }): Group;
+  /** What the coordinator has measured lately, oldest first. */
+  lagHistory(input: { group: string }): { atMs: number; lag: number; lagSeconds: number | null }[];
   planReset(input: { group: string; topics: string[]; to: ResetTarget; value: number }): Reset[];
   transactions(input: Nothing): Transaction[];
   hangingTransactions(input: { olderThanMs: number }): HangingTransaction[];
@@ -119,9 +121,9 @@ export interface RebalanceOrder {
 }
 
 export interface RebalancePlan {
-  moves: readonly { partition: string; from: string; to: string }[];
+  moves: readonly { partition: string; from: number; to: number }[];
   /** The pairs are before and after. */
-  shares: readonly { broker: string; partitions: readonly number[]; bytesPerSecond: readonly number[] }[];
+  shares: readonly { broker: number; partitions: readonly number[]; bytesPerSecond: readonly number[] }[];
 }
 
 export interface Folder {
@@ -139,7 +141,6 @@ export interface Folder {
 
 export interface Volume {
   folders: Folder[];
-  bytesIn: number;
 }
 
 /** A limit of -1 means none. `bytes` is per partition. */
@@ -147,6 +148,8 @@ export interface Retention {
   policy: string;
   ms: number;
   bytes: number;
+  segmentMs: number;
+  segmentBytes: number;
 }
 
 export interface TopicSummary {

@@ -38,10 +38,10 @@ export type Task =
 export interface Reply {
   readonly status: number;
   readonly type: string;
-  readonly body: string;
+  readonly body: string | Uint8Array<ArrayBuffer>;
   readonly stream?: number;
 }
 
-export function jsonReply(value: unknown, status = 200): Reply {
+export function jsonReply(value: unknown, status = 200): Reply & { readonly body: string } {
   return { status, type: "application/json", body: JSON.stringify(value ?? null) };
 }

@@ -35,7 +35,7 @@ export class Gateway {
     module: Deno.mainModule,
     errorOf: (text) => new Error(text),
   });
-  /** Operations, and the log-ins of each address. They are counted apart, so that a stranger crowds out nobody. */
+  /** The operations of each user and the log-ins of each address, so that nobody crowds out another. */
   readonly #running = new Map<string, number>();
   readonly #hosts: readonly string[];
   /** The HTTP authentication schemes that stand for the listeners' mechanisms. */
@@ -63,7 +63,7 @@ export class Gateway {
       ? await this.#reply(request, token, clientHost)
       : jsonReply({ error }, 403);
     const headers = { ...protectiveHeaders, "content-type": `${type}; charset=utf-8` };
-    return new Response(stream === undefined ? body : this.#events(stream, token), { status, headers });
+    return new Response(stream === undefined ? body : this.#pieces(stream, token), { status, headers });
   }
 
   close(): void {
@@ -79,7 +79,7 @@ export class Gateway {
     if (name === "logout") return jsonReply(this.#sessions.close(token));
     const principal = this.#principalOf(token);
     if (principal === null) return jsonReply({ error: "log in first", schemes: this.#schemes }, 401);
-    return this.#limited("operations", () => this.#operate(name, request, principal, clientHost));
+    return this.#limited(`operations ${principal.id}`, () => this.#operate(name, request, principal, clientHost));
   }
 
   #principalOf(token: string): Principal | null {
@@ -143,13 +143,13 @@ export class Gateway {
     };
   }
 
-  /** Fetches events as fast as the browser takes them, and only while the session lasts. */
-  #events(stream: number, token: string): ReadableStream<Uint8Array> {
+  /** Fetches pieces as fast as the browser takes them, and only while the session lasts. */
+  #pieces(stream: number, token: string): ReadableStream<Uint8Array> {
     const ask = (kind: "next" | "cancel") => this.#call({ kind, stream }).catch(() => null);
     return new ReadableStream({
       pull: async (controller) => {
         const reply = await ask(this.#principalOf(token) === null ? "cancel" : "next");
-        if (reply?.body) controller.enqueue(new TextEncoder().encode(reply.body));
+        if (reply?.body) controller.enqueue(Buffer.from(reply.body));
         if (reply?.stream === undefined) controller.close();
       },
       cancel: () => void (this.#thread.isRunning && ask("cancel")),

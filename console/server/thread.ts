@@ -14,6 +14,7 @@ import { messages, search } from "./operations/messages.ts";
 import type { Operation, Operations } from "./operations/operation.ts";
 import { topics } from "./operations/topics.ts";
 import { transactions } from "./operations/transactions.ts";
+import { Streams } from "./streams.ts";
 import { Visitor } from "./visitor.ts";
 
 declare const self: {
@@ -21,20 +22,16 @@ declare const self: {
   postMessage(message: FromThread<string>): void;
 };
 
-const MAX_SEARCHES = 16;
-/** A search is cancelled if the browser takes no event for this long. */
-const UNREAD_MS = 60_000;
-
 const operations = new Map<string, Operation<never, unknown>>(
   Object.entries({ ...cluster, ...topics, ...messages, ...groups, ...transactions, ...access } satisfies Operations),
 );
-const searches = new Map<number, { events: AsyncGenerator<unknown>; askedMs: number }>();
+const streams = new Streams();
 
-/** Returns the message of an expected failure. @throws any other */
-function explain(error: unknown): string {
+/** Returns the message of an expected failure, and null for any other. */
+function explain(error: unknown): string | null {
   if (error instanceof z.ZodError) return z.prettifyError(error);
   if (![CommandFailure, UsageError, KafkaError, DiskError, SyntaxError].some((kind) => error instanceof kind)) {
-    throw error;
+    return null;
   }
   return (error as Error).message.replace(
     /\b[A-Z_]+_AUTHORIZATION_FAILED\b/,
@@ -42,39 +39,26 @@ function explain(error: unknown): string {
   );
 }
 
-function eventReply(event: unknown, stream?: number): Reply {
-  return { status: 200, type: "text/event-stream", body: event ? `data: ${JSON.stringify(event)}\n\n` : "", stream };
-}
-
-function cancel(stream: number): void {
-  void searches.get(stream)?.events.return(null);
-  searches.delete(stream);
-}
-
-async function nextEvent(stream: number): Promise<Reply> {
-  const running = searches.get(stream);
-  if (running === undefined) return eventReply(null);
-  running.askedMs = performance.now();
-  const { done, value } = await running.events.next().catch((error) => ({
-    done: true,
-    value: { error: explain(error) },
-  }));
-  if (done) cancel(stream);
-  return eventReply(value, done ? undefined : stream);
+/** Yields server-sent events. The status has been sent by then, so any failure is the last event. */
+async function* searchStream(visitor: Visitor, input: unknown): AsyncGenerator<string, void> {
+  const text = (event: unknown) => `data: ${JSON.stringify(event)}\n\n`;
+  try {
+    for await (const event of search(visitor, input)) yield text(event);
+  } catch (error) {
+    yield text({ error: explain(error) ?? `the search failed: ${error}` });
+  }
 }
 
 async function operate({ name, body, who, home }: Task & { kind: "operation" }, id: number): Promise<Reply> {
   const visitor = Visitor.of(who, home);
   if (name === "search") {
-    if (searches.size >= MAX_SEARCHES) return jsonReply({ error: "too many searches are running" }, 503);
-    searches.set(id, { events: search(visitor, JSON.parse(body)), askedMs: performance.now() });
-    return eventReply(null, id);
+    return streams.start(id, who.user, "text/event-stream", searchStream(visitor, JSON.parse(body)));
   }
   const operation = operations.get(name);
   if (operation === undefined) return jsonReply({ error: "there is no such operation" }, 404);
   if (operation.isChange && home.isReadOnly) return jsonReply({ error: "this console is read-only" }, 403);
   const input = operation.input.parse(JSON.parse(body)) as never;
-  return jsonReply(await visitor.use((client) => operation.run(input, client, visitor)));
+  return streams.json(id, who.user, await visitor.use((client) => operation.run(input, client, visitor)));
 }
 
 async function answer(task: Task & { id: number }): Promise<Reply> {
@@ -84,12 +68,15 @@ async function answer(task: Task & { id: number }): Promise<Reply> {
       return file === null ? jsonReply({ error: "not found" }, 404) : { status: 200, ...file };
     }
     case "operation":
-      return await operate(task, task.id).catch((error) => jsonReply({ error: explain(error) }, 400));
+      return await operate(task, task.id).catch((error) => {
+        const text = explain(error);
+        if (text === null) throw error;
+        return jsonReply({ error: text }, 400);
+      });
     case "next":
-      return await nextEvent(task.stream);
+      return await streams.next(task.stream);
     case "cancel":
-      cancel(task.stream);
-      return eventReply(null);
+      return streams.cancel(task.stream);
   }
 }
 
@@ -100,8 +87,5 @@ export function serveConsole(): void {
       (value) => self.postMessage({ id: task.id, value }),
       (error) => self.postMessage({ id: task.id, failure: textOfFailure(error) }),
     );
-  setInterval(() => {
-    for (const [stream, { askedMs }] of searches) if (performance.now() - askedMs > UNREAD_MS) cancel(stream);
-  }, UNREAD_MS);
   self.postMessage("ready");
 }

@@ -51,13 +51,16 @@ export async function logOut(): Promise<void> {
 /** Yields the events of a search. Aborting also stops the server's work. */
 export async function* search(input: Search, signal: AbortSignal): AsyncGenerator<SearchEvent> {
   const reader = (await post("search", input, signal)).body!.pipeThrough(new TextDecoderStream()).getReader();
-  for (let pending = "", read = await reader.read(); !read.done; read = await reader.read()) {
+  for (let pending = "";;) {
+    const read = await reader.read().catch(() => null);
+    if (!read || read.done) throw new Error("The search was interrupted. Start it again.");
     const events = (pending + read.value).split("\n\n");
     pending = events.pop()!;
     for (const text of events) {
       const event = JSON.parse(text.slice("data: ".length));
       if ("error" in event) throw new Error(event.error);
       yield event;
+      if (event.rest) return;
     }
   }
 }

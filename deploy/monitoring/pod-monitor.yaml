@@ -18,6 +18,8 @@ spec:
           targetLabel: pod
         - sourceLabels: [__meta_kubernetes_pod_name]
           targetLabel: kubernetes_pod_name
+        - sourceLabels: [__meta_kubernetes_pod_name]
+          targetLabel: statefulset_kubernetes_io_pod_name
         - sourceLabels: [__meta_kubernetes_pod_label_app_kubernetes_io_instance]
           targetLabel: strimzi_io_cluster
         - sourceLabels: [__meta_kubernetes_pod_label_app_kubernetes_io_instance]

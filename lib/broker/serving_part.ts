@@ -5,7 +5,7 @@ import type { ConfigStore } from "../config/broker_config_store.ts";
 import type { Broker } from "../handlers/shared/served_broker.ts";
 import { handlersOf } from "../handlers/table.ts";
 import type { Part } from "../lifecycle.ts";
-import { connectionMetrics } from "../metrics/request_metrics.ts";
+import { brokerInfo, connectionMetrics } from "../metrics/request_metrics.ts";
 import { connectionServices, type NetworkCounters } from "../network/connection.ts";
 import { type ConnectionLimits, connectionLimitsOf, ConnectionRegistry } from "../network/connection_registry.ts";
 import { Dispatcher } from "../network/dispatcher.ts";
@@ -111,6 +111,7 @@ export function servingPart(
     { ...connectionLimitsOf(config), ...connectionRates(broker), sharedCount: usage?.count },
   );
   exported.add(() => connectionMetrics(registry.connections, broker.listeners, counters));
+  exported.add(() => [brokerInfo(node.membership.nodeId, broker.listeners)]);
   if (guard) guard.descriptors.clients = registry;
   instruments?.attach({ broker, connections: registry.connections, maintainLogs: node.maintainLogs });
   return {

@@ -54,11 +54,15 @@ export class RecordReader {
   readonly #ranges = new Set<Range>();
   #isIdle = false;
 
-  /** @param partitionBytes how much one poll fetches of each partition */
+  /**
+   * @param partitionBytes how much one poll fetches of each partition
+   * @param maxHeaders further headers of a record are left out. A small compressed batch can hold millions
+   */
   constructor(
     private readonly leaders: Leaders,
     isolation: Isolation,
     private readonly partitionBytes = PARTITION_BYTES,
+    private readonly maxHeaders = Infinity,
   ) {
     this.#isolationLevel = isolation === "read_committed" ? 1 : 0;
   }
@@ -155,7 +159,7 @@ export class RecordReader {
     this.#isIdle = fetched.size === 0;
     const served = open.filter((range) => fetched.has(range));
     for (const range of served) if (this.#ranges.delete(range)) this.#ranges.add(range);
-    return served.values().flatMap((range) => recordsIn(range, fetched.get(range)!));
+    return served.values().flatMap((range) => recordsIn(range, fetched.get(range)!, this.maxHeaders));
   }
 
   async #skipDeleted(ranges: readonly Range[]): Promise<void> {
@@ -171,7 +175,11 @@ export class RecordReader {
 }
 
 /** Yields the visible records within `range`, and advances it. @throws {KafkaError} at a damaged batch */
-function* recordsIn(range: Range, { records, abortedTransactions }: Fetched): Generator<ReadRecord> {
+function* recordsIn(
+  range: Range,
+  { records, abortedTransactions }: Fetched,
+  maxHeaders: number,
+): Generator<ReadRecord> {
   const bytes = records!;
   const { topic, partition, endOffset } = range;
   const damage = (why: string) =>
@@ -193,7 +201,7 @@ function* recordsIn(range: Range, { records, abortedTransactions }: Fetched): Ge
         const { offset, timestamp } = cursor;
         if (offset < range.offset) continue;
         range.offset = offset + 1;
-        const headers = cursor.headers();
+        const headers = cursor.headers(maxHeaders);
         yield { topic, partition, offset, timestamp, key: cursor.key(), value: cursor.value(), headers };
       }
       if (cursor.fault !== null) throw damage(cursor.fault.message);

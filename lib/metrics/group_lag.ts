@@ -13,6 +13,7 @@ import type { Cluster } from "../partitions/cluster_view.ts";
 import { Labels, type Metric, metricsOver } from "../observability/metric.ts";
 import { describeLagRequest, describeLagResponse, MAX_LAG_POSITIONS } from "../protocol/messages/describe_lag.ts";
 import { YieldingItems } from "../threads/yielding.ts";
+import { type LagSample, withSample } from "./lag_history.ts";
 import { type Lag, type LogPosition, type LogProbe, UNKNOWN_LAG } from "./log_probe.ts";
 import { OnDemand } from "./on_demand.ts";
 
@@ -26,6 +27,8 @@ export interface MeasuredGroup {
   readonly groupId: string;
   readonly members: number;
   readonly partitions: readonly PartitionLag[];
+  /** It covers no topics but those of `partitions`, so the right to see them is the right to see it. */
+  history: readonly LagSample[];
 }
 
 export interface GroupLagOptions {
@@ -50,7 +53,7 @@ export class GroupLag {
     this.#measured = new OnDemand(
       clock,
       () => config.get("metrics.lag.interval.ms"),
-      (signal) => this.#measure(signal),
+      (signal, last) => this.#measure(signal, last ?? []),
     );
   }
 
@@ -96,7 +99,7 @@ export class GroupLag {
     return coordinator.availability === ErrorCode.NONE ? coordinator.offsetsOf(groupId) : undefined;
   }
 
-  async #measure(signal: AbortSignal): Promise<MeasuredGroup[]> {
+  async #measure(signal: AbortSignal, last: readonly MeasuredGroup[]): Promise<MeasuredGroup[]> {
     const groups = await this.#committed();
     const byLeader = Map.groupBy(
       groups.flatMap(({ partitions }) => partitions),
@@ -111,6 +114,14 @@ export class GroupLag {
         positions.forEach((position, at) => Object.assign(position, lags[at]));
       }
     }));
+    const earlier = new Map(last.map((group) => [group.groupId, group]));
+    const atMs = Math.round(this.options.clock.wallMs());
+    await new YieldingItems().map(groups, (group) => {
+      const topics = new Set(group.partitions.map(({ topic }) => topic));
+      const before = earlier.get(group.groupId);
+      const history = before?.partitions.every(({ topic }) => topics.has(topic)) ? before.history : [];
+      group.history = withSample(history, atMs, group.partitions);
+    });
     return groups;
   }
 
@@ -133,7 +144,7 @@ export class GroupLag {
         labels: new Labels({ consumergroup: groupId, topic, partition }),
         ...UNKNOWN_LAG,
       }));
-      taken.push({ groupId, members: groups.of(groupId).memberCount(groupId), partitions });
+      taken.push({ groupId, members: groups.of(groupId).memberCount(groupId), partitions, history: [] });
     }
     this.omitted = all.length - taken.length;
     return taken;

@@ -16,7 +16,7 @@ export class OnDemand<T> {
   constructor(
     private readonly clock: Clock,
     private readonly intervalMs: () => number,
-    private readonly measure: (signal: AbortSignal) => Promise<T>,
+    private readonly measure: (signal: AbortSignal, last: T | null) => Promise<T>,
   ) {}
 
   /** Returns the latest result without waiting; null until there is one. Keeps the measurements going. */
@@ -36,7 +36,7 @@ export class OnDemand<T> {
 
   async #run(): Promise<void> {
     if (this.clock.monotonicMs() - this.#readAtMs < UNREAD_MS) {
-      this.#latest = await this.measure(this.#stopping.signal);
+      this.#latest = await this.measure(this.#stopping.signal, this.#latest);
     } else {
       this.#timer?.cancel();
       this.#timer = this.#latest = null;

@@ -66,6 +66,12 @@ export class RequestMetrics implements RequestObserver {
   }
 }
 
+/** Strimzi's exporter dashboard finds its clusters by this series, and is empty without it. */
+export function brokerInfo(id: number, listeners: readonly ListenerInfo[]): Metric {
+  return metricsOver(listeners.slice(0, 1), (one) => ({ id, address: `${one.advertisedHost}:${one.advertisedPort}` }))
+    .gauge("kafka_broker_info", "1 for each broker, with its first advertised address.", () => 1);
+}
+
 /** Returns the metrics of the client connections. */
 export function* connectionMetrics(
   connections: Iterable<Connection>,

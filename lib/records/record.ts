@@ -199,10 +199,10 @@ export class RecordCursor {
     return this.valueLength < 0 ? null : this.bytes.subarray(this.valueStart, this.valueStart + this.valueLength);
   }
 
-  /** Returns the record's headers. */
-  headers(): RecordHeader[] {
+  /** Decodes the current record's first `limit` headers. */
+  headers(limit = Infinity): RecordHeader[] {
     const reader = new VarintReader(this.bytes, this.#headersStart, this.end);
-    const count = reader.varint();
+    const count = Math.min(reader.varint(), limit);
     const headers: RecordHeader[] = [];
     for (let index = 0; index < count; index++) {
       const keyLength = reader.varint();

@@ -110,8 +110,8 @@ export class Tab {
     const { page } = this;
     if (!await page.evaluate("'axe' in window")) await page.evaluate(axe.source);
     for (const [size, colorScheme, suffix] of [[NARROW, "dark", "-narrow"], [WIDE, "light", ""]] as const) {
-      await page.setViewportSize(size);
       await page.emulateMedia({ colorScheme, reducedMotion: "reduce" });
+      await page.setViewportSize(size);
       // The page is live, and can change in the middle of a check. A real fault stays.
       if ((await this.#faults()).length > 0) assert.deepEqual(await this.#faults(), []);
       if (screenshots) await page.screenshot({ path: `${screenshots}/${name}${suffix}.png`, caret: "initial" });

@@ -88,6 +88,25 @@ async function searches(broker: Served) {
   }
 }
 
+async function hostileRecords(broker: Served) {
+  const topic = "hostile";
+  const large = "🧀".repeat(100_000);
+  await broker.admin(`topics create ${topic} --partitions 1`);
+  await broker.write(topic, [
+    { headers: [...Array(5000).fill({ key: "", value: null }), { key: "last", value: null }] },
+    { value: `{"id":${"[".repeat(100_000)}${"]".repeat(100_000)}}` },
+    ...["9007199254740992", "9007199254740993"].map((id) => ({ value: `{"id":${id}}` })),
+    { key: "a".repeat(251), value: large },
+  ]);
+  const search = (filter: string) => broker.search({ topic, filterIn: "expression", filter });
+  const open = async (offset: number) => (await broker.call("message", { topic, partition: 0, offset })).body;
+  assert.deepEqual((await search("value.id == 9007199254740993")).messages.map(({ offset }) => offset), [3]);
+  assert.match((await search("value contains key")).error!, /may have 250 characters/);
+  assert.deepEqual((await search('headers contains "last"')).messages, []);
+  assert.match((await open(0)).error, /too large/);
+  assert.ok((await open(4)).value.text === large);
+}
+
 Deno.test("The console's server", async (t) => {
   await using broker = await startServed({
     flags: ["--console-host", "console.example", "--console-mode", "read-only"],
@@ -96,6 +115,7 @@ Deno.test("The console's server", async (t) => {
   const follow = () => broker.post("search", searchOf({ from: "live" }));
   await t.step("refuses other sites and unknown host names", () => refusals(broker));
   await t.step("pages through a search without gaps or repetitions", () => searches(broker));
+  await t.step("bounds what a record can cost, and compares IDs exactly", () => hostileRecords(broker));
   await t.step("searches many partitions in steps", async () => {
     await broker.admin("topics create wide --partitions 101");
     await broker.write("wide", [0, 100].map((partition) => ({ partition })));

@@ -74,6 +74,8 @@ async function messages(tab: Tab, broker: Served) {
   await tab.page.locator("tbody button").first().press("Enter");
   await tab.sees('"city": "Gouda"', "pre");
   await tab.inspect("message");
+  await tab.button("Next").click();
+  await tab.sees((await tab.page.locator("td.key").nth(1).innerText()).trim(), "pre");
   await tab.button("Copy kcat line to read it").click();
   await tab.sees("✓");
   assert.match(
@@ -130,6 +132,7 @@ async function groups(tab: Tab, broker: Served) {
   await tab.sees(/^archiveEmpty.*shipments90/, "tr");
   assert.equal(await tab.page.locator("tbody tr").count(), 1);
   await tab.inspect("consumers");
+  await until(async () => (await broker.call("lagHistory", { group: "archive" })).body[0]?.lag === 90, "a history");
   await tab.go("archive");
   await tab.button("Reset offsets").click();
   await tab.fill({ "Reset to": "The end" });
@@ -174,7 +177,7 @@ async function moves(tab: Tab, first: Served, last: Served) {
   await card(/24 partitions/);
   await tab.button("Rebalance").click();
   await tab.fill({ "Also move partitions whose leader was chosen by hand": true });
-  await tab.sees(/Dry run: [1-9]\d* moves.*kaas-224 → 20/);
+  await tab.sees(/Dry run: [1-9]\d* moves.*Broker 224 → 20/);
   await tab.inspect("rebalance");
   await card(/24 partitions/);
   await tab.confirm();
@@ -204,7 +207,7 @@ browserTest("The console of a cluster under load", async (tab, t) => {
   await t.step("groups show their lag, and are reset after a preview", () => groups(tab, first));
   await t.step("the volume, a broker's settings, and an open cluster's access", async () => {
     await tab.go("Volume");
-    await tab.sees(/Used\d+ %.*Full in(\d|over).*Broker 2healthy.*\d m?s/);
+    await tab.sees(/Used\d+ %.*Full in(\d|not in sight).*Broker 2healthy.*\d m?s/);
     await tab.inspect("volume");
     await tab.go("Cluster", "Broker 1");
     await tab.sees(/^node\.id.*1static/, "tr");

@@ -77,6 +77,11 @@ async function fewRights(tab: Tab, broker: Served) {
     assert.match((await broker.call(name, input, alice)).body?.error, /authoriz|may not/i, name);
   }
   assert.match((await broker.search({ topic: "salaries" }, alice)).error!, /do not have the right/);
+
+  const greedy = await Array.fromAsync({ length: 17 }, () => broker.post("search", searchOf({ from: "live" }), alice));
+  assert.equal(greedy.at(-1)!.status, 503);
+  assert.equal((await broker.search({}, await sessionOf(broker, "admin"))).messages.length, 20, "others still search");
+  await Promise.all(greedy.map(({ body }) => body!.cancel()));
 }
 
 async function fromElsewhere(folder: string, broker: Served) {

@@ -7,6 +7,9 @@ import { startServed } from "./served.ts";
 const avro = (name: string, fields: object) =>
   JSON.stringify({ type: "record", name, fields: Object.entries(fields).map(([name, type]) => ({ name, type })) });
 
+const decimal = { type: "bytes", logicalType: "decimal", precision: 9, scale: 2 };
+const manyFields = Array.from({ length: 200 }, (_, at) => `int32 f${at} = ${at + 2};`);
+
 const registered: Record<string, object> = {
   "/schemas/ids/1": {
     schema: avro("Order", { id: "long", note: ["null", "string"], to: "City", tags: { type: "map", values: "bytes" } }),
@@ -23,6 +26,11 @@ const registered: Record<string, object> = {
   "/subjects/city.proto/versions/3": { schema: 'syntax = "proto3"; package shop; message City { string name = 1; }' },
   "/schemas/ids/3": { schemaType: "JSON", schema: "{}" },
   "/schemas/ids/4": { schema: '{"type":"array","items":"null"}' },
+  "/schemas/ids/5": { schema: avro("Price", { net: decimal, off: ["null", decimal] }) },
+  "/schemas/ids/6": {
+    schemaType: "PROTOBUF",
+    schema: `syntax = "proto3"; message Wide { repeated Wide all = 1; ${manyFields.join(" ")} }`,
+  },
 };
 
 /** The last byte of the schema ID and the data; the format; the text or the problem. */
@@ -38,6 +46,8 @@ const cases: [string, string, string | RegExp][] = [
   ["04 040200", "Avro", "[null,null,null]"],
   ["04 feffffff0f", "binary", /more than \d+ items/],
   ["04 02feffffff0f", "binary", /more than \d+ items/],
+  ["05 0404e2 0202fb", "Avro", '{"net":"12.50","off":"-0.05"}'],
+  [`06 00 ${"0a00".repeat(6000)}`, "binary", /more than \d+ fields/],
   ["02 0208", "binary", /no such message type/],
   ["09 00", "binary", /schema 9.*404/],
 ];

@@ -114,6 +114,10 @@ Deno.test("Status and lag leave out what the caller may not describe", async () 
   const told = await status();
   assert.deepEqual([told.folders, told.groups.map(({ partitions }) => partitions.length)], [[], [1]]);
   assert.doesNotMatch(JSON.stringify(told), /secret/);
+  for (const historyOf of names) {
+    const { lagHistory } = await wire.client.call(describeStatusRequest, describeStatusResponse, 0, { historyOf });
+    assert.deepEqual(lagHistory, [], "a total would tell of the secret topic");
+  }
   const positions = [...names, "unknown"].map((topic) => ({ topic, partition: 0, offset: 0 }));
   const { results } = await wire.client.call(describeLagRequest, describeLagResponse, 0, { positions });
   assert.deepEqual(results.map(({ lag }) => lag), [1, -1, -1]);

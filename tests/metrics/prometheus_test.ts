@@ -22,7 +22,7 @@ const ignore = !isAvailable("prometheus", succeeds("promtool", "--version"));
 const flags = ["--health-listen", "127.0.0.1:0"];
 const alerts = parse(readSource("deploy/monitoring/alerts.yaml")).spec;
 /** Its name needs every escape of the text format. */
-const GROUP = 'a "b"\\\né';
+const GROUP = 'a "b"\\\né\0\r';
 
 /** The Kafka metrics that Strimzi's Kafka and exporter dashboards read, except those in docs/metrics.md that are absent. */
 const strimziSeries = [
@@ -48,6 +48,7 @@ const strimziSeries = [
   ]
     .map((name) => `topic_partition_${name}{topic="t",partition="0",}`),
   ...["lag", "current_offset"].map((name) => `consumergroup_${name}{consumergroup!="",topic="t",partition="0",}`),
+  'broker_info{id="1",address=~".+:[0-9]+",statefulset_kubernetes_io_pod_name="main-1",}',
   'topic_partitions{topic="t",}',
   'cluster_partition_replicascount{topic="t",}',
   'log_log_size{topic="t",partition="0",}',

@@ -1,4 +1,4 @@
-/** Avro to JSON. Longs keep all their digits, and bytes become base64. */
+/** Avro to JSON. Longs and decimals keep all their digits, and bytes become base64. */
 
 import { Buffer } from "node:buffer";
 import avro from "avsc";
@@ -9,6 +9,8 @@ interface Readable {
 }
 
 const MAX_ITEMS = 1 << 20;
+const MAX_DECIMAL_BYTES = 32;
+const MAX_SCALE = 76;
 let itemsLeft = 0;
 
 function spend(items: number): void {
@@ -43,6 +45,29 @@ const long = avro.types.LongType.__with({
   compare: (a: bigint, b: bigint) => Math.sign(Number(a - b)),
 });
 
+/** An amount, as text with all its digits. */
+class Decimal extends avro.types.LogicalType {
+  readonly #scale: number;
+
+  constructor(schema: avro.Schema, options?: unknown) {
+    super(schema, options);
+    this.#scale = Object(schema).scale ?? 0;
+  }
+
+  override _fromValue(bytes: Buffer): unknown {
+    const scale = this.#scale;
+    if (bytes.length > MAX_DECIMAL_BYTES || !(scale >= 0 && scale <= MAX_SCALE)) return bytes;
+    const units = BigInt.asIntN(8 * bytes.length, BigInt(`0x0${bytes.toString("hex")}`));
+    const digits = `${units}`.replace(/\d+/, (all) => all.padStart(scale + 1, "0"));
+    return scale === 0 ? digits : `${digits.slice(0, -scale)}.${digits.slice(-scale)}`;
+  }
+
+  /** Only called to copy a field's default, which decoding never uses. */
+  override _toValue(): Buffer {
+    return Buffer.alloc(Object(this.underlyingType).size ?? 0);
+  }
+}
+
 function plain(value: unknown): unknown {
   if (Buffer.isBuffer(value)) return value.toString("base64");
   if (Array.isArray(value)) return value.map(plain);
@@ -53,7 +78,7 @@ function plain(value: unknown): unknown {
 /** Returns the decoder for the last schema, which may use the types of the others. */
 export function avroDecoder(schemas: readonly string[]): (data: Buffer) => string {
   const typeHook = (schema: unknown) => (Object(schema).type ?? schema) === "long" ? long : undefined;
-  const options = { registry: {}, typeHook };
+  const options = { registry: {}, typeHook, logicalTypes: { decimal: Decimal } };
   const type = schemas.map((schema) => avro.Type.forSchema(JSON.parse(schema), options)).at(-1)!;
   return (data) => {
     itemsLeft = MAX_ITEMS;

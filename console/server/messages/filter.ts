@@ -2,12 +2,13 @@
 
 import jsepModule from "jsep";
 import { CommandFailure } from "../../../cli/exit.ts";
+import { exactJson } from "../../../lib/int64.ts";
 import type { Search } from "../../api.ts";
 import { Content, type DecodedRecord } from "./payloads.ts";
 
 /** The syntax that is allowed. */
 type Node =
-  | { type: "Literal"; value: unknown }
+  | { type: "Literal"; value: unknown; raw: string }
   | { type: "Identifier"; name: string }
   | { type: "MemberExpression"; object: Node; property: Node & { name: string }; computed: boolean }
   | { type: "UnaryExpression"; operator: string; argument: Node }
@@ -20,16 +21,40 @@ jsep.addBinaryOp("contains", 7);
 
 const fields = ["key", "value", "headers", "partition", "offset", "timestamp"] as const;
 
+/** V8 finds a longer text in quadratic time, and cannot be interrupted meanwhile. */
+const MAX_SOUGHT = 250;
+
+function sought(text: string): string {
+  if (text.length > MAX_SOUGHT) throw new CommandFailure(`a text to find may have ${MAX_SOUGHT} characters`);
+  return text;
+}
+
+/** An expression may name the same large object many times. */
+const texts = new WeakMap<object, string>();
+
 function textOf(value: unknown): string {
-  return value instanceof Content ? value.text : typeof value === "string" ? value : JSON.stringify(value);
+  if (typeof value !== "object" || value === null) return String(value);
+  if (value instanceof Content) return value.text;
+  try {
+    if (!texts.has(value)) texts.set(value, exactJson(value));
+  } catch {
+    // It is nested too deeply.
+    texts.set(value, "");
+  }
+  return texts.get(value)!;
+}
+
+/** Keeps all digits of a 64-bit ID. */
+function numberOf(text: string): number | bigint {
+  return /^-?\d{16,40}$/.test(text) ? BigInt(text) : Number(text || NaN);
 }
 
 /** Compares as numbers if one side is a number, and otherwise as text. NaN if the two cannot be compared. */
 function order(a: unknown, b: unknown): number {
   if (a === null || b === null) return a === b ? 0 : NaN;
-  const [x, y] = [textOf(a), textOf(b)];
-  if (typeof a === "number" || typeof b === "number") return Number(x || NaN) - Number(y || NaN);
-  return x === y ? 0 : x < y ? -1 : 1;
+  const isNumeric = [a, b].some((one) => typeof one === "number" || typeof one === "bigint");
+  const [x, y] = [a, b].map((one) => isNumeric ? numberOf(textOf(one)) : textOf(one));
+  return x < y ? -1 : x > y ? 1 : x <= y ? 0 : NaN;
 }
 
 const operators: Record<string, (a: unknown, b: unknown) => unknown> = {
@@ -41,7 +66,7 @@ const operators: Record<string, (a: unknown, b: unknown) => unknown> = {
   "<=": (a, b) => order(a, b) <= 0,
   ">": (a, b) => order(a, b) > 0,
   ">=": (a, b) => order(a, b) >= 0,
-  "contains": (a, b) => a !== null && textOf(a).includes(textOf(b)),
+  "contains": (a, b) => a !== null && textOf(a).includes(sought(textOf(b))),
 };
 
 function member(owner: unknown, name: string): unknown {
@@ -50,7 +75,10 @@ function member(owner: unknown, name: string): unknown {
 }
 
 function compile(node: Node): Term {
-  if (node.type === "Literal") return () => node.value;
+  if (node.type === "Literal") {
+    const value = typeof node.value === "number" ? numberOf(node.raw) : node.value;
+    return () => value;
+  }
   if (node.type === "Identifier") {
     const field = fields.find((name) => name === node.name);
     if (field === undefined) throw new Error(`${node.name} is none of ${fields.join(", ")}; put text in quotes`);
@@ -63,7 +91,7 @@ function compile(node: Node): Term {
   }
   if (node.type === "UnaryExpression" && ["!", "-"].includes(node.operator)) {
     const argument = compile(node.argument);
-    return node.operator === "!" ? (record) => !argument(record) : (record) => -textOf(argument(record));
+    return node.operator === "!" ? (record) => !argument(record) : (record) => -numberOf(textOf(argument(record)));
   }
   if (node.type === "BinaryExpression" && node.operator in operators) {
     const [left, right] = [compile(node.left), compile(node.right)];
@@ -85,7 +113,7 @@ export function recordFilter(
       throw new CommandFailure(`invalid expression: ${(error as Error).message}`);
     }
   }
-  const wanted = filter.toLowerCase();
+  const wanted = sought(filter.toLowerCase());
   const has = (text = "") => text.toLowerCase().includes(wanted);
   const looksAt = (part: typeof filterIn) => filterIn === part || filterIn === "anywhere";
   return ({ key, value, headers }) =>

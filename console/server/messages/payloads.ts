@@ -2,6 +2,7 @@
 
 import { Buffer, isUtf8 } from "node:buffer";
 import type { ReadRecord } from "../../../lib/client/record_reader.ts";
+import { parseExactJson } from "../../../lib/int64.ts";
 import { errorText } from "../../../lib/observability/logger.ts";
 import type { Message, Payload } from "../../api.ts";
 import type { SchemaRegistry } from "./schema_registry.ts";
@@ -29,8 +30,8 @@ export class Content {
   get json(): { value: unknown } | null {
     if (this.#json !== undefined) return this.#json;
     try {
-      const isCandidate = this.text.length <= MAX_PARSED_BYTES && /^\s*[[{]/.test(this.text);
-      return this.#json = isCandidate || this.decoded.format ? { value: JSON.parse(this.text) } : null;
+      const isCandidate = this.bytes.length <= MAX_PARSED_BYTES && /^\s*[[{]/.test(this.text);
+      return this.#json = isCandidate || this.decoded.format ? { value: parseExactJson(this.text) } : null;
     } catch {
       return this.#json = null;
     }
@@ -39,10 +40,12 @@ export class Content {
   /** Returns at most `length` bytes and characters. */
   payload(length: number): Payload {
     const start = this.bytes.subarray(0, length);
-    const isText = isUtf8(this.bytes) && !/[^\P{Cc}\t\n\r]/u.test(this.text);
+    // A character takes up to three bytes for each of its code units.
+    const head = (this.decoded.text ?? this.bytes.subarray(0, 3 * length).toString()).slice(0, length);
+    const isText = isUtf8(this.bytes) && !/[^\P{Cc}\t\n\r]/u.test(head);
     const format = this.decoded.format ?? (!isText ? "binary" : this.json ? "JSON" : "text");
     // A slice alone would keep the whole text in memory.
-    const text = format === "binary" ? start.toString("hex") : Buffer.from(this.text.slice(0, length)).toString();
+    const text = format === "binary" ? start.toString("hex") : Buffer.from(head).toString();
     return { ...this.decoded, size: this.bytes.length, format, text, base64: start.toString("base64") };
   }
 }
@@ -77,7 +80,7 @@ export function messageOf({ key, value, headers, ...place }: DecodedRecord, form
   const kept = headers.slice(0, limits.headers).filter(([name]) => name.length <= limits.headerLength);
   let isCut = kept.length < headers.length;
   const shown = (content: Content | null, length: number) => {
-    isCut ||= content !== null && Math.max(content.bytes.length, content.text.length) > length;
+    isCut ||= content !== null && (content.bytes.length > length || content.text.length > length);
     return content && content.payload(length);
   };
   return {

@@ -2,6 +2,15 @@
 
 import protobuf from "protobufjs";
 
+const MAX_FIELDS = 1 << 20;
+
+/** Counts the fields that would be shown. With its defaults, a message of two bytes can have hundreds. */
+function fieldsIn(value: unknown): number {
+  if (typeof value !== "object" || value === null || value instanceof Uint8Array) return 0;
+  const own = value instanceof protobuf.Message ? value.$type.fieldsArray.length : 0;
+  return Object.values(value).reduce((sum: number, one) => sum + fieldsIn(one), own);
+}
+
 function typesIn({ nestedArray }: protobuf.NamespaceBase): protobuf.Type[] {
   return nestedArray.filter((one) => one instanceof protobuf.Type);
 }
@@ -23,6 +32,8 @@ export function protobufDecoder(files: readonly string[]): (data: Uint8Array) =>
     if (!type) throw new Error("the schema has no such message type");
     const resolved = root.lookupType(type.fullName);
     const options = { longs: String, enums: String, bytes: String, defaults: true, json: true };
-    return JSON.stringify(resolved.toObject(resolved.decode(reader), options));
+    const message = resolved.decode(reader);
+    if (fieldsIn(message) > MAX_FIELDS) throw new Error(`more than ${MAX_FIELDS} fields`);
+    return JSON.stringify(resolved.toObject(message, options));
   };
 }

@@ -8,7 +8,7 @@
 import { CommandFailure } from "../../../cli/exit.ts";
 import type { Leaders } from "../../../lib/client/leaders.ts";
 import { type Position, type ReadRecord, RecordReader } from "../../../lib/client/record_reader.ts";
-import { sleep } from "../../../lib/clock.ts";
+import { type Clock, sleep } from "../../../lib/clock.ts";
 import type { Message, OffsetRange, Place, Search, SearchEvent } from "../../api.ts";
 import { recordFilter } from "./filter.ts";
 import { decodeRecord, messageOf } from "./payloads.ts";
@@ -23,6 +23,9 @@ const EVENT_MS = 250;
 /** A broker may have to open each partition whose offsets are asked for. */
 const ASKED_AT_ONCE = 100;
 const MAX_OPENED_BYTES = 32 << 20;
+const MAX_HEADERS = 1000;
+/** How long a search keeps the thread before it lets others run. */
+const TURN_MS = 100;
 
 export interface Source {
   readonly leaders: Leaders;
@@ -42,9 +45,23 @@ function sizeOf({ key, value, headers }: ReadRecord): number {
 }
 
 function readerOf({ leaders }: Source, topic: string, ranges: readonly OffsetRange[]): RecordReader {
-  const reader = new RecordReader(leaders, "read_committed", Math.min(1 << 20, Math.ceil(ROUND.bytes / ranges.length)));
+  const partitionBytes = Math.min(1 << 20, Math.ceil(ROUND.bytes / ranges.length));
+  const reader = new RecordReader(leaders, "read_committed", partitionBytes, MAX_HEADERS + 1);
   for (const { partition, start, end } of ranges) reader.add({ topic, partition, offset: start, endOffset: end });
   return reader;
+}
+
+/**
+ * Stops when the turn is over, since one response can decompress to gigabytes. The rest comes with the next poll, so a
+ * search that waits holds no batch. The turn starts after the first batch is decompressed.
+ */
+function* forOneTurn(records: Iterable<ReadRecord>, clock: Clock): Iterable<ReadRecord> {
+  let endMs;
+  for (const record of records) {
+    endMs ??= clock.monotonicMs() + TURN_MS;
+    yield record;
+    if (clock.monotonicMs() > endMs) return;
+  }
 }
 
 /** Returns the offsets from a position to the end. Yields in between, so that the search can be cancelled. */
@@ -63,11 +80,13 @@ export async function readMessage(
   source: Source,
   { topic, partition, offset }: Place & { offset: number },
 ): Promise<Message> {
-  const reader = new RecordReader(source.leaders, "read_committed");
+  const reader = readerOf(source, topic, []);
   await reader.assign([{ topic, partition }], { offset }, { offset: offset + 1 });
   while (!reader.isDone) {
     for (const record of await reader.poll()) {
-      if (sizeOf(record) > MAX_OPENED_BYTES) throw new CommandFailure("the message is too large; use kaas consume");
+      if (sizeOf(record) > MAX_OPENED_BYTES || record.headers.length > MAX_HEADERS) {
+        throw new CommandFailure("the message is too large; use kaas consume");
+      }
       return messageOf(await decodeRecord(record, source.registry), "whole");
     }
   }
@@ -97,7 +116,7 @@ async function* findPage(source: Source, search: Search): AsyncGenerator<SearchE
     const found = new Map(open.map(({ partition }) => [partition, [] as Message[]]));
     const bytesBefore = bytes;
     while (!reader.isDone) {
-      for (const record of await reader.poll()) {
+      for (const record of forOneTurn(await reader.poll(), clock)) {
         scanned++;
         bytes += sizeOf(record);
         const decoded = await decodeRecord(record, source.registry);
@@ -155,7 +174,7 @@ async function* follow(source: Source, search: Search): AsyncGenerator<SearchEve
     const messages: Message[] = [];
     const isFlooded = () => search.filter === "" && messages.length === PAGE;
     while (clock.monotonicMs() < dueMs && !isFlooded()) {
-      for (const record of await reader.poll()) {
+      for (const record of forOneTurn(await reader.poll(), clock)) {
         scanned++;
         const decoded = await decodeRecord(record, source.registry);
         if (!isMatch(decoded)) continue;

@@ -9,6 +9,7 @@ import { readVolume, type VolumeCluster } from "../../../cli/client/volume.ts";
 import { version } from "../../../cli/version.ts";
 import { writeBalancePolicy } from "../../../lib/cluster/balance_policy.ts";
 import { brokerIdOf } from "../../../lib/cluster/worker_ids.ts";
+import { nodeIdOf } from "../../../lib/cluster/broker_record.ts";
 import { cancelDrain, requestDrain } from "../../../lib/controller/drain_requests.ts";
 import { realDisk } from "../../../lib/disk/real_disk.ts";
 import type { Cluster, Volume } from "../../api.ts";
@@ -74,7 +75,7 @@ async function volume(_: unknown, client: ClusterClient, { measurements }: Visit
       return { nodeId, state, unwrittenBytes, syncMedianMs: known(syncMedianMs), syncP99Ms: known(syncP99Ms) };
     }),
   }));
-  return { folders, bytesIn: totalRates(statuses.flatMap(([, { topics }]) => topics)).bytesIn };
+  return { folders };
 }
 
 export const cluster = {
@@ -93,7 +94,11 @@ export const cluster = {
   planRebalance: query(order, async (wanted, client, { home: { dataFolder } }) => {
     const { moves, shares } = await planRebalance(await volumeOf(client, dataFolder), dataFolder, wanted);
     const visible = new Set((await client.metadata(null)).topics.map(({ name }) => name));
-    return { shares, moves: moves.filter(({ partition }) => visible.has(partition.split("/")[0])) };
+    return {
+      shares: shares.map((one) => ({ ...one, broker: nodeIdOf(one.broker) })),
+      moves: moves.filter(({ partition }) => visible.has(partition.split("/")[0]))
+        .map(({ partition, from, to }) => ({ partition, from: nodeIdOf(from), to: nodeIdOf(to) })),
+    };
   }),
   rebalance: change(order, async (wanted, client, { home: { dataFolder } }) => {
     const { policy } = await planRebalance(await volumeOf(client, dataFolder), dataFolder, wanted);

@@ -5,6 +5,7 @@ import { groupReport } from "../../../cli/admin/actions/groups_actions.ts";
 import { commitResets, committedOf, planResets, refuseActive } from "../../../cli/admin/actions/reset_offsets.ts";
 import { deleteGroup, listGroups } from "../../../cli/client/groups.ts";
 import { existingTopics, partitionsOf } from "../../../cli/client/partitions.ts";
+import { brokerStatus } from "../../../cli/client/status.ts";
 import { known } from "../measurements.ts";
 import { change, offset, place, query, text } from "./operation.ts";
 
@@ -52,6 +53,12 @@ export const groups = {
       })),
     };
   }),
+  lagHistory: query({ group: text }, async ({ group: historyOf }, client) => {
+    const asked = (await client.nodeIds()).map((id) => brokerStatus(client, id, { historyOf }).catch(() => null));
+    return (await Promise.all(asked)).flatMap((status) => status?.lagHistory ?? [])
+      .map(({ atMs, lag, lagMs }) => ({ atMs, lag, lagSeconds: known(lagMs / 1000) }));
+  }),
+
   planReset: query(reset, async ({ group, topics, to: kind, value }, client) => {
     const keys = partitionsOf(await existingTopics(client, topics));
     const target = { kind, offset: value, by: value, ms: Math.max(0, value) };

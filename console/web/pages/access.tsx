@@ -134,8 +134,12 @@ function Acls({ acls, mayAlter }: { acls: Acl[]; mayAlter: boolean }) {
               </>
             ),
           },
-          { title: "Resource", value: resource },
-          { title: "Host", value: (one) => one.host },
+          {
+            title: "Resource",
+            value: resource,
+            show: (one) => <>{resource(one)}{one.host !== "*" && <small class="narrow">from {one.host}</small>}</>,
+          },
+          { title: "Host", value: (one) => one.host, class: "wide" },
           { title: "Actions", show: remove, class: "actions" },
         ]}
       />

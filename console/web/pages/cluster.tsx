@@ -133,7 +133,7 @@ function Rebalance() {
               rows={shares}
               keyOf={(one) => one.broker}
               columns={[
-                { title: "Broker", value: (one) => one.broker, class: "tight" },
+                { title: "Broker", value: (one) => `Broker ${one.broker}`, class: "tight" },
                 { title: "Partitions", show: (one) => one.partitions.map(count).join(" → "), class: "number" },
                 { title: "Throughput", show: (one) => one.bytesPerSecond.map(byteRate).join(" → ") },
               ]}
@@ -147,7 +147,7 @@ function Rebalance() {
                 columns={[
                   { title: "Partition", value: (one) => one.partition },
                   {
-                    title: "Move",
+                    title: "Brokers",
                     value: (one) => `${one.from} → ${one.to}`,
                   },
                 ]}

@@ -87,6 +87,7 @@ export function GroupPage({ name }: { name: string }) {
 
 function GroupDetails({ group }: { group: Group }) {
   const { name, state, members, offsets, lag, lagSeconds } = group;
+  const history = useQuery("lagHistory", { group: name }, 20_000).data;
   const largest = offsets.reduce((most, one) => Math.max(most, one.lag ?? 0), 0);
   const nextMessage = ({ topic, partition, offset }: Group["offsets"][number]) => (
     <a href={`${link("topics", topic)}?partition=${partition}&from=offset&at=${offset ?? 0}`}>{topic}/{partition}</a>
@@ -95,8 +96,22 @@ function GroupDetails({ group }: { group: Group }) {
     <>
       <Figures of={{ State: state, Members: count(members.length), Lag: count(lag), Behind: seconds(lagSeconds) }} />
       <div class="columns">
-        <Chart title="Lag in messages" subject={name} sample={group} values={{ Lag: lag }} format={count} />
-        <Chart title="Lag in time" subject={name} sample={group} values={{ Behind: lagSeconds }} format={seconds} />
+        <Chart
+          title="Lag in messages"
+          subject={name}
+          sample={group}
+          values={{ Lag: lag }}
+          earlier={history?.map((one) => [one.atMs / 1000, one.lag])}
+          format={count}
+        />
+        <Chart
+          title="Lag in time"
+          subject={name}
+          sample={group}
+          values={{ Behind: lagSeconds }}
+          earlier={history?.map((one) => [one.atMs / 1000, one.lagSeconds])}
+          format={seconds}
+        />
       </div>
       <Section title="Members">
         <Table

@@ -121,7 +121,11 @@ export function Messages({ topic, partitionCount }: { topic: string; partitionCo
         pageSize={MAX_ROWS}
         keyOf={(one) => `${one.partition}/${one.offset}`}
         onPick={setOpened}
-        empty={isRunning ? isLive ? "Waiting for new messages…" : "Searching…" : "No messages found."}
+        empty={isRunning
+          ? isLive ? "Waiting for new messages…" : "Searching…"
+          : rest?.length
+          ? "Nothing so far. Load more to search on."
+          : "No messages found."}
         columns={[
           {
             title: "Time",
@@ -148,7 +152,7 @@ export function Messages({ topic, partitionCount }: { topic: string; partitionCo
       {Boolean(rest?.length) && (
         <button type="button" aria-disabled={isRunning} onClick={() => isRunning || more()}>Load more</button>
       )}
-      {opened && <MessageDialog topic={topic} listed={opened} onClose={() => setOpened(null)} />}
+      {opened && <MessageDialog topic={topic} messages={messages} opened={opened} open={setOpened} />}
     </>
   );
 }

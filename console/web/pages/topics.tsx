@@ -55,7 +55,7 @@ export function TopicsPage() {
               },
               { title: "Partitions", value: (one) => one.partitionCount, format: count },
               { title: "Size", value: (one) => one.bytes, format: bytes },
-              { title: "Messages", value: (one) => one.rates?.messagesIn, format: perSecond, class: "wide" },
+              { title: "Messages", value: (one) => one.rates?.messagesIn, format: perSecond },
               { title: "In", value: (one) => one.rates?.bytesIn, format: byteRate, class: "wide" },
               { title: "Out", value: (one) => one.rates?.bytesOut, format: byteRate, class: "wide" },
               { title: "Retention", show: retention, class: "wide muted" },

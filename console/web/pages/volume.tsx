@@ -1,17 +1,19 @@
 /** The shared volume: how full it is, how long the space lasts, and how fast it syncs. */
 
 import type { Folder } from "../../api.ts";
+import { msUntilFull } from "../forecast.ts";
 import { Chart } from "../parts/chart.tsx";
 import { Badge, Bar, Figures, Loaded, Page, Section } from "../parts/layout.tsx";
 import { Table } from "../parts/table.tsx";
 import { useQuery } from "../server.ts";
-import { byteRate, bytes, duration } from "../words.ts";
+import { bytes, duration } from "../words.ts";
 
 const DECADE_MS = 3650 * 864e5;
 
-function Space({ total, free, bytesIn }: { total: number; free: number; bytesIn: number }) {
+function Space({ total, free }: { total: number; free: number }) {
   const share = 1 - free / total;
-  const leftMs = free / bytesIn * 1000;
+  const topics = useQuery("topics", {}, 5000).data;
+  const leftMs = topics ? msUntilFull(topics, free) : null;
   return (
     <>
       <Figures
@@ -19,23 +21,24 @@ function Space({ total, free, bytesIn }: { total: number; free: number; bytesIn:
           "Used": <span class={share > 0.9 ? "bad" : ""}>{Math.round(100 * share)} %</span>,
           "Free": bytes(free),
           "Capacity": bytes(total),
-          "Full in": bytesIn === 0 ? "–" : leftMs > DECADE_MS ? "over 10 years" : duration(leftMs),
+          "Full in": leftMs !== null && leftMs > DECADE_MS ? <span class="good">not in sight</span> : duration(leftMs),
         }}
       />
       <Bar share={share} />
       <small>
-        The forecast assumes that all of the current {byteRate(bytesIn)} go here, and that retention deletes nothing.
+        The forecast assumes that the topics you can see are all here, and grow at their current rates until retention
+        sets in.
       </small>
     </>
   );
 }
 
-function FolderSection({ folder, bytesIn }: { folder: Folder; bytesIn: number }) {
+function FolderSection({ folder }: { folder: Folder }) {
   const { path, totalBytes, freeBytes, brokers } = folder;
   const syncs = Object.fromEntries(brokers.map((one) => [`Broker ${one.nodeId}`, one.syncP99Ms]));
   return (
     <Section title={path}>
-      {totalBytes !== null && freeBytes !== null && <Space total={totalBytes} free={freeBytes} bytesIn={bytesIn} />}
+      {totalBytes !== null && freeBytes !== null && <Space total={totalBytes} free={freeBytes} />}
       <div class="columns">
         <Chart title="Sync time, p99" subject={path} sample={folder} format={duration} values={syncs} />
         <Chart title="Free space" subject={path} sample={folder} format={bytes} values={{ Free: freeBytes }} />
@@ -60,8 +63,7 @@ export function VolumePage() {
   return (
     <Page title="Volume" note="A producer with acks=all waits for one sync of the volume.">
       <Loaded answer={useQuery("volume", {}, 1000)}>
-        {({ folders, bytesIn }) =>
-          folders.map((one) => <FolderSection key={one.path} folder={one} bytesIn={bytesIn} />)}
+        {({ folders }) => folders.map((one) => <FolderSection key={one.path} folder={one} />)}
       </Loaded>
     </Page>
   );

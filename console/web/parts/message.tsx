@@ -132,11 +132,40 @@ function PayloadView({ title, payload, file }: { title: string; payload: Payload
   );
 }
 
-export function MessageDialog({ topic, listed, onClose }: { topic: string; listed: Message; onClose(): void }) {
+/** Shows `opened`, and steps to its neighbours in `messages`. `open(null)` closes it. */
+export function MessageDialog({ topic, messages, opened, open }: {
+  topic: string;
+  messages: Message[];
+  opened: Message;
+  open(message: Message | null): void;
+}) {
+  const title = `${topic}/${opened.partition} at offset ${opened.offset}`;
+  const at = messages.indexOf(opened);
+  const step = (label: string, to?: Message) => (
+    <button
+      type="button"
+      aria-disabled={!to}
+      onClick={() => to && open(to)}
+    >
+      {label}
+    </button>
+  );
+  return (
+    <Dialog title={title} isWide onClose={() => open(null)}>
+      <div class="heading small">
+        <p class="muted">{dateTime(opened.timestamp)}</p>
+        <div class="row">{step("Previous", messages[at - 1])}{step("Next", messages[at + 1])}</div>
+      </div>
+      <MessageView key={title} topic={topic} listed={opened} />
+    </Dialog>
+  );
+}
+
+function MessageView({ topic, listed }: { topic: string; listed: Message }) {
   const { kcat } = useAccount();
   const [answer, setAnswer] = useState<Answer<Message>>({});
   useEffect(() => void whole(topic, listed).then((data) => setAnswer({ data }), (error) => setAnswer({ error })), []);
-  const { partition, offset, timestamp } = listed;
+  const { partition, offset } = listed;
   const again = useMemo(() => answer.data && produceLine(kcat, topic, answer.data), [answer]);
   const part = (title: string, payload: Payload | null) =>
     payload === null
@@ -148,31 +177,28 @@ export function MessageDialog({ topic, listed, onClose }: { topic: string; liste
       )
       : <PayloadView title={title} payload={payload} file={`${topic}-${partition}-${offset}.${title.toLowerCase()}`} />;
   return (
-    <Dialog title={`${topic}/${partition} at offset ${offset}`} isWide onClose={onClose}>
-      <p class="muted">{dateTime(timestamp)}</p>
-      <Loaded answer={answer}>
-        {({ key, value, headers }) => (
-          <>
-            {part("Key", key)}
-            {part("Value", value)}
-            {headers.length > 0 && (
-              <Table
-                name="headers"
-                rows={headers.map(([name, value], at) => ({ name, value, at }))}
-                keyOf={(one) => one.at}
-                columns={[
-                  { title: "Header", show: (one) => one.name.slice(0, 200), class: "quarter" },
-                  { title: "Value", show: (one) => <Preview payload={one.value} length={2000} /> },
-                ]}
-              />
-            )}
-            <div class="row">
-              <Copy label="Copy kcat line to read it" text={consumeLine(kcat, topic, listed)} />
-              {again && <Copy label="Copy kcat line to produce it" text={again} />}
-            </div>
-          </>
-        )}
-      </Loaded>
-    </Dialog>
+    <Loaded answer={answer}>
+      {({ key, value, headers }) => (
+        <>
+          {part("Key", key)}
+          {part("Value", value)}
+          {headers.length > 0 && (
+            <Table
+              name="headers"
+              rows={headers.map(([name, value], at) => ({ name, value, at }))}
+              keyOf={(one) => one.at}
+              columns={[
+                { title: "Header", show: (one) => one.name.slice(0, 200), class: "quarter" },
+                { title: "Value", show: (one) => <Preview payload={one.value} length={2000} /> },
+              ]}
+            />
+          )}
+          <div class="row">
+            <Copy label="Copy kcat line to read it" text={consumeLine(kcat, topic, listed)} />
+            {again && <Copy label="Copy kcat line to produce it" text={again} />}
+          </div>
+        </>
+      )}
+    </Loaded>
   );
 }

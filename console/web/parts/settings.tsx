@@ -41,7 +41,7 @@ export function Settings({ owner, rights }: { owner: SettingsOwner; rights: Righ
               value: (one) => `${one.name} ${one.documentation}`,
               show: (one) => (
                 <>
-                  <strong>{one.name}</strong>
+                  <strong>{one.name.split(/(?<=\.)/).map((word, at) => [word, <wbr key={at} />])}</strong>
                   <small class="wide">{one.documentation}</small>
                 </>
               ),

@@ -20,11 +20,14 @@ export function describeStatusHandler(
     request: describeStatusRequest,
     response: describeStatusResponse,
     isListedFor: isOwnTool,
-    handle({ movesSinceMs, includeGroups, includeSizes }, _context, access) {
+    handle({ movesSinceMs, includeGroups, includeSizes, historyOf }, _context, access) {
       const { traffic, measurements } = broker;
       const isVisible = ({ topic }: { readonly topic: string }) => access.sees("topic", topic);
       const groups = includeGroups ? measurements.groups().filter(({ groupId }) => access.sees("group", groupId)) : [];
+      const charted = historyOf !== null && access.sees("group", historyOf) &&
+        measurements.groups().find(({ groupId }) => groupId === historyOf);
       return {
+        lagHistory: charted && charted.partitions.every(isVisible) ? charted.history : [],
         topics: traffic.rates().filter(isVisible),
         moves: measurements.moves.filter((move) => move.atMs >= movesSinceMs && isVisible(move)),
         sizes: includeSizes && access.sees("cluster") ? measurements.sizes().filter(isVisible) : [],

@@ -14,6 +14,8 @@ export const describeStatusRequest = message(
     includeGroups: bool().default(false),
     /** So are the sizes of partitions that are not open. */
     includeSizes: bool().default(false),
+    /** The group whose `lagHistory` is wanted. */
+    historyOf: string().nullable(0).default(null).tagged(0, 0),
   },
 );
 
@@ -64,5 +66,7 @@ export const describeStatusResponse = message(
         lagMs: int64(),
       })),
     })),
+    /** Oldest first. Only the coordinator has it, and only for a caller who may describe all of the group's topics. */
+    lagHistory: array(struct({ atMs: int64(), lag: int64(), lagMs: int64() })).tagged(0, 0),
   },
 );
