@@ -5,9 +5,13 @@
  *     deno run --allow-read --allow-write --allow-run deploy/notices.ts main.ts dist/NOTICES.txt
  */
 
+/** The console's pages import these, and the program carries them as text. */
+const FOR_BROWSER = ["preact", "uplot"];
+
 interface Package {
   readonly name: string;
   readonly version: string;
+  readonly dependencies: readonly string[];
 }
 
 /** What `deno info` says, of a program or of Deno's cache. */
@@ -17,7 +21,15 @@ async function info(...program: string[]) {
 }
 
 const [program, target] = Deno.args;
-const packages: Package[] = Object.values((await info(program)).npmPackages);
+// `npmPackages` has all of the lock file, also what only tests use.
+const { modules, npmPackages }: { modules: { npmPackage?: string }[]; npmPackages: Record<string, Package> } =
+  await info(program);
+const used = new Set([
+  ...modules.flatMap(({ npmPackage }) => npmPackage ?? []),
+  ...Object.keys(npmPackages).filter((id) => FOR_BROWSER.includes(npmPackages[id].name)),
+]);
+for (const id of used) for (const needed of npmPackages[id].dependencies) used.add(needed);
+const packages = Array.from(used, (id) => npmPackages[id]).filter(({ name }) => !name.startsWith("@types/"));
 packages.sort((a, b) => a.name < b.name ? -1 : 1);
 const { npmCache } = await info();
 /** One for each registry. */

@@ -41,6 +41,7 @@ const cases: [string, string, string | RegExp][] = [
     '{"id":9007199254740993,"note":"hi","to":{"name":"Edam"},"tags":{"a":"/w=="}}',
   ],
   ["02 00 0807 12060a044564616d", "Protobuf", '{"order_id":"7","to":{"name":"Edam"}}'],
+  ["02 0807", "Protobuf", '{"order_id":"7","to":null}'],
   ["02 040200 0a020805", "Protobuf", '{"at":{"seconds":"5","nanos":0}}'],
   ["03 7b2261223a317d", "JSON Schema", '{"a":1}'],
   ["04 040200", "Avro", "[null,null,null]"],

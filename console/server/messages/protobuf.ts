@@ -15,6 +15,15 @@ function typesIn({ nestedArray }: protobuf.NamespaceBase): protobuf.Type[] {
   return nestedArray.filter((one) => one instanceof protobuf.Type);
 }
 
+/** Reads the position of a type in its file: a count and indexes. No index means the first type. */
+function indexedType(top: protobuf.NamespaceBase, reader: protobuf.Reader): protobuf.Type | undefined {
+  const next = () => reader.pos < reader.len ? reader.sint32() : -1;
+  const depth = next();
+  let type = typesIn(top)[depth > 0 ? next() : depth];
+  for (let level = 1; type && level < depth; level++) type = typesIn(type)[next()];
+  return type;
+}
+
 /** Returns the decoder for the last of these `.proto` files, which may import the others. */
 export function protobufDecoder(files: readonly string[]): (data: Uint8Array) => string {
   const root = new protobuf.Root();
@@ -24,11 +33,10 @@ export function protobufDecoder(files: readonly string[]): (data: Uint8Array) =>
   const own = protobuf.parse(files.at(-1)!);
   const top = own.package ? own.root.define(own.package) : own.root;
   return (data) => {
-    // The data starts with the position of its type in the file: a count and indexes. No index means the first type.
     const reader = protobuf.Reader.create(data);
-    const depth = reader.sint32();
-    let type = typesIn(top)[depth === 0 ? 0 : reader.sint32()];
-    for (let level = 1; type && level < depth; level++) type = typesIn(type)[reader.sint32()];
+    let type = indexedType(top, reader);
+    // The serializer of KafkaJS writes no position. Its data starts with a field's tag, which is at least 8.
+    if (!type && !(data[0] < 8)) [type, reader.pos] = [typesIn(top)[0], 0];
     if (!type) throw new Error("the schema has no such message type");
     const resolved = root.lookupType(type.fullName);
     const options = { longs: String, enums: String, bytes: String, defaults: true, json: true };
