@@ -10,10 +10,14 @@ import { bytes, duration } from "../words.ts";
 
 const DECADE_MS = 3650 * 864e5;
 
-function Space({ total, free }: { total: number; free: number }) {
+function when(ms: number | null): string {
+  return ms === null ? "–" : ms > DECADE_MS ? "not in sight" : `in ${duration(ms)}`;
+}
+
+function Space({ total, free, isFull }: { total: number; free: number; isFull: boolean }) {
   const share = 1 - free / total;
   const topics = useQuery("topics", {}, 5000).data;
-  const leftMs = topics ? msUntilFull(topics, free) : null;
+  const leftMs = topics?.every(({ rates }) => rates) ? msUntilFull(topics, free) : null;
   return (
     <>
       <Figures
@@ -21,7 +25,7 @@ function Space({ total, free }: { total: number; free: number }) {
           "Used": <span class={share > 0.9 ? "bad" : ""}>{Math.round(100 * share)} %</span>,
           "Free": bytes(free),
           "Capacity": bytes(total),
-          "Full in": leftMs !== null && leftMs > DECADE_MS ? <span class="good">not in sight</span> : duration(leftMs),
+          "Full": isFull ? <span class="bad">now</span> : when(leftMs),
         }}
       />
       <Bar share={share} />
@@ -38,7 +42,13 @@ function FolderSection({ folder }: { folder: Folder }) {
   const syncs = Object.fromEntries(brokers.map((one) => [`Broker ${one.nodeId}`, one.syncP99Ms]));
   return (
     <Section title={path}>
-      {totalBytes !== null && freeBytes !== null && <Space total={totalBytes} free={freeBytes} />}
+      {totalBytes !== null && freeBytes !== null && (
+        <Space
+          total={totalBytes}
+          free={freeBytes}
+          isFull={brokers.some(({ state }) => state === "full")}
+        />
+      )}
       <div class="columns">
         <Chart title="Sync time, p99" subject={path} sample={folder} format={duration} values={syncs} />
         <Chart title="Free space" subject={path} sample={folder} format={bytes} values={{ Free: freeBytes }} />

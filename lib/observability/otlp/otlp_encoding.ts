@@ -52,6 +52,19 @@ const bounds = HISTOGRAM_BOUNDS_MS.map((ms) => ms / 1000);
 /** A client's push may have this many different resources. Each one gets a copy of the broker's attributes. */
 const MAX_RESOURCES = 100;
 
+/** The envelope of a Java client's push has three fields for each metric. */
+const MAX_FIELDS = 50_000;
+
+/** Counts fields. A megabyte of empty ones compresses to nothing, and would stall the event loop. */
+class BoundedReader extends protobuf.Reader {
+  #left = MAX_FIELDS;
+
+  override tag(): number {
+    if (this.#left-- === 0) throw new RangeError("too many fields");
+    return super.tag();
+  }
+}
+
 interface Origin {
   readonly resource: { readonly attributes: { key: string; value: Uint8Array }[] } | null;
   readonly scopes: Uint8Array[];
@@ -97,7 +110,7 @@ export function encodeSpans(resource: Attributes, served: readonly Span[]): Uint
 export function withAttributes(metricsData: Uint8Array, attributes: Attributes): Uint8Array | null {
   let sent: Origin[];
   try {
-    sent = (Request.decode(metricsData) as unknown as { origins: Origin[] }).origins;
+    sent = (Request.decode(new BoundedReader(metricsData)) as unknown as { origins: Origin[] }).origins;
   } catch {
     return null;
   }
