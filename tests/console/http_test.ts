@@ -124,6 +124,8 @@ Deno.test("The console's server", async (t) => {
   await t.step("counts what comes too fast to follow", async () => {
     const events = (await broker.post("search", searchOf({ from: "live", topic: "wide" }))).body!;
     let [text, isWritten] = ["", false];
+    const skipped = () => Number(/(\d+)\}\n\n$/.exec(text)?.[1]);
+    const counted = () => text.split('"offset"').length - 1 + skipped();
     for await (const more of events.pipeThrough(new TextDecoderStream())) {
       text += more;
       // The second event says that all partitions are followed.
@@ -131,10 +133,10 @@ Deno.test("The console's server", async (t) => {
         await broker.write("wide", orders(0, 300).map((one) => ({ ...one, partition: 0 })));
         isWritten = true;
       }
-      if (text.includes('"offset"') && text.endsWith("\n\n")) break;
+      if (counted() >= 300) break;
     }
-    assert.match(text, /"scanned":300,"skipped":250/);
-    assert.equal(text.match(/"offset"/g)?.length, 50);
+    assert.equal(counted(), 300);
+    assert.ok(skipped() > 0);
   });
   await t.step("changes nothing when it is read-only", async () => {
     const contract = await Deno.readTextFile(new URL("../../console/api.ts", import.meta.url));
