@@ -2,8 +2,8 @@
 
 import { type Clock, sleep } from "../clock.ts";
 
-/** Enough for everything but an unusually large OAuth token. */
-const SMALL_FRAME_BYTES = 16 * 1024;
+/** Enough for everything but an unusually large OAuth token. With its length, it fits the connection's own buffer. */
+const SMALL_FRAME_BYTES = 16 * 1024 - 4;
 /** How many clients may send larger frames at once. */
 const MAX_LARGE_SENDERS = 64;
 /** The pause after each step, so that log-ins never take the whole event loop. */
