@@ -3,7 +3,7 @@
  *
  *     deno run -A bench/workers.ts [--rounds N] [--megabytes N] [--idle] [--write]
  *
- * In the first loads, every broker gets the same requests. A real client fills its batches less for more workers.
+ * In the first loads, every broker gets the same requests. A real client sizes its own batches.
  */
 
 import assert from "node:assert/strict";

@@ -3,7 +3,7 @@ import { AssignmentFollower } from "../cluster/assignment_follower.ts";
 import { LEASE_POLL_MS } from "../cluster/lease_watch.ts";
 import { workerOf } from "../cluster/worker_ids.ts";
 import type { Controller } from "../controller/controller.ts";
-import { createController, watchControllers } from "../controller/create_controller.ts";
+import { createController, type VolumeView, watchControllers } from "../controller/create_controller.ts";
 import { ignoreDiskError } from "../disk/disk.ts";
 import { inOrder, type Part, polling } from "../lifecycle.ts";
 import { BrokerHeartbeats } from "../network/broker_heartbeats.ts";
@@ -43,8 +43,8 @@ export function controllingPart(
     topics,
     folders,
     remembered: () => follower.latest,
-    // A dedicated controller takes precedence. Of a broker's workers, only the first is a candidate.
-    shouldYield: () => workerOf(membership.nodeId) > 0 || controllers.sightings().some(({ alive }) => alive),
+    // A dedicated controller takes precedence.
+    shouldYield: () => controllers.sightings().some(({ alive }) => alive),
     onAssigned({ assignmentVersion }) {
       void follower.lookAgain();
       for (const id of cluster.nodeIds()) heartbeats.tell(id, assignmentVersion);
@@ -64,5 +64,30 @@ export function controllingPart(
       ignoreDiskError,
     );
   };
-  return { controller, heartbeats, ...inOrder(polling(clock, LEASE_POLL_MS, pollLeases), controller, follower) };
+  // Of a broker's workers, only the first campaigns.
+  const parts = workerOf(membership.nodeId) === 0
+    ? [polling(clock, LEASE_POLL_MS, pollLeases), controller]
+    : [pollingOnNews(volume, brokers, follower)];
+  return { controller, heartbeats, ...inOrder(...parts, follower) };
+}
+
+/**
+ * Reads the leases as often as they are renewed, and sooner if the assignment has news of them. Polling costs the square
+ * of the number of workers.
+ */
+function pollingOnNews(
+  { clock, durationMs }: VolumeView,
+  brokers: SessionPart["brokers"],
+  follower: AssignmentFollower,
+): Part {
+  let last = { states: "", atMs: -Infinity };
+  return polling(clock, LEASE_POLL_MS, async () => {
+    const listed = follower.latest?.brokers ?? [];
+    const states = listed.map(({ id, health, tenure }) => `${id} ${health} ${tenure}`).join();
+    const alive = new Set(brokers.sightings().filter(({ alive }) => alive).map(({ record }) => record.holder));
+    const isKnown = states === last.states && listed.every(({ id, health }) => alive.has(id) === (health !== "dead"));
+    if (isKnown && clock.monotonicMs() - last.atMs < durationMs / 4) return;
+    last = { states, atMs: clock.monotonicMs() };
+    await brokers.observe().catch(ignoreDiskError);
+  });
 }
