@@ -26,7 +26,7 @@ const IDLE_MS = 4000;
 const { values } = parseArgs({
   args: Deno.args,
   options: {
-    rounds: { type: "string", default: "5" },
+    rounds: { type: "string", default: "3" },
     megabytes: { type: "string", default: "600" },
     idle: { type: "boolean", default: false },
     write: { type: "boolean", default: false },
@@ -46,6 +46,12 @@ async function start(brokers: Brokers, workers: number): Promise<MeasuredBroker>
   const broker = await brokers.kaas(`workers-${workers}`, undefined, [`num.workers=${workers}`, "worker.port.step=1"]);
   while ((await metadata(broker)).brokers.length < workers) await pause(20);
   return broker;
+}
+
+/** Each worker compiles its own code, which takes thousands of requests. */
+async function warmUp({ port }: MeasuredBroker, workers: number): Promise<void> {
+  const small = ["--batch-bytes=5000", "--fetch-partition-bytes=5000", `--partitions=${workers}`];
+  await output(tools.kload, ["consume", `--brokers=127.0.0.1:${port}`, `--records=${20_000 * workers}`, ...small]);
 }
 
 /** Calls `request` for each batch of each partition. A partition has its own connection. */
@@ -100,6 +106,7 @@ async function loadRows(): Promise<string[][]> {
   const brokers = await Brokers.open(tools);
   try {
     const all = [await start(brokers, 1), await start(brokers, 2), await start(brokers, 4)];
+    for (const [at, broker] of all.entries()) await warmUp(broker, 2 ** at);
     await touchMemory(brokers.folder("memory"), 4e6 * megabytes);
     // The first round is a warm-up, and each round starts with another broker.
     for (let round = 0; round <= Number(values.rounds); round++) {
