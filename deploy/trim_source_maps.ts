@@ -2,6 +2,9 @@
  * Removes the source text from the inline source maps of a bundle: part of the `compile` task. Stack traces need only the
  * file names and positions, and the text is larger than the code.
  *
+ * It also escapes what the bundler leaves of non-ASCII characters, in comments and regular expressions. For a single one,
+ * the runtime keeps a copy of the whole file at two bytes per character.
+ *
  *     deno run --allow-read --allow-write deploy/trim_source_maps.ts dist
  */
 import { Buffer } from "node:buffer";
@@ -16,5 +19,7 @@ for (const { name } of Deno.readDirSync(folder)) {
   const map = JSON.parse(Buffer.from(text.slice(start), "base64").toString());
   delete map.sourcesContent;
   const trimmed = Buffer.from(JSON.stringify(map)).toString("base64");
-  Deno.writeTextFileSync(`${folder}/${name}`, `${text.slice(0, start)}${trimmed}\n`);
+  const code = text.slice(0, start)
+    .replace(/[\u0080-\uffff]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
+  Deno.writeTextFileSync(`${folder}/${name}`, `${code}${trimmed}\n`);
 }

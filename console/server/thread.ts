@@ -1,6 +1,6 @@
 /** The console's thread. `cli/console/gateway.ts` has already found out who is asking. */
 
-import { z } from "zod";
+import * as z from "zod";
 import { jsonReply, type Reply, type Task } from "../../cli/console/calls.ts";
 import { CommandFailure, UsageError } from "../../cli/exit.ts";
 import { DiskError } from "../../lib/disk/disk.ts";

@@ -1,6 +1,6 @@
 /** Users and ACLs. */
 
-import { z } from "zod";
+import * as z from "zod";
 import { servedUsers, storePassword } from "../../../cli/admin/actions/users_actions.ts";
 import { servedAcls } from "../../../cli/client/acls.ts";
 import { Refused } from "../../../cli/client/cluster_client.ts";

@@ -1,6 +1,6 @@
 /** Brokers, moves and the volume. The gateway checks the right to drain and to rebalance. */
 
-import { z } from "zod";
+import * as z from "zod";
 import { checkDrainable } from "../../../cli/admin/actions/drain_action.ts";
 import { planRebalance } from "../../../cli/admin/actions/rebalance_action.ts";
 import type { ClusterClient } from "../../../cli/client/cluster_client.ts";

@@ -1,6 +1,6 @@
 /** Groups, their lag and their offsets. */
 
-import { z } from "zod";
+import * as z from "zod";
 import { groupReport } from "../../../cli/admin/actions/groups_actions.ts";
 import { commitResets, committedOf, planResets, refuseActive } from "../../../cli/admin/actions/reset_offsets.ts";
 import { deleteGroup, listGroups } from "../../../cli/client/groups.ts";

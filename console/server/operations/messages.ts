@@ -1,6 +1,6 @@
 /** Reading and writing messages. */
 
-import { z } from "zod";
+import * as z from "zod";
 import type { ClusterClient } from "../../../cli/client/cluster_client.ts";
 import { Leaders } from "../../../lib/client/leaders.ts";
 import { RecordWriter } from "../../../lib/client/record_writer.ts";

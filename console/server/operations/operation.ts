@@ -1,6 +1,6 @@
 /** How the operations of `api.ts` are defined. */
 
-import { z } from "zod";
+import * as z from "zod";
 import type { ClusterClient } from "../../../cli/client/cluster_client.ts";
 import { operationBits } from "../../../lib/authorization/acl.ts";
 import { describeClusterRequest, describeClusterResponse } from "../../../lib/protocol/messages/describe_cluster.ts";

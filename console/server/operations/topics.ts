@@ -1,7 +1,7 @@
 /** Topics and settings. Nothing is asked that the user may not know, since each refusal goes to the audit trail. */
 
 import { EARLIEST, LATEST, offsetsAt } from "../../../lib/client/offsets.ts";
-import { z } from "zod";
+import * as z from "zod";
 import { type ClusterClient, Refused } from "../../../cli/client/cluster_client.ts";
 import { alterConfigs, describeConfigs, ResourceType } from "../../../cli/client/configs.ts";
 import { createPartitionsRequest, createPartitionsResponse } from "../../../lib/protocol/messages/create_partitions.ts";
