@@ -51,6 +51,8 @@ async function loseLeader(members: readonly ClusterMember[], signal: "SIGKILL" |
   const producer = new SteadyProducer(members, "lost", 0);
   const running = producer.run();
   await producer.acknowledges(50);
+  // At any point between two renewals.
+  await pause(Math.random() * SESSION_MS / 4);
   const [{ leader }, from] = [producer, performance.now()];
   Deno.kill(leader.pid, signal);
   while (producer.leaderId < 0 || producer.leader === leader) await pause(2);
