@@ -6,7 +6,7 @@
  * brokers need neither a trust store nor matching host names.
  */
 
-import { z } from "zod";
+import * as z from "zod";
 import { finishesWithin } from "../clock.ts";
 import { readJson } from "../disk/atomic_replace.ts";
 import { type Disk, ignoreDiskError } from "../disk/disk.ts";

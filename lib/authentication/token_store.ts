@@ -4,7 +4,7 @@
  */
 
 import type { Buffer } from "node:buffer";
-import { z } from "zod";
+import * as z from "zod";
 import { ErrorCode, type Refusal, refuse } from "../errors.ts";
 import { digest, hmac } from "../sasl/scram.ts";
 import { StateFile, type StateOptions } from "../state/state_file.ts";

@@ -4,7 +4,7 @@
  * SCRAM-SHA-512 and `scramSha256` for SCRAM-SHA-256. Unknown keys are preserved. If the file is lost, there are no users.
  */
 
-import { z } from "zod";
+import * as z from "zod";
 import type { Refusal } from "../errors.ts";
 import type { ScramCredential, ScramMechanism } from "../sasl/scram.ts";
 import { StateFile, type StateOptions } from "../state/state_file.ts";

@@ -21,13 +21,14 @@ export interface ControllingPart extends Part {
 /** Creates the part. Once started, it passes every new assignment to `leadership`. */
 export function controllingPart(
   { disk, clock, random, logger, dataFolder, folders, listeners }: ClusterNodeOptions,
-  { membership, volume, brokers, assignment, requests, cluster, links }: SessionPart,
+  { membership, volume, brokers, assignment, assignmentFile: file, requests, cluster, links }: SessionPart,
   { topics, leadership }: LeadingPart,
 ): ControllingPart {
   const follower = new AssignmentFollower({
     disk,
     clock,
     folder: `${dataFolder}/__cluster`,
+    file,
     onAssignment: (assignment) => leadership.apply(assignment),
     onProblem: (problem, error) => logger.error(problem, { error: errorText(error) }),
   });
@@ -42,6 +43,7 @@ export function controllingPart(
     brokers,
     topics,
     folders,
+    file,
     remembered: () => follower.latest,
     // A dedicated controller takes precedence.
     shouldYield: () => controllers.sightings().some(({ alive }) => alive),

@@ -1,5 +1,5 @@
 /** The first part of a broker: its session on the volume and its view of the cluster. */
-import { lastAssignment } from "../cluster/assignment.ts";
+import { type Assignment, assignmentFile } from "../cluster/assignment.ts";
 import type { BrokerRecord } from "../cluster/broker_record.ts";
 import { ControllerRequests } from "../cluster/controller_requests.ts";
 import type { LeaseWatch } from "../cluster/lease_watch.ts";
@@ -7,6 +7,7 @@ import { Membership } from "../cluster/membership.ts";
 import { listenerSecurities } from "../config/listener_security.ts";
 import { type VolumeView, watchBrokers } from "../controller/create_controller.ts";
 import { healthNeedsLogin } from "../controller/health_access.ts";
+import type { JsonFile } from "../disk/atomic_replace.ts";
 import type { Part } from "../lifecycle.ts";
 import type { BrokerConnections } from "../network/broker_connections.ts";
 import { AssignmentView } from "../partitions/assignment_view.ts";
@@ -19,6 +20,7 @@ export interface SessionPart extends Part {
   readonly volume: VolumeView;
   readonly brokers: LeaseWatch<BrokerRecord>;
   readonly assignment: AssignmentView;
+  readonly assignmentFile: JsonFile<Assignment>;
   readonly requests: ControllerRequests;
   readonly cluster: ClusterView;
   readonly links: Pick<BrokerConnections, "call" | "close">;
@@ -53,8 +55,9 @@ export async function sessionPart(options: ClusterNodeOptions): Promise<SessionP
   const { nodeId } = membership;
   const volume = { disk, clock, dataFolder, machine, locks, nodeId, durationMs };
   const brokers = watchBrokers(volume);
+  const file = assignmentFile(disk, `${dataFolder}/__cluster`);
   // Who led which partition before. A damaged file is ignored here; the controller reports it.
-  const before = await lastAssignment(disk, dataFolder).catch(() => null);
+  const before = await file.read().catch(() => null);
   const assignment = new AssignmentView(membership.name, before);
   const requests = new ControllerRequests(membership);
   const cluster = new ClusterView(nodeId, brokers, assignment, requests, clock);
@@ -63,7 +66,7 @@ export async function sessionPart(options: ClusterNodeOptions): Promise<SessionP
     links.close();
     await membership.leave();
   };
-  return { membership, volume, brokers, assignment, requests, cluster, links, stop };
+  return { membership, volume, brokers, assignment, assignmentFile: file, requests, cluster, links, stop };
 }
 
 /** Returns the StatefulSet ordinal at the end of a host name (`kaas-2`), or null. */

@@ -313,9 +313,9 @@ async function succeedUnknown(options: LeaseOptions, found: "missing" | "damaged
 /** Waits until `seen` has been unchanged for its duration, or is released. @throws {LeaseHeldError} if it is renewed */
 async function waitUntilExpired(options: LeaseOptions, seen: LeaseRecord): Promise<void> {
   const { clock } = options;
-  const start = momentOf(clock);
-  while (clock.monotonicMs() - start.monotonicMs < seen.durationMs) {
-    await sleep(clock, Math.min(250, seen.durationMs / 8));
+  const endMs = clock.monotonicMs() + seen.durationMs;
+  while (clock.monotonicMs() < endMs) {
+    await sleep(clock, Math.min(250, seen.durationMs / 8, Math.ceil(endMs - clock.monotonicMs())));
     const now = await readLease(options);
     if (!isRecord(now)) continue;
     if (now.released && now.epoch === seen.epoch) return;

@@ -6,6 +6,7 @@
  * remove them.
  */
 
+import { Buffer } from "node:buffer";
 import { isTemporaryName } from "../partition_state.ts";
 import { assert } from "../errors.ts";
 import { settleAll } from "./settle_all.ts";
@@ -74,7 +75,8 @@ export async function replaceFiles(
   await disk.syncFolder(folder);
 }
 
-async function writeSynced(disk: Disk, path: string, { bytes, isPrivate }: Replacement): Promise<void> {
+/** Creates a file and syncs its content, but not its name. @throws {DiskError} */
+export async function writeSynced(disk: Disk, path: string, { bytes, isPrivate }: Replacement): Promise<void> {
   const handle = await disk.open(path, isPrivate ? "create-private" : "create");
   try {
     await handle.write(0, bytes);
@@ -114,9 +116,16 @@ export async function readJson<T>(
   return await new JsonFile(disk, path, parse).read();
 }
 
+interface Parsed<T> {
+  readonly bytes: Uint8Array;
+  readonly value: T;
+}
+
 /** A JSON file that is read repeatedly; see {@link readJson}. */
 export class JsonFile<T> {
-  #last: { readonly text: string; readonly value: T } | null = null;
+  #last: Parsed<T> | null = null;
+  /** A read can find this content before its write has returned. */
+  #writing: Parsed<T> | null = null;
 
   constructor(
     private readonly disk: Disk,
@@ -128,13 +137,23 @@ export class JsonFile<T> {
   async read(): Promise<T | null> {
     const bytes = await visibleContentOf(this.disk, this.path);
     if (bytes === null) return null;
+    const known = [this.#last, this.#writing].find((one) => one !== null && Buffer.compare(one.bytes, bytes) === 0);
+    if (known) return known.value;
     try {
       const text = new TextDecoder("utf-8", { fatal: true }).decode(bytes);
-      if (this.#last?.text !== text) this.#last = { text, value: this.parse(JSON.parse(text), text) };
+      this.#last = { bytes, value: this.parse(JSON.parse(text), text) };
       return this.#last.value;
     } catch (error) {
       throw new DamagedFileError(this.path, { cause: error });
     }
+  }
+
+  /** Durably replaces the content by compact JSON. Reading that back returns `value` itself. @throws {DiskError} */
+  async write(value: T): Promise<void> {
+    const bytes = new TextEncoder().encode(`${JSON.stringify(value)}\n`);
+    this.#writing = { bytes, value };
+    await replaceFile(this.disk, this.path, bytes).finally(() => this.#writing = null);
+    this.#last = { bytes, value };
   }
 }
 

@@ -119,7 +119,7 @@ class RealFileHandle implements FileHandle {
   }
 
   async #stat(): Promise<Deno.FileInfo> {
-    await responds(this.path);
+    if (performance.now() - this.#answeredMs > FRESH_ANSWER_MS) await responds(this.path);
     return await this.#file.stat();
   }
 

@@ -1,7 +1,8 @@
 /** Lookups in the latest assignment that this broker has seen. */
 
-import { type AssignedTopic, type Assignment, type PartitionAssignment, partitionKey } from "../cluster/assignment.ts";
+import { type AssignedTopic, type Assignment, type PartitionAssignment } from "../cluster/assignment.ts";
 import { nodeIdOf } from "../cluster/broker_record.ts";
+import { PartitionMap } from "../cluster/partition_map.ts";
 import { GROUP_SHARDS } from "../cluster/shard_layout.ts";
 import { OFFSETS_TOPIC } from "../topics/topic_name.ts";
 
@@ -30,8 +31,8 @@ export function reassignedTo({ replicas, nodeId, movesTo }: PartitionPlace): num
 /** An assignment, indexed by partition and shard. Only `Leadership` updates it. */
 export class AssignmentView {
   #assignment: Assignment | null = null;
-  #entries = new Map<string, PartitionAssignment>();
-  #shards = new Map<string, PartitionAssignment>();
+  #entries = new PartitionMap<PartitionAssignment>();
+  #shards = new PartitionMap<PartitionAssignment>();
   /** By name in lower case. */
   #topics = new Map<string, AssignedTopic[]>();
   #change = Promise.withResolvers<void>();
@@ -45,16 +46,16 @@ export class AssignmentView {
     return this.#assignment;
   }
 
-  /** The partitions by {@link partitionKey}. An update replaces the map. */
-  get partitions(): ReadonlyMap<string, PartitionAssignment> {
+  /** The entries of all partitions. An update replaces the map. */
+  get partitions(): Pick<PartitionMap<PartitionAssignment>, "get" | "values"> {
     return this.#entries;
   }
 
   update(assignment: Assignment): void {
     this.#assignment = assignment;
     this.#topics = Map.groupBy(assignment.topics ?? [], ({ name }) => name.toLowerCase());
-    this.#entries = new Map(assignment.partitions.map((entry) => [partitionKey(entry), entry]));
-    this.#shards = new Map(assignment.coordinators?.map((entry) => [partitionKey(entry), entry]));
+    this.#entries = new PartitionMap(assignment.partitions);
+    this.#shards = new PartitionMap(assignment.coordinators);
   }
 
   /** Returns the entry of a topic. */
@@ -69,15 +70,12 @@ export class AssignmentView {
 
   /** Returns the entry of a partition or shard. */
   entryOf(topic: string, partition: number): PartitionAssignment | undefined {
-    const key = `${topic}/${partition}`;
-    return this.#entries.get(key) ?? this.#shards.get(key);
+    return this.#entries.get(topic, partition) ?? this.#shards.get(topic, partition);
   }
 
   /** Returns the leader of a partition, or null if it is unknown. */
   placeOf(topic: string, partition: number): PartitionPlace | null {
-    const entry = topic === OFFSETS_TOPIC
-      ? this.entryOf(GROUP_SHARDS, partition)
-      : this.#entries.get(`${topic}/${partition}`);
+    const entry = topic === OFFSETS_TOPIC ? this.entryOf(GROUP_SHARDS, partition) : this.#entries.get(topic, partition);
     if (entry === undefined) return null;
     const { broker, epoch, moveTo, preferred } = entry;
     const isWanted = preferred !== undefined && preferred !== broker && this.#isAliveByName(preferred);
@@ -93,7 +91,7 @@ export class AssignmentView {
 
   /** Returns the node id of the owner of a shard, or null if it is unknown. */
   coordinatorOf(kind: string, shard: number): number | null {
-    const entry = this.#shards.get(`${kind}/${shard}`);
+    const entry = this.#shards.get(kind, shard);
     return entry === undefined ? null : nodeIdOf(entry.broker);
   }
 

@@ -5,8 +5,9 @@
  * damaged. Both are durable before a change is answered, so the copy never lacks an answered change.
  */
 
-import { DamagedFileError, JsonFile, replaceFiles } from "../disk/atomic_replace.ts";
+import { DamagedFileError, JsonFile, replaceFiles, type Replacement, writeSynced } from "../disk/atomic_replace.ts";
 import type { Disk } from "../disk/disk.ts";
+import { settleAll } from "../disk/settle_all.ts";
 import type { Logger } from "../observability/logger.ts";
 import type { ChangeLock, Fence } from "./change_lock.ts";
 
@@ -39,9 +40,17 @@ export class MirroredFile<T> {
 
   /** Replaces both; durable when it resolves. A file that is not shared yet can pass its disk as the fence. */
   write(fence: Pick<Fence, "rename">, text: string): Promise<void> {
+    return replaceFiles(this.disk, this.#filesWith(text), undefined, fence);
+  }
+
+  /** Creates both in a new folder that nobody reads yet. They are durable once the folder is synced. */
+  async create(text: string): Promise<void> {
+    await settleAll(this.#filesWith(text).map((file) => writeSynced(this.disk, file.path, file)));
+  }
+
+  #filesWith(text: string): Replacement[] {
     const bytes = new TextEncoder().encode(text);
-    const files = [this.path, this.#copy].map((path) => ({ path, bytes, isPrivate: this.isPrivate }));
-    return replaceFiles(this.disk, files, undefined, fence);
+    return [this.path, this.#copy].map((path) => ({ path, bytes, isPrivate: this.isPrivate }));
   }
 
   /** Restores either one from the other if they differ. `key` is the one that changes of this file use. */

@@ -9,6 +9,8 @@
 import { type Clock, repeat, type Timer } from "../clock.ts";
 import { type Disk, DiskError, ignoreDiskError } from "../disk/disk.ts";
 import { makeDurableFolder } from "../disk/durable_folder.ts";
+import { exists } from "../disk/exists.ts";
+import { listIfExists } from "../disk/list_if_exists.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../errors.ts";
 import { errorText, type Logger } from "../observability/logger.ts";
 import { type ChangeLock, refusalOfChange } from "./change_lock.ts";
@@ -77,7 +79,7 @@ export class StateFile<T extends object> {
       this.#report("state file cannot be read; keeping the current values", { error: errorText(error) });
     };
     this.#timers = [
-      repeat(clock, POLL_INTERVAL_MS, () => this.load().catch(unreadable)),
+      repeat(clock, POLL_INTERVAL_MS, () => this.#poll().catch(unreadable)),
       repeat(clock, REPAIR_INTERVAL_MS, () => this.#file.repair(lock, this.#file.path, logger).catch(ignoreDiskError)),
     ];
   }
@@ -109,6 +111,16 @@ export class StateFile<T extends object> {
         this.#use(value, text);
         return null;
       })).catch(refusalOfChange);
+  }
+
+  /** Most of these files never exist, which a read takes three times as many operations to find out. */
+  async #poll(): Promise<void> {
+    const { disk } = this.options;
+    // The listing makes NFS forget that the name was missing, but may itself be cached.
+    const isMissing = this.#current?.text === null &&
+      !(await listIfExists(disk, this.#folder)).some(({ name }) => name.includes(this.format.name)) &&
+      !await exists(disk, this.#file.path);
+    if (!isMissing) await this.load();
   }
 
   async #read(): Promise<T> {

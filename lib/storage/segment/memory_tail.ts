@@ -8,7 +8,7 @@
 
 /** Chunk sizes grow up to this, so a quiet log uses little memory and a busy one gets large writes. */
 const MAX_CHUNK_BYTES = 1 << 20;
-const MIN_CHUNK_BYTES = 1 << 10;
+const MIN_CHUNK_BYTES = 1 << 8;
 
 interface Chunk {
   readonly owner: MemoryTail;

@@ -21,8 +21,8 @@ export interface IndexBounds {
 }
 
 export class OffsetIndex {
-  #offsets = new Uint32Array(16);
-  #positions = new Uint32Array(16);
+  #offsets = new Uint32Array(2);
+  #positions = new Uint32Array(2);
   #count = 0;
 
   /** Number of entries. */

@@ -17,8 +17,8 @@ import type { IndexBounds } from "./offset_index.ts";
 const ENTRY_BYTES = 12;
 
 export class TimeIndex {
-  #timestamps = new Float64Array(16);
-  #offsets = new Uint32Array(16);
+  #timestamps = new Float64Array(2);
+  #offsets = new Uint32Array(2);
   #count = 0;
 
   /** Number of entries. */

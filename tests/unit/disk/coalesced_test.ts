@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { DiskError } from "../../../lib/disk/disk.ts";
-import { CoalescedSync } from "../../../lib/disk/coalesced_sync.ts";
+import { Coalesced } from "../../../lib/disk/coalesced.ts";
 
 /** A folder whose syncs end when the test says so. */
 function slowFolder() {
@@ -9,7 +9,7 @@ function slowFolder() {
     syncs.push(Promise.withResolvers<void>());
     return syncs.at(-1)!.promise;
   };
-  return { syncs, shared: new CoalescedSync({ syncFolder }, "/folder") };
+  return { syncs, shared: new Coalesced(syncFolder) };
 }
 
 /** Everything that can happen without the volume has happened. */
@@ -20,7 +20,7 @@ async function settle(): Promise<void> {
 Deno.test("A sync answers those who asked before it began; who comes later shares the next", async () => {
   const { syncs, shared } = slowFolder();
   const answered: string[] = [];
-  const ask = (name: string) => shared.sync().then(() => answered.push(name));
+  const ask = (name: string) => shared.run("/folder").then(() => answered.push(name));
   ask("a");
   ask("b");
   await settle();
@@ -39,9 +39,9 @@ Deno.test("A sync answers those who asked before it began; who comes later share
 
 Deno.test("A failed sync fails those who shared it, not those behind", async () => {
   const { syncs, shared } = slowFolder();
-  const first = [shared.sync(), shared.sync()];
+  const first = [shared.run("/folder"), shared.run("/folder")];
   await settle();
-  const second = shared.sync();
+  const second = shared.run("/folder");
   syncs[0].reject(new DiskError("io", "sync folder", "/folder"));
   for (const one of first) await assert.rejects(one, DiskError);
   await settle();

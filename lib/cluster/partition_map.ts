@@ -1,0 +1,37 @@
+/** A map by topic and partition. Each assignment looks up all partitions, so building string keys would cost the most. */
+
+interface Place {
+  readonly topic: string;
+  readonly partition: number;
+}
+
+/** Holds at most one entry for each partition. */
+export class PartitionMap<T extends Place> {
+  readonly #topics = new Map<string, Map<number, T>>();
+
+  constructor(entries: Iterable<T> = []) {
+    for (const entry of entries) this.set(entry);
+  }
+
+  get(topic: string, partition: number): T | undefined {
+    return this.#topics.get(topic)?.get(partition);
+  }
+
+  set(entry: T): void {
+    let partitions = this.#topics.get(entry.topic);
+    if (partitions === undefined) this.#topics.set(entry.topic, partitions = new Map());
+    partitions.set(entry.partition, entry);
+  }
+
+  delete(topic: string, partition: number): void {
+    const partitions = this.#topics.get(topic);
+    if (partitions?.delete(partition) && partitions.size === 0) this.#topics.delete(topic);
+  }
+
+  /** Returns a copy of the entries, grouped by topic. */
+  values(): T[] {
+    const entries: T[] = [];
+    for (const partitions of this.#topics.values()) for (const entry of partitions.values()) entries.push(entry);
+    return entries;
+  }
+}
