@@ -1,6 +1,6 @@
 /**
- * Many connections to a broker, and their effect on a producer. Real clients have their own machines, so the crowd is a
- * process that runs only on a core that is idle.
+ * Many connections to a broker, and their effect on a producer. Real clients have their own machines, so a crowd that
+ * only logs in runs only on a core that is idle.
  */
 
 import assert from "node:assert/strict";
@@ -9,8 +9,8 @@ import { RawClient } from "../tests/support/clients/raw_client.ts";
 import { connectAsAlice } from "./secured_brokers.ts";
 import { pause } from "./tools.ts";
 
-/** How many connections are being opened at once. */
-const AT_ONCE = 1000;
+/** How many connections of a crowd with work are being opened at once. */
+const AT_ONCE = 100;
 
 export interface CrowdOptions {
   readonly port: number;
@@ -31,7 +31,15 @@ export class Crowd implements AsyncDisposable {
 
   /** Starts the process, which does not connect yet. */
   static async prepare(options: CrowdOptions): Promise<Crowd> {
-    const args = ["--idle", "0", Deno.execPath(), "run", "-A", import.meta.filename!, JSON.stringify(options)];
+    const args = [
+      options.work ? "--other" : "--idle",
+      "0",
+      Deno.execPath(),
+      "run",
+      "-A",
+      import.meta.filename!,
+      JSON.stringify(options),
+    ];
     const crowd = new Crowd(new Deno.Command("chrt", { args, stdin: "piped", stdout: "piped" }).spawn());
     await crowd.#signal();
     return crowd;
@@ -78,7 +86,7 @@ if (import.meta.main) {
   const signalAndWait = () => (console.log(), Deno.stdin.read(new Uint8Array(1)));
   await signalAndWait();
   let left = count;
-  await Promise.all(Array.from({ length: AT_ONCE }, async () => {
+  await Promise.all(Array.from({ length: work ? AT_ONCE : count }, async () => {
     while (left-- > 0) {
       const wire = new WireClient(await (logsIn ? connectAsAlice(port, ca) : RawClient.connect(port)));
       if (work === undefined) continue;

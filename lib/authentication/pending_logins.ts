@@ -6,8 +6,11 @@ import { type Clock, sleep } from "../clock.ts";
 const SMALL_FRAME_BYTES = 16 * 1024 - 4;
 /** How many clients may send larger frames at once. */
 const MAX_LARGE_SENDERS = 64;
-/** The pause after each step, so that log-ins never take the whole event loop. */
+/** The pause between turns, so that log-ins never take the whole event loop. */
 const REST_MS = 1;
+/** A busy broker rests longer. It then takes a step for each such time, or a whole burst would miss its deadline. */
+const MS_PER_STEP = 4;
+const MAX_STEPS_PER_TURN = 32;
 
 interface Pending {
   readonly clientHost: string;
@@ -64,9 +67,11 @@ export class PendingLogins {
 
   async #pace(): Promise<void> {
     this.#isPacing = true;
-    for (const connection of this.#waiting.keys()) {
-      this.#release(connection);
+    for (let steps = 1; this.#waiting.size > 0;) {
+      for (const connection of this.#waiting.keys().take(steps)) this.#release(connection);
+      const startMs = this.clock.monotonicMs();
       await sleep(this.clock, REST_MS);
+      steps = Math.min(1 + Math.floor((this.clock.monotonicMs() - startMs) / MS_PER_STEP), MAX_STEPS_PER_TURN);
     }
     this.#isPacing = false;
   }

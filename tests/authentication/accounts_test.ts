@@ -2,7 +2,9 @@
 
 import assert from "node:assert/strict";
 import { Accounts } from "../../lib/authentication/accounts.ts";
+import { PendingLogins } from "../../lib/authentication/pending_logins.ts";
 import { UserStore } from "../../lib/authentication/user_store.ts";
+import { othersTurn } from "../../lib/clock.ts";
 import { realDisk } from "../../lib/disk/real_disk.ts";
 import { saslPrep } from "../../lib/sasl/scram.ts";
 import { SimulatedClock } from "../simulation/machine/simulated_clock.ts";
@@ -37,4 +39,18 @@ Deno.test("A flood of passwords from one address neither locks out another nor g
   assert.deepEqual(outcomes, expected);
   leaving.abort();
   await Promise.all(flood);
+});
+
+Deno.test("Log-ins take one step per turn, and more if a busy broker's turns are long", async () => {
+  for (const [turnMs, expected] of [[2, 11], [40, 111]]) {
+    const clock = new SimulatedClock();
+    const pending = new PendingLogins(clock, 2048, 1024);
+    let steps = 0;
+    for (let count = 0; count < 1000; count++) pending.turn({ clientHost: "a", close() {} }).then(() => steps++);
+    for (let turn = 0; turn < 10; turn++) {
+      clock.advance(turnMs);
+      await othersTurn();
+    }
+    assert.equal(steps, expected);
+  }
 });
