@@ -27,13 +27,8 @@ func (g *gen) spread(script []Step) (out []Step) {
 		if _, keys := coordinatorKeys(s.Req); len(keys) > 1 {
 			continue // one cluster may have them on one broker, and the other not
 		}
-		if r, ok := s.Req.(*kmsg.CreateTopicsRequest); ok {
-			t := &r.Topics[0]
-			for p := range t.NumPartitions {
-				t.ReplicaAssignment = append(t.ReplicaAssignment,
-					kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: p, Replicas: []int32{g.broker()}})
-			}
-			t.NumPartitions, t.ReplicationFactor = -1, -1
+		if r, ok := s.Req.(*kmsg.CreateTopicsRequest); ok && !r.ValidateOnly {
+			assign(&r.Topics[0], func() []int32 { return []int32{g.broker()} })
 		} else if g.one(6) {
 			astray := s
 			astray.Astray, astray.As = 1+g.Intn(brokers-1), 0
@@ -46,8 +41,8 @@ func (g *gen) spread(script []Step) (out []Step) {
 
 func (g *gen) broker() int32 { return int32(1 + g.Intn(len(g.servers[0].addrs))) }
 
-// valuesOf returns the distinct values of the named fields, at any depth of a request.
-func valuesOf[T comparable](r kmsg.Request, fields ...string) (values []T) {
+// valuesOf returns the distinct values of the named fields, at any depth of a request or response.
+func valuesOf[T comparable](r any, fields ...string) (values []T) {
 	clone(reflect.ValueOf(r), "", func(field string, v reflect.Value) {
 		if x, ok := v.Interface().(T); ok && slices.Contains(fields, field) && !slices.Contains(values, x) {
 			values = append(values, x)
@@ -118,36 +113,52 @@ func (s *session) toAll(on int) sender {
 	}
 }
 
-// moved waits until every broker knows that a partition is on the given broker alone.
-func (s *session) moved(topic string, partition, leader int32) {
+// moved waits until every broker knows that a partition has these replicas, all in sync, and that the first one leads.
+func (s *session) moved(topic string, partition int32, replicas []int32) {
+	s.hasFollowers = s.hasFollowers || len(replicas) > 1
 	for broker := range s.addrs {
 		eventually(func() bool {
 			all := s.partitions(broker, topic)
-			return len(all) == 0 || all[partition].Leader == leader && len(all[partition].Replicas) == 1
+			if int(partition) >= len(all) {
+				return false
+			}
+			p := all[partition]
+			inSync := slices.Equal(p.Replicas, replicas) && len(p.ISR) == len(replicas)
+			if inSync && p.Leader != replicas[0] && s.isKafka() {
+				s.ask(-1, elect(topic, partition), 1) // by itself, Kafka does so only every five minutes
+			}
+			return inSync && p.Leader == replicas[0]
 		})
 	}
 }
 
 // placesPartitions says whether a step chooses leaders.
-func (s Step) placesPartitions() bool { return len(valuesOf[int32](s.Req, "Replicas")) > 0 }
+func (s Step) placesPartitions() bool {
+	return s.is(kmsg.CreateTopics, kmsg.CreatePartitions, kmsg.AlterPartitionAssignments)
+}
 
-// placed waits until the leaders that a request has chosen serve, and learns their epoch.
+// placed waits until the leaders that a successful request has chosen serve, and learns their epoch.
 func (s *session) placed(req kmsg.Request) {
 	switch r := req.(type) {
 	case *kmsg.CreateTopicsRequest:
 		topic := s.in(r.Topics[0].Topic)
-		s.ready(topic)
 		for _, p := range r.Topics[0].ReplicaAssignment {
-			s.moved(topic, p.Partition, p.Replicas[0])
+			s.moved(topic, p.Partition, p.Replicas)
 		}
 		for _, p := range s.partitions(0, topic) {
 			s.firstEpochs = append(s.firstEpochs, p.LeaderEpoch)
 		}
 		s.leaderEpochs = nil
 		s.noteEpoch(topic)
+	case *kmsg.CreatePartitionsRequest:
+		t := r.Topics[0]
+		for i, p := range t.Assignment {
+			s.moved(s.in(t.Topic), t.Count-int32(len(t.Assignment)-i), p.Replicas)
+		}
+		s.ready(s.in(t.Topic))
 	case *kmsg.AlterPartitionAssignmentsRequest:
-		topic := s.in(r.Topics[0].Topic)
-		s.moved(topic, 0, r.Topics[0].Partitions[0].Replicas[0])
+		topic, p := s.in(r.Topics[0].Topic), r.Topics[0].Partitions[0]
+		s.moved(topic, p.Partition, p.Replicas)
 		s.noteEpoch(topic)
 	}
 }
@@ -156,9 +167,7 @@ func (s *session) placed(req kmsg.Request) {
 func (g *gen) moves() []Step {
 	script := g.records()
 	for range 1 + g.Intn(3) {
-		move := kmsg.NewPtrAlterPartitionAssignmentsRequest()
-		move.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: "$t",
-			Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: []int32{g.broker()}}}}}
+		move := reassign(0, []int32{g.broker()})
 		look := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: ptr("$t")}}}
 		script = slices.Insert(script, 1+g.Intn(len(script)-1), g.step(move, 0), g.step(look, 4))
 	}

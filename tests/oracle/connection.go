@@ -43,7 +43,7 @@ func (c *conn) do(req kmsg.Request, version int16) (kmsg.Response, error) {
 		_, err := c.do(kmsg.NewPtrApiVersionsRequest(), 0)
 		return p.ResponseKind(), err
 	}
-	c.SetReadDeadline(time.Now().Add(20 * time.Second))
+	c.SetReadDeadline(time.Now().Add(3 * time.Minute))
 	var size [4]byte
 	if _, err := io.ReadFull(c, size[:]); err != nil {
 		return nil, err

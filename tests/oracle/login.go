@@ -103,7 +103,7 @@ func (s Step) changesAccess() bool {
 // inForce waits for earlier changes of ACLs, users and tokens. Kafka applies them after it has answered, but in order,
 // so it is enough to see one more ACL. kaas, which has no quorum, must apply them before.
 func (s *session) inForce() {
-	if _, isKafka := s.versions[kmsg.DescribeQuorum.Int16()]; !isKafka {
+	if !s.isKafka() {
 		return
 	}
 	marker := allow(s.in("User:$marker"), kmsg.ACLOperationRead, kmsg.ACLResourceTypeGroup, "probe-"+nonce())

@@ -49,7 +49,7 @@ func (r *recording) endBefore(found []finding) {
 
 // replay compares a server with the recording.
 func (r recording) replay(s *server) []finding {
-	p := &pair{script: r.script, tape: &tape{r.answers, map[int]chan answer{}}}
+	p := &pair{script: r.script, pace: replayed, tape: &tape{r.answers, map[int]chan answer{}}}
 	return p.run([2]*server{{}, s}).found
 }
 

@@ -28,12 +28,18 @@ const commonSettings = {
 const kafkaSettings = {
   ...commonSettings,
   "group.consumer.assignor.offload.enable": "false",
+  "auto.leader.rebalance.enable": "false",
   // The rest only saves time.
   "offsets.topic.num.partitions": "3",
   "transaction.state.log.num.partitions": "3",
   "replica.fetch.backoff.ms": "50",
   "replica.fetch.wait.max.ms": "50",
 };
+
+/** On an overloaded machine, a lost session would change leaders. After a kill, however, a broker waits for its end. */
+function sessionSettings(setup: Setup): Record<string, string> {
+  return setup === "kill" || setup === "restart" ? {} : { "broker.session.timeout.ms": "60000" };
+}
 
 /** The first listener stays open, for super users. */
 const securitySettings = {
@@ -70,7 +76,8 @@ export async function runOracle(setup: Setup, flags: readonly string[], signal?:
   const kaas: BrokerProcess[] = [];
   for (let id = 1; id <= setups[setup].brokers; id++) {
     if (!flags.includes("-replay")) kafka.push(await start(kafkaOptions(setup, id, kafka.at(0))));
-    kaas.push(await start({ dataFolder, settings: commonSettings, flags: ["--node-id", String(id)] }));
+    const settings = { ...commonSettings, ...sessionSettings(setup) };
+    kaas.push(await start({ dataFolder, settings, flags: ["--node-id", String(id)] }));
   }
   const control = cleanup.use(Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, async (request) => {
     // Kafka is slower and starts first, so that the timers of both begin at about the same time.
@@ -111,7 +118,8 @@ function kafkaOptions(setup: Setup, id: number, first: BrokerProcess | undefined
   // By default, a kill undoes the DeleteRecords of the last minute.
   const saving = setup === "kill" &&
     { "log.flush.start.offset.checkpoint.interval.ms": "200", "log.initial.task.delay.ms": "0" };
-  return { apacheKafka: true, port, environment, settings: { ...kafkaSettings, ...joining, ...saving } };
+  const settings = { ...kafkaSettings, ...sessionSettings(setup), ...joining, ...saving };
+  return { apacheKafka: true, port, environment, settings };
 }
 
 /** Adds an authorizer, and a SASL listener at `address`. */

@@ -11,16 +11,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// shrink reduces a script while it shows the same difference, for at most `limit`. It reports whether the difference
-// can be reproduced.
-func shrink(servers [2]*server, f finding, limit time.Duration) (finding, bool) {
-	end := time.Now().Add(limit)
-	quick := false
-	holds := func(script []Step) bool {
-		if quick && time.Now().After(end) {
-			return false
-		}
-		for _, g := range play(servers, script, quick).found {
+// A player plays a script and returns its findings.
+type player func(script []Step, pace pace) []finding
+
+// shrink reduces a script while it shows the same difference, and reports whether the difference can be reproduced.
+// A cause may be recognized only in the smallest script, so `limit` is ten times as long while the finding is unknown.
+func shrink(play player, f finding, limit time.Duration, inCluster bool) (finding, bool) {
+	shows := func(script []Step, pace pace) bool {
+		for _, g := range play(script, pace) {
 			if g.key() == f.key() {
 				f = g
 				return true
@@ -28,12 +26,27 @@ func shrink(servers [2]*server, f finding, limit time.Duration) (finding, bool) 
 		}
 		return false
 	}
-	if uninterrupted, changed := withoutRestart(f.script); !holds(f.firstAndLast()) && !holds(uninterrupted) {
-		// A restart takes too long to try smaller scripts.
-		steady := changed && (accepted(f.key()+" | "+cause(f.script)) || holds(f.script))
+	confirmed := func() bool { return accepted(f.headline()) || shows(f.script, patient) && shows(f.script, patient) }
+	if uninterrupted, changed := withoutRestart(f.script); !shows(f.firstAndLast(), normal) && !shows(uninterrupted, normal) {
+		steady := changed && confirmed() // a restart takes too long to try smaller scripts
 		return f, steady
 	}
-	quick = true
+	start := time.Now()
+	for _, pace := range []pace{quick, normal} { // haste can keep a step that is not needed
+		reduce(&f, inCluster, func(script []Step) bool {
+			spent := time.Since(start)
+			return (spent < limit || spent < 10*limit && !accepted(f.headline())) && shows(script, pace)
+		})
+		if accepted(f.headline()) {
+			break
+		}
+	}
+	steady := confirmed()
+	return f, steady
+}
+
+// reduce offers smaller scripts to `holds`, which updates the finding if they show it.
+func reduce(f *finding, inCluster bool, holds func([]Step) bool) {
 	if script, changed := asSuperUser(f.script); changed {
 		holds(script)
 	}
@@ -50,7 +63,7 @@ func shrink(servers [2]*server, f finding, limit time.Duration) (finding, bool) 
 		for n := 0; ; n++ {
 			step := f.script[i]
 			req, more := simpler(step.Req, n)
-			if !more || servers[0].isCluster() && step.placesPartitions() {
+			if !more || inCluster && step.placesPartitions() {
 				break
 			}
 			if req == nil {
@@ -68,9 +81,6 @@ func shrink(servers [2]*server, f finding, limit time.Duration) (finding, bool) 
 		}
 	}
 	drop(1)
-	quick = false
-	steady := holds(f.script)
-	return f, steady
 }
 
 // simpler gives a request with its n-th possible simplification done: a field as by default, a list without an element, or
