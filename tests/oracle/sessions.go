@@ -40,6 +40,9 @@ func (g *gen) joined(n int, one func(place) Step) Step {
 		partitions := topics(all).Index(topics(all).Len() - 1).FieldByName("Partitions")
 		partitions.Set(reflect.AppendSlice(partitions, topic.FieldByName("Partitions")))
 	}
+	if n > 0 && g.one(12) {
+		topics(all).Index(0).FieldByName("Partitions").SetLen(0)
+	}
 	return all
 }
 
