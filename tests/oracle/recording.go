@@ -36,7 +36,7 @@ func record(servers [2]*server, title string, played *pair) recording {
 	r := recording{title, played.script[:played.current+1], played.answers}
 	r.endBefore(played.found)
 	for _, s := range servers {
-		r.endBefore(parseRecording(r.String()).replay(s))
+		r.endBefore(parseRecording(r.String()).replay(s, replayed))
 	}
 	return r
 }
@@ -48,8 +48,8 @@ func (r *recording) endBefore(found []finding) {
 }
 
 // replay compares a server with the recording.
-func (r recording) replay(s *server) []finding {
-	p := &pair{script: r.script, pace: replayed, tape: &tape{r.answers, map[int]chan answer{}}}
+func (r recording) replay(s *server, pace pace) []finding {
+	p := &pair{script: r.script, pace: pace, tape: &tape{r.answers, map[int]chan answer{}}}
 	return p.run([2]*server{{}, s}).found
 }
 
