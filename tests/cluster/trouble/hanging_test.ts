@@ -1,9 +1,11 @@
 /** Brokers with more hung file operations than the runtime has threads. */
 
 import assert from "node:assert/strict";
+import { workerId } from "../../../lib/cluster/worker_ids.ts";
 import { ErrorCode } from "../../../lib/errors.ts";
 import { withCluster } from "../../support/brokers/cluster_case.ts";
 import { Load } from "../../support/brokers/cluster_load.ts";
+import { until } from "../../support/processes/broker_process.ts";
 import { canInjectFaults, InjectedFaults } from "../../support/volumes/injected_faults.ts";
 import { hasSillyVolumes, sillyVolume } from "../../support/volumes/silly_volume.ts";
 import {
@@ -109,3 +111,24 @@ troubleTest(
     });
   },
 );
+
+troubleTest("A further worker gets around hung files too", canInjectFaults, async () => {
+  using faults = new InjectedFaults();
+  const optionsOf = () => ({ environment: faults.environment, workers: 2 });
+  const own = { "node.id": "0", "broker.session.timeout.ms": "20000" };
+  await withCluster({ brokerCount: 1, settings: own, optionsOf }, async (cluster) => {
+    const [broker] = cluster.brokers;
+    const worker = { ...broker, port: broker.port + 100 };
+    await until(async () => (await cluster.metadata()).brokers.length === 2, "both workers");
+    await cluster.createTopic("sick", SICK, {}, workerId(0, 1));
+    await cluster.createTopic("healthy", 1, {}, workerId(0, 1));
+    await untilEachWritten(worker, "sick", SICK);
+    faults.start("hang writes", "/sick/");
+    const hung = writeEach(worker, "sick", SICK);
+    const healthy = new Load(cluster, "healthy", 0);
+    await healthy.progress(10, 90_000);
+    await healthy.verify();
+    faults.end();
+    await hung;
+  });
+});
