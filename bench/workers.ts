@@ -27,7 +27,7 @@ const { values } = parseArgs({
   args: Deno.args,
   options: {
     rounds: { type: "string", default: "3" },
-    megabytes: { type: "string", default: "600" },
+    megabytes: { type: "string", default: "400" },
     idle: { type: "boolean", default: false },
     write: { type: "boolean", default: false },
   },
@@ -51,7 +51,7 @@ async function start(brokers: Brokers, workers: number): Promise<MeasuredBroker>
 /** Each worker compiles its own code, which takes thousands of requests. */
 async function warmUp({ port }: MeasuredBroker, workers: number): Promise<void> {
   const small = ["--batch-bytes=5000", "--fetch-partition-bytes=5000", `--partitions=${workers}`];
-  await output(tools.kload, ["consume", `--brokers=127.0.0.1:${port}`, `--records=${20_000 * workers}`, ...small]);
+  await output(tools.kload, ["consume", `--brokers=127.0.0.1:${port}`, `--records=${10_000 * workers}`, ...small]);
 }
 
 /** Calls `request` for each batch of each partition. A partition has its own connection. */
