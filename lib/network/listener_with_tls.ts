@@ -26,7 +26,7 @@ const MAX_CHAIN_LENGTH = 8;
 /** Sockets that may wait for the broker to start. */
 const MAX_WAITING = 4096;
 /** All sockets of this thread read into these. Each chunk is passed on before the next is read. */
-const [ENCRYPTED, DECRYPTED] = [new Uint8Array(256 * 1024), new Uint8Array(512 * 1024)];
+const [ENCRYPTED, DECRYPTED] = [new Uint8Array(64 * 1024), new Uint8Array(128 * 1024)];
 /** The runtime keeps, for each connection, a buffer as large as the most that it has decrypted at once. */
 const DECRYPT_BYTES = 16 * 1024;
 
@@ -122,6 +122,7 @@ class Handshakes {
         });
         return { serverCertificate, ...this.#sessionOf(socket) };
       },
+      takesTurns: true,
       read: (into) => stream!.read(into),
       write: (bytes) => stream!.write(bytes),
       close: () => stream ? stream.close() : tcp.destroy(),
