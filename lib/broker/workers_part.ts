@@ -2,6 +2,7 @@
 import type { Clock } from "../clock.ts";
 import { partitionKey } from "../cluster/assignment.ts";
 import { inOrder, type Part, polling } from "../lifecycle.ts";
+import { HANDED_OVER } from "../observability/health.ts";
 import type { HealthSource } from "../observability/health_server.ts";
 import type { GuardedDisk } from "../volume/guarded_disk.ts";
 import type { OtherWorkers } from "../workers/other_workers.ts";
@@ -26,10 +27,14 @@ export function workersPart(clock: Clock, disk: GuardedDisk, node: ClusterNode, 
 /** Returns health checks that pass if those of all workers do. */
 export function healthOfAll(first: BrokerHealth, others: OtherWorkers): HealthSource {
   const check = (name: "livez" | "readyz" | "healthz") => async () => {
-    const theirs = (await others.ask("health")).flatMap((health, at) =>
-      (health?.[name].reasons ?? ["does not respond"]).map((reason) => `worker ${at + 1}: ${reason}`)
+    const theirs = (await others.ask("health")).map((health) => health?.[name].reasons ?? ["does not respond"]);
+    const all = [first[name]().reasons, ...theirs];
+    // Clients need the broker until its last worker has handed over.
+    const isNeeded = all.some((reasons) => !reasons.includes(HANDED_OVER));
+    const reasons = all.flatMap((own, worker) =>
+      own.filter((reason) => !isNeeded || reason !== HANDED_OVER)
+        .map((reason) => worker === 0 ? reason : `worker ${worker}: ${reason}`)
     );
-    const reasons = [...first[name]().reasons, ...theirs];
     return { ok: reasons.length === 0, reasons };
   };
   return {

@@ -8,6 +8,9 @@
  * - *Healthy*: whether there is no problem at all. A failure calls for an operator, not for a restart.
  */
 
+/** Why a broker is not ready at the end of its shutdown. */
+export const HANDED_OVER = "stopping: everything was handed over";
+
 /** The broker state that the checks use. */
 export interface BrokerHealthFacts {
   /** Why the process must exit; null if it need not. */
@@ -73,7 +76,7 @@ export function brokerIsReady(facts: BrokerHealthFacts): HealthReport {
       ? "no session: leading no partitions until a new session is written to the volume"
       : null,
     facts.isStarted && facts.toOpen > 0 ? `${counted(facts.toOpen)} to be opened` : null,
-    facts.isStopping && facts.duties === 0 ? "stopping: everything was handed over" : null,
+    facts.isStopping && facts.duties === 0 ? HANDED_OVER : null,
   ]);
 }
 

@@ -44,6 +44,22 @@ export function workerProblems(config: BrokerConfig): string[] {
       taken.add(`${hostname}:${port}`);
     }
   }
+  return advertisedTwice(config);
+}
+
+/** Behind a port mapping, binding would succeed, and clients would reach the wrong worker and listener. */
+function advertisedTwice(config: BrokerConfig): string[] {
+  const owners = new Map<string, number>();
+  for (let worker = 0; worker < config.workers; worker++) {
+    for (const { advertisedHost, port, advertisedPort } of listenersOf(config, worker)) {
+      const address = `${advertisedHost}:${advertisedPort ?? port}`;
+      const owner = owners.get(address) ?? worker;
+      if (owner !== worker) {
+        return [`num.workers: workers ${owner} and ${worker} would both advertise ${address}; see worker.port.step`];
+      }
+      if (advertisedPort ?? port) owners.set(address, worker);
+    }
+  }
   return [];
 }
 

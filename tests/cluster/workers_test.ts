@@ -69,6 +69,10 @@ async function showsOneBroker(broker: BrokerProcess): Promise<void> {
   const table = await admin("brokers", "--bootstrap", broker.bootstrap);
   assert.match(table, new RegExp(`^.*WORKERS\\n +0 +alive +\\d+ +3 +12 .* 0 ${SECOND} ${THIRD}\\n$`));
   assert.match(await admin("cluster", "--bootstrap", broker.bootstrap), /1 broker alive of 1 known/);
+  assert.match(
+    await admin("configs", "describe", `--broker=${THIRD}`, "--bootstrap", broker.bootstrap),
+    /num\.workers/,
+  );
   await healthSays(broker, "/healthz", new RegExp(`"healthy":true.*"nodeId":${THIRD}`));
   const page = async (path: string) => await (await fetch(`http://127.0.0.1:${healthPortOf(broker)}${path}`)).text();
   assert.doesNotMatch(await page("/partitions"), /follower/);

@@ -82,7 +82,7 @@ export async function alter(
 function resourcesOf({ topic, broker, allBrokers }: ResourceOptions): Resource[] {
   const resources: Resource[] = (topic ?? []).map((name) => ({ type: ResourceType.topic, name }));
   for (const id of broker ?? []) {
-    if (!/^\d{1,9}$/.test(id)) {
+    if (!/^\d{1,10}$/.test(id)) {
       throw new UsageError([`--broker: ${JSON.stringify(id)} is not accepted, expected a node id`]);
     }
     resources.push({ type: ResourceType.broker, name: id });

@@ -37,6 +37,9 @@ Deno.test("Workers that could not start are refused", () => {
   assert.match(problem({ "num.workers": "65" }), /at most 64/);
   assert.match(problem({ "listeners": "A://h:9092,B://h:9192" }), /A of worker 1 needs port 9192/);
   assert.match(problem({ "advertised.listeners": "PLAINTEXT://h:65500" }), /above 65535/);
+  const mapped = { "listeners": "A://:9092,B://:9093", "advertised.listeners": "A://h:30000,B://h:30100" };
+  assert.match(problem(mapped), /workers 0 and 1 would both advertise h:30100/);
+  assert.equal(problem({ "listeners": "A://h:0" }), "");
 });
 
 Deno.test("A worker has its own ports, and its share of a limit", () => {
