@@ -97,7 +97,8 @@ export class SteadyProducer {
 
   /** Asks for the leader until there is one, and another one than `lost`. */
   async #find(lost = -1): Promise<void> {
-    const member = this.members.find(({ nodeId }) => nodeId !== lost)!;
+    // A broker that has just answered is alive, which the others need not be.
+    const member = lost < 0 && this.leaderId >= 0 ? this.leader : this.members.find(({ nodeId }) => nodeId !== lost)!;
     for (;;) {
       this.leaderId = (await leadersOf(member, this.topic)).get(this.partition) ?? -1;
       if (this.leaderId >= 0 && this.leaderId !== lost) return;
