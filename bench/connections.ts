@@ -10,10 +10,10 @@ import { parseArgs } from "node:util";
 import { batchOf, WireClient } from "../tests/support/brokers/wire_broker.ts";
 import { RawClient } from "../tests/support/clients/raw_client.ts";
 import { Pki } from "../tests/support/security/pki.ts";
-import { Brokers } from "./brokers.ts";
-import { Crowd, p99, produceLatencies } from "./crowd.ts";
-import { connectAsAlice, startSecured } from "./secured_brokers.ts";
-import { cpuSeconds, median, pause } from "./tools.ts";
+import { Brokers } from "./support/brokers.ts";
+import { Crowd, p99, produceLatencies } from "./support/crowd.ts";
+import { connectAsAlice, startSecured } from "./support/secured_brokers.ts";
+import { cpuSeconds, median, pause } from "./support/tools.ts";
 
 const PRODUCERS = 8;
 const TURN_MS = 500;

@@ -5,9 +5,9 @@
  */
 
 import { parseArgs } from "node:util";
-import { Brokers, type MeasuredBroker } from "./brokers.ts";
-import { putResults } from "./results.ts";
-import { cpuSeconds, dropPages, findTools, median, output } from "./tools.ts";
+import { Brokers, type MeasuredBroker } from "./support/brokers.ts";
+import { putResults } from "./support/results.ts";
+import { cpuSeconds, dropPages, findTools, median, output } from "./support/tools.ts";
 
 const TOPIC = "backlog";
 const MEGABYTES = 1000;

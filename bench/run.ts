@@ -8,9 +8,9 @@
  */
 
 import { parseArgs } from "node:util";
-import { Brokers, type MeasuredBroker } from "./brokers.ts";
-import { putResults } from "./results.ts";
-import { findTools, MissingTools, output, type Tools, touchMemory } from "./tools.ts";
+import { Brokers, type MeasuredBroker } from "./support/brokers.ts";
+import { putResults } from "./support/results.ts";
+import { findTools, MissingTools, output, type Tools, touchMemory } from "./support/tools.ts";
 
 /** Label and load of each comparison; the loads are kload's. */
 const scenarios: readonly string[] = [

@@ -11,7 +11,7 @@ import { apiVersionsRequest, apiVersionsResponse } from "../lib/protocol/message
 import { commit, scrapeText } from "../tests/metrics/scrape.ts";
 import { WireClient } from "../tests/support/brokers/wire_broker.ts";
 import { RawClient } from "../tests/support/clients/raw_client.ts";
-import { Brokers, freePort, kaasCommand } from "./brokers.ts";
+import { Brokers, freePort, kaasCommand } from "./support/brokers.ts";
 
 const PARTITIONS = 100;
 const { values } = parseArgs({

@@ -6,9 +6,9 @@
  */
 
 import { parseArgs } from "node:util";
-import { Brokers, freePort, type MeasuredBroker } from "./brokers.ts";
-import { putResults } from "./results.ts";
-import { cpuSeconds, findTools, median, output } from "./tools.ts";
+import { Brokers, freePort, type MeasuredBroker } from "./support/brokers.ts";
+import { putResults } from "./support/results.ts";
+import { cpuSeconds, findTools, median, output } from "./support/tools.ts";
 
 const RATE = 2000;
 const SECONDS = 3;
@@ -56,7 +56,14 @@ async function broker({ name, pid, port }: MeasuredBroker): Promise<Server> {
 
 async function floor(name: string, mode: string): Promise<Server> {
   const port = String(freePort());
-  const args = ["run", "-A", import.meta.resolve("./floor_server.ts"), brokers.folder(mode), port, `${RECORD_BYTES}`];
+  const args = [
+    "run",
+    "-A",
+    import.meta.resolve("./support/floor_server.ts"),
+    brokers.folder(mode),
+    port,
+    `${RECORD_BYTES}`,
+  ];
   const child = new Deno.Command(Deno.execPath(), { args: [...args, mode], stdout: "piped" }).spawn();
   floors.push(child);
   await child.stdout.getReader().read();

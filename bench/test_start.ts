@@ -10,8 +10,8 @@
 import { parseArgs } from "node:util";
 import { kafkaLauncher } from "../tests/support/processes/broker_process.ts";
 import { NpmProject } from "../tests/support/processes/npm_package.ts";
-import { freePort } from "./brokers.ts";
-import { median } from "./tools.ts";
+import { freePort } from "./support/brokers.ts";
+import { median } from "./support/tools.ts";
 
 const { values } = parseArgs({
   args: Deno.args,

@@ -13,10 +13,10 @@ import { buildBatch } from "../lib/records/record.ts";
 import { SeededRandom } from "../tests/simulation/machine/seeded_random.ts";
 import { WireClient } from "../tests/support/brokers/wire_broker.ts";
 import { RawClient } from "../tests/support/clients/raw_client.ts";
-import { Brokers, type MeasuredBroker } from "./brokers.ts";
-import { createTopic } from "./create_topic.ts";
-import { putResults } from "./results.ts";
-import { cpuSeconds, findTools, median, pause, touchMemory } from "./tools.ts";
+import { Brokers, type MeasuredBroker } from "./support/brokers.ts";
+import { createTopic } from "./support/create_topic.ts";
+import { putResults } from "./support/results.ts";
+import { cpuSeconds, findTools, median, pause, touchMemory } from "./support/tools.ts";
 
 const PARTITIONS = 6;
 const BATCH_BYTES = 128 * 1024;

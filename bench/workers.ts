@@ -14,10 +14,10 @@ import { produceRequest, produceResponse } from "../lib/protocol/messages/produc
 import { ZERO_UUID } from "../lib/protocol/schema.ts";
 import { batchOf, WireClient } from "../tests/support/brokers/wire_broker.ts";
 import { RawClient } from "../tests/support/clients/raw_client.ts";
-import { Brokers, type MeasuredBroker } from "./brokers.ts";
-import { createTopic } from "./create_topic.ts";
-import { putResults } from "./results.ts";
-import { cpuSeconds, findTools, median, output, pause, touchMemory } from "./tools.ts";
+import { Brokers, type MeasuredBroker } from "./support/brokers.ts";
+import { createTopic } from "./support/create_topic.ts";
+import { putResults } from "./support/results.ts";
+import { cpuSeconds, findTools, median, output, pause, touchMemory } from "./support/tools.ts";
 
 const PARTITIONS = 8;
 const RECORDS = 500;

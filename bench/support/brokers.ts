@@ -5,8 +5,8 @@
  * Invariant: when {@link Brokers.stop} has returned, every process is gone, and so is every folder.
  */
 
-import { metadataRequest, metadataResponse } from "../lib/protocol/messages/metadata.ts";
-import { RawClient } from "../tests/support/clients/raw_client.ts";
+import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
+import { RawClient } from "../../tests/support/clients/raw_client.ts";
 import { output, type Tools } from "./tools.ts";
 
 export interface MeasuredBroker {
@@ -30,7 +30,7 @@ export type KafkaMode = "default" | "fsync";
 
 const ANSWER_WITHIN_MS = 60_000;
 const STOP_WITHIN_MS = 20_000;
-const repository = new URL("../", import.meta.url).pathname;
+const repository = new URL("../../", import.meta.url).pathname;
 
 export class Brokers {
   readonly #folder: string;

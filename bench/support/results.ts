@@ -4,7 +4,7 @@
 
 import { cpus, totalmem } from "node:os";
 
-const resultsFile = new URL("results.md", import.meta.url).pathname;
+const resultsFile = new URL("../results.md", import.meta.url).pathname;
 
 /** Puts a table in place, with when and where it was measured. @throws if its markers are missing */
 export async function putResults(name: string, table: string): Promise<void> {

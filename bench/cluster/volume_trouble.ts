@@ -1,16 +1,16 @@
 /**
- * `deno run -A bench/volume_trouble.ts [--rounds N]`: how long reads and writes of a healthy partition wait while there is
+ * `deno run -A bench/cluster/volume_trouble.ts [--rounds N]`: how long reads and writes of a healthy partition wait while there is
  * trouble elsewhere on the volume. Needs a C compiler and the right to mount.
  */
 
 import { parseArgs } from "node:util";
-import { onWire, untilEachWritten, writeEach } from "../tests/cluster/trouble/support.ts";
-import { batchOf, type WireClient } from "../tests/support/brokers/wire_broker.ts";
-import { type BrokerProcess, startBroker } from "../tests/support/processes/broker_process.ts";
-import { succeeds } from "../tests/support/processes/programs.ts";
-import { InjectedFaults } from "../tests/support/volumes/injected_faults.ts";
-import { mountImage } from "../tests/support/volumes/small_volume.ts";
-import { median, pause } from "./tools.ts";
+import { onWire, untilEachWritten, writeEach } from "../../tests/cluster/trouble/support.ts";
+import { batchOf, type WireClient } from "../../tests/support/brokers/wire_broker.ts";
+import { type BrokerProcess, startBroker } from "../../tests/support/processes/broker_process.ts";
+import { succeeds } from "../../tests/support/processes/programs.ts";
+import { InjectedFaults } from "../../tests/support/volumes/injected_faults.ts";
+import { mountImage } from "../../tests/support/volumes/small_volume.ts";
+import { median, pause } from "../support/tools.ts";
 
 /** Longer than the default session. */
 const WATCH_MS = 12_000;

@@ -3,11 +3,11 @@
  * leader by the hints in refusals, as clients of today do, and asks other brokers where one does not answer.
  */
 
-import { metadataRequest, metadataResponse } from "../lib/protocol/messages/metadata.ts";
-import { produceRequest, produceResponse } from "../lib/protocol/messages/produce.ts";
-import { ZERO_UUID } from "../lib/protocol/schema.ts";
-import { buildBatch } from "../lib/records/record.ts";
-import { RawClient } from "../tests/support/clients/raw_client.ts";
+import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
+import { produceRequest, produceResponse } from "../../lib/protocol/messages/produce.ts";
+import { ZERO_UUID } from "../../lib/protocol/schema.ts";
+import { buildBatch } from "../../lib/records/record.ts";
+import { RawClient } from "../../tests/support/clients/raw_client.ts";
 import type { ClusterMember } from "./brokers.ts";
 import { pause } from "./tools.ts";
 

@@ -4,8 +4,8 @@
  */
 
 import assert from "node:assert/strict";
-import { batchOf, WireClient } from "../tests/support/brokers/wire_broker.ts";
-import { RawClient } from "../tests/support/clients/raw_client.ts";
+import { batchOf, WireClient } from "../../tests/support/brokers/wire_broker.ts";
+import { RawClient } from "../../tests/support/clients/raw_client.ts";
 import { connectAsAlice } from "./secured_brokers.ts";
 import { pause } from "./tools.ts";
 

@@ -1,5 +1,5 @@
 /**
- * `deno run -A bench/moves.ts [--moves N] [--only NAME] [--baseline FILE]`:
+ * `deno run -A bench/cluster/moves.ts [--moves N] [--only NAME] [--baseline FILE]`:
  * how long a partition cannot be written to while it moves between
  * brokers, as a producer sees it; how long a broker with many partitions takes to be relieved of them; what brokers with
  * many partitions cost while nothing happens. kaas alone: what moves in Apache Kafka is a copy.
@@ -12,16 +12,16 @@ import { parseArgs } from "node:util";
 import {
   alterPartitionReassignmentsRequest,
   alterPartitionReassignmentsResponse,
-} from "../lib/protocol/messages/alter_partition_reassignments.ts";
-import { deleteRecordsRequest, deleteRecordsResponse } from "../lib/protocol/messages/delete_records.ts";
-import { produceRequest, produceResponse } from "../lib/protocol/messages/produce.ts";
-import { ZERO_UUID } from "../lib/protocol/schema.ts";
-import { buildBatch } from "../lib/records/record.ts";
-import { RawClient } from "../tests/support/clients/raw_client.ts";
-import { Brokers, type ClusterMember, kaasCommand } from "./brokers.ts";
-import { createTopic } from "./create_topic.ts";
-import { leadersOf, SteadyProducer } from "./steady_producer.ts";
-import { cpuSeconds, findTools, MissingTools, output, pause, type Tools } from "./tools.ts";
+} from "../../lib/protocol/messages/alter_partition_reassignments.ts";
+import { deleteRecordsRequest, deleteRecordsResponse } from "../../lib/protocol/messages/delete_records.ts";
+import { produceRequest, produceResponse } from "../../lib/protocol/messages/produce.ts";
+import { ZERO_UUID } from "../../lib/protocol/schema.ts";
+import { buildBatch } from "../../lib/records/record.ts";
+import { RawClient } from "../../tests/support/clients/raw_client.ts";
+import { Brokers, type ClusterMember, kaasCommand } from "../support/brokers.ts";
+import { createTopic } from "../support/create_topic.ts";
+import { leadersOf, SteadyProducer } from "../support/steady_producer.ts";
+import { cpuSeconds, findTools, MissingTools, output, pause, type Tools } from "../support/tools.ts";
 
 type Measurement = (members: readonly ClusterMember[], tools: Tools, moves: number) => Promise<string>;
 
@@ -124,7 +124,7 @@ async function drain(members: readonly ClusterMember[], partitions: number): Pro
   const led = [...leaders.values()].filter((id) => id === second.nodeId).length;
   const args = ["admin", "drain", String(second.nodeId), "--data", first.dataFolder, "--timeout", "300"];
   const began = performance.now();
-  await output(Deno.execPath(), ["run", "-A", new URL("../main.ts", import.meta.url).pathname, ...args]);
+  await output(Deno.execPath(), ["run", "-A", new URL("../../main.ts", import.meta.url).pathname, ...args]);
   const seconds = (performance.now() - began) / 1000;
   return `${led} of them moved in ${seconds.toFixed(1)} s: ${(led / seconds).toFixed(0)} a second`;
 }

@@ -1,7 +1,7 @@
 /** Makes a topic for a benchmark. */
 
-import { createTopicsRequest, createTopicsResponse } from "../lib/protocol/messages/create_topics.ts";
-import { RawClient } from "../tests/support/clients/raw_client.ts";
+import { createTopicsRequest, createTopicsResponse } from "../../lib/protocol/messages/create_topics.ts";
+import { RawClient } from "../../tests/support/clients/raw_client.ts";
 import type { MeasuredBroker } from "./brokers.ts";
 
 /** @throws {Error} when the broker refuses */

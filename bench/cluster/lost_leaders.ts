@@ -1,19 +1,19 @@
 /**
- * `deno run -A bench/lost_leaders.ts [--rounds N]`: how soon the partitions of a leader are served again that was killed, or of
+ * `deno run -A bench/cluster/lost_leaders.ts [--rounds N]`: how soon the partitions of a leader are served again that was killed, or of
  * which nobody hears any more (its machine is gone, say), and how long a takeover takes by the bytes that were written and never
  * closed in order.
  */
 
 import { parseArgs } from "node:util";
-import { systemClock } from "../lib/clock.ts";
-import { realDisk } from "../lib/disk/real_disk.ts";
-import { buildBatch } from "../lib/records/record.ts";
-import { PartitionLog } from "../lib/storage/partition_log.ts";
-import { defaultLogConfig } from "../lib/storage/log/log_config.ts";
-import { Brokers, type ClusterMember } from "./brokers.ts";
-import { createTopic } from "./create_topic.ts";
-import { SteadyProducer } from "./steady_producer.ts";
-import { median, pause } from "./tools.ts";
+import { systemClock } from "../../lib/clock.ts";
+import { realDisk } from "../../lib/disk/real_disk.ts";
+import { buildBatch } from "../../lib/records/record.ts";
+import { PartitionLog } from "../../lib/storage/partition_log.ts";
+import { defaultLogConfig } from "../../lib/storage/log/log_config.ts";
+import { Brokers, type ClusterMember } from "../support/brokers.ts";
+import { createTopic } from "../support/create_topic.ts";
+import { SteadyProducer } from "../support/steady_producer.ts";
+import { median, pause } from "../support/tools.ts";
 
 const SESSION_MS = 3000;
 

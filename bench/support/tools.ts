@@ -4,7 +4,7 @@
  * checkout. What is missing is said all at once, with what brings it.
  */
 
-const repository = new URL("../", import.meta.url).pathname;
+const repository = new URL("../../", import.meta.url).pathname;
 
 /** Commands and paths, all absolute. */
 export interface Tools {

@@ -1,5 +1,5 @@
 /**
- * `deno run -A bench/rolling_restart.ts [--rate N] [--partitions N] [--rounds N]`: three brokers are stopped in order and
+ * `deno run -A bench/cluster/rolling_restart.ts [--rate N] [--partitions N] [--rounds N]`: three brokers are stopped in order and
  * started again, one after the other, while a producer writes at a fixed rate; kaas beside Apache Kafka with three replicas.
  *
  * A record's time counts from when it was due, so a stall counts for all that had to wait behind it. The longest time is
@@ -7,9 +7,9 @@
  */
 
 import { parseArgs } from "node:util";
-import { Brokers, type ClusterMember } from "./brokers.ts";
-import { createTopic } from "./create_topic.ts";
-import { findTools, median, MissingTools, output, pause, type Tools } from "./tools.ts";
+import { Brokers, type ClusterMember } from "../support/brokers.ts";
+import { createTopic } from "../support/create_topic.ts";
+import { findTools, median, MissingTools, output, pause, type Tools } from "../support/tools.ts";
 
 /** Time before the first restart, between two of them, and after the last one. */
 const PAUSE_MS = 4000;

@@ -3,19 +3,19 @@
  * acknowledge from the page cache, or with `--durable` after a sync. The client sends prebuilt batches, so that it
  * takes little of the machine.
  *
- *     deno run -A bench/tls_and_logins.ts [--rounds N] [--megabytes N] [--logins N] [--durable] [--without-kafka]
+ *     deno run -A bench/security/tls_and_logins.ts [--rounds N] [--megabytes N] [--logins N] [--durable] [--without-kafka]
  *       [--only throughput|logins]
  */
 
 import assert from "node:assert/strict";
 import { parseArgs } from "node:util";
-import { batchOf, WireClient } from "../tests/support/brokers/wire_broker.ts";
-import { Pki } from "../tests/support/security/pki.ts";
-import { run } from "../tests/unit/cli/support.ts";
-import { Brokers } from "./brokers.ts";
-import { Crowd, p99, produceLatencies } from "./crowd.ts";
-import { connectAsAlice, type Contestant, startSecured } from "./secured_brokers.ts";
-import { cpuSeconds, findTools, median, pause, touchMemory } from "./tools.ts";
+import { batchOf, WireClient } from "../../tests/support/brokers/wire_broker.ts";
+import { Pki } from "../../tests/support/security/pki.ts";
+import { run } from "../../tests/unit/cli/support.ts";
+import { Brokers } from "../support/brokers.ts";
+import { Crowd, p99, produceLatencies } from "../support/crowd.ts";
+import { connectAsAlice, type Contestant, startSecured } from "../support/secured_brokers.ts";
+import { cpuSeconds, findTools, median, pause, touchMemory } from "../support/tools.ts";
 
 const CONNECTIONS = 4;
 const { values } = parseArgs({

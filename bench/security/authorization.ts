@@ -1,7 +1,7 @@
 /**
  * The cost of authorization: broker CPU per GB with 10,000 ACLs in force, against two brokers without an authorizer.
  *
- *     deno run -A bench/authorization.ts [--rounds N] [--megabytes N] [--write]
+ *     deno run -A bench/security/authorization.ts [--rounds N] [--megabytes N] [--write]
  *
  * The cost is per request and partition, so the batches are small and nothing waits for a sync. The difference between
  * the two open brokers is the noise. Turns are short, so that whatever else the machine does affects all three alike.
@@ -9,11 +9,11 @@
 
 import assert from "node:assert/strict";
 import { parseArgs } from "node:util";
-import { LooseClient } from "../tests/support/clients/loose_client.ts";
-import { batchOf, WireClient } from "../tests/support/brokers/wire_broker.ts";
-import { Brokers, type MeasuredBroker } from "./brokers.ts";
-import { putResults } from "./results.ts";
-import { cpuSeconds } from "./tools.ts";
+import { LooseClient } from "../../tests/support/clients/loose_client.ts";
+import { batchOf, WireClient } from "../../tests/support/brokers/wire_broker.ts";
+import { Brokers, type MeasuredBroker } from "../support/brokers.ts";
+import { putResults } from "../support/results.ts";
+import { cpuSeconds } from "../support/tools.ts";
 
 const PARTITIONS = [0, 1, 2, 3, 4, 5];
 const RECORDS = 4;
