@@ -32,7 +32,14 @@ import { compress, decompress, MAX_UNPACKED_BYTES } from "./compression.ts";
 import { concatenate } from "./concatenate.ts";
 import { RecordsFault, tooLarge } from "./fault.ts";
 import { batchAround, openRecords, RecordsWriter } from "./record.ts";
-import { type ProducedOutcome, type ProduceRules, refused, refusedBy, validateProduced } from "./validate.ts";
+import {
+  type ProducedOutcome,
+  type ProduceRules,
+  RECORD_BATCHES_SINCE,
+  refused,
+  refusedBy,
+  validateProduced,
+} from "./validate.ts";
 
 /** A message format before magic 2. */
 export type LegacyMagic = 0 | 1;
@@ -59,7 +66,9 @@ export function upConvert(
   if (messages === null || messages.length === 0) {
     return refused(ErrorCode.INVALID_RECORD, "A Produce request must have at least one message per partition");
   }
-  if (messages.length > 16 && magic(messages) === MAGIC) return validateProduced(messages, rules, maxUnpackedBytes);
+  if (messages.length > 16 && magic(messages) === MAGIC) {
+    return validateProduced(messages, { ...rules, apiVersion: RECORD_BATCHES_SINCE }, maxUnpackedBytes);
+  }
   if (messages.length > MOST_SHRINKAGE * rules.maxMessageBytes) {
     return refused(
       ErrorCode.MESSAGE_TOO_LARGE,

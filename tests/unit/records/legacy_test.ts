@@ -214,6 +214,9 @@ Deno.test("A topic's rules hold for converted batches too", () => {
 Deno.test("A batch of magic 2 in an old request is checked as it is", () => {
   assert.deepEqual(converted(javaBatch("v2 gzip")), javaBatch("v2 gzip"));
   assert.equal(refusal(javaBatch("v2 zstd")).errorCode, ErrorCode.UNSUPPORTED_COMPRESSION_TYPE);
+  const twoFaults = buildBatch({ records: [{ value: "v" }, { key: "k", value: "v", timestamp: 2 ** 50 }] });
+  const { errorCode } = refusal(twoFaults, { requiresKeys: true, timestampAfterMaxMs: 200 });
+  assert.equal(errorCode, ErrorCode.INVALID_TIMESTAMP, "all records count");
 });
 
 Deno.test("upConvert never throws, whatever the bytes", () => {
