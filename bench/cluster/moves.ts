@@ -21,7 +21,7 @@ import { RawClient } from "../../tests/support/clients/raw_client.ts";
 import { Brokers, type ClusterMember, kaasCommand } from "../support/brokers.ts";
 import { createTopic } from "../support/create_topic.ts";
 import { leadersOf, SteadyProducer } from "../support/steady_producer.ts";
-import { cpuSeconds, findTools, MissingTools, output, pause, type Tools } from "../support/tools.ts";
+import { cpuSeconds, findTools, output, pause, runBenchmark, type Tools } from "../support/tools.ts";
 
 type Measurement = (members: readonly ClusterMember[], tools: Tools, moves: number) => Promise<string>;
 
@@ -167,10 +167,4 @@ async function touch({ port }: ClusterMember, name: string, led: readonly [parti
   }
 }
 
-try {
-  await main();
-} catch (error) {
-  if (!(error instanceof MissingTools)) throw error;
-  console.error(error.message);
-  Deno.exit(1);
-}
+await runBenchmark(main, { exitCode: 1 });

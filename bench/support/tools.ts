@@ -21,6 +21,17 @@ export class MissingTools extends Error {
   override readonly name = "MissingTools";
 }
 
+/** Runs a benchmark. If tools are missing, lists them and sets the exit code. */
+export async function runBenchmark(main: () => Promise<void>, { exitCode = 2 } = {}): Promise<void> {
+  try {
+    await main();
+  } catch (error) {
+    if (!(error instanceof MissingTools)) throw error;
+    console.error(error.message);
+    Deno.exitCode = exitCode;
+  }
+}
+
 /** Finds everything, and builds the load generator. @throws {MissingTools} */
 export async function findTools(): Promise<Tools> {
   const shared = (Deno.env.get("KAAS_SHARED") ?? `${repository}../shared`).replace(/\/$/, "");
