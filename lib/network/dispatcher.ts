@@ -91,6 +91,8 @@ export class Exchange implements RequestContext {
   release: (() => void) | null = null;
   /** The client's throttle time. */
   throttleMs = 0;
+  /** The length of its frame, once it has started. */
+  requestBytes = 0;
   /** When it was started, in monotonic ms; NaN if it is not observed. */
   startedMs = NaN;
   readonly apiKey: number;

@@ -2,7 +2,8 @@
  * A pool of buffers for frames too large for a connection's read buffer. They are reused because a newly allocated
  * megabyte costs 256 page faults.
  *
- * Invariant: the pool never exceeds {@link KEPT_BYTES}, whatever clients send. Sizes are powers of two.
+ * Invariant: the pool never holds on to more than {@link KEPT_BYTES}, whatever clients send. Further buffers can be reused
+ * only until the next garbage collection. Sizes are powers of two.
  */
 
 const SMALLEST_BYTES = 128 * 1024;
@@ -14,6 +15,7 @@ export const KEPT_BYTES = 64 << 20;
 /** The buffer pool, shared by all connections of a process. */
 export class FrameBuffers {
   readonly #free = new Map<number, Uint8Array[]>();
+  readonly #surplus = new Map<number, WeakRef<Uint8Array>[]>();
   #keptBytes = 0;
 
   /** Bytes in the pool. */
@@ -32,22 +34,28 @@ export class FrameBuffers {
   /** Returns a buffer that is no longer in use to the pool. */
   give(buffer: Uint8Array): void {
     const { length } = buffer;
-    if (length > LARGEST_KEPT_BYTES || this.#keptBytes + length > KEPT_BYTES) return;
+    if (length > LARGEST_KEPT_BYTES) return;
+    if (this.#keptBytes + length > KEPT_BYTES) return add(this.#surplus, length, new WeakRef(buffer));
     this.#keptBytes += length;
-    const spares = this.#free.get(length);
-    if (spares === undefined) this.#free.set(length, [buffer]);
-    else spares.push(buffer);
+    add(this.#free, length, buffer);
   }
 
   #spare(size: number): Uint8Array | null {
-    const spare = this.#free.get(size)?.pop() ?? null;
-    if (spare !== null) this.#keptBytes -= size;
+    const spare = this.#free.get(size)?.pop();
+    if (spare === undefined) return this.#surplus.get(size)?.pop()?.deref() ?? null;
+    this.#keptBytes -= size;
     return spare;
   }
 
   #spareOrNew(size: number): Uint8Array {
     return this.#spare(size) ?? new Uint8Array(size);
   }
+}
+
+function add<T>(bySize: Map<number, T[]>, size: number, spare: T): void {
+  const spares = bySize.get(size);
+  if (spares === undefined) bySize.set(size, [spare]);
+  else spares.push(spare);
 }
 
 function sizeFor(bytes: number): number {

@@ -32,3 +32,10 @@ Deno.test("Bytes that wait for reuse are bounded", () => {
   empty.give(new Uint8Array(2 * LARGEST_KEPT_BYTES));
   assert.equal(empty.keptBytes, 0);
 });
+
+Deno.test("Buffers beyond that bound are reused while they still exist", () => {
+  const buffers = new FrameBuffers();
+  const burst = new Set(Array.from({ length: 100 }, () => new Uint8Array(1 << 20)));
+  for (const buffer of burst) buffers.give(buffer);
+  while (burst.size > 0) assert.ok(burst.delete(buffers.take(1 << 20, 0) as Uint8Array<ArrayBuffer>));
+});

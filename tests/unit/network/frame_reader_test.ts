@@ -153,6 +153,20 @@ Deno.test("The buffer of a frame that is in use when the connection ends goes to
   assert.ok(buffers.keptBytes > 0, "after its use the buffer waits for the next frame");
 });
 
+Deno.test("A large frame gets no buffer while another one is in use", () => {
+  const frames = reader();
+  put(frames, framed(filled(1_000_000, 5)));
+  frames.next();
+  const held = frames.heldBytes;
+  const second = framed(filled(1_000_000, 6));
+  let at = 0;
+  for (let count; (count = offer(frames, second.subarray(at))) > 0;) at += count;
+  assert.ok(frames.heldBytes <= held + SMALL_BUFFER_BYTES, `${frames.heldBytes} bytes are held`);
+  frames.done();
+  put(frames, second.subarray(at));
+  assert.deepEqual(take(frames), filled(1_000_000, 6));
+});
+
 Deno.test("Any frames in any pieces, taken at any time, come out as they went in", () => {
   for (let seed = 1; seed <= 60; seed++) {
     const random = new SeededRandom(seed);
