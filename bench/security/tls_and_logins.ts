@@ -15,7 +15,7 @@ import { run } from "../../tests/unit/cli/support.ts";
 import { Brokers } from "../support/brokers.ts";
 import { Crowd, p99, produceLatencies } from "../support/crowd.ts";
 import { connectAsAlice, type Contestant, startSecured } from "../support/secured_brokers.ts";
-import { cpuSeconds, findTools, median, pause, touchMemory } from "../support/tools.ts";
+import { cpuSeconds, findTools, median, output, pause, touchMemory } from "../support/tools.ts";
 
 const CONNECTIONS = 4;
 const { values } = parseArgs({
@@ -61,20 +61,31 @@ async function throughput({ pid, ports }: Contestant, ca: string, topic: string)
   };
 }
 
-async function logins({ ports, pid }: Contestant, listener: keyof Contestant["ports"], ca?: string): Promise<Figures> {
+/** `bystander` is a broker that runs only on an idle core. Log-ins there show what sharing the machine costs by itself. */
+async function logins(
+  { ports, pid }: Contestant,
+  bystander: Contestant,
+  listener: keyof Contestant["ports"],
+  ca?: string,
+): Promise<Figures> {
   using client = await connectAsAlice(ports[listener], ca);
   const [wire, topic] = [new WireClient(client), crypto.randomUUID()];
   await wire.createTopic(topic);
   await wire.opened(topic, 0);
-  await using crowd = await Crowd.prepare({ port: ports[listener], count: Number(values.logins), logsIn: true, ca });
+  const crowdAt = (port: number) => Crowd.prepare({ port, count: Number(values.logins), logsIn: true, ca });
+  await using crowd = await crowdAt(ports[listener]);
+  await using otherCrowd = await crowdAt(bystander.ports[listener]);
   const before = await produceLatencies(wire, topic, 1, pause(2000));
   const [startMs, startCpu] = [performance.now(), cpuSeconds(pid)];
   const meanwhile = await produceLatencies(wire, topic, 1, crowd.arrive());
+  const [seconds, cpu] = [(performance.now() - startMs) / 1000, cpuSeconds(pid) - startCpu];
+  const elsewhere = await produceLatencies(wire, topic, 1, otherCrowd.arrive());
   return {
-    [`${listener}, ${values.logins} log-ins, s`]: (performance.now() - startMs) / 1000,
-    [`${listener}, CPU meanwhile, s`]: cpuSeconds(pid) - startCpu,
+    [`${listener}, ${values.logins} log-ins, s`]: seconds,
+    [`${listener}, CPU meanwhile, s`]: cpu,
     [`${listener}, produce p99 before, ms`]: p99(before),
     [`${listener}, produce p99 meanwhile, ms`]: p99(meanwhile),
+    [`${listener}, the same with the log-ins at another broker, ms`]: p99(elsewhere),
   };
 }
 
@@ -88,14 +99,16 @@ async function main(): Promise<void> {
     names,
     async (name) => ({ ...await startSecured(brokers, pki, name, values.durable), rounds: [] as Figures[] }),
   );
+  const bystander = await startSecured(brokers, pki, "bystander");
+  await output("chrt", ["--all-tasks", "--idle", "--pid", "0", String(bystander.pid)]);
   for (let round = 0; round <= Number(values.rounds); round++) {
     for (const broker of all) {
       const [topic, ca] = [`round-${round}`, pki.path("ca.crt")];
       broker.rounds.push({
         ...values.only !== "logins" && await throughput(broker, ca, topic),
         ...values.only !== "throughput" && {
-          ...await logins(broker, "SASL_PLAINTEXT"),
-          ...await logins(broker, "SASL_SSL", ca),
+          ...await logins(broker, bystander, "SASL_PLAINTEXT"),
+          ...await logins(broker, bystander, "SASL_SSL", ca),
         },
       });
       await run(["admin", "topics", "delete", topic, "--yes", "--bootstrap", `127.0.0.1:${broker.port}`]);

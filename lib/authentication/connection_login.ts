@@ -12,7 +12,7 @@ import type { BrokerConfig } from "../config/broker_config.ts";
 import { listenerSecurities, type ListenerSecurity } from "../config/listener_security.ts";
 import { ErrorCode } from "../errors.ts";
 import { type Connection, LAST_REPLIES_MS } from "../network/connection.ts";
-import { BROKER_SERVER_NAME, type Login, type SaslReply, type TlsSession } from "../network/login.ts";
+import { BROKER_SERVER_NAME, type Login, type SaslReply, type TlsHandshake } from "../network/login.ts";
 import type { Actor, Audit } from "../observability/audit.ts";
 import { errorText, type LogFields } from "../observability/logger.ts";
 import { ANONYMOUS_PRINCIPAL, BROKER_PRINCIPAL, type Principal } from "../principal.ts";
@@ -75,6 +75,7 @@ export class ConnectionLogin implements Login {
   /** Set if the client has come without a required certificate. */
   #mustBeBroker = false;
   #earlyRequests = 0;
+  #turns = 0;
   #deadline: Timer | null = null;
   readonly #closed = new AbortController();
 
@@ -101,14 +102,13 @@ export class ConnectionLogin implements Login {
     return this.#session !== null && this.#session !== ANONYMOUS_SESSION;
   }
 
-  async secure(handshake: () => Promise<TlsSession>): Promise<void> {
-    const { security, pending } = this.shared;
+  async secure(handshake: TlsHandshake): Promise<void> {
+    const { security } = this.shared;
     try {
-      await pending.turn(this.connection);
-      const { clientChain, serverCertificate, serverName } = await handshake();
+      const { clientChain, serverCertificate, serverName } = await handshake(() => this.#turn());
       this.#serverCertificate = serverCertificate;
       if (clientChain.length > 0) {
-        await pending.turn(this.connection);
+        await this.#turn();
         this.#certificate = this.shared.certify(clientChain);
       }
       this.#mustBeBroker = security.clientAuth === "required" && this.#certificate === null;
@@ -152,7 +152,7 @@ export class ConnectionLogin implements Login {
   async chooseMechanism(mechanism: string, apiVersion: number) {
     const { security } = this.shared;
     const mechanisms = this.#mustBeBroker ? [] : security.mechanisms;
-    const isBroker = security.isInterBroker && mechanism === BROKER_MECHANISM;
+    const isBroker = mechanism === BROKER_MECHANISM && security.isInterBroker;
     if (!isBroker && !security.hasSasl) return { errorCode: ErrorCode.ILLEGAL_SASL_STATE, mechanisms };
     if (!isBroker && !mechanisms.includes(mechanism)) {
       await this.#fail(
@@ -169,7 +169,7 @@ export class ConnectionLogin implements Login {
   }
 
   async authenticate(token: Uint8Array): Promise<SaslReply> {
-    const { security, pending } = this.shared;
+    const { security } = this.shared;
     const attempt = this.#attempt;
     if (attempt === null) {
       if (this.#session === null) {
@@ -181,7 +181,7 @@ export class ConnectionLogin implements Login {
     const { mechanism } = attempt;
     try {
       if (token.length > security.get("sasl.server.max.receive.size")) throw new LoginFailure("SASL message too large");
-      await pending.turn(this.connection);
+      await this.#turn();
       const message = new TextDecoder().decode(token);
       const applicant = { clientHost: this.connection.clientHost, signal: this.#closed.signal };
       attempt.steps ??= this.shared.exchange(mechanism, message, this.#serverCertificate, applicant);
@@ -212,6 +212,11 @@ export class ConnectionLogin implements Login {
     this.#closed.abort();
     this.#leavePending();
     this.shared.revocable.delete(this);
+  }
+
+  /** Waits for the next expensive step. Re-authentication gets no priority, since a client can repeat it without end. */
+  #turn(): Promise<void> {
+    return this.shared.pending.turn(this.connection, this.#turns++ > 0 && this.isPending);
   }
 
   /** Starts a SASL session. Returns its lifetime in ms, or 0 for none. @throws {LoginFailure} */

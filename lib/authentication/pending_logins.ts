@@ -1,6 +1,6 @@
 /** Bounds what the clients of one listener can cost before they have logged in. */
 
-import { type Clock, sleep } from "../clock.ts";
+import { type Clock, othersTurn, sleep } from "../clock.ts";
 
 /** Enough for everything but an unusually large OAuth token. With its length, it fits the connection's own buffer. */
 const SMALL_FRAME_BYTES = 16 * 1024 - 4;
@@ -20,7 +20,9 @@ interface Pending {
 export class PendingLogins {
   readonly #byHost = new Map<string, Set<Pending>>();
   readonly #largeSenders = new Set<Pending>();
-  readonly #waiting = new Map<Pending, () => void>();
+  /** Log-ins that wait for their first step, and those that wait for a later one. */
+  readonly #beginning = new Map<Pending, () => void>();
+  readonly #continuing = new Map<Pending, () => void>();
   #count = 0;
   #isPacing = false;
 
@@ -30,7 +32,10 @@ export class PendingLogins {
     private readonly maxFrameBytes: number,
   ) {}
 
-  /** Adds a connection. If there are too many, the address with the most loses its oldest, so a flood locks nobody else out. */
+  /**
+   * Adds a connection. If there are too many, the address with the most loses the one that has been without progress
+   * longest, so a flood locks nobody else out.
+   */
   add(connection: Pending): void {
     if (this.#count >= this.maxCount) {
       const [oldest] = this.#byHost.values().reduce((most, own) => own.size > most.size ? own : most);
@@ -57,27 +62,48 @@ export class PendingLogins {
     return this.#largeSenders.has(connection);
   }
 
-  /** Resolves when the connection may take its next step. */
-  turn(connection: Pending): Promise<void> {
+  /**
+   * Resolves when the connection may take its next step. Log-ins that have begun come first, so that those of a burst
+   * end one after the other, and not all together at its end.
+   */
+  turn(connection: Pending, hasBegun = false): Promise<void> {
     return new Promise((resolve) => {
-      this.#waiting.set(connection, resolve);
+      (hasBegun ? this.#continuing : this.#beginning).set(connection, resolve);
       if (!this.#isPacing) void this.#pace();
     });
   }
 
   async #pace(): Promise<void> {
     this.#isPacing = true;
-    for (let steps = 1; this.#waiting.size > 0;) {
-      for (const connection of this.#waiting.keys().take(steps)) this.#release(connection);
+    for (let steps = 1; this.#beginning.size + this.#continuing.size > 0;) {
+      // Later steps are cheaper than a TLS handshake, so two count as one.
+      const continuing = this.#continuing.keys().take(2 * steps).toArray();
+      const beginning = this.#beginning.keys().take(steps - (continuing.length >> 1));
+      for (const connection of [...continuing, ...beginning]) {
+        this.#progressed(connection);
+        this.#release(connection);
+      }
       const startMs = this.clock.monotonicMs();
+      // The steps must end before the rest begins. Otherwise its timer is due at once, and no socket is polled.
+      await othersTurn();
       await sleep(this.clock, REST_MS);
-      steps = Math.min(1 + Math.floor((this.clock.monotonicMs() - startMs) / MS_PER_STEP), MAX_STEPS_PER_TURN);
+      steps = Math.min(Math.floor((this.clock.monotonicMs() - startMs) / MS_PER_STEP) || 1, MAX_STEPS_PER_TURN);
     }
     this.#isPacing = false;
   }
 
+  /** Makes a connection the last to lose its place. In a large burst, each would otherwise lose it before its last step. */
+  #progressed(connection: Pending): void {
+    const own = this.#byHost.get(connection.clientHost);
+    if (!own?.delete(connection)) return;
+    this.#byHost.delete(connection.clientHost);
+    this.#byHost.set(connection.clientHost, own.add(connection));
+  }
+
   #release(connection: Pending): void {
-    this.#waiting.get(connection)?.();
-    this.#waiting.delete(connection);
+    for (const queue of [this.#continuing, this.#beginning]) {
+      queue.get(connection)?.();
+      queue.delete(connection);
+    }
   }
 }

@@ -151,7 +151,7 @@ export const authenticationSettings = {
     "max.unauthenticated.connections": int(
       2048,
       atLeast(1),
-      "Connections of a listener that may be logging in at once. Beyond it, the address with the most loses its oldest. " +
+      "Connections of a listener that may be logging in at once. Beyond it, the address with the most loses the one that has waited longest. " +
         "Not a Kafka setting.",
     ),
     "sasl.mechanism.controller.protocol": string("GSSAPI", null, bySecret, accepted),

@@ -13,9 +13,11 @@ export class ListenerSecurity {
   readonly hasSasl: boolean;
   /** Null for a custom name without an entry in the map. */
   readonly #namedProtocol: string | null;
+  readonly #scope: string;
 
   constructor(private readonly config: BrokerConfig, readonly name: string) {
     const key = name.toUpperCase();
+    this.#scope = scopeOf(name);
     this.#namedProtocol = protocolMap(config).get(key) ?? (protocols.includes(key) ? key : null);
     this.protocol = this.#namedProtocol ?? "PLAINTEXT";
     this.hasTls = this.protocol.endsWith("SSL");
@@ -82,7 +84,7 @@ export class ListenerSecurity {
   uses(scope: string, setting: string): boolean {
     if (!(setting.startsWith("ssl.") ? this.hasTls : this.hasSasl)) return false;
     const isPerMechanism = /^connections\.|^sasl\.(jaas|oauthbearer|server\.callback)\./.test(setting);
-    return scope === scopeOf(this.name) ||
+    return scope === this.#scope ||
       (isPerMechanism && saslMechanisms.some((mechanism) => scope === scopeOf(this.name, mechanism)));
   }
 
@@ -93,8 +95,8 @@ export class ListenerSecurity {
       protocolMap(this.config).entries().some(([name, protocol]) => protocol !== name && protocol !== "PLAINTEXT");
   }
 
-  #own(name: string, ...mechanism: string[]) {
-    return this.config.scoped.get(scopeOf(this.name, ...mechanism))?.get(name);
+  #own(name: string, mechanism = "") {
+    return this.config.scoped.get(mechanism ? scopeOf(this.name, mechanism) : this.#scope)?.get(name);
   }
 }
 

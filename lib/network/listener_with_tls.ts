@@ -15,7 +15,7 @@ import {
 import type { ListenerTls } from "../tls/listener_tls.ts";
 import type { AcceptedSocket, Acceptor, ListenerAddress } from "./listener.ts";
 import { listenOn } from "./listener_sockets.ts";
-import type { TlsSession } from "./login.ts";
+import type { TlsHandshake, TlsSession } from "./login.ts";
 import { StreamSocket } from "./stream_socket.ts";
 
 /** False on Deno 2.6. Its `node:tls` cannot serve, nor check that an unvalidated server has its certificate's key. */
@@ -67,7 +67,7 @@ async function bindTls(
   const handshakes = new Handshakes(tls, admitsBrokers);
   const waiting: TcpSocket[] = [];
   let arrival = Promise.withResolvers<Error | null>();
-  const server = createServer({ pauseOnConnect: true, allowHalfOpen: true }, (socket) => {
+  const server = createServer({ pauseOnConnect: true, highWaterMark: 1, allowHalfOpen: true }, (socket) => {
     socket.on("error", () => socket.destroy());
     if (waiting.push(socket) > MAX_WAITING) waiting.shift()!.destroy();
     arrival.resolve(null);
@@ -104,7 +104,10 @@ class Handshakes {
       remoteAddr: { hostname: tcp.remoteAddress ?? "", port: tcp.remotePort },
       setNoDelay: (enabled) => tcp.setNoDelay(enabled),
       setKeepAlive: (enabled) => tcp.setKeepAlive(enabled),
-      secure: async () => {
+      secure: async (turn) => {
+        // Turns that are taken before the ClientHello is here would let many handshakes begin at once.
+        await new Promise((resolve) => tcp.once("readable", resolve).once("close", resolve));
+        await turn();
         if (tcp.destroyed) throw new Error("the connection is closed");
         const { clientAuth } = this.tls.security;
         const serverCertificate = this.tls.identity.certificate.der;
@@ -228,7 +231,11 @@ function bindBasicTls(address: Deno.ListenTlsOptions, tls: ListenerTls): Accepto
       const socket = await listener.accept().catch((error) => {
         throw bound === null ? new Deno.errors.ConnectionAborted() : error;
       });
-      const secure = () => socket.handshake().then(() => ({ clientChain: [], serverCertificate, serverName: null }));
+      const secure: TlsHandshake = async (turn) => {
+        await turn();
+        await socket.handshake();
+        return { clientChain: [], serverCertificate, serverName: null };
+      };
       return Object.assign(socket, { secure });
     },
   };

@@ -21,6 +21,9 @@ export interface TlsSession {
   readonly serverName: string | null;
 }
 
+/** Runs a TLS handshake. It awaits `turn` before the expensive part. */
+export type TlsHandshake = (turn: () => Promise<void>) => Promise<TlsSession>;
+
 /** The body of a SaslAuthenticate response. */
 export interface SaslReply {
   readonly errorCode: ErrorCode;
@@ -38,7 +41,7 @@ export interface Login {
   /** Whether the client has yet to log in before it is served. */
   readonly isPending: boolean;
   /** Runs the TLS handshake and judges its outcome. Never rejects. */
-  secure(handshake: () => Promise<TlsSession>): Promise<void>;
+  secure(handshake: TlsHandshake): Promise<void>;
   /** Returns whether a frame of this length may be received now. */
   admitsFrame(bytes: number): boolean;
   /** Returns the principal of the next request; null if it must not be served. */

@@ -41,16 +41,52 @@ Deno.test("A flood of passwords from one address neither locks out another nor g
   await Promise.all(flood);
 });
 
+/** Resolves when the pacing of log-ins has yielded, and waits for its clock. */
+async function untilResting(): Promise<void> {
+  await othersTurn();
+  await othersTurn();
+}
+
+Deno.test("A burst of more log-ins than may wait does not keep each of them from ending", async () => {
+  for (const hostOf of [() => "a", (index: number) => `host ${index}`]) {
+    const clock = new SimulatedClock();
+    const pending = new PendingLogins(clock, 100, 1024);
+    let [arrived, loggedIn] = [0, 0];
+    const logIn = async () => {
+      let isClosed = false;
+      const connection = {
+        clientHost: hostOf(arrived++),
+        close() {
+          isClosed = true;
+          pending.delete(connection);
+        },
+      };
+      pending.add(connection);
+      for (let step = 0; step < 3 && !isClosed; step++) await pending.turn(connection, step > 0);
+      if (!isClosed) loggedIn++;
+      pending.delete(connection);
+    };
+    while (arrived < 100) logIn();
+    for (let turn = 0; turn < 100; turn++) {
+      for (let count = 0; count < 10; count++) logIn();
+      await untilResting();
+      clock.advance(1);
+    }
+    assert.ok(loggedIn >= 40, `${loggedIn} have logged in`);
+  }
+});
+
 Deno.test("Log-ins take one step per turn, and more if a busy broker's turns are long", async () => {
-  for (const [turnMs, expected] of [[2, 11], [40, 111]]) {
+  for (const [turnMs, expected] of [[2, 11], [40, 101]]) {
     const clock = new SimulatedClock();
     const pending = new PendingLogins(clock, 2048, 1024);
     let steps = 0;
     for (let count = 0; count < 1000; count++) pending.turn({ clientHost: "a", close() {} }).then(() => steps++);
     for (let turn = 0; turn < 10; turn++) {
+      await untilResting();
       clock.advance(turnMs);
-      await othersTurn();
     }
+    await othersTurn();
     assert.equal(steps, expected);
   }
 });
