@@ -63,6 +63,22 @@ export function repeat(clock: Clock, intervalMs: number | (() => number), run: (
   };
 }
 
+/** A timer may fire this much too early. */
+const TIMER_SLACK_MS = 2;
+
+/**
+ * Returns the ms until the next multiple of `intervalMs`. Polls that wait for this share their wake-ups, which cost an
+ * idle process more than the polls themselves.
+ */
+export function untilBeatMs(clock: Clock, intervalMs: number): number {
+  return Math.ceil(intervalMs + TIMER_SLACK_MS - (clock.monotonicMs() + TIMER_SLACK_MS) % intervalMs);
+}
+
+/** Like {@link repeat}, at the multiples of `intervalMs`; see {@link untilBeatMs}. */
+export function onBeats(clock: Clock, intervalMs: number, run: () => unknown): Timer {
+  return repeat(clock, () => untilBeatMs(clock, intervalMs), run);
+}
+
 /** How far past its limit a stored time is believed. */
 const CREDIBLE_OVERRUN_MS = 15 * 60_000;
 

@@ -6,11 +6,10 @@
  * change rewrites the file.
  */
 
-import { type Clock, repeat, type Timer } from "../clock.ts";
-import { type Disk, DiskError, ignoreDiskError } from "../disk/disk.ts";
+import { type Clock, onBeats, type Timer } from "../clock.ts";
+import { type Disk, DiskError, type Entry, ignoreDiskError } from "../disk/disk.ts";
 import { makeDurableFolder } from "../disk/durable_folder.ts";
 import { exists } from "../disk/exists.ts";
-import { listIfExists } from "../disk/list_if_exists.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../errors.ts";
 import { errorText, type Logger } from "../observability/logger.ts";
 import { type ChangeLock, refusalOfChange } from "./change_lock.ts";
@@ -79,8 +78,8 @@ export class StateFile<T extends object> {
       this.#report("state file cannot be read; keeping the current values", { error: errorText(error) });
     };
     this.#timers = [
-      repeat(clock, POLL_INTERVAL_MS, () => this.#poll().catch(unreadable)),
-      repeat(clock, REPAIR_INTERVAL_MS, () => this.#file.repair(lock, this.#file.path, logger).catch(ignoreDiskError)),
+      onBeats(clock, POLL_INTERVAL_MS, () => this.#poll().catch(unreadable)),
+      onBeats(clock, REPAIR_INTERVAL_MS, () => this.#file.repair(lock, this.#file.path, logger).catch(ignoreDiskError)),
     ];
   }
 
@@ -115,12 +114,15 @@ export class StateFile<T extends object> {
 
   /** Most of these files never exist, which a read takes three times as many operations to find out. */
   async #poll(): Promise<void> {
+    if (this.#current?.text !== null || await this.#mayExist()) await this.load();
+  }
+
+  async #mayExist(): Promise<boolean> {
     const { disk } = this.options;
     // The listing makes NFS forget that the name was missing, but may itself be cached.
-    const isMissing = this.#current?.text === null &&
-      !(await listIfExists(disk, this.#folder)).some(({ name }) => name.includes(this.format.name)) &&
-      !await exists(disk, this.#file.path);
-    if (!isMissing) await this.load();
+    const entries = await sharedListing(disk, this.#folder);
+    return entries !== null &&
+      (entries.some(({ name }) => name.includes(this.format.name)) || await exists(disk, this.#file.path));
   }
 
   async #read(): Promise<T> {
@@ -145,4 +147,18 @@ export class StateFile<T extends object> {
     if (problem !== this.#problem) this.options.logger.error(problem, { file: this.#file.path, ...fields });
     this.#problem = problem;
   }
+}
+
+/** The listings in flight, by folder. */
+const listings = new WeakMap<Disk, Map<string, Promise<readonly Entry[] | null>>>();
+
+/** Lists a folder once for all files in it, which are polled at the same moment. Null if it does not exist. */
+function sharedListing(disk: Disk, folder: string): Promise<readonly Entry[] | null> {
+  const running = listings.get(disk) ?? new Map<string, Promise<readonly Entry[] | null>>();
+  const listing = running.get(folder) ?? disk.list(folder).catch((error) => {
+    if (error instanceof DiskError && error.kind === "not-found") return null;
+    throw error;
+  }).finally(() => running.delete(folder));
+  listings.set(disk, running.set(folder, listing));
+  return listing;
 }

@@ -57,12 +57,13 @@ export class GuardedDisk implements Disk {
   constructor(private readonly options: GuardedDiskOptions) {
     const { disk, clock, logger, config } = options;
     const hungMs = config.get("broker.session.timeout.ms");
-    const share = (threads: number) => new ThreadShare({ ...options, threads, hungMs, onHung: this.#onHung });
+    const share = (threads: number, isQuiet = false) =>
+      new ThreadShare({ ...options, threads, isQuiet, hungMs, onHung: this.#onHung });
     this.writerId = disk.writerId;
     this.descriptors = new Descriptors(clock, logger);
     this.spaces = dataFoldersOf(config).map((folder) => new FolderSpace({ disk: this, clock, logger, config, folder }));
-    this.#sessions = share(CONTROL_THREADS);
-    this.#control = share(CONTROL_THREADS);
+    this.#sessions = share(CONTROL_THREADS, true);
+    this.#control = share(CONTROL_THREADS, true);
     const threads = Math.max(1, Math.floor((POOL_THREADS - 2 * CONTROL_THREADS) / this.spaces.length));
     this.#folders = this.spaces.toSorted((a, b) => b.folder.length - a.folder.length)
       .map((space) => ({ space, threads: share(threads) }));

@@ -42,6 +42,8 @@ export interface ThreadShareOptions {
   /** How many threads of the main pool it may use. */
   readonly threads: number;
   readonly hungMs: number;
+  /** Whether operations are rare. Stopping the timer after each then costs less than the wake-up for its last tick. */
+  readonly isQuiet?: boolean;
   /** Returns the same volume behind threads of its own. */
   readonly sparePool?: () => Disk;
   /** Called when an operation has become hung, and when it has returned after all. */
@@ -175,6 +177,7 @@ export class ThreadShare {
     // A collection that has grown old keeps its deleted entries alive through minor collections, which makes those slow.
     this.#scopes = new Map();
     this.#running = new Set();
+    if (this.options.isQuiet) this.rest();
   }
 
   #tick(): void {

@@ -11,6 +11,8 @@
  */
 
 const ENTRY_BYTES = 8;
+/** Shared by all empty indexes, since even an empty typed array takes 200 bytes. */
+const NO_ENTRIES = new Uint32Array(0);
 
 /** Bounds of a valid entry. */
 export interface IndexBounds {
@@ -21,8 +23,8 @@ export interface IndexBounds {
 }
 
 export class OffsetIndex {
-  #offsets = new Uint32Array(2);
-  #positions = new Uint32Array(2);
+  #offsets = NO_ENTRIES;
+  #positions = NO_ENTRIES;
   #count = 0;
 
   /** Number of entries. */
@@ -99,8 +101,8 @@ export class OffsetIndex {
   }
 
   #grow(): void {
-    const offsets = new Uint32Array(this.#count * 2);
-    const positions = new Uint32Array(this.#count * 2);
+    const offsets = new Uint32Array(this.#count * 2 || 2);
+    const positions = new Uint32Array(this.#count * 2 || 2);
     offsets.set(this.#offsets);
     positions.set(this.#positions);
     this.#offsets = offsets;

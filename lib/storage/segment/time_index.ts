@@ -15,10 +15,13 @@
 import type { IndexBounds } from "./offset_index.ts";
 
 const ENTRY_BYTES = 12;
+/** Shared by all empty indexes, since even an empty typed array takes 200 bytes. */
+const NO_ENTRIES = new Uint32Array(0);
+const NO_TIMESTAMPS = new Float64Array(0);
 
 export class TimeIndex {
-  #timestamps = new Float64Array(2);
-  #offsets = new Uint32Array(2);
+  #timestamps = NO_TIMESTAMPS;
+  #offsets = NO_ENTRIES;
   #count = 0;
 
   /** Number of entries. */
@@ -98,8 +101,8 @@ export class TimeIndex {
   }
 
   #grow(): void {
-    const timestamps = new Float64Array(this.#count * 2);
-    const offsets = new Uint32Array(this.#count * 2);
+    const timestamps = new Float64Array(this.#count * 2 || 2);
+    const offsets = new Uint32Array(this.#count * 2 || 2);
     timestamps.set(this.#timestamps);
     offsets.set(this.#offsets);
     this.#timestamps = timestamps;
