@@ -130,6 +130,11 @@ export function finishesWithin(clock: Clock, timeoutMs: number, work: Promise<un
   });
 }
 
+/** Resolves in the next iteration of the event loop, when the promises that are ready have run. */
+export function nextTurn(): Promise<void> {
+  return new Promise((resolve) => setImmediate(resolve));
+}
+
 /** While the event loop is busy, the runtime polls its sockets only once every 61 iterations. */
 const TURNS_A_LOOK = 64;
 
@@ -138,7 +143,7 @@ const TURNS_A_LOOK = 64;
  * timer. For long work that would otherwise block the process.
  */
 export async function othersTurn(): Promise<void> {
-  for (let turn = 0; turn < TURNS_A_LOOK; turn++) await new Promise<void>((resolve) => setImmediate(resolve));
+  for (let turn = 0; turn < TURNS_A_LOOK; turn++) await nextTurn();
 }
 
 /** With a longer delay, `setTimeout` fires at once. */

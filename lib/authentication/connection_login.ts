@@ -33,6 +33,8 @@ const BROKER_APIS = [brokerHeartbeatRequest, writeTxnMarkersRequest, addPartitio
 );
 /** A log-in takes five at most. */
 const MAX_REQUESTS_BEFORE_LOGIN = 16;
+/** Enough for a log-in with a client certificate and SCRAM. */
+const MAX_TURNS_WITH_PRIORITY = 10;
 
 /** What the connections of one listener share. */
 export interface ListenerLogins {
@@ -214,9 +216,13 @@ export class ConnectionLogin implements Login {
     this.shared.revocable.delete(this);
   }
 
-  /** Waits for the next expensive step. Re-authentication gets no priority, since a client can repeat it without end. */
-  #turn(): Promise<void> {
-    return this.shared.pending.turn(this.connection, this.#turns++ > 0 && this.isPending);
+  /** Waits for the next expensive step. @throws {Error} if the connection has closed */
+  async #turn(): Promise<void> {
+    // A client can ask for turns without end, with a handshake in many pieces or by authenticating again.
+    const hasPriority = this.#turns > 0 && this.#turns < MAX_TURNS_WITH_PRIORITY;
+    this.#turns++;
+    await this.shared.pending.turn(this.connection, hasPriority);
+    if (this.#closed.signal.aborted) throw new Error("the connection is closed");
   }
 
   /** Starts a SASL session. Returns its lifetime in ms, or 0 for none. @throws {LoginFailure} */

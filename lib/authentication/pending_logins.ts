@@ -1,6 +1,6 @@
 /** Bounds what the clients of one listener can cost before they have logged in. */
 
-import { type Clock, othersTurn, sleep } from "../clock.ts";
+import { type Clock, nextTurn, sleep } from "../clock.ts";
 
 /** Enough for everything but an unusually large OAuth token. With its length, it fits the connection's own buffer. */
 const SMALL_FRAME_BYTES = 16 * 1024 - 4;
@@ -76,7 +76,7 @@ export class PendingLogins {
   async #pace(): Promise<void> {
     this.#isPacing = true;
     for (let steps = 1; this.#beginning.size + this.#continuing.size > 0;) {
-      // Later steps are cheaper than a TLS handshake, so two count as one.
+      // Most later steps are cheap, so two count as one.
       const continuing = this.#continuing.keys().take(2 * steps).toArray();
       const beginning = this.#beginning.keys().take(steps - (continuing.length >> 1));
       for (const connection of [...continuing, ...beginning]) {
@@ -85,7 +85,7 @@ export class PendingLogins {
       }
       const startMs = this.clock.monotonicMs();
       // The steps must end before the rest begins. Otherwise its timer is due at once, and no socket is polled.
-      await othersTurn();
+      await nextTurn();
       await sleep(this.clock, REST_MS);
       steps = Math.min(Math.floor((this.clock.monotonicMs() - startMs) / MS_PER_STEP) || 1, MAX_STEPS_PER_TURN);
     }

@@ -67,7 +67,7 @@ async function bindTls(
   const handshakes = new Handshakes(tls, admitsBrokers);
   const waiting: TcpSocket[] = [];
   let arrival = Promise.withResolvers<Error | null>();
-  const server = createServer({ pauseOnConnect: true, highWaterMark: 1, allowHalfOpen: true }, (socket) => {
+  const server = createServer({ pauseOnConnect: true, allowHalfOpen: true }, (socket) => {
     socket.on("error", () => socket.destroy());
     if (waiting.push(socket) > MAX_WAITING) waiting.shift()!.destroy();
     arrival.resolve(null);
@@ -105,8 +105,6 @@ class Handshakes {
       setNoDelay: (enabled) => tcp.setNoDelay(enabled),
       setKeepAlive: (enabled) => tcp.setKeepAlive(enabled),
       secure: async (turn) => {
-        // Turns that are taken before the ClientHello is here would let many handshakes begin at once.
-        await new Promise((resolve) => tcp.once("readable", resolve).once("close", resolve));
         await turn();
         if (tcp.destroyed) throw new Error("the connection is closed");
         const { clientAuth } = this.tls.security;
@@ -118,7 +116,7 @@ class Handshakes {
           // Only so that a client without a certificate gets an alert that says so.
           rejectUnauthorized: clientAuth === "required" && !this.admitsBrokers,
         });
-        stream = streamOf(socket, tcp);
+        stream = streamOf(socket, tcp, turn);
         await new Promise((resolve, reject) => {
           const closed = () => reject(new Error("the connection is closed"));
           socket.once("secure", resolve).once("error", reject).once("end", closed).once("close", closed);
@@ -178,8 +176,10 @@ interface Handle {
  * Works around two traits of the runtime. A paused TLS socket goes on reading into memory, without limit, unless its TCP
  * handle is stopped. And each read allocates and fills two buffers, since the option `onread` is ignored for a wrapped
  * socket. This does what that option would, if the runtime's internals are the known ones.
+ *
+ * During the handshake, all input waits for a `turn`. The client decides which of its bytes sets off the expensive part.
  */
-function streamOf(socket: TLSSocket, tcp: TcpSocket): StreamSocket {
+function streamOf(socket: TLSSocket, tcp: TcpSocket, turn: () => Promise<void>): StreamSocket {
   const [outer, inner]: Handle[] = [tcp, socket].map((one) => Reflect.get(one, "_handle"));
   const stream = new StreamSocket(socket, { pause: () => outer.readStop(), resume: () => outer.readStart() });
   const symbols = Object.getOwnPropertySymbols(socket);
@@ -188,10 +188,22 @@ function streamOf(socket: TLSSocket, tcp: TcpSocket): StreamSocket {
   if (!buffer || !callback || !onread || !receive) return stream;
   outer.useUserBuffer(ENCRYPTED);
   outer.onread = (data) => onread.call(outer, data ?? ENCRYPTED);
-  inner.receive = (bytes) => {
+  const decrypt = (bytes: Uint8Array) => {
     for (let at = 0; at < bytes.length && !socket.destroyed; at += DECRYPT_BYTES) {
       receive.call(inner, bytes.subarray(at, at + DECRYPT_BYTES));
     }
+  };
+  const held: Uint8Array[] = [];
+  const release = () => {
+    if (!socket.destroyed) outer.readStart();
+    for (const bytes of held.splice(0)) decrypt(bytes);
+  };
+  let isSecure = false;
+  socket.once("secure", () => isSecure = true);
+  inner.receive = (bytes) => {
+    if (isSecure && held.length === 0) return decrypt(bytes);
+    outer.readStop();
+    if (held.push(new Uint8Array(bytes)) === 1) turn().then(release).catch((error) => socket.destroy(error));
   };
   inner.useUserBuffer(DECRYPTED);
   Object.assign(socket, {

@@ -21,7 +21,7 @@ export interface TlsSession {
   readonly serverName: string | null;
 }
 
-/** Runs a TLS handshake. It awaits `turn` before the expensive part. */
+/** Runs a TLS handshake. It awaits `turn` before each step that may be expensive. */
 export type TlsHandshake = (turn: () => Promise<void>) => Promise<TlsSession>;
 
 /** The body of a SaslAuthenticate response. */

@@ -41,12 +41,6 @@ Deno.test("A flood of passwords from one address neither locks out another nor g
   await Promise.all(flood);
 });
 
-/** Resolves when the pacing of log-ins has yielded, and waits for its clock. */
-async function untilResting(): Promise<void> {
-  await othersTurn();
-  await othersTurn();
-}
-
 Deno.test("A burst of more log-ins than may wait does not keep each of them from ending", async () => {
   for (const hostOf of [() => "a", (index: number) => `host ${index}`]) {
     const clock = new SimulatedClock();
@@ -69,7 +63,7 @@ Deno.test("A burst of more log-ins than may wait does not keep each of them from
     while (arrived < 100) logIn();
     for (let turn = 0; turn < 100; turn++) {
       for (let count = 0; count < 10; count++) logIn();
-      await untilResting();
+      await othersTurn();
       clock.advance(1);
     }
     assert.ok(loggedIn >= 40, `${loggedIn} have logged in`);
@@ -83,7 +77,7 @@ Deno.test("Log-ins take one step per turn, and more if a busy broker's turns are
     let steps = 0;
     for (let count = 0; count < 1000; count++) pending.turn({ clientHost: "a", close() {} }).then(() => steps++);
     for (let turn = 0; turn < 10; turn++) {
-      await untilResting();
+      await othersTurn();
       clock.advance(turnMs);
     }
     await othersTurn();

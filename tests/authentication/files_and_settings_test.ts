@@ -2,10 +2,11 @@
 
 import assert from "node:assert/strict";
 import { checkSettings } from "../../cli/broker_settings.ts";
-import { systemClock } from "../../lib/clock.ts";
+import { finishesWithin, othersTurn, systemClock } from "../../lib/clock.ts";
 import { BrokerConfig } from "../../lib/config/broker_config.ts";
 import { listenerSecurities } from "../../lib/config/listener_security.ts";
 import { realDisk } from "../../lib/disk/real_disk.ts";
+import { listenWithTls } from "../../lib/network/listener_with_tls.ts";
 import { silentLogger } from "../../lib/observability/logger.ts";
 import { membersOf, parseDer, toDer, toPem } from "../../lib/tls/der.ts";
 import { ListenerTls } from "../../lib/tls/listener_tls.ts";
@@ -13,6 +14,7 @@ import { revokedIds } from "../../lib/tls/certificates.ts";
 import { certificatesIn, identityIn, storeAsPem } from "../../lib/tls/key_stores.ts";
 import { principalMapper } from "../../lib/tls/principal_names.ts";
 import { installedFolder } from "../support/clients/toolchain.ts";
+import { until } from "../support/processes/broker_process.ts";
 import { PASSWORD, securityTest } from "../support/security/secured_broker.ts";
 import { run } from "../unit/cli/support.ts";
 
@@ -126,6 +128,31 @@ securityTest("Brokers are not reached at a version 1 certificate, which anybody 
   const [forBrokers, forClients] = listenerSecurities(config);
   await assert.rejects(ListenerTls.load(forBrokers, environment), /version 3/);
   await ListenerTls.load(forClients, environment);
+});
+
+securityTest("A TLS handshake waits for a turn whenever the client has sent something", async (pki) => {
+  const config = BrokerConfig.of({ "listeners": "SSL://:1", "ssl.keystore.location": pki.path("broker.pem") });
+  const environment = { disk: realDisk, clock: systemClock, logger: silentLogger };
+  const tls = await ListenerTls.load(listenerSecurities(config)[0], environment);
+  const address = { name: "SSL", hostname: "127.0.0.1", port: 0, advertisedHost: "", advertisedPort: null };
+  const [acceptor] = await listenWithTls(address, 1, tls, false);
+  const tcp = await Deno.connect({ hostname: "127.0.0.1", port: acceptor.addr.port });
+  const socket = await acceptor.accept();
+  const turns: (() => void)[] = [];
+  let isPaced = true;
+  const session = socket.secure!(() => new Promise((resolve) => isPaced ? turns.push(resolve) : resolve()));
+  turns[0]();
+  using client = await Deno.startTls(tcp, { caCerts: [pki.read("ca.crt")] });
+  let hasServerHello = false;
+  const connecting = client.handshake().finally(() => hasServerHello = true);
+  await until(() => turns.length === 2, "the ClientHello");
+  await othersTurn();
+  assert.equal(hasServerHello, false);
+  isPaced = false;
+  turns[1]();
+  assert.ok(await finishesWithin(systemClock, 30_000, Promise.all([connecting, session])));
+  socket.close();
+  acceptor.close();
 });
 
 securityTest("JKS files of keytool are read, also if the key has its own password", (pki) => {

@@ -1,0 +1,33 @@
+import assert from "node:assert/strict";
+import { SeededRandom } from "../../simulation/machine/seeded_random.ts";
+import { SimulatedClock } from "../../simulation/machine/simulated_clock.ts";
+import { SimulatedDisk } from "../../simulation/machine/simulated_disk.ts";
+import { loadState } from "../../support/brokers/cluster_state.ts";
+import { HookedDisk } from "../storage/support.ts";
+
+Deno.test("Missing state files cost one listing for each poll, and a new or changed one is in effect after half a second", async () => {
+  const [clock, random] = [new SimulatedClock(), new SeededRandom(1)];
+  const volume = new SimulatedDisk({ random });
+  await volume.makeFolder("data/__cluster");
+  const disk = new HookedDisk(volume);
+  const idle = await loadState({ disk, clock, random, dataFolder: "data" });
+  const pass = async (ms: number) => {
+    clock.advance(ms);
+    await volume.settle();
+  };
+  idle.configStore.start();
+  await pass(123);
+  idle.quotaStore.start();
+  disk.operations.length = 0;
+  await pass(377);
+  assert.deepEqual(disk.operations, ["list configs"]);
+
+  const other = await loadState({ disk: volume, clock, random, dataFolder: "data", nodeId: 1 });
+  for (const value of [3, 4]) {
+    await other.quotaStore.alter((table) =>
+      table.altered({ user: "u" }, [{ key: "producer_byte_rate", value, remove: false }])
+    );
+    await pass(500);
+    assert.equal(idle.quotaStore.table.find("producer_byte_rate", "u", "")?.rate, value);
+  }
+});
