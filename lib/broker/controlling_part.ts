@@ -29,6 +29,7 @@ export function controllingPart(
     clock,
     folder: `${dataFolder}/__cluster`,
     file,
+    isWriter: (): boolean => controller.isActive,
     onAssignment: (assignment) => leadership.apply(assignment),
     onProblem: (problem, error) => logger.error(problem, { error: errorText(error) }),
   });
