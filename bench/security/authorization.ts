@@ -1,7 +1,7 @@
 /**
- * The cost of authorization: broker CPU per GB with 10,000 ACLs in force, against two brokers without an authorizer.
+ * The cost of authorization: broker CPU per GB with ACLs in force, against two brokers without an authorizer.
  *
- *     deno run -A bench/security/authorization.ts [--rounds N] [--megabytes N] [--write]
+ *     deno run -A bench/security/authorization.ts [--rounds N] [--megabytes N] [--acls N] [--write]
  *
  * The cost is per request and partition, so the batches are small and nothing waits for a sync. The difference between
  * the two open brokers is the noise. Turns are short, so that whatever else the machine does affects all three alike.
@@ -25,6 +25,7 @@ const { values } = parseArgs({
   options: {
     rounds: { type: "string", default: "150" },
     megabytes: { type: "string", default: "1" },
+    acls: { type: "string", default: "10000" },
     write: { type: "boolean", default: false },
   },
 });
@@ -58,7 +59,10 @@ try {
     await brokers.kaas("acls", undefined, settings),
   ];
   using admin = await LooseClient.connect(all[2].port);
-  const others = Array.from({ length: 9999 }, (_, at) => ({ principal: `User:u${at}`, name: `t${at % 1000}` }));
+  const others = Array.from(
+    { length: Number(values.acls) - 1 },
+    (_, at) => ({ principal: `User:u${at}`, name: `t${at % 1000}` }),
+  );
   await admin.grant({ principal: "User:ANONYMOUS", patternType: "prefix", operation: "All" }, ...others);
   const loads = await Promise.all(all.map(loadOf));
   const cpuAfter = async (rounds: number) => {

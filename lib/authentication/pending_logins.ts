@@ -7,7 +7,7 @@ const SMALL_FRAME_BYTES = 16 * 1024 - 4;
 /** How many clients may send larger frames at once. */
 const MAX_LARGE_SENDERS = 64;
 /** The pause between turns, so that log-ins never take the whole event loop. */
-const REST_MS = 1;
+const REST_MS = 2;
 /** A busy broker rests longer. It then takes a step for each such time, or a whole burst would miss its deadline. */
 const MS_PER_STEP = 4;
 const MAX_STEPS_PER_TURN = 32;
