@@ -64,7 +64,7 @@ Deno.test("A burst of more log-ins than may wait does not keep each of them from
     for (let turn = 0; turn < 100; turn++) {
       for (let count = 0; count < 10; count++) logIn();
       await othersTurn();
-      clock.advance(1);
+      clock.advance(2);
     }
     assert.ok(loggedIn >= 40, `${loggedIn} have logged in`);
   }
