@@ -39,22 +39,34 @@ export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
   });
 }
 
+/** A time in ms. A function is evaluated before every wait. */
+type Interval = number | (() => number);
+
 /**
  * Calls `run` repeatedly until the timer is cancelled. Each interval starts when the previous run has finished, so runs
- * never overlap. A function for `intervalMs` is evaluated before every wait.
+ * never overlap.
  */
-export function repeat(clock: Clock, intervalMs: number | (() => number), run: () => unknown): Timer {
+export function repeat(clock: Clock, intervalMs: Interval, run: () => unknown): Timer {
+  return repeating((ms, fire) => clock.schedule(ms, fire), intervalMs, run);
+}
+
+/** Like {@link repeat}, at the multiples of `intervalMs`; see {@link atNextBeat}. */
+export function onBeats(clock: Clock, intervalMs: Interval, run: () => unknown): Timer {
+  return repeating((ms, fire) => atNextBeat(clock, ms, fire), intervalMs, run);
+}
+
+function repeating(schedule: Clock["schedule"], intervalMs: Interval, run: () => unknown): Timer {
   let timer: Timer;
   let isCancelled = false;
-  const schedule = () => {
+  const wait = () => {
     if (isCancelled) return;
-    timer = clock.schedule(typeof intervalMs === "number" ? intervalMs : intervalMs(), () => {
+    timer = schedule(typeof intervalMs === "number" ? intervalMs : intervalMs(), () => {
       const running = run();
-      if (running instanceof Promise) void running.finally(schedule);
-      else schedule();
+      if (running instanceof Promise) void running.finally(wait);
+      else wait();
     });
   };
-  schedule();
+  wait();
   return {
     cancel() {
       isCancelled = true;
@@ -66,17 +78,33 @@ export function repeat(clock: Clock, intervalMs: number | (() => number), run: (
 /** A timer may fire this much too early. */
 const TIMER_SLACK_MS = 2;
 
-/**
- * Returns the ms until the next multiple of `intervalMs`. Polls that wait for this share their wake-ups, which cost an
- * idle process more than the polls themselves.
- */
-export function untilBeatMs(clock: Clock, intervalMs: number): number {
-  return Math.ceil(intervalMs + TIMER_SLACK_MS - (clock.monotonicMs() + TIMER_SLACK_MS) % intervalMs);
-}
+/** The coming beats of each clock, by monotonic ms. */
+const beats = new WeakMap<Clock, Map<number, { readonly timer: Timer; readonly waiting: Set<() => void> }>>();
 
-/** Like {@link repeat}, at the multiples of `intervalMs`; see {@link untilBeatMs}. */
-export function onBeats(clock: Clock, intervalMs: number, run: () => unknown): Timer {
-  return repeat(clock, () => untilBeatMs(clock, intervalMs), run);
+/**
+ * Calls `fire` at the next multiple of `intervalMs`. All that wait for the same moment share one timer, since a wake-up
+ * costs an idle process more than a poll.
+ */
+export function atNextBeat(clock: Clock, intervalMs: number, fire: () => void): Timer {
+  const nowMs = clock.monotonicMs();
+  const dueMs = (Math.floor((nowMs + TIMER_SLACK_MS) / intervalMs) + 1) * intervalMs;
+  const coming = beats.get(clock) ?? beats.set(clock, new Map()).get(clock)!;
+  const beat = coming.get(dueMs) ?? {
+    waiting: new Set(),
+    timer: clock.schedule(Math.ceil(dueMs - nowMs), () => {
+      coming.delete(dueMs);
+      for (const fire of beat.waiting) fire();
+    }),
+  };
+  coming.set(dueMs, beat);
+  beat.waiting.add(fire);
+  return {
+    cancel() {
+      if (!beat.waiting.delete(fire) || beat.waiting.size > 0) return;
+      beat.timer.cancel();
+      coming.delete(dueMs);
+    },
+  };
 }
 
 /** How far past its limit a stored time is believed. */

@@ -24,12 +24,14 @@ export function controllingPart(
   { membership, volume, brokers, assignment, assignmentFile: file, requests, cluster, links }: SessionPart,
   { topics, leadership }: LeadingPart,
 ): ControllingPart {
+  const isFirstWorker = workerOf(membership.nodeId) === 0;
   const follower = new AssignmentFollower({
     disk,
     clock,
     folder: `${dataFolder}/__cluster`,
     file,
-    isWriter: (): boolean => controller.isActive,
+    // The controller knows of its own writes. Further workers rely on heartbeats, since their polls add up.
+    isPatient: (): boolean => controller.isActive || !isFirstWorker,
     onAssignment: (assignment) => leadership.apply(assignment),
     onProblem: (problem, error) => logger.error(problem, { error: errorText(error) }),
   });
@@ -68,7 +70,7 @@ export function controllingPart(
     );
   };
   // Of a broker's workers, only the first campaigns.
-  const parts = workerOf(membership.nodeId) === 0
+  const parts = isFirstWorker
     ? [polling(clock, LEASE_POLL_MS, pollLeases), controller]
     : [pollingOnNews(volume, brokers, follower)];
   return { controller, heartbeats, ...inOrder(...parts, follower) };
@@ -84,7 +86,7 @@ function pollingOnNews(
   follower: AssignmentFollower,
 ): Part {
   let last = { states: "", atMs: -Infinity };
-  return polling(clock, LEASE_POLL_MS, async () => {
+  return polling(clock, 2 * LEASE_POLL_MS, async () => {
     const listed = follower.latest?.brokers ?? [];
     const states = listed.map(({ id, health, tenure }) => `${id} ${health} ${tenure}`).join();
     const alive = new Set(brokers.sightings().filter(({ alive }) => alive).map(({ record }) => record.holder));

@@ -55,7 +55,7 @@ export async function sessionPart(options: ClusterNodeOptions): Promise<SessionP
   const { nodeId } = membership;
   const volume = { disk, clock, dataFolder, machine, locks, nodeId, durationMs };
   const brokers = watchBrokers(volume);
-  const file = assignmentFile(disk, `${dataFolder}/__cluster`);
+  const file = assignmentFile(disk, `${dataFolder}/__cluster`, clock);
   // Who led which partition before. A damaged file is ignored here; the controller reports it.
   const before = await file.read().catch(() => null);
   const assignment = new AssignmentView(membership.name, before);

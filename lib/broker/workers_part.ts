@@ -9,7 +9,7 @@ import type { OtherWorkers } from "../workers/other_workers.ts";
 import type { BrokerHealth } from "./broker_health.ts";
 import type { ClusterNode } from "./join_cluster.ts";
 
-const DESCRIPTOR_POLL_MS = 250;
+const DESCRIPTOR_POLL_MS = 500;
 
 /** Creates the part. Only the first worker has `others`. Stopping it begins their shutdown, and does not wait for it. */
 export function workersPart(clock: Clock, disk: GuardedDisk, node: ClusterNode, others?: OtherWorkers): Part {

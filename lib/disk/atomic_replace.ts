@@ -10,7 +10,7 @@ import { Buffer } from "node:buffer";
 import { isTemporaryName } from "../partition_state.ts";
 import { assert } from "../errors.ts";
 import { settleAll } from "./settle_all.ts";
-import { type Disk, DiskError } from "./disk.ts";
+import { type Disk, DiskError, ignoreDiskError } from "./disk.ts";
 
 /** Longest file name on common file systems, in UTF-8 bytes. */
 export const MAX_NAME_BYTES = 255;
@@ -119,7 +119,14 @@ export async function readJson<T>(
 interface Parsed<T> {
   readonly bytes: Uint8Array;
   readonly value: T;
+  /** The attributes that the file had just before it was read, and since when it is known to have them. */
+  seen?: { readonly mark: string; readonly sinceMs: number; isSettled: boolean };
 }
+
+/** From this size on, checking a file's attributes costs less than reading it. */
+const LARGE_FILE_BYTES = 256 * 1024;
+/** Two writes that are further apart than this have different modification times on any file system. */
+const SETTLED_MS = 3000;
 
 /** A JSON file that is read repeatedly; see {@link readJson}. */
 export class JsonFile<T> {
@@ -127,14 +134,32 @@ export class JsonFile<T> {
   /** A read can find this content before its write has returned. */
   #writing: Parsed<T> | null = null;
 
+  /** With a `clock`, a large file that has stopped changing is only opened, and not read again. */
   constructor(
     private readonly disk: Disk,
     private readonly path: string,
     private readonly parse: (json: unknown, text: string) => T,
+    private readonly clock?: { monotonicMs(): number },
   ) {}
 
   /** Reads the current content. Returns the same object as long as the text is unchanged. */
   async read(): Promise<T | null> {
+    const { clock } = this;
+    const last = this.#last;
+    if (clock === undefined || last === null || last.bytes.length < LARGE_FILE_BYTES) return await this.#read();
+    const mark = await freshMarkOf(this.disk, this.path).catch(ignoreDiskError);
+    const nowMs = clock.monotonicMs();
+    const { seen } = last;
+    if (seen?.isSettled && seen.mark === mark) return last.value;
+    const value = await this.#read();
+    if (value === last.value && mark !== undefined) {
+      if (seen?.mark === mark) seen.isSettled ||= nowMs - seen.sinceMs >= SETTLED_MS;
+      else last.seen = { mark, sinceMs: nowMs, isSettled: false };
+    }
+    return value;
+  }
+
+  async #read(): Promise<T | null> {
     const bytes = await visibleContentOf(this.disk, this.path);
     if (bytes === null) return null;
     const known = [this.#last, this.#writing].find((one) => one !== null && Buffer.compare(one.bytes, bytes) === 0);
@@ -155,6 +180,14 @@ export class JsonFile<T> {
     await replaceFile(this.disk, this.path, bytes).finally(() => this.#writing = null);
     this.#last = { bytes, value };
   }
+}
+
+/** Returns a file's identity, size and modification time. A network file system caches them until it is opened. */
+async function freshMarkOf(disk: Disk, path: string): Promise<string> {
+  const handle = await disk.open(path, "read");
+  const identity = await handle.identity().finally(() => handle.close());
+  const { size, modifiedMs } = await disk.stat(path);
+  return `${identity} ${size} ${modifiedMs}`;
 }
 
 async function visibleContentOf(disk: Disk, path: string): Promise<Uint8Array | null> {

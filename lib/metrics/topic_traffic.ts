@@ -65,10 +65,13 @@ class Traffic {
 
   /** Updates the rates, `seconds` after the last time. */
   measure(seconds: number): void {
+    const { perSecond } = this;
+    const isIdle = this.bytesIn === this.#measured.bytesIn && this.bytesOut === this.#measured.bytesOut;
+    if (isIdle && perSecond.bytesIn + perSecond.bytesOut + perSecond.messagesIn === 0) return;
     for (const name of RATED) {
       const latest = (this[name] - this.#measured[name]) / seconds;
-      const rate = LATEST_SHARE * latest + (1 - LATEST_SHARE) * this.perSecond[name];
-      this.perSecond[name] = rate < LEAST_RATE ? 0 : rate;
+      const rate = LATEST_SHARE * latest + (1 - LATEST_SHARE) * perSecond[name];
+      perSecond[name] = rate < LEAST_RATE ? 0 : rate;
       this.#measured[name] = this[name];
     }
   }

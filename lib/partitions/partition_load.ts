@@ -19,18 +19,11 @@ export interface PartitionLoadOptions {
   readonly partitions: Partitions;
 }
 
-/** A partition's last measurement. */
-interface Measured {
-  readonly partition: Partition;
-  /** Total bytes in and out so far. */
-  readonly bytes: number;
-  /** Bytes per second. */
-  readonly rate: number;
-}
-
 /** Publishes this broker's partition loads. */
 export class PartitionLoad {
-  #seen = new Map<string, Measured>();
+  /** The total bytes in and out at the last measurement, and its result. */
+  readonly #bytes = new WeakMap<Partition, number>();
+  #loads = new Map<string, number>();
   #measuredAtMs: number;
   #hasReported = false;
   #timer: Timer | null = null;
@@ -66,20 +59,18 @@ export class PartitionLoad {
     const nowMs = this.options.clock.monotonicMs();
     const seconds = (nowMs - this.#measuredAtMs) / 1000;
     this.#measuredAtMs = nowMs;
-    const seen = new Map<string, Measured>();
     const loads = new Map<string, number>();
     for (const partition of this.options.partitions.all()) {
       const bytes = partition.appendedBytes + partition.fetchedBytes;
       if (bytes === 0) continue;
+      const latest = seconds > 0 ? (bytes - (this.#bytes.get(partition) ?? 0)) / seconds : 0;
+      this.#bytes.set(partition, bytes);
+      // Saves an idle broker from building thousands of keys.
+      if (latest === 0 && this.#loads.size === 0) continue;
       const key = `${partition.topic}/${partition.index}`;
-      const before = this.#seen.get(key);
-      const isSame = before?.partition === partition;
-      const latest = seconds > 0 ? (bytes - (isSame ? before.bytes : 0)) / seconds : 0;
-      const rate = before === undefined ? latest : LATEST_SHARE * latest + (1 - LATEST_SHARE) * before.rate;
-      seen.set(key, { partition, bytes, rate });
+      const rate = LATEST_SHARE * latest + (1 - LATEST_SHARE) * (this.#loads.get(key) ?? latest);
       if (rate >= LEAST_BYTES_PER_SECOND) loads.set(key, Math.round(rate));
     }
-    this.#seen = seen;
-    return loads;
+    return this.#loads = loads;
   }
 }

@@ -5,6 +5,7 @@
  * damaged. Both are durable before a change is answered, so the copy never lacks an answered change.
  */
 
+import type { Clock } from "../clock.ts";
 import { DamagedFileError, JsonFile, replaceFiles, type Replacement, writeSynced } from "../disk/atomic_replace.ts";
 import type { Disk } from "../disk/disk.ts";
 import { settleAll } from "../disk/settle_all.ts";
@@ -20,12 +21,16 @@ export class MirroredFile<T> {
   /** By path. They parse only what has changed, since files of megabytes are polled. */
   readonly #readers: Record<string, JsonFile<Content<T>>> = {};
 
-  /** @param parse validates the content, and throws if it is invalid */
+  /**
+   * @param parse validates the content, and throws if it is invalid
+   * @param clock for a file that is polled; see {@link JsonFile}
+   */
   constructor(
     private readonly disk: Disk,
     readonly path: string,
     private readonly parse: (json: unknown, text: string) => T,
     private readonly isPrivate = false,
+    private readonly clock?: Clock,
   ) {
     this.#copy = `${path}.copy`;
   }
@@ -69,7 +74,8 @@ export class MirroredFile<T> {
 
   async #read(path: string): Promise<Content<T>> {
     try {
-      this.#readers[path] ??= new JsonFile(this.disk, path, (json, text) => ({ value: this.parse(json, text), text }));
+      const parse = (json: unknown, text: string) => ({ value: this.parse(json, text), text });
+      this.#readers[path] ??= new JsonFile(this.disk, path, parse, this.clock);
       return await this.#readers[path].read() ?? "missing";
     } catch (error) {
       if (error instanceof DamagedFileError) return "damaged";

@@ -62,7 +62,13 @@ export class StateFile<T extends object> {
     this.#folder = `${options.dataFolder}/__cluster${format.isPrivate ? "" : "/configs"}`;
     const parse = (json: unknown, text: string) =>
       text === this.#current?.text ? this.#current.value : format.parse(json);
-    this.#file = new MirroredFile(options.disk, `${this.#folder}/${format.name}`, parse, format.isPrivate);
+    this.#file = new MirroredFile(
+      options.disk,
+      `${this.#folder}/${format.name}`,
+      parse,
+      format.isPrivate,
+      options.clock,
+    );
   }
 
   /** Reads the file and puts it into effect. @throws {DiskError} */
@@ -72,14 +78,14 @@ export class StateFile<T extends object> {
 
   /** Starts to follow changes by other processes, and to repair the file. */
   start(): void {
-    const { clock, lock, logger } = this.options;
+    const { clock } = this.options;
     const unreadable = (error: unknown) => {
       if (!(error instanceof DiskError)) throw error;
       this.#report("state file cannot be read; keeping the current values", { error: errorText(error) });
     };
     this.#timers = [
       onBeats(clock, POLL_INTERVAL_MS, () => this.#poll().catch(unreadable)),
-      onBeats(clock, REPAIR_INTERVAL_MS, () => this.#file.repair(lock, this.#file.path, logger).catch(ignoreDiskError)),
+      onBeats(clock, REPAIR_INTERVAL_MS, () => this.#repair().catch(ignoreDiskError)),
     ];
   }
 
@@ -115,6 +121,12 @@ export class StateFile<T extends object> {
   /** Most of these files never exist, which a read takes three times as many operations to find out. */
   async #poll(): Promise<void> {
     if (this.#current?.text !== null || await this.#mayExist()) await this.load();
+  }
+
+  /** Until a poll has found the file or its copy, there is nothing to restore it from. */
+  async #repair(): Promise<void> {
+    const { lock, logger } = this.options;
+    if (this.#current?.text !== null) await this.#file.repair(lock, this.#file.path, logger);
   }
 
   async #mayExist(): Promise<boolean> {

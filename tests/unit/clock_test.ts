@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { onBeats, untilBeatMs } from "../../lib/clock.ts";
+import { atNextBeat, onBeats } from "../../lib/clock.ts";
 import { SimulatedClock } from "../simulation/machine/simulated_clock.ts";
 
 Deno.test("Polls that were started at different times run at the same moments", () => {
@@ -16,5 +16,28 @@ Deno.test("Polls that were started at different times run at the same moments", 
 Deno.test("A timer that fires just before its beat does not run again for that beat", () => {
   const clock = new SimulatedClock();
   clock.advance(249.5);
-  assert.equal(untilBeatMs(clock, 250), 251);
+  const fired: number[] = [];
+  atNextBeat(clock, 250, () => fired.push(clock.monotonicMs()));
+  clock.advance(1000);
+  assert.deepEqual(fired, [500.5]);
+});
+
+Deno.test("Waits for the same beat share a timer, which ends with the last of them", () => {
+  const clock = new SimulatedClock();
+  const schedule = clock.schedule.bind(clock);
+  let timers = 0;
+  clock.schedule = (ms, fire) => {
+    const timer = schedule(ms, fire);
+    timers++;
+    return { cancel: () => (timers--, timer.cancel()) };
+  };
+  const fired: string[] = [];
+  const cancelled = atNextBeat(clock, 500, () => fired.push("cancelled"));
+  clock.advance(300);
+  atNextBeat(clock, 250, () => fired.push("kept"));
+  cancelled.cancel();
+  atNextBeat(clock, 1000, () => fired.push("alone")).cancel();
+  assert.equal(timers, 1);
+  clock.advance(1000);
+  assert.deepEqual(fired, ["kept"]);
 });
