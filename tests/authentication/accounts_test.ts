@@ -2,9 +2,12 @@
 
 import assert from "node:assert/strict";
 import { Accounts } from "../../lib/authentication/accounts.ts";
+import { ConnectionLogin, type ListenerLogins } from "../../lib/authentication/connection_login.ts";
 import { PendingLogins } from "../../lib/authentication/pending_logins.ts";
 import { UserStore } from "../../lib/authentication/user_store.ts";
 import { othersTurn } from "../../lib/clock.ts";
+import { BrokerConfig } from "../../lib/config/broker_config.ts";
+import type { Connection } from "../../lib/network/connection.ts";
 import { realDisk } from "../../lib/disk/real_disk.ts";
 import { saslPrep } from "../../lib/sasl/scram.ts";
 import { SimulatedClock } from "../simulation/machine/simulated_clock.ts";
@@ -83,4 +86,26 @@ Deno.test("Log-ins take one step per turn, and more if a busy broker's turns are
     await othersTurn();
     assert.equal(steps, expected);
   }
+});
+
+Deno.test("A handshake in many pieces loses its priority, and gets no turn once its connection is closed", async () => {
+  const priorities: boolean[] = [];
+  const pending = {
+    add() {},
+    delete() {},
+    turn(_: unknown, hasPriority: boolean) {
+      if (priorities.push(hasPriority) === 20) login.close();
+      return Promise.resolve();
+    },
+  };
+  const common = { clock: new SimulatedClock(), config: BrokerConfig.of({}), revocable: new Set() };
+  const shared = { ...common, pending, security: { protocol: "SSL" } } as unknown as ListenerLogins;
+  const login = new ConnectionLogin({ close() {} } as unknown as Connection, shared);
+  let pieces = 0;
+  await login.secure(async (turn) => {
+    for (; pieces < 100; pieces++) await turn();
+    return { clientChain: [], serverCertificate: new Uint8Array(), serverName: null };
+  });
+  assert.equal(pieces, 19);
+  assert.deepEqual(priorities, [false, ...Array(9).fill(true), ...Array(10).fill(false)]);
 });
