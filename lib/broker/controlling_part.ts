@@ -1,6 +1,5 @@
 /** The part of a broker that follows the assignment and campaigns to be the controller. */
 import { AssignmentFollower } from "../cluster/assignment_follower.ts";
-import { LEASE_POLL_MS } from "../cluster/lease_watch.ts";
 import { workerOf } from "../cluster/worker_ids.ts";
 import type { Controller } from "../controller/controller.ts";
 import { createController, type VolumeView, watchControllers } from "../controller/create_controller.ts";
@@ -11,6 +10,9 @@ import { errorText } from "../observability/logger.ts";
 import type { LeadingPart } from "./leading_part.ts";
 import type { ClusterNodeOptions } from "./node_options.ts";
 import type { SessionPart } from "./session_part.ts";
+
+/** Interval at which a further worker checks whether it has to read the leases. */
+const WORKER_POLL_MS = 500;
 
 /** Stopping it resigns as controller. */
 export interface ControllingPart extends Part {
@@ -71,7 +73,7 @@ export function controllingPart(
   };
   // Of a broker's workers, only the first campaigns.
   const parts = isFirstWorker
-    ? [polling(clock, LEASE_POLL_MS, pollLeases), controller]
+    ? [polling(clock, brokers.pollIntervalMs(), pollLeases), controller]
     : [pollingOnNews(volume, brokers, follower)];
   return { controller, heartbeats, ...inOrder(...parts, follower) };
 }
@@ -86,7 +88,7 @@ function pollingOnNews(
   follower: AssignmentFollower,
 ): Part {
   let last = { states: "", atMs: -Infinity };
-  return polling(clock, 2 * LEASE_POLL_MS, async () => {
+  return polling(clock, brokers.pollIntervalMs(WORKER_POLL_MS), async () => {
     const listed = follower.latest?.brokers ?? [];
     const states = listed.map(({ id, health, tenure }) => `${id} ${health} ${tenure}`).join();
     const alive = new Set(brokers.sightings().filter(({ alive }) => alive).map(({ record }) => record.holder));

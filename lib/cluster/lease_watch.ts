@@ -55,6 +55,12 @@ export class LeaseWatch<Record extends LeaseRecord> {
 
   constructor(private readonly options: LeaseWatchOptions<Record>) {}
 
+  /** Returns `wantedMs` as a poll interval, or less if leases are so short that the gaps would keep them alive. */
+  pollIntervalMs(wantedMs = LEASE_POLL_MS): number {
+    const held = this.sightings().flatMap(({ record, alive }) => alive ? record : []);
+    return Math.min(wantedMs, ...[this.options, ...held].map(({ durationMs }) => durationMs / 8));
+  }
+
   /** Reads all leases. @throws {DiskError} if they cannot be listed; the view is then unchanged */
   async observe({ bypassesCache = false } = {}): Promise<void> {
     const { disk, clock, folder, parse } = this.options;

@@ -7,6 +7,7 @@
  */
 
 import { Buffer } from "node:buffer";
+import { type Clock, finishesWithin } from "../clock.ts";
 import { isTemporaryName } from "../partition_state.ts";
 import { assert } from "../errors.ts";
 import { settleAll } from "./settle_all.ts";
@@ -127,6 +128,8 @@ interface Parsed<T> {
 const LARGE_FILE_BYTES = 256 * 1024;
 /** Two writes that are further apart than this have different modification times on any file system. */
 const SETTLED_MS = 3000;
+/** After this long the file is read instead. Unlike an open, a read fails if the volume hangs. */
+const MARK_TIMEOUT_MS = 1000;
 
 /** A JSON file that is read repeatedly; see {@link readJson}. */
 export class JsonFile<T> {
@@ -139,7 +142,7 @@ export class JsonFile<T> {
     private readonly disk: Disk,
     private readonly path: string,
     private readonly parse: (json: unknown, text: string) => T,
-    private readonly clock?: { monotonicMs(): number },
+    private readonly clock?: Clock,
   ) {}
 
   /** Reads the current content. Returns the same object as long as the text is unchanged. */
@@ -147,7 +150,8 @@ export class JsonFile<T> {
     const { clock } = this;
     const last = this.#last;
     if (clock === undefined || last === null || last.bytes.length < LARGE_FILE_BYTES) return await this.#read();
-    const mark = await freshMarkOf(this.disk, this.path).catch(ignoreDiskError);
+    const marking = freshMarkOf(this.disk, this.path).catch(ignoreDiskError);
+    const mark = await finishesWithin(clock, MARK_TIMEOUT_MS, marking) ? await marking : undefined;
     const nowMs = clock.monotonicMs();
     const { seen } = last;
     if (seen?.isSettled && seen.mark === mark) return last.value;

@@ -21,8 +21,9 @@ export interface PartitionLoadOptions {
 
 /** Publishes this broker's partition loads. */
 export class PartitionLoad {
-  /** The total bytes in and out at the last measurement, and its result. */
+  /** The total bytes in and out at the last measurement. */
   readonly #bytes = new WeakMap<Partition, number>();
+  /** The rates of the last measurement. */
   #loads = new Map<string, number>();
   #measuredAtMs: number;
   #hasReported = false;
@@ -63,12 +64,14 @@ export class PartitionLoad {
     for (const partition of this.options.partitions.all()) {
       const bytes = partition.appendedBytes + partition.fetchedBytes;
       if (bytes === 0) continue;
-      const latest = seconds > 0 ? (bytes - (this.#bytes.get(partition) ?? 0)) / seconds : 0;
+      const bytesBefore = this.#bytes.get(partition);
+      const latest = seconds > 0 ? (bytes - (bytesBefore ?? 0)) / seconds : 0;
       this.#bytes.set(partition, bytes);
       // Saves an idle broker from building thousands of keys.
       if (latest === 0 && this.#loads.size === 0) continue;
       const key = `${partition.topic}/${partition.index}`;
-      const rate = LATEST_SHARE * latest + (1 - LATEST_SHARE) * (this.#loads.get(key) ?? latest);
+      const before = this.#loads.get(key) ?? (bytesBefore === undefined ? latest : 0);
+      const rate = LATEST_SHARE * latest + (1 - LATEST_SHARE) * before;
       if (rate >= LEAST_BYTES_PER_SECOND) loads.set(key, Math.round(rate));
     }
     return this.#loads = loads;

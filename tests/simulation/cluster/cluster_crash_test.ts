@@ -52,3 +52,20 @@ for (const which of ["the controller", "another broker"]) {
     }
   });
 }
+
+Deno.test("Workers notice the end of the shortest sessions, although they poll less often than brokers", async () => {
+  const worker = 2001000000;
+  for (const [sessionMs, observer, killed] of [[800, worker, 1], [400, 0, worker]]) {
+    const world = new ClusterWorld(1, sessionMs, {}, { isOneMachine: true });
+    await world.prepare();
+    for (const nodeId of new Set([0, worker, killed])) {
+      world.start(nodeId);
+      await world.pass(1500);
+    }
+    const { cluster } = world.processes.get(observer)!.node!;
+    assert.ok(cluster.isAlive(killed));
+    world.kill(world.processes.get(killed)!);
+    await world.pass(2 * sessionMs);
+    assert.ok(!cluster.isAlive(killed), `with a session of ${sessionMs} ms`);
+  }
+});
