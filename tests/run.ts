@@ -1,6 +1,7 @@
 /**
  * Runs the tests and ends with one line that says how many there were: `N passed, N failed` or
- * `N passed, N failed, N skipped`. Exits with 0 only if none failed and some passed.
+ * `N passed, N failed, N skipped`. Exits with 0 only if none failed and some passed. Failures are repeated above
+ * that line, because a whole run prints thousands of lines.
  *
  *     deno task test                    everything
  *     deno task test tests/unit         what is under the given paths
@@ -10,6 +11,8 @@
  * checked and modules loaded once; each suite that starts programs of its own runs alone, for the machine's sake.
  * The simulations need much CPU and no real time, so they run at the lowest priority while the other suites wait.
  */
+
+import { type Outcome, outcomeOf } from "./support/processes/test_output.ts";
 
 /** Folders of suites, in the order they run: what fails fast comes first. */
 const groups = [
@@ -30,28 +33,27 @@ const background = ["tests/simulation"];
 /** Tests start brokers, clients and compilers and talk to them: all rights but native libraries and remote code. */
 const rights = ["read", "write", "net", "env", "run", "sys"].map((right) => `--allow-${right}`);
 
-interface Counts {
-  passed: number;
-  failed: number;
-  skipped: number;
-}
-
 async function main(args: readonly string[]): Promise<number> {
   const paths = args.filter((arg) => arg.startsWith("tests/") || arg.startsWith("./tests/"));
   const flags = args.filter((arg) => !paths.includes(arg));
   const total = paths.length > 0 ? await runTests(paths, flags) : await runAll(flags);
+  for (const failure of total.failures) console.log(`${failure}\n`);
   const skipped = total.skipped > 0 ? `, ${total.skipped} skipped` : "";
   console.log(`${total.passed} passed, ${total.failed} failed${skipped}`);
   return total.failed === 0 && total.passed > 0 ? 0 : 1;
 }
 
-async function runAll(flags: readonly string[]): Promise<Counts> {
+async function runAll(flags: readonly string[]): Promise<Outcome> {
   const empty = [...groups.flat(), ...background].filter((folder) => !hasTests(folder));
-  for (const folder of empty) console.error(`${folder} has no tests`);
   const foreground = Array.fromAsync(groups, (group) => runTests(group, flags));
-  const counts = [await runTests(background, flags, foreground), ...await foreground];
-  const sum = (kind: keyof Counts) => counts.reduce((total, one) => total + one[kind], 0);
-  return { passed: sum("passed"), failed: sum("failed") + empty.length, skipped: sum("skipped") };
+  const outcomes = [
+    await runTests(background, flags, foreground),
+    ...await foreground,
+    ...empty.map((folder) => failure(`${folder} has no tests`)),
+  ];
+  const sum = (kind: "passed" | "failed" | "skipped") => outcomes.reduce((total, one) => total + one[kind], 0);
+  const failures = outcomes.flatMap(({ failures }) => failures);
+  return { passed: sum("passed"), failed: sum("failed"), skipped: sum("skipped"), failures };
 }
 
 /**
@@ -62,7 +64,7 @@ async function runTests(
   paths: readonly string[],
   flags: readonly string[],
   foreground?: Promise<unknown>,
-): Promise<Counts> {
+): Promise<Outcome> {
   const priority = foreground && Deno.build.os !== "windows" ? ["nice", "-n", "19"] : [];
   const [program, ...args] = [...priority, Deno.execPath(), "test", "--no-prompt", ...rights, ...flags, ...paths];
   const child = new Deno.Command(program, {
@@ -76,18 +78,14 @@ async function runTests(
   const output = new Response(counted).text();
   await foreground;
   await shown.pipeTo(Deno.stdout.writable, { preventClose: true });
-  const { success } = await child.status;
-  const counts = countsOf(await output);
-  if (counts === null) return { passed: 0, failed: 1, skipped: 0 };
-  return { ...counts, failed: success ? counts.failed : Math.max(1, counts.failed) };
+  const { success, code } = await child.status;
+  const outcome = outcomeOf(await output);
+  if (outcome !== null && (success || outcome.failed > 0)) return outcome;
+  return { ...failure(`deno test ${paths.join(" ")} exited with ${code}`), passed: outcome?.passed ?? 0 };
 }
 
-/** The numbers of `ok | 5 passed (2 steps) | 0 failed | 1 ignored (3s)`. */
-function countsOf(output: string): Counts | null {
-  const line = output.split("\n").findLast((line) => /^(ok|FAILED) \| \d+ passed/.test(line));
-  if (line === undefined) return null;
-  const number = (word: string) => Number(new RegExp(`(\\d+) ${word}`).exec(line)?.[1] ?? 0);
-  return { passed: number("passed"), failed: number("failed"), skipped: number("ignored") };
+function failure(reason: string): Outcome {
+  return { passed: 0, failed: 1, skipped: 0, failures: [reason] };
 }
 
 function hasTests(folder: string): boolean {
