@@ -6,7 +6,7 @@ import { outcomeOf } from "../support/processes/test_output.ts";
 const suite = `
   Deno.test("passes", () => {});
   Deno.test("throws", () => { throw new Error("one\\n" + "more\\n".repeat(100)); });
-  Deno.test("has steps", async (t) => { await t.step("a step", () => { throw new Error("two"); }); });
+  Deno.test("has steps", async (t) => { await t.step("a step", () => { throw new Error("two\\nerror: of a child"); }); });
   Deno.test({ name: "is skipped", ignore: true, fn() {} });
 `;
 
@@ -19,7 +19,7 @@ Deno.test("The output of deno test gives the counts, and each failure in a few l
     assert.deepEqual(counts, { passed: 1, failed: 2, skipped: 1 });
     assert.equal(failures.length, 2);
     assert.match(failures[0], /^throws => .*\nerror: Error: one(\nmore){10}$/);
-    assert.match(failures[1], /^has steps \.\.\. a step => .*\nerror: Error: two\n/);
+    assert.match(failures[1], /^has steps \.\.\. a step => .*\nerror: Error: two\nerror: of a child\n/);
   } finally {
     await Deno.remove(file);
   }

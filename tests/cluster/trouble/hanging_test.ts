@@ -72,7 +72,7 @@ troubleTest(
         await cluster.createTopic("spread", 2 * SICK);
         await untilEachWritten(broker, "spread", 2 * SICK);
         await outlastSession();
-        volume.hang();
+        await volume.hang([broker]);
         const hung = writeEach(broker, "spread", 2 * SICK);
         try {
           await untilHealth(broker, /does not respond.*and 48 more/);

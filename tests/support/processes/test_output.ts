@@ -26,7 +26,7 @@ export function outcomeOf(output: string): Outcome | null {
 
 function failuresOf(output: string): string[] {
   const errors = /^ ERRORS \n(.*)^ FAILURES $/ms.exec(output)?.[1] ?? "";
-  return errors.split(/^(?=.*\nerror: )/m)
+  return errors.split(/^(?=.*(?: => .*:\d+:\d+| \(uncaught error\))$)/m)
     .map((error) => error.split("\n").filter((line) => line.trim() !== "").slice(0, MAX_FAILURE_LINES).join("\n"))
     .filter((error) => error !== "");
 }
