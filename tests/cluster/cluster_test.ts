@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { deleteTopicsRequest, deleteTopicsResponse } from "../../lib/protocol/messages/delete_topics.ts";
 import { findCoordinatorRequest, findCoordinatorResponse } from "../../lib/protocol/messages/find_coordinator.ts";
-import { type BrokerProcess, until } from "../support/processes/broker_process.ts";
+import { type BrokerProcess, removeWhileInUse, until } from "../support/processes/broker_process.ts";
 import { clusterTest } from "../support/brokers/cluster_case.ts";
 import { Load, openFiles, SESSION_MS, type TestCluster } from "../support/brokers/cluster_load.ts";
 import { RawClient } from "../support/clients/raw_client.ts";
@@ -130,10 +130,10 @@ clusterTest(
     };
     const first = (await controller())!;
     signal(first, "SIGSTOP");
-    await until(async () => ![undefined, first].includes(await controller()), "another controller");
+    let second: BrokerProcess | undefined;
+    await until(async () => ![undefined, first].includes(second = await controller()), "another controller");
     signal(first, "SIGCONT");
-    const second = (await controller())!;
-    await second.kill();
+    await second!.kill();
     await until(async () => ![undefined, second].includes(await controller()), "a third controller");
     await cluster.createTopic("more", 3);
     await cluster.leaderOf("more", 2);
@@ -177,7 +177,7 @@ clusterTest(
   async (cluster) => {
     const [broker] = cluster.brokers;
     const [load] = await loads(cluster, "orders", 1);
-    await Deno.remove(cluster.dataFolder, { recursive: true });
+    await removeWhileInUse(cluster.dataFolder);
     await Deno.mkdir(cluster.dataFolder);
     await until(() => broker.logs().includes("the data folder is gone"), "the broker to notice", 4 * SESSION_MS);
     const { acknowledged } = load;

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { isLockFree, lockForLife, machineIdentity, sameBoot } from "../../../lib/disk/machine.ts";
+import { until } from "../../support/processes/broker_process.ts";
 
 async function withFile(test: (path: string) => Promise<void>): Promise<void> {
   const folder = await Deno.makeTempDir();
@@ -65,8 +66,9 @@ Deno.test("Whether a lock is free can be asked without making its file, and the 
     assert.equal(await isLockFree(path), false, "nothing is known without a file");
     await assert.rejects(Deno.stat(path), Deno.errors.NotFound);
     await Deno.writeTextFile(path, "");
-    assert.equal(await isLockFree(path), true);
-    assert.equal(await isLockFree(path), true);
+    // A look that takes too long counts as "not free".
+    await until(() => isLockFree(path), "the lock to be free");
+    await until(() => isLockFree(path), "the lock to be free again");
     assert.equal(await lockForLife(path, 5_000), "locked");
   });
 });
