@@ -18,7 +18,7 @@ const MAX_FILES = 6000;
 /** The most common low limit. Probing further would slow every start. */
 const PROBED = 1024;
 /** After an EMFILE, this long is allowed for closing descriptors before another one lowers the limit again. */
-const SETTLE_MS = 1000;
+export const SETTLE_MS = 1000;
 /** Interval between evictions while opens are waiting. */
 const EVICT_INTERVAL_MS = 10;
 

@@ -11,15 +11,17 @@ import type { BrokerConfig } from "../config/broker_config.ts";
 import { dataFoldersOf } from "../config/data_folder_settings.ts";
 import { type Disk, DiskError, type Entry, type FileHandle, type FileStat, type OpenMode } from "../disk/disk.ts";
 import type { Logger } from "../observability/logger.ts";
-import { Descriptors } from "./descriptors.ts";
+import { Descriptors, SETTLE_MS } from "./descriptors.ts";
 import { FolderSpace } from "./folder_space.ts";
 import { GuardedHandle, type HandleGuard } from "./guarded_handle.ts";
 import { type Operation, POOL_THREADS, ThreadShare } from "./thread_share.ts";
 
 /** Threads for sessions, and as many again for the other control files. */
 const CONTROL_THREADS = 3;
-/** Pauses before the retries of an operation that found no space or no descriptor. */
-const RETRY_PAUSES_MS = [10, 40, 150, 300, 500];
+/** Pauses before the retries of an operation that found no space. */
+const SPACE_PAUSES_MS = [10, 40, 150, 300, 500];
+/** The same for no descriptor. If the limit was overestimated, it is corrected only after `SETTLE_MS`. */
+const DESCRIPTOR_PAUSES_MS = [...SPACE_PAUSES_MS, SETTLE_MS / 2, SETTLE_MS / 2];
 /** How long a shutdown goes on with the healthy files after it has met a hung one. */
 const STOP_GRACE_MS = 8000;
 const STOP_POLL_MS = 250;
@@ -171,8 +173,9 @@ export class GuardedDisk implements Disk {
           await madeRoom;
         } else if (kind === "no-descriptor") this.descriptors.exhausted();
         else throw error;
-        if (attempt === RETRY_PAUSES_MS.length) throw error;
-        await sleep(this.options.clock, RETRY_PAUSES_MS[attempt]);
+        const pauseMs = (kind === "no-space" ? SPACE_PAUSES_MS : DESCRIPTOR_PAUSES_MS).at(attempt);
+        if (pauseMs === undefined) throw error;
+        await sleep(this.options.clock, pauseMs);
       }
     }
   }

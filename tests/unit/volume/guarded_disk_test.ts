@@ -96,6 +96,26 @@ Deno.test("Of operations that find no space, a sync or a write after unsynced on
   await assert.rejects(failingOnce(() => file.sync()), { kind: "no-space" });
 });
 
+Deno.test("An open outlasts a first estimate of the descriptor limit that was too high", async () => {
+  const state = await world();
+  const { descriptors } = state.disk;
+  let [clients, isExhausted] = [1000, true];
+  descriptors.clients = {
+    total: () => clients,
+    // Only the second estimate frees descriptors.
+    limitTo(maxOpen) {
+      isExhausted = maxOpen > 200;
+      clients = 200;
+    },
+  };
+  state.hook = (operation, path) => {
+    if (isExhausted) throw new DiskError("no-descriptor", operation, path);
+  };
+  descriptors.exhausted();
+  const [file] = await Promise.all([state.disk.open("/data/t/0/a.log", "create"), state.pass(3000)]);
+  await file.close();
+});
+
 const GIB = 2 ** 30;
 for (
   const [settings, totalBytes, reserveBytes] of [
