@@ -22,12 +22,15 @@ const MAX_EPOCH = 0x7fff_ffff;
 const SEGMENT_SUFFIXES = ["log", "index", "timeindex", "txnindex"] as const;
 export type SegmentSuffix = (typeof SEGMENT_SUFFIXES)[number];
 
+/** The side file of compaction. While it is missing, no sealed segment has been replaced. */
+export const CLEANER_CHECKPOINT_NAME = "cleaner-checkpoint.json";
+
 /** Names of the small state files beside the segments. */
 const SIDE_FILES = [
   "manifest.json",
   "producer-state.snapshot",
   "recovery-checkpoint.json",
-  "cleaner-checkpoint.json",
+  CLEANER_CHECKPOINT_NAME,
 ] as const;
 export type SideFileName = (typeof SIDE_FILES)[number];
 

@@ -9,6 +9,7 @@ import { endPlaces } from "../coordinators/transaction_markers.ts";
 import { DiskError } from "../disk/disk.ts";
 import type { Part } from "../lifecycle.ts";
 import { errorText } from "../observability/logger.ts";
+import { IncomingPartitions } from "../partitions/incoming_partitions.ts";
 import { Leadership } from "../partitions/leadership.ts";
 import { PartitionMoves } from "../partitions/partition_moves.ts";
 import { PartitionStates } from "../partitions/partition_states.ts";
@@ -74,6 +75,14 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
   const moves = new PartitionMoves(clock);
   const resources = storageResources(options);
   if (guard) guard.descriptors.cache = resources.handles;
+  const folderOf = (topic: string, partition: number) => `${dataFolder}/${topic}/${partition}`;
+  const locate = async (homePlace: string, topicId: string) =>
+    (await folders?.locate(homePlace, topicId))?.place ?? homePlace;
+  const incoming = new IncomingPartitions({
+    disk,
+    clock,
+    locate: ({ topic, partition }, topicId) => locate(folderOf(topic, partition), topicId),
+  });
   const partitions: Partitions = new Partitions({
     states,
     steps: moves.steps,
@@ -84,7 +93,7 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
     guard,
     logConfigOf: logSettings,
     isPresent: (name, topicId) => store.isPresent({ name, topicId }),
-    locate: folders && (async (homePlace, topicId) => (await folders.locate(homePlace, topicId)).place),
+    locate,
     mayLead: () => membership.confirm(),
     onStalled: (partition) =>
       stalls.stalled(
@@ -96,12 +105,12 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
   const coordinators = createCoordinators({ ...options, clock: coordinatorClock }, session, topics, partitions);
   const shardsOf = (kind: string) => kind === TRANSACTION_SHARDS ? coordinators.transactions : coordinators.groups;
   const leadership = new Leadership({
-    ...{ clock, logger, membership, assignment, requests, propagation, topics, partitions, states, moves },
+    ...{ clock, logger, membership, assignment, requests, propagation, topics, partitions, incoming, states, moves },
     coordinators: {
       lead: (kind, shard, epoch) => shardsOf(kind).lead(shard, epoch),
       resign: (kind, shard) => shardsOf(kind).resign(shard),
     },
-    folderOf: (topic, partition) => `${dataFolder}/${topic}/${partition}`,
+    folderOf,
   });
   const stop = async () => {
     propagation.stop();
@@ -109,6 +118,7 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
     await coordinators.transactions.stop();
     await coordinators.groups.stop();
     const failures = await partitions.relinquishAll();
+    await incoming.stop();
     await lock.stop();
     await store.settled();
     if (failures.length === 0) return;

@@ -13,6 +13,8 @@ const partitionAt = z.object({
   epoch: z.int(),
   /** When it stopped being served, in wall-clock ms. Only for metrics. */
   endedMs: z.number().optional(),
+  /** The offset below which its leader has synced the log. */
+  syncedOffset: z.int().optional(),
 });
 
 const recordSchema = z.looseObject({

@@ -1,4 +1,4 @@
-/** Tells new leaders, through the assignment, since when their partitions have not been served. Pure. */
+/** Tells new leaders, through the assignment, when and how the former leadership of their partitions ended. Pure. */
 
 import { type Assignment, leadershipKey, type PartitionAssignment, type Vacancy } from "../cluster/assignment.ts";
 
@@ -12,11 +12,18 @@ export class Vacancies {
   constructor(private readonly previous: Assignment | null, private readonly wallMs: number) {}
 
   /** Notes that the leadership of `entry` ended at `sinceMs`. Brokers of earlier versions do not tell that time. */
-  add(entry: PartitionAssignment, cause: "handover" | "failover" | "stall", sinceMs: number | undefined): void {
+  add(
+    entry: PartitionAssignment,
+    cause: "handover" | "failover" | "stall",
+    sinceMs: number | undefined,
+    syncedOffset?: number,
+  ): void {
     if (sinceMs === undefined) return;
     const key = `${cause} ${sinceMs}`;
     if (!this.#added.has(key)) this.#added.set(key, { cause, sinceMs, assignedMs: this.wallMs, ended: [] });
-    this.#added.get(key)!.ended.push(leadershipKey(entry));
+    const vacancy = this.#added.get(key)!;
+    vacancy.ended.push(leadershipKey(entry));
+    if (syncedOffset !== undefined) (vacancy.syncedOffsets ??= {})[leadershipKey(entry)] = syncedOffset;
   }
 
   list(): Vacancy[] {

@@ -46,7 +46,8 @@ const EVENTS: Readonly<Record<string, Event>> = {
     await world.retain(leader, random.chance(0.2) ? 0 : random.below(leader.log.sizeBytes + 1));
   }),
   passTime: (world, random) => world.clock.advance(random.between(1, 5000)),
-  handOver: async (world) => {
+  handOver: async (world) => void await world.handOver(),
+  reopen: async (world) => {
     await world.relinquish();
     await world.takeOver();
   },
@@ -100,6 +101,7 @@ const WEIGHTS: Readonly<Record<string, number>> = {
   retain: 1.5,
   passTime: 1,
   handOver: 2,
+  reopen: 1.5,
   depose: 1.5,
   deposeAmid: 1,
   zombieAppends: 3,

@@ -1,0 +1,44 @@
+/** What a new leader learns of a log while it moves: from the old leader, through the controller, and by reading ahead. */
+
+import assert from "node:assert/strict";
+import { sleep } from "../../../lib/clock.ts";
+import { ClusterWorld } from "./cluster_world.ts";
+
+const MOVES = 4;
+
+Deno.test("A successor neither syncs the old leader's records again nor opens its sealed segments", async () => {
+  const world = new ClusterWorld(1, 3000, {}, { isOneMachine: true });
+  await world.prepare();
+  for (const nodeId of [0, 1]) world.start(nodeId);
+  await world.pass(1000);
+  world.createTopic(world.processes.get(0)!, "orders", 1);
+  await world.pass(1000);
+  const opened: string[] = [];
+  const open = world.disk.open.bind(world.disk);
+  world.disk.open = (path, mode) => {
+    if (path.startsWith("/data/orders/0/") && path.endsWith(".log")) {
+      opened.push(`${mode} ${parseInt(path.slice(15), 16)}`);
+    }
+    return open(path, mode);
+  };
+  for (let epoch = 0; epoch < MOVES; epoch++) {
+    const [leader] = world.leaders("orders", 0);
+    const log = await leader.node!.partitions.get("orders", 0)!.log();
+    assert.ok(typeof log === "object" && log.leaderEpoch === epoch);
+    // A record arrives after the last checkpoint, and the successor has time to hear of the move.
+    const prepare = log.prepareHandover.bind(log);
+    log.prepareHandover = async () => {
+      await prepare();
+      world.produce(leader, "orders", 0);
+      await sleep(world.clock, 600);
+      opened.length = 0;
+    };
+    world.produce(leader, "orders", 0);
+    void leader.node!.cluster.chooseLeaders([{ topic: "orders", partition: 0, replicas: [1 - leader.nodeId] }]);
+    await world.pass(2000);
+    assert.equal(world.acknowledgedIn("orders", 0), 2 * (epoch + 1));
+    assert.deepEqual(opened, [`read ${epoch}`, `write ${epoch}`, `create ${epoch + 1}`]);
+  }
+  for (const process of world.processes.values()) world.kill(process);
+  assert.equal(world.failure, null);
+});
