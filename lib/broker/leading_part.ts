@@ -76,13 +76,7 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
   const resources = storageResources(options);
   if (guard) guard.descriptors.cache = resources.handles;
   const folderOf = (topic: string, partition: number) => `${dataFolder}/${topic}/${partition}`;
-  const locate = async (homePlace: string, topicId: string) =>
-    (await folders?.locate(homePlace, topicId))?.place ?? homePlace;
-  const incoming = new IncomingPartitions({
-    disk,
-    clock,
-    locate: ({ topic, partition }, topicId) => locate(folderOf(topic, partition), topicId),
-  });
+  const incoming = new IncomingPartitions({ disk, clock, folderOf });
   const partitions: Partitions = new Partitions({
     states,
     steps: moves.steps,
@@ -93,7 +87,7 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
     guard,
     logConfigOf: logSettings,
     isPresent: (name, topicId) => store.isPresent({ name, topicId }),
-    locate,
+    locate: folders && (async (homePlace, topicId) => (await folders.locate(homePlace, topicId)).place),
     mayLead: () => membership.confirm(),
     onStalled: (partition) =>
       stalls.stalled(

@@ -13,33 +13,38 @@ import type { Handover } from "../storage/takeover/takeover.ts";
 /** How long a shutdown waits for the reads. They change nothing, and may hang. */
 const STOP_TIMEOUT_MS = 1000;
 
+/** A partition under the epoch of the leader that hands it over. */
+export interface IncomingPartition extends PartitionAt {
+  readonly topicId: string;
+}
+
 export interface IncomingPartitionsOptions {
   readonly disk: Disk;
   readonly clock: Clock;
-  /** Returns the path of a partition's files. @throws {DiskError} */
-  locate(entry: PartitionAt, topicId: string): Promise<string>;
+  /** Returns a partition's path in the home folder. Others are not read ahead: their location may yet change. */
+  folderOf(topic: string, partition: number): string;
 }
 
 /** Reads once for each move. */
 export class IncomingPartitions {
-  /** By topic id, partition and the epoch of the old leader. */
   #sizes = new Map<string, Promise<SealedSizes | void>>();
   #reads: Promise<unknown> = Promise.resolve();
 
   constructor(private readonly options: IncomingPartitionsOptions) {}
 
-  /** Starts reading for the moves that are new, and forgets those that are not listed. */
-  expect(moves: readonly { readonly entry: PartitionAt; readonly topicId: string }[]): void {
-    this.#sizes = new Map(moves.map(({ entry, topicId }) => {
-      const key = keyOf(entry, topicId);
-      return [key, this.#sizes.get(key) ?? this.#read(entry, topicId)];
-    }));
+  /** Starts reading for the partitions that are new, and forgets those that are not listed. */
+  expect(partitions: readonly IncomingPartition[]): void {
+    this.#sizes = new Map(partitions.map((one) => [keyOf(one), this.#sizes.get(keyOf(one)) ?? this.#read(one)]));
   }
 
-  /** Returns what is known about a partition that has arrived. `ended` has the epoch before the new one. */
-  async handoverOf(ended: PartitionAt, topicId: string, vacancy: Vacancy | undefined): Promise<Handover> {
-    const sealedSizes = await this.#sizes.get(keyOf(ended, topicId)) ?? undefined;
-    return { sealedSizes, syncedOffset: vacancy?.syncedOffsets?.[leadershipKey(ended)] };
+  /**
+   * Returns what is known about a partition that has arrived. That is nothing unless its leader reported what it had
+   * synced. Earlier versions do not, and they may compact a log that has no cleaner checkpoint.
+   */
+  async handoverOf(arrived: IncomingPartition, vacancy: Vacancy | undefined): Promise<Handover | undefined> {
+    const syncedOffset = vacancy?.syncedOffsets?.[leadershipKey(arrived)];
+    if (syncedOffset === undefined) return;
+    return { syncedOffset, sealedSizes: await this.#sizes.get(keyOf(arrived)) ?? undefined };
   }
 
   /** Waits for the reads in progress. */
@@ -47,14 +52,14 @@ export class IncomingPartitions {
     await finishesWithin(this.options.clock, STOP_TIMEOUT_MS, this.#reads);
   }
 
-  #read(entry: PartitionAt, topicId: string): Promise<SealedSizes | void> {
-    const { disk, locate } = this.options;
-    const sizes = locate(entry, topicId).then((place) => readSealedSizes(disk, place)).catch(ignoreDiskError);
+  #read({ topic, partition }: IncomingPartition): Promise<SealedSizes | void> {
+    const { disk, folderOf } = this.options;
+    const sizes = readSealedSizes(disk, folderOf(topic, partition)).catch(ignoreDiskError);
     this.#reads = Promise.all([this.#reads, sizes]).then(() => {});
     return sizes;
   }
 }
 
-function keyOf(entry: PartitionAt, topicId: string): string {
-  return `${topicId} ${leadershipKey(entry)}`;
+function keyOf(partition: IncomingPartition): string {
+  return `${partition.topicId} ${leadershipKey(partition)}`;
 }

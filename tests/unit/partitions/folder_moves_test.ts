@@ -95,3 +95,15 @@ Deno.test("Nothing is moved to a cordoned folder", async () => {
     assert.equal(await moves.wish("t", 0, `${root}/other`), ErrorCode.NONE);
   });
 });
+
+Deno.test("A partition that is being handed over to another broker stays in its folder", async () => {
+  await world(async ({ root, partitions, moves, ledOn, placeOf }) => {
+    await Deno.mkdir(`${root}/base/t/0`, { recursive: true });
+    const partition = partitions.lead("t", 0, `${root}/base/t/0`, 4, ID);
+    await partition.opened();
+    assert.equal(await moves.wish("t", 0, `${root}/other`), ErrorCode.NONE);
+    await partition.relinquish({ hasSuccessor: true });
+    await until(() => [...moves.to(`${root}/other`)].length === 0, "the end of the move");
+    assert.deepEqual([await placeOf(0), ledOn], [`${root}/base/t/0`, []]);
+  });
+});
