@@ -1,11 +1,13 @@
 /**
- * Consumers that read a topic of 1 GB from its start, from the page cache and from the disk.
+ * Consumers that read a topic of 1 GB from its start, from the page cache and from the disk. The floor is a server
+ * that replays responses from memory (`replay_server.ts`); it shows how fast these clients can be.
  *
  *     deno run -A bench/consumers.ts [--rounds N] [--baseline FILE] [--write]
  */
 
 import { parseArgs } from "node:util";
-import { Brokers, type MeasuredBroker } from "./support/brokers.ts";
+import { Brokers, freePort, type MeasuredBroker } from "./support/brokers.ts";
+import { startReplayServer } from "./support/replay_server.ts";
 import { putResults } from "./support/results.ts";
 import { cpuSeconds, dropPages, findTools, median, output } from "./support/tools.ts";
 
@@ -55,9 +57,17 @@ async function measureDisk({ dataFolder }: MeasuredBroker): Promise<number> {
 
 try {
   const settings = ["group.initial.rebalance.delay.ms=0"];
+  const port = freePort();
+  const behind = await brokers.kaas("floor", undefined, [
+    ...settings,
+    `advertised.listeners=PLAINTEXT://127.0.0.1:${port}`,
+    "max.incremental.fetch.session.cache.slots=0",
+  ]);
+  using _floor = startReplayServer(port, behind.port);
   const all = [
     await brokers.kafka("kafka", "default"),
     ...values.baseline ? [await brokers.kaas("baseline", [values.baseline, "broker"], settings)] : [],
+    { ...behind, port, pid: Deno.pid },
     await brokers.kaas("kaas", undefined, settings),
   ];
   for (const broker of all) await kload(broker, "produce", "--keep", `--records=${1000 * MEGABYTES}`, "--size=1000");
@@ -68,14 +78,15 @@ try {
   ];
   const disk: number[] = [];
   for (const load of loads) {
+    const measured = all.filter(({ name }) => name !== "floor" || !load.isCold);
     const rounds: number[][][] = [];
     for (let round = 0; round <= Number(values.rounds); round++) {
       const runs = [];
-      for (const broker of all) runs.push(await measure(broker, load));
+      for (const broker of measured) runs.push(await measure(broker, load));
       if (round > 0) rounds.push(runs.map((run, _, [kafka]) => [...run, run[0] / kafka[0]]));
       if (round > 0 && load.isCold) disk.push(await measureDisk(all.at(-1)!));
     }
-    all.forEach(({ name }, index) => {
+    measured.forEach(({ name }, index) => {
       const cells = [0, 2, 2, 2].map((digits, at) => median(rounds.map((runs) => runs[index][at])).toFixed(digits));
       lines.push(`| ${load.name} | ${name} | ${cells.join(" | ")} |`);
     });
