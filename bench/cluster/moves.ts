@@ -32,6 +32,7 @@ const measurements: Readonly<Record<string, { readonly brokers: number; readonly
   "one idle partition": { brokers: 3, run: (members, _, moves) => movePartition(members, moves) },
   "one partition under load": { brokers: 3, run: underLoad("loaded") },
   "one partition under load, short log": { brokers: 3, run: underLoad(SHORT) },
+  "one partition among 10,000": { brokers: 3, run: amongMany },
   "one partition of 64 MB": { brokers: 2, run: (members, _, moves) => movePartition(members, moves, "big", 64) },
   "one partition of 512 MB": { brokers: 2, run: (members, _, moves) => movePartition(members, moves, "huge", 512) },
   "1,000 used partitions, drained": { brokers: 3, run: (members) => drain(members, 1000) },
@@ -74,6 +75,12 @@ function underLoad(topic: string): Measurement {
       await child.status;
     }
   };
+}
+
+/** Every move rewrites the whole assignment. */
+async function amongMany(members: readonly ClusterMember[], _: Tools, moves: number): Promise<string> {
+  for (let at = 0; at < 100; at++) await createTopic(members[0], `other-${at}`, 100);
+  return await movePartition(members, moves);
 }
 
 async function deleteRecords({ port }: ClusterMember, name: string): Promise<void> {

@@ -59,7 +59,7 @@ export function controllingPart(
   });
   heartbeats.onNews = (assignmentVersion) => {
     controller.poke();
-    if (assignmentVersion > (follower.latest?.assignmentVersion ?? 0)) void follower.lookAgain();
+    void follower.lookAgain(assignmentVersion);
   };
   requests.onRequest = () => {
     controller.poke();

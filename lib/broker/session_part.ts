@@ -1,5 +1,6 @@
 /** The first part of a broker: its session on the volume and its view of the cluster. */
-import { type Assignment, assignmentFile } from "../cluster/assignment.ts";
+import type { Assignment } from "../cluster/assignment.ts";
+import { AssignmentFile } from "../cluster/assignment_file.ts";
 import type { BrokerRecord } from "../cluster/broker_record.ts";
 import { ControllerRequests } from "../cluster/controller_requests.ts";
 import type { LeaseWatch } from "../cluster/lease_watch.ts";
@@ -55,7 +56,7 @@ export async function sessionPart(options: ClusterNodeOptions): Promise<SessionP
   const { nodeId } = membership;
   const volume = { disk, clock, dataFolder, machine, locks, nodeId, durationMs };
   const brokers = watchBrokers(volume);
-  const file = assignmentFile(disk, `${dataFolder}/__cluster`, clock);
+  const file = new AssignmentFile(disk, `${dataFolder}/__cluster`, clock);
   // Who led which partition before. A damaged file is ignored here; the controller reports it.
   const before = await file.read().catch(() => null);
   const assignment = new AssignmentView(membership.name, before);

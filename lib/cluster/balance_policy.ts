@@ -5,7 +5,8 @@
 import * as z from "zod";
 import { DamagedFileError, readJson, replaceJson } from "../disk/atomic_replace.ts";
 import type { Disk } from "../disk/disk.ts";
-import { balancePolicySchema, lastAssignment } from "./assignment.ts";
+import { balancePolicySchema } from "./assignment.ts";
+import { lastAssignment } from "./assignment_file.ts";
 
 /** How partitions are spread over brokers. */
 export type BalancePolicy = z.infer<typeof balancePolicySchema>;

@@ -169,8 +169,7 @@ export class JsonFile<T> {
     const known = [this.#last, this.#writing].find((one) => one !== null && Buffer.compare(one.bytes, bytes) === 0);
     if (known) return known.value;
     try {
-      const text = new TextDecoder("utf-8", { fatal: true }).decode(bytes);
-      this.#last = { bytes, value: this.parse(JSON.parse(text), text) };
+      this.#last = { bytes, value: this.fromText(new TextDecoder("utf-8", { fatal: true }).decode(bytes)) };
       return this.#last.value;
     } catch (error) {
       throw new DamagedFileError(this.path, { cause: error });
@@ -179,10 +178,19 @@ export class JsonFile<T> {
 
   /** Durably replaces the content by compact JSON. Reading that back returns `value` itself. @throws {DiskError} */
   async write(value: T): Promise<void> {
-    const bytes = new TextEncoder().encode(`${JSON.stringify(value)}\n`);
+    const bytes = new TextEncoder().encode(`${this.toText(value)}\n`);
     this.#writing = { bytes, value };
     await replaceFile(this.disk, this.path, bytes).finally(() => this.#writing = null);
     this.#last = { bytes, value };
+  }
+
+  /** Parses the content. Throws if it is invalid. */
+  protected fromText(text: string): T {
+    return this.parse(JSON.parse(text), text);
+  }
+
+  protected toText(value: T): string {
+    return JSON.stringify(value);
   }
 }
 

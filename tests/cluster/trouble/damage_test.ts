@@ -2,7 +2,7 @@
 
 import { readdirSync } from "node:fs";
 import assert from "node:assert/strict";
-import { lastAssignment } from "../../../lib/cluster/assignment.ts";
+import { lastAssignment } from "../../../lib/cluster/assignment_file.ts";
 import { realDisk } from "../../../lib/disk/real_disk.ts";
 import { withCluster } from "../../support/brokers/cluster_case.ts";
 import type { TestCluster } from "../../support/brokers/cluster_load.ts";

@@ -1,7 +1,7 @@
 /** Brokers on a machine without locks, with few descriptors, a clock that jumps, or signals that come twice. */
 
 import assert from "node:assert/strict";
-import { lastAssignment } from "../../../lib/cluster/assignment.ts";
+import { lastAssignment } from "../../../lib/cluster/assignment_file.ts";
 import { replaceFile } from "../../../lib/disk/atomic_replace.ts";
 import { realDisk } from "../../../lib/disk/real_disk.ts";
 import { withCluster } from "../../support/brokers/cluster_case.ts";

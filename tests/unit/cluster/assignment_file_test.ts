@@ -1,0 +1,57 @@
+import assert from "node:assert/strict";
+import type { Assignment, PartitionAssignment } from "../../../lib/cluster/assignment.ts";
+import { AssignmentFile } from "../../../lib/cluster/assignment_file.ts";
+import { DamagedFileError } from "../../../lib/disk/atomic_replace.ts";
+import { numbers, storageTest } from "../storage/support.ts";
+
+const NAME = "assignment.json";
+
+function topic(name: string, count: number): PartitionAssignment[] {
+  return numbers(0, count).map((partition) => ({ topic: name, partition, broker: "kaas-0", epoch: 0, role: "leader" }));
+}
+
+function assignmentOf(partitions: PartitionAssignment[]): Assignment {
+  return { controllerEpoch: 1, assignmentVersion: 1, generatedAt: "\n]", controller: ",\n", brokers: [], partitions };
+}
+
+storageTest("Every version is plain JSON, and is read as it was written", async (bench) => {
+  const [writer, reader] = [0, 1].map(() => new AssignmentFile(bench.disk, bench.folder));
+  const all = [...topic("a", 200), ...topic("b", 1), ...topic("c", 64)];
+  const moved = all.with(70, { ...all[70], moveTo: "kaas-1", unknown: { kept: true } });
+  for (const partitions of [[], all, moved, all, all.slice(0, -1), all, all.slice(3), [], all.slice(200, 201)]) {
+    const written = assignmentOf(partitions);
+    await writer.write(written);
+    assert.deepEqual([bench.json(NAME), await reader.read()], [written, written]);
+  }
+});
+
+storageTest("Only the partitions near a change are encoded and parsed again", async (bench) => {
+  const [writer, reader] = [0, 1].map(() => new AssignmentFile(bench.disk, bench.folder));
+  let encoded = 0;
+  const all: PartitionAssignment[] = topic("b", 1000).map((entry) => ({ ...entry, toJSON: () => (encoded++, entry) }));
+  await writer.write(assignmentOf(all));
+  const before = new Set((await reader.read())!.partitions);
+  encoded = 0;
+  const moved = { ...topic("b", 501)[500], epoch: 1 };
+  await writer.write(assignmentOf([...topic("a", 3), ...all.with(500, moved)]));
+  const parsed = (await reader.read())!.partitions.filter((entry) => !before.has(entry)).length;
+  assert.deepEqual([encoded, parsed], [63, 3 + 64]);
+});
+
+storageTest("A file in another layout is read, and a damaged line is noticed", async (bench) => {
+  const written = assignmentOf([...topic("a", 2), ...topic("b", 2)]);
+  const file = new AssignmentFile(bench.disk, bench.folder);
+  await file.write(written);
+  const text = Deno.readTextFileSync(bench.path(NAME));
+  const read = (changed: string) => {
+    Deno.writeTextFileSync(bench.path(NAME), changed);
+    return file.read();
+  };
+  for (
+    const layout of [JSON.stringify(written), JSON.stringify(written, null, 2), text.replace(',"epoch"', ',\n"epoch"')]
+  ) {
+    assert.deepEqual(await read(layout), written);
+  }
+  const damages = [text.slice(0, 100), text.replace('"epoch":0', '"epoch":-1'), text.replace("},\n", "},\n,\n")];
+  for (const damaged of damages) await assert.rejects(read(damaged), DamagedFileError);
+});
