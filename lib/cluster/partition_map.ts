@@ -35,7 +35,8 @@ export class PartitionMap<T extends Place> {
   values(): T[] {
     const entries: T[] = [];
     for (const partitions of this.#topics.values()) {
-      for (const entry of partitions.entries) if (entry !== undefined) entries.push(entry);
+      // Unlike an iterator, this skips the holes before a very large index.
+      for (const entry of Object.values(partitions.entries)) if (entry !== undefined) entries.push(entry);
     }
     return entries;
   }
