@@ -1,7 +1,7 @@
 /** Implements `kaas admin rebalance`: plans the moves, writes the policy, and waits until it is applied. */
 
 import { systemClock } from "../../../lib/clock.ts";
-import { type Assignment, type PartitionAssignment, partitionKey } from "../../../lib/cluster/assignment.ts";
+import { type Assignment, movesOf, type PartitionAssignment, partitionKey } from "../../../lib/cluster/assignment.ts";
 import type { ReportedBroker } from "../../../lib/cluster/cluster_report.ts";
 import { planAssignment, type PlanInput } from "../../../lib/controller/assignment_plan.ts";
 import { type BalancePolicy, readBalancePolicy, writeBalancePolicy } from "../../../lib/cluster/balance_policy.ts";
@@ -70,7 +70,7 @@ export async function planRebalance(
   };
   const loads = await readLoads(realDisk, folder);
   const planned = planOf(volume, volume.assignment, policy, loads);
-  const moves = movesOf(planned, loads);
+  const moves = plannedMoves(planned, loads);
   const shares = sharesOf(volume, volume.assignment, planned, loads);
   const isPolicyNew = JSON.stringify(policy) !== JSON.stringify(present);
   return { policy, moves, shares, isPolicyNew };
@@ -135,11 +135,7 @@ async function movesLeft(folder: string, volume: VolumeCluster, assignment: Assi
     return volume.brokers.find(({ nodeId }) => nodeId === broker.nodeId) ?? broker;
   });
   const loads = await readLoads(realDisk, folder);
-  return movesOf(planOf({ ...volume, brokers }, assignment, policy, loads), loads).length;
-}
-
-function entriesOf(assignment: Assignment | null): readonly PartitionAssignment[] {
-  return [...assignment?.partitions ?? [], ...assignment?.coordinators ?? []];
+  return movesOf(planOf({ ...volume, brokers }, assignment, policy, loads)).length;
 }
 
 /** Returns the assignment that the controller would plan now, with no limit on concurrent moves. */
@@ -178,8 +174,8 @@ function planOf(
   return planAssignment(input) ?? previous;
 }
 
-function movesOf(planned: Assignment, loads: PartitionLoads): Move[] {
-  return entriesOf(planned).filter(({ moveTo }) => moveTo !== undefined).map((entry) => ({
+function plannedMoves(planned: Assignment, loads: PartitionLoads): Move[] {
+  return movesOf(planned).map((entry) => ({
     partition: partitionKey(entry),
     from: entry.broker,
     to: entry.moveTo!,
