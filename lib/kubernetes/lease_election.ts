@@ -7,6 +7,7 @@
  * - the holder gives up earlier, regardless of the API server: after {@link RENEW_SHARE} of the duration, measured from
  *   the *start* of the last renewal on the monotonic clock;
  * - a jump of the wall clock ends no term, but the machine may have slept: see {@link LeaseElection.isCertain};
+ * - a deleted lease is recreated by its holder; others wait for its duration from when they first miss it;
  * - no error ends the campaign;
  * - every update carries the resource version that was read, so only one candidate wins;
  * - `leaseTransitions` never decreases, even on release or deletion of the object, and respects `atLeast`.
@@ -61,8 +62,10 @@ interface Moment {
 /** One candidate in the election. */
 export class LeaseElection {
   #renewedAt: Moment | null = null;
-  /** The last observed version of the Lease, and when it was first observed. */
-  #seen: { readonly version: string; readonly sinceMs: number; readonly spec: LeaseSpec } | null = null;
+  /** The last observed version of the Lease (null if it was missing), and when it was first observed. */
+  #seen: { readonly version: string | null; readonly sinceMs: number } | null = null;
+  /** The duration in the last observed Lease. It is 0 before the first, so that a new cluster need not wait. */
+  #recordedMs = 0;
   #transitions = 0;
   #floor = 0;
   #holder = "";
@@ -168,17 +171,14 @@ export class LeaseElection {
     const { api, name, identity } = this.options;
     const found = await api.get(leases, name);
     if (found === null) {
-      // If the lease was deleted, its holder has the usual renewal time to recreate it.
-      const { spec, sinceMs } = this.#seen ?? { spec: {} as LeaseSpec, sinceMs: 0 };
-      if (spec.holderIdentity !== identity && !this.#isFree(spec, sinceMs)) return false;
+      // What this process saw last may be stale, so it says nothing about who held the deleted lease.
+      if (!this.#hasExpired(null) && !this.isCertain) return false;
       return this.#confirms(await api.create(leases, this.#object(null, {})));
     }
     const spec = shaped(leaseSpec, found.spec);
-    const version = found.metadata.resourceVersion ?? "";
-    if (this.#seen?.version !== version) this.#seen = { version, spec, sinceMs: this.#now().monotonicMs };
     this.#noteSpec(spec);
-    const isOurs = spec.holderIdentity === identity;
-    if (!isOurs && !this.#isFree(spec, this.#seen.sinceMs)) return false;
+    const hasExpired = this.#hasExpired(found.metadata.resourceVersion ?? "");
+    if (!hasExpired && this.#holder !== "" && this.#holder !== identity) return false;
     return this.#confirms(await api.replace(leases, this.#object(found, spec)));
   }
 
@@ -187,16 +187,19 @@ export class LeaseElection {
     const spec = shaped(leaseSpec, written.spec);
     if (spec.holderIdentity !== this.options.identity) throw malformed("the written lease names another holder");
     this.#noteSpec(spec);
+    this.#seen = null;
     return true;
   }
 
-  #isFree({ holderIdentity, leaseDurationSeconds }: LeaseSpec, sinceMs: number): boolean {
-    if ((holderIdentity ?? "") === "") return true;
-    const durationMs = (leaseDurationSeconds ?? 0) * 1000 || this.#durationMs;
-    return this.#now().monotonicMs - sinceMs >= durationMs;
+  /** Records an observation. Returns whether it has been the same for the lease's duration. */
+  #hasExpired(version: string | null): boolean {
+    const nowMs = this.#now().monotonicMs;
+    if (this.#seen?.version !== version) this.#seen = { version, sinceMs: nowMs };
+    return nowMs - this.#seen.sinceMs >= this.#recordedMs;
   }
 
-  #noteSpec({ leaseTransitions = 0, holderIdentity = "" }: LeaseSpec): void {
+  #noteSpec({ leaseTransitions = 0, holderIdentity = "", leaseDurationSeconds = 0 }: LeaseSpec): void {
+    this.#recordedMs = leaseDurationSeconds * 1000 || this.#durationMs;
     this.#transitions = leaseTransitions;
     this.#floor = Math.max(this.#floor, leaseTransitions);
     this.#holder = holderIdentity;
