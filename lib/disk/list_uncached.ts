@@ -4,6 +4,9 @@ import { type Disk, DiskError, type Entry } from "./disk.ts";
 
 const LOOK = "look";
 
+/** Whether a read may be answered from a network volume's cache, or has to see what other machines did. */
+export type Freshness = "cached" | "current";
+
 /**
  * Lists a folder, including recent changes by other machines. Network file systems serve {@link Disk.list} from a cache
  * for up to a minute, but a local change invalidates it. So this first creates and removes an empty file.

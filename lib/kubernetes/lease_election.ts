@@ -7,7 +7,7 @@
  * - the holder gives up earlier, regardless of the API server: after {@link RENEW_SHARE} of the duration, measured from
  *   the *start* of the last renewal on the monotonic clock;
  * - a jump of the wall clock ends no term, but the machine may have slept: see {@link LeaseElection.isCertain};
- * - a deleted lease is recreated by its holder; others wait for its duration from when they first miss it;
+ * - a deleted lease is recreated by its holder; others that knew it wait for its duration from when they miss it;
  * - no error ends the campaign;
  * - every update carries the resource version that was read, so only one candidate wins;
  * - `leaseTransitions` never decreases, even on release or deletion of the object, and respects `atLeast`.

@@ -1,38 +1,31 @@
 import assert from "node:assert/strict";
 import { BrokerConfig } from "../../../lib/config/broker_config.ts";
 import { FolderMoves } from "../../../lib/partitions/folder_moves.ts";
-import { Partitions } from "../../../lib/partitions/partitions.ts";
+import { type Partition, Partitions } from "../../../lib/partitions/partitions.ts";
 import { systemClock } from "../../../lib/clock.ts";
+import type { Disk } from "../../../lib/disk/disk.ts";
 import { realDisk } from "../../../lib/disk/real_disk.ts";
 import { ErrorCode } from "../../../lib/errors.ts";
 import { silentLogger } from "../../../lib/observability/logger.ts";
 import { buildBatch } from "../../../lib/records/record.ts";
 import { DataFolders } from "../../../lib/topics/data_folders.ts";
 import { defaultLogConfig } from "../../../lib/storage/log/log_config.ts";
+import type { PartitionLog } from "../../../lib/storage/partition_log.ts";
+import { closedSize } from "../../../lib/storage/unopened_log.ts";
+import { CachingDisk } from "../../simulation/machine/caching_disk.ts";
 import { until } from "../../support/processes/broker_process.ts";
 
 const ID = "00000000-0000-4000-8000-000000000001";
 
-async function world(
-  test: (world: {
-    readonly root: string;
-    readonly partitions: Partitions;
-    readonly moves: FolderMoves;
-    readonly ledOn: string[];
-    readonly folders: DataFolders;
-    readonly config: BrokerConfig;
-    placeOf(index: number): Promise<string>;
-  }) => Promise<void>,
-): Promise<void> {
-  const root = await Deno.makeTempDir();
-  await Deno.mkdir(`${root}/base/__cluster`, { recursive: true });
-  const base = { disk: realDisk, clock: systemClock, logger: silentLogger };
+/** One broker's partitions and moves, on the data folders `base` and `other`. */
+async function brokerOn(root: string, disk: Disk) {
+  const base = { disk, clock: systemClock, logger: silentLogger };
   const paths = [`${root}/base`, `${root}/other`];
   const folders = await DataFolders.open({ ...base, paths, clusterId: "c" });
   const partitions = new Partitions({
     ...base,
     logConfigOf: () => defaultLogConfig,
-    locate: async (homePlace, topicId) => (await folders.locate(homePlace, topicId)).place,
+    locate: async (...partition) => (await folders.locate(...partition)).place,
   });
   const config = BrokerConfig.of({ "log.dirs": paths });
   const ledOn: string[] = [];
@@ -41,37 +34,101 @@ async function world(
     ...{ config, folders, partitions, session: { isValid: () => true, confirm: () => true } },
     onLedOn: (topic, index) => void ledOn.push(`${topic}/${index}`),
   });
-  const placeOf = async (index: number) => (await folders.locate(`${root}/base/t/${index}`, ID)).place;
+  return {
+    ...{ root, disk, partitions, moves, ledOn, folders, config },
+    placeOf: async (index: number) => (await folders.locate(`${root}/base/t/${index}`, ID)).place,
+    /** Leads partition 0. */
+    lead: (epoch: number) => partitions.lead("t", 0, `${root}/base/t/0`, epoch, ID),
+    /** Moves partition 0, and returns it as it is led afterwards. */
+    async moveTo(folder: string): Promise<Partition> {
+      const before = ledOn.length;
+      assert.equal(await moves.wish("t", 0, `${root}/${folder}`), ErrorCode.NONE);
+      await until(() => ledOn.length > before, "the move");
+      return partitions.get("t", 0)!;
+    },
+    async [Symbol.asyncDispose]() {
+      await moves.stop();
+      await partitions.relinquishAll();
+    },
+  };
+}
+
+type Broker = Awaited<ReturnType<typeof brokerOn>>;
+
+/** Runs a test with a broker, and one on another machine, which caches whatever a network volume may. */
+async function world(test: (broker: Broker, remote: Broker) => Promise<void>): Promise<void> {
+  const root = await Deno.makeTempDir();
+  await Deno.mkdir(`${root}/base/__cluster`, { recursive: true });
+  await Deno.mkdir(`${root}/base/t/0`, { recursive: true });
   try {
-    await test({ root, partitions, moves, ledOn, folders, config, placeOf });
+    await using broker = await brokerOn(root, realDisk);
+    await using remote = await brokerOn(root, new CachingDisk(realDisk, systemClock, Infinity, "all"));
+    await test(broker, remote);
   } finally {
-    await moves.stop();
-    await partitions.relinquishAll();
     await Deno.remove(root, { recursive: true });
   }
 }
 
+async function logOf(partition: Partition): Promise<PartitionLog> {
+  await partition.opened();
+  return partition.openLog!;
+}
+
+async function appendTo(partition: Partition): Promise<void> {
+  const log = await logOf(partition);
+  const outcome = log.append(buildBatch({ timestamp: 1, records: [{ value: "x" }] }), 1);
+  assert.ok(outcome.kind === "appended");
+  await log.durable(outcome.ticket);
+}
+
 Deno.test("A partition that is led moves, is led on under its epoch at its new place, and says so", async () => {
-  await world(async ({ root, partitions, moves, ledOn, placeOf }) => {
-    await Deno.mkdir(`${root}/base/t/0`, { recursive: true });
-    const before = partitions.lead("t", 0, `${root}/base/t/0`, 4, ID);
-    const log = await before.log();
-    assert.ok(typeof log === "object");
-    const outcome = log.append(buildBatch({ timestamp: 1, records: [{ value: "x" }] }), 1);
-    assert.ok(outcome.kind === "appended");
-    await log.durable(outcome.ticket);
-    assert.equal(await moves.wish("t", 0, `${root}/other/`), ErrorCode.NONE, "with or without a slash at the end");
-    await until(() => ledOn.length === 1, "the move");
-    assert.equal(await placeOf(0), `${root}/other/${ID}/0`);
-    const after = partitions.get("t", 0)!;
+  await world(async ({ root, moves, placeOf, lead, moveTo }) => {
+    const before = lead(4);
+    await appendTo(before);
+    const after = await moveTo("other/");
+    assert.equal(await placeOf(0), `${root}/other/${ID}/0`, "with or without a slash at the end");
     assert.deepEqual([after === before, after.leaderEpoch], [false, 4]);
-    const moved = await after.log();
-    assert.ok(typeof moved === "object");
-    assert.equal(moved.logEndOffset, 1);
+    assert.equal((await logOf(after)).logEndOffset, 1);
     assert.equal(await moves.wish("t", 0, `${root}/other`), ErrorCode.NONE, "it is there already");
     assert.deepEqual([...moves.to(`${root}/other`)], []);
   });
 });
+
+for (const [late, epoch] of [["bytes", 1], ["segments", 2]] as const) {
+  Deno.test(`A new leader moves the ${late} that its machine's cache does not show yet`, async () => {
+    await world(async ({ root, partitions, lead }, remote) => {
+      let partition = lead(1);
+      await appendTo(partition);
+      await closedSize(remote.disk, `${root}/base/t/0`);
+      if (epoch > 1) {
+        await partitions.relinquishAll();
+        partition = lead(epoch);
+      }
+      await appendTo(partition);
+      await partitions.relinquishAll();
+      remote.lead(3);
+      assert.equal((await logOf(await remote.moveTo("other"))).logEndOffset, 2);
+    });
+  });
+}
+
+for (const use of ["opens", "moves"]) {
+  Deno.test(`A new leader that ${use} a partition finds it, though its machine remembers no location record`, async () => {
+    await world(async ({ partitions, lead, moveTo }, remote) => {
+      await appendTo(lead(1));
+      await remote.placeOf(0);
+      await moveTo("other");
+      await partitions.relinquishAll();
+      const partition = remote.lead(2);
+      await partition.located();
+      if (use === "moves") {
+        await remote.moves.wish("t", 0, `${remote.root}/other`);
+        await until(() => [...remote.moves.to(`${remote.root}/other`)].length === 0, "the end of the move");
+      }
+      assert.equal((await logOf(remote.partitions.get("t", 0)!)).logEndOffset, 1);
+    });
+  });
+}
 
 Deno.test("What is not led here yet is moved when it is; unknown and unusable folders are refused", async () => {
   await world(async ({ root, partitions, moves, ledOn, placeOf }) => {
@@ -97,9 +154,8 @@ Deno.test("Nothing is moved to a cordoned folder", async () => {
 });
 
 Deno.test("A partition that is being handed over to another broker stays in its folder", async () => {
-  await world(async ({ root, partitions, moves, ledOn, placeOf }) => {
-    await Deno.mkdir(`${root}/base/t/0`, { recursive: true });
-    const partition = partitions.lead("t", 0, `${root}/base/t/0`, 4, ID);
+  await world(async ({ root, moves, ledOn, placeOf, lead }) => {
+    const partition = lead(4);
     await partition.opened();
     assert.equal(await moves.wish("t", 0, `${root}/other`), ErrorCode.NONE);
     await partition.relinquish({ hasSuccessor: true });
