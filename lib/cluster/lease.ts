@@ -8,7 +8,7 @@
  * - Each new holder has a higher epoch. It claims the epoch by an exclusive create of `<lease>.<epoch>` before it
  *   replaces the lease, so two candidates never win the same epoch. The holder's claim file stays, and the lease is
  *   reread after a claim, so a slow candidate cannot claim a past epoch.
- * - `isValid` is false as soon as the last renewal is older than the duration, whatever the volume does.
+ * - `isValid` is false as soon as the claim or the last renewal is older than the duration, whatever the volume does.
  * - If only the wall clock says so, the lease is *in doubt*: the clock was set, or the machine was suspended. It is
  *   invalid until the volume shows that nobody has acted on the silence (see `lease_marks.ts`).
  * - A damaged file is rewritten by its holder. If that does not happen within the duration, it counts as expired.
@@ -115,10 +115,10 @@ export class HeldLease {
    * @throws {DiskError}
    */
   static async acquire(options: LeaseOptions): Promise<HeldLease> {
-    const { disk, path, clock } = options;
+    const { disk, path } = options;
     const previous = await readLease(options);
-    const epoch = isRecord(previous) ? await succeed(options, previous) : await succeedUnknown(options, previous);
-    const startedAt = momentOf(clock);
+    const claim = isRecord(previous) ? await succeed(options, previous) : await succeedUnknown(options, previous);
+    const { epoch, startedAt } = claim;
     const lease: LeaseRecord = {
       ...options.facts?.(),
       holder: options.holder,
@@ -266,6 +266,12 @@ interface Moment {
   readonly wallMs: number;
 }
 
+/** A claimed epoch. Its lease runs from the start of the claim, because others pass over a claim after one duration. */
+interface Claim {
+  readonly epoch: number;
+  readonly startedAt: Moment;
+}
+
 function momentOf(clock: Clock): Moment {
   return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
 }
@@ -287,27 +293,27 @@ async function readLease({ disk, path }: LeaseOptions): Promise<Found> {
 }
 
 /** Wins the epoch after that of `previous`. @throws {LeaseHeldError} */
-async function succeed(options: LeaseOptions, previous: LeaseRecord): Promise<number> {
+async function succeed(options: LeaseOptions, previous: LeaseRecord): Promise<Claim> {
   const isOver = previous.released || await options.holderIsGone(previous);
   if (!isOver) await waitUntilExpired(options, previous);
-  const epoch = await claimEpoch(options, previous.epoch + 1);
+  const claim = await claimEpoch(options, previous.epoch + 1);
   const now = await readLease(options);
-  if (now === "missing") return epoch;
+  if (now === "missing") return claim;
   if (now === "damaged") return await succeedUnknown(options, now);
   // A slow read during the wait may have missed a timely renewal. It is visible now.
   const renewed = !isOver && !now.released && now.renewals !== previous.renewals;
-  if (now.epoch >= epoch || renewed) throw new LeaseHeldError(now, options.path);
-  return epoch;
+  if (now.epoch >= claim.epoch || renewed) throw new LeaseHeldError(now, options.path);
+  return claim;
 }
 
 /** Wins an epoch above all that the volume shows, once an unknown holder has had its time. @throws {LeaseHeldError} */
-async function succeedUnknown(options: LeaseOptions, found: "missing" | "damaged"): Promise<number> {
+async function succeedUnknown(options: LeaseOptions, found: "missing" | "damaged"): Promise<Claim> {
   const claimed = await new LeaseMarks(options.disk, options.path).highestEpoch();
   if (found === "damaged" || claimed > 0) await waitForHolder(options, 0);
-  const epoch = await claimEpoch(options, Math.max(claimed, await options.recordedEpoch?.() ?? 0) + 1);
+  const claim = await claimEpoch(options, Math.max(claimed, await options.recordedEpoch?.() ?? 0) + 1);
   const now = await readLease(options);
   if (isRecord(now)) throw new LeaseHeldError(now, options.path);
-  return epoch;
+  return claim;
 }
 
 /** Waits until `seen` has been unchanged for its duration, or is released. @throws {LeaseHeldError} if it is renewed */
@@ -328,16 +334,17 @@ async function waitUntilExpired(options: LeaseOptions, seen: LeaseRecord): Promi
  * gets one lease duration to write the lease. After that it counts as dead and the epoch is skipped.
  * @throws {LeaseHeldError} if the other candidate wrote the lease
  */
-async function claimEpoch(options: LeaseOptions, first: number): Promise<number> {
+async function claimEpoch(options: LeaseOptions, first: number): Promise<Claim> {
   const marks = new LeaseMarks(options.disk, options.path);
   let epoch = Math.max(first, options.epochFloor?.() ?? 0);
-  while (!await marks.claim(epoch)) {
+  while (true) {
+    const startedAt = momentOf(options.clock);
+    if (await marks.claim(epoch)) return { epoch, startedAt };
     // Failed attempts, as on a full volume, leave many claims. One wait covers them all.
     const highest = await marks.highestEpoch();
     await waitForHolder(options, epoch);
     epoch = Math.max(epoch, highest) + 1;
   }
-  return epoch;
 }
 
 /** Waits for one lease duration. @throws {LeaseHeldError} if a lease of at least `epoch` appears */
