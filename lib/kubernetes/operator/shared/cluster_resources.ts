@@ -51,7 +51,7 @@ export class ClusterResources {
 
   constructor(
     private readonly context: Pick<OperatorContext, "api" | "clock" | "random" | "logger" | "cluster">,
-    kind: ResourceKind,
+    private readonly kind: ResourceKind,
   ) {
     const { api, clock, random, logger, cluster } = context;
     this.watch = new ResourceWatch({
@@ -75,7 +75,17 @@ export class ClusterResources {
 
   /** Returns a resource if it belongs to the cluster. */
   get(name: string): KubeObject | undefined {
-    const resource = this.watch.get(name);
+    return this.#ifOurs(this.watch.get(name));
+  }
+
+  /** Like {@link get}, but asks the API server: after an outage the watch may be minutes behind. @throws {KubeError} */
+  async read(name: string): Promise<KubeObject | undefined> {
+    // A list needs no right beyond those of the watch.
+    const { items } = await this.context.api.list(this.kind, { fieldSelector: `metadata.name=${name}` });
+    return this.#ifOurs(items.at(0));
+  }
+
+  #ifOurs(resource: KubeObject | undefined): KubeObject | undefined {
     return resource !== undefined && clusterOf(resource) === this.context.cluster ? resource : undefined;
   }
 
