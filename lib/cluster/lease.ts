@@ -133,7 +133,7 @@ export class HeldLease {
     if (previous === "damaged") options.onRepaired?.(path);
     await new LeaseMarks(disk, path).removeBelow(epoch);
     const held = new HeldLease(options, lease, startedAt);
-    held.#scheduleRenewal();
+    held.#scheduleRenewal(held.sinceRenewalMs());
     return held;
   }
 
@@ -200,9 +200,9 @@ export class HeldLease {
     });
   }
 
-  #scheduleRenewal(): void {
+  #scheduleRenewal(passedMs = 0): void {
     if (this.#ended) return;
-    const delayMs = this.options.durationMs / (this.#hasFailed ? 16 : 4);
+    const delayMs = Math.max(0, this.options.durationMs / (this.#hasFailed ? 16 : 4) - passedMs);
     this.#timer = this.options.clock.schedule(delayMs, () => void this.#startRenewal());
   }
 
