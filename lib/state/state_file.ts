@@ -10,6 +10,7 @@ import { type Clock, onBeats, type Timer } from "../clock.ts";
 import { type Disk, DiskError, type Entry, ignoreDiskError } from "../disk/disk.ts";
 import { makeDurableFolder } from "../disk/durable_folder.ts";
 import { exists } from "../disk/exists.ts";
+import { listUncached } from "../disk/list_uncached.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../errors.ts";
 import { errorText, type Logger } from "../observability/logger.ts";
 import { type ChangeLock, refusalOfChange } from "./change_lock.ts";
@@ -102,6 +103,7 @@ export class StateFile<T extends object> {
     const { path } = this.#file;
     return lock.run(path, (fence) =>
       this.#access.run(path, async () => {
+        if (typeof this.#current?.text !== "string") await this.#forgetMissing();
         const value = alter(await this.#read());
         if (isRefusal(value)) return value;
         const text = `${JSON.stringify(value, null, 2)}\n`;
@@ -116,6 +118,12 @@ export class StateFile<T extends object> {
         this.#use(value, text);
         return null;
       })).catch(refusalOfChange);
+  }
+
+  /** A network volume may remember that the file was missing, although another process has created it since. */
+  async #forgetMissing(): Promise<void> {
+    await this.options.disk.makeFolder(this.#folder);
+    await listUncached(this.options.disk, this.#folder);
   }
 
   /** Most of these files never exist, which a read takes three times as many operations to find out. */

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { CachingDisk } from "../../simulation/machine/caching_disk.ts";
 import { SeededRandom } from "../../simulation/machine/seeded_random.ts";
 import { SimulatedClock } from "../../simulation/machine/simulated_clock.ts";
 import { SimulatedDisk } from "../../simulation/machine/simulated_disk.ts";
@@ -30,4 +31,20 @@ Deno.test("Missing state files cost one listing for each poll, and a new or chan
     await pass(500);
     assert.equal(idle.quotaStore.table.find("producer_byte_rate", "u", "")?.rate, value);
   }
+});
+
+Deno.test("A change keeps another broker's first one, though its machine remembers that the file was missing", async () => {
+  const [clock, random] = [new SimulatedClock(), new SeededRandom(1)];
+  const volume = new SimulatedDisk({ random });
+  await volume.makeFolder("data/__cluster/configs");
+  const disks = [volume, new CachingDisk(volume, clock, Infinity, "all")];
+  const brokers = await Array.fromAsync(
+    disks,
+    (disk, nodeId) => loadState({ disk, clock, random, dataFolder: "data", nodeId }),
+  );
+  for (const [nodeId, { quotaStore }] of brokers.entries()) {
+    const change = { key: "producer_byte_rate", value: 1, remove: false } as const;
+    assert.equal(await quotaStore.alter((table) => table.altered({ user: `u${nodeId}` }, [change])), null);
+  }
+  assert.deepEqual(Array.from(brokers[1].quotaStore.table.entries(), ({ entity }) => entity.user), ["u0", "u1"]);
 });
