@@ -87,7 +87,7 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
     guard,
     logConfigOf: logSettings,
     isPresent: (name, topicId) => store.isPresent({ name, topicId }),
-    locate: folders && (async (...partition) => (await folders.locate(...partition)).place),
+    folders,
     mayLead: () => membership.confirm(),
     onStalled: (partition) =>
       stalls.stalled(

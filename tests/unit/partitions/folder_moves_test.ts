@@ -8,7 +8,7 @@ import { realDisk } from "../../../lib/disk/real_disk.ts";
 import { ErrorCode } from "../../../lib/errors.ts";
 import { silentLogger } from "../../../lib/observability/logger.ts";
 import { buildBatch } from "../../../lib/records/record.ts";
-import { DataFolders } from "../../../lib/topics/data_folders.ts";
+import { DataFolders, LOCATION } from "../../../lib/topics/data_folders.ts";
 import { defaultLogConfig } from "../../../lib/storage/log/log_config.ts";
 import type { PartitionLog } from "../../../lib/storage/partition_log.ts";
 import { closedSize } from "../../../lib/storage/unopened_log.ts";
@@ -17,16 +17,12 @@ import { until } from "../../support/processes/broker_process.ts";
 
 const ID = "00000000-0000-4000-8000-000000000001";
 
-/** One broker's partitions and moves, on the data folders `base` and `other`. */
-async function brokerOn(root: string, disk: Disk) {
+/** One broker's partitions and moves, on the named data folders. */
+async function brokerOn(root: string, disk: Disk, names = ["base", "other"]) {
   const base = { disk, clock: systemClock, logger: silentLogger };
-  const paths = [`${root}/base`, `${root}/other`];
+  const paths = names.map((name) => `${root}/${name}`);
   const folders = await DataFolders.open({ ...base, paths, clusterId: "c" });
-  const partitions = new Partitions({
-    ...base,
-    logConfigOf: () => defaultLogConfig,
-    locate: async (...partition) => (await folders.locate(...partition)).place,
-  });
+  const partitions = new Partitions({ ...base, folders, logConfigOf: () => defaultLogConfig });
   const config = BrokerConfig.of({ "log.dirs": paths });
   const ledOn: string[] = [];
   const moves = new FolderMoves({
@@ -55,15 +51,19 @@ async function brokerOn(root: string, disk: Disk) {
 
 type Broker = Awaited<ReturnType<typeof brokerOn>>;
 
-/** Runs a test with a broker, and one on another machine, which caches whatever a network volume may. */
-async function world(test: (broker: Broker, remote: Broker) => Promise<void>): Promise<void> {
+/**
+ * Runs a test with three brokers. `remote` is on another machine, which caches whatever a network volume may. `early`
+ * has started before the second data folder was added.
+ */
+async function world(test: (broker: Broker, remote: Broker, early: Broker) => Promise<void>): Promise<void> {
   const root = await Deno.makeTempDir();
   await Deno.mkdir(`${root}/base/__cluster`, { recursive: true });
   await Deno.mkdir(`${root}/base/t/0`, { recursive: true });
   try {
+    await using early = await brokerOn(root, realDisk, ["base"]);
     await using broker = await brokerOn(root, realDisk);
     await using remote = await brokerOn(root, new CachingDisk(realDisk, systemClock, Infinity, "all"));
-    await test(broker, remote);
+    await test(broker, remote, early);
   } finally {
     await Deno.remove(root, { recursive: true });
   }
@@ -129,6 +129,43 @@ for (const use of ["opens", "moves"]) {
     });
   });
 }
+
+Deno.test("A late location record is ignored, though the cached listing lacks the next leader's segment", async () => {
+  await world(async ({ root, partitions, folders, lead }, remote) => {
+    const home = `${root}/base/t/0`;
+    await appendTo(lead(1));
+    await remote.disk.list(home);
+    await partitions.relinquishAll();
+    await appendTo(lead(2));
+    await folders.record(home, { folder: await folders.idOf(`${root}/other`), epoch: 1, from: null });
+    assert.equal(await remote.placeOf(0), home);
+  });
+});
+
+Deno.test("A broker that lacks a data folder starts no second log for a partition in it", async () => {
+  await world(async ({ root, partitions, lead, moveTo }, _, early) => {
+    await appendTo(lead(1));
+    await moveTo("other");
+    await partitions.relinquishAll();
+    const partition = early.lead(2);
+    await partition.opened();
+    assert.equal(await partition.log(), ErrorCode.KAFKA_STORAGE_ERROR);
+    assert.deepEqual((await realDisk.list(`${root}/base/t/0`)).map(({ name }) => name), [LOCATION]);
+
+    lead(3);
+    await moveTo("base");
+    await partitions.relinquishAll();
+    assert.equal((await logOf(early.lead(4))).logEndOffset, 1, "it serves one that has come back");
+  });
+});
+
+Deno.test("A broker that lacks a data folder does not forget a deleted topic's files in it", async () => {
+  await world(async ({ root, lead, moveTo }, _, early) => {
+    lead(1);
+    await moveTo("other");
+    await assert.rejects(early.folders.removeTopic([`${root}/base/t/0`], ID), { kind: "not-found" });
+  });
+});
 
 Deno.test("What is not led here yet is moved when it is; unknown and unusable folders are refused", async () => {
   await world(async ({ root, partitions, moves, ledOn, placeOf }) => {
