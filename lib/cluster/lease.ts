@@ -8,7 +8,9 @@
  * - Each new holder has a higher epoch. It claims the epoch by an exclusive create of `<lease>.<epoch>` before it
  *   replaces the lease, so two candidates never win the same epoch. The holder's claim file stays, and the lease is
  *   reread after a claim, so a slow candidate cannot claim a past epoch.
- * - `isValid` is false as soon as the claim or the last renewal is older than the duration, whatever the volume does.
+ * - A candidate that was paused, and passed over, may still write its lease. It then finds the higher claim, and the
+ *   lease starts as expired.
+ * - `isValid` is false as soon as the last renewal is older than the duration, whatever the volume does.
  * - If only the wall clock says so, the lease is *in doubt*: the clock was set, or the machine was suspended. It is
  *   invalid until the volume shows that nobody has acted on the silence (see `lease_marks.ts`).
  * - A damaged file is rewritten by its holder. If that does not happen within the duration, it counts as expired.
@@ -115,10 +117,10 @@ export class HeldLease {
    * @throws {DiskError}
    */
   static async acquire(options: LeaseOptions): Promise<HeldLease> {
-    const { disk, path } = options;
+    const { disk, path, clock } = options;
     const previous = await readLease(options);
-    const claim = isRecord(previous) ? await succeed(options, previous) : await succeedUnknown(options, previous);
-    const { epoch, startedAt } = claim;
+    const epoch = isRecord(previous) ? await succeed(options, previous) : await succeedUnknown(options, previous);
+    const startedAt = momentOf(clock);
     const lease: LeaseRecord = {
       ...options.facts?.(),
       holder: options.holder,
@@ -131,9 +133,11 @@ export class HeldLease {
     };
     await replaceJson(disk, path, lease);
     if (previous === "damaged") options.onRepaired?.(path);
-    await new LeaseMarks(disk, path).removeBelow(epoch);
-    const held = new HeldLease(options, lease, startedAt);
-    held.#scheduleRenewal(held.sinceRenewalMs());
+    const marks = new LeaseMarks(disk, path);
+    const ageMs = await marks.isChallenged(epoch) ? options.durationMs : 0;
+    await marks.removeBelow(epoch);
+    const held = new HeldLease(options, lease, { ...startedAt, monotonicMs: startedAt.monotonicMs - ageMs });
+    held.#scheduleRenewal();
     return held;
   }
 
@@ -200,9 +204,9 @@ export class HeldLease {
     });
   }
 
-  #scheduleRenewal(passedMs = 0): void {
+  #scheduleRenewal(): void {
     if (this.#ended) return;
-    const delayMs = Math.max(0, this.options.durationMs / (this.#hasFailed ? 16 : 4) - passedMs);
+    const delayMs = this.options.durationMs / (this.#hasFailed ? 16 : 4);
     this.#timer = this.options.clock.schedule(delayMs, () => void this.#startRenewal());
   }
 
@@ -266,12 +270,6 @@ interface Moment {
   readonly wallMs: number;
 }
 
-/** A claimed epoch. Its lease runs from the start of the claim, because others pass over a claim after one duration. */
-interface Claim {
-  readonly epoch: number;
-  readonly startedAt: Moment;
-}
-
 function momentOf(clock: Clock): Moment {
   return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
 }
@@ -293,27 +291,29 @@ async function readLease({ disk, path }: LeaseOptions): Promise<Found> {
 }
 
 /** Wins the epoch after that of `previous`. @throws {LeaseHeldError} */
-async function succeed(options: LeaseOptions, previous: LeaseRecord): Promise<Claim> {
+async function succeed(options: LeaseOptions, previous: LeaseRecord): Promise<number> {
   const isOver = previous.released || await options.holderIsGone(previous);
   if (!isOver) await waitUntilExpired(options, previous);
-  const claim = await claimEpoch(options, previous.epoch + 1);
+  const epoch = await claimEpoch(options, previous.epoch + 1);
   const now = await readLease(options);
-  if (now === "missing") return claim;
+  if (now === "missing") return epoch;
   if (now === "damaged") return await succeedUnknown(options, now);
   // A slow read during the wait may have missed a timely renewal. It is visible now.
   const renewed = !isOver && !now.released && now.renewals !== previous.renewals;
-  if (now.epoch >= claim.epoch || renewed) throw new LeaseHeldError(now, options.path);
-  return claim;
+  // A candidate whose claim was passed over may have written its lease after all.
+  const isTaken = now.epoch >= epoch || (now.epoch > previous.epoch && !now.released);
+  if (isTaken || renewed) throw new LeaseHeldError(now, options.path);
+  return epoch;
 }
 
 /** Wins an epoch above all that the volume shows, once an unknown holder has had its time. @throws {LeaseHeldError} */
-async function succeedUnknown(options: LeaseOptions, found: "missing" | "damaged"): Promise<Claim> {
+async function succeedUnknown(options: LeaseOptions, found: "missing" | "damaged"): Promise<number> {
   const claimed = await new LeaseMarks(options.disk, options.path).highestEpoch();
   if (found === "damaged" || claimed > 0) await waitForHolder(options, 0);
-  const claim = await claimEpoch(options, Math.max(claimed, await options.recordedEpoch?.() ?? 0) + 1);
+  const epoch = await claimEpoch(options, Math.max(claimed, await options.recordedEpoch?.() ?? 0) + 1);
   const now = await readLease(options);
   if (isRecord(now)) throw new LeaseHeldError(now, options.path);
-  return claim;
+  return epoch;
 }
 
 /** Waits until `seen` has been unchanged for its duration, or is released. @throws {LeaseHeldError} if it is renewed */
@@ -334,17 +334,16 @@ async function waitUntilExpired(options: LeaseOptions, seen: LeaseRecord): Promi
  * gets one lease duration to write the lease. After that it counts as dead and the epoch is skipped.
  * @throws {LeaseHeldError} if the other candidate wrote the lease
  */
-async function claimEpoch(options: LeaseOptions, first: number): Promise<Claim> {
+async function claimEpoch(options: LeaseOptions, first: number): Promise<number> {
   const marks = new LeaseMarks(options.disk, options.path);
   let epoch = Math.max(first, options.epochFloor?.() ?? 0);
-  while (true) {
-    const startedAt = momentOf(options.clock);
-    if (await marks.claim(epoch)) return { epoch, startedAt };
+  while (!await marks.claim(epoch)) {
     // Failed attempts, as on a full volume, leave many claims. One wait covers them all.
     const highest = await marks.highestEpoch();
     await waitForHolder(options, epoch);
     epoch = Math.max(epoch, highest) + 1;
   }
+  return epoch;
 }
 
 /** Waits for one lease duration. @throws {LeaseHeldError} if a lease of at least `epoch` appears */
