@@ -76,7 +76,7 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
   const resources = storageResources(options);
   if (guard) guard.descriptors.cache = resources.handles;
   const folderOf = (topic: string, partition: number) => `${dataFolder}/${topic}/${partition}`;
-  const incoming = new IncomingPartitions({ disk, clock, folderOf });
+  const incoming = new IncomingPartitions({ disk, clock, folders, folderOf });
   const partitions: Partitions = new Partitions({
     states,
     steps: moves.steps,

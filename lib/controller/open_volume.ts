@@ -21,7 +21,7 @@ export interface Volume {
 /**
  * Opens the configured data folders. What it creates is durable when it resolves.
  * @throws {DiskError}
- * @throws {Error} if a folder belongs to Kafka, or should be shared and is not
+ * @throws {Error} if a folder belongs to Kafka, is in the wrong position, or should be shared and is not
  */
 export async function openVolume(
   options: { disk: GuardedDisk; clock: Clock; random: Random; logger: Logger; config: BrokerConfig },
@@ -31,6 +31,7 @@ export async function openVolume(
   const [dataFolder] = paths;
   const clusterFolder = `${dataFolder}/__cluster`;
   await refuseKafkaFolders(options);
+  await DataFolders.assertOrder(disk, paths);
   await makeDurableFolder(disk, brokersFolder(dataFolder));
   await disk.syncFolder(dataFolder);
   await requireSharedFolder(options);

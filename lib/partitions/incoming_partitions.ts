@@ -21,7 +21,8 @@ export interface IncomingPartition extends PartitionAt {
 export interface IncomingPartitionsOptions {
   readonly disk: Disk;
   readonly clock: Clock;
-  /** Returns a partition's path in the home folder. Others are not read ahead: their location may yet change. */
+  /** With several data folders nothing is read ahead, because a partition may be in the middle of a copy. */
+  readonly folders?: { readonly areSeveral: boolean } | undefined;
   folderOf(topic: string, partition: number): string;
 }
 
@@ -34,6 +35,7 @@ export class IncomingPartitions {
 
   /** Starts reading for the partitions that are new, and forgets those that are not listed. */
   expect(partitions: readonly IncomingPartition[]): void {
+    if (this.options.folders?.areSeveral) return this.#sizes.clear();
     this.#sizes = new Map(partitions.map((one) => [keyOf(one), this.#sizes.get(keyOf(one)) ?? this.#read(one)]));
   }
 

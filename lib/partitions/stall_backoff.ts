@@ -27,11 +27,14 @@ export class StallBackoff {
     // A stalled partition goes to another broker, a closed one stays. A full folder is just as full for the others.
     const why = partition.openLog?.stalled?.kind === "no-space" ? "closed" : "stalled";
     const endedMs = this.clock.wallMs();
-    const release = () => void this.requests.release([{ topic, partition: index, epoch: leaderEpoch, endedMs }], why);
+    const release = () => {
+      partition.isReleased = true;
+      void this.requests.release([{ topic, partition: index, epoch: leaderEpoch, endedMs }], why);
+    };
     if (count === 0) return release();
     this.clock.schedule(Math.min(MAX_BACKOFF_MS, MIN_BACKOFF_MS * 2 ** count), () => {
-      const hasRecovered = partition.openLog !== null && partition.openLog.stalled === null;
-      if (isStillLed() && !hasRecovered) release();
+      // Whoever has closed it either releases it or leads it again.
+      if (isStillLed() && partition.state !== "leading" && partition.state !== "closed") release();
     });
   }
 }

@@ -4,6 +4,8 @@ import { FolderMoves } from "../../../lib/partitions/folder_moves.ts";
 import { type Partition, Partitions } from "../../../lib/partitions/partitions.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import type { Disk } from "../../../lib/disk/disk.ts";
+import { exists } from "../../../lib/disk/exists.ts";
+import { segmentStem } from "../../../lib/partition_state.ts";
 import { realDisk } from "../../../lib/disk/real_disk.ts";
 import { ErrorCode } from "../../../lib/errors.ts";
 import { silentLogger } from "../../../lib/observability/logger.ts";
@@ -13,12 +15,14 @@ import { defaultLogConfig } from "../../../lib/storage/log/log_config.ts";
 import type { PartitionLog } from "../../../lib/storage/partition_log.ts";
 import { closedSize } from "../../../lib/storage/unopened_log.ts";
 import { CachingDisk } from "../../simulation/machine/caching_disk.ts";
+import { failing, HookedDisk } from "../storage/support.ts";
 import { until } from "../../support/processes/broker_process.ts";
 
 const ID = "00000000-0000-4000-8000-000000000001";
 
 /** One broker's partitions and moves, on the named data folders. */
-async function brokerOn(root: string, disk: Disk, names = ["base", "other"]) {
+async function brokerOn(root: string, volume: Disk, names = ["base", "other"]) {
+  const disk = new HookedDisk(volume);
   const base = { disk, clock: systemClock, logger: silentLogger };
   const paths = names.map((name) => `${root}/${name}`);
   const folders = await DataFolders.open({ ...base, paths, clusterId: "c" });
@@ -41,6 +45,11 @@ async function brokerOn(root: string, disk: Disk, names = ["base", "other"]) {
       assert.equal(await moves.wish("t", 0, `${root}/${folder}`), ErrorCode.NONE);
       await until(() => ledOn.length > before, "the move");
       return partitions.get("t", 0)!;
+    },
+    /** Asks for a move of partition 0, and waits until it has ended in any way. */
+    async tryMove(folder: string): Promise<void> {
+      await moves.wish("t", 0, `${root}/${folder}`);
+      await until(() => [...moves.to(`${root}/${folder}`)].length === 0, "the end of the move");
     },
     async [Symbol.asyncDispose]() {
       await moves.stop();
@@ -74,9 +83,9 @@ async function logOf(partition: Partition): Promise<PartitionLog> {
   return partition.openLog!;
 }
 
-async function appendTo(partition: Partition): Promise<void> {
+async function appendTo(partition: Partition, value: string | Uint8Array = "x"): Promise<void> {
   const log = await logOf(partition);
-  const outcome = log.append(buildBatch({ timestamp: 1, records: [{ value: "x" }] }), 1);
+  const outcome = log.append(buildBatch({ timestamp: 1, records: [{ value }] }), 1);
   assert.ok(outcome.kind === "appended");
   await log.durable(outcome.ticket);
 }
@@ -121,10 +130,7 @@ for (const use of ["opens", "moves"]) {
       await partitions.relinquishAll();
       const partition = remote.lead(2);
       await partition.located();
-      if (use === "moves") {
-        await remote.moves.wish("t", 0, `${remote.root}/other`);
-        await until(() => [...remote.moves.to(`${remote.root}/other`)].length === 0, "the end of the move");
-      }
+      if (use === "moves") await remote.tryMove("other");
       assert.equal((await logOf(remote.partitions.get("t", 0)!)).logEndOffset, 1);
     });
   });
@@ -166,6 +172,92 @@ Deno.test("A broker that lacks a data folder does not forget a deleted topic's f
     await assert.rejects(early.folders.removeTopic([`${root}/base/t/0`], ID), { kind: "not-found" });
   });
 });
+
+/** Returns a hook that runs `meanwhile` before the first matching operation. */
+function once(operation: string, match: RegExp, meanwhile: () => Promise<unknown>): HookedDisk["hook"] {
+  let isDone = false;
+  return async (found, path) => {
+    if (isDone || found !== operation || !match.test(path)) return;
+    isDone = true;
+    await meanwhile();
+  };
+}
+
+Deno.test("A move ends when its partition's epoch is released, and leaves the next leader's records alone", async () => {
+  await world(async ({ root, disk, lead, tryMove, ledOn, placeOf }, remote) => {
+    const partition = lead(1);
+    await appendTo(partition);
+    disk.hook = once("syncFolder", /\.future$/, () => {
+      partition.isReleased = true;
+      return appendTo(remote.lead(2));
+    });
+    await tryMove("other");
+    assert.deepEqual([await placeOf(0), ledOn], [`${root}/base/t/0`, []]);
+    assert.equal((await logOf(remote.lead(3))).logEndOffset, 2);
+  });
+});
+
+Deno.test("A slow move to the home folder does not write into the next topic of that name", async () => {
+  await world(async ({ root, disk, partitions, lead, moveTo, tryMove }) => {
+    const home = `${root}/base/t/0`;
+    await appendTo(lead(0));
+    await logOf(await moveTo("other"));
+    const segment = `${home}/${segmentStem(0, 0)}.log`;
+    disk.hook = once("stat", /0{20}\.log$/, async () => {
+      await partitions.abandonTopic("t");
+      await Deno.remove(home, { recursive: true });
+      await Deno.mkdir(home);
+      await Deno.writeTextFile(segment, "new");
+    });
+    await tryMove("base");
+    assert.equal(await Deno.readTextFile(segment), "new");
+  });
+});
+
+Deno.test("A move copies a file that changes while the partition is closed", async () => {
+  await world(async ({ root, disk, lead, moveTo }) => {
+    const partition = lead(1);
+    const [first, second] = ["a", "b"].map((name) => `${root}/base/t/0/${name}`);
+    for (const path of [first, second]) await Deno.writeTextFile(path, "one");
+    const merge = once("stat", /\/b$/, async () => {
+      await Deno.writeTextFile(first, "both");
+      await Deno.remove(second);
+    });
+    disk.hook = (...call) => partition.state === "closed" ? merge(...call) : undefined;
+    await moveTo("other");
+    assert.equal(await Deno.readTextFile(`${root}/other/${ID}/0/a`), "both");
+  });
+});
+
+Deno.test("A partition that is being written to is closed only for the copy of its last records", async () => {
+  await world(async ({ disk, lead, moveTo }) => {
+    const partition = lead(1);
+    for (let count = 0; count < 10; count++) await appendTo(partition, new Uint8Array(500_000));
+    const copiedBytes = () =>
+      [...disk.bytesWritten].reduce((sum, [path, bytes]) => path.includes(".future/") ? sum + bytes : sum, 0);
+    disk.hook = async (operation, path) => {
+      if (operation === "sync" && path.includes(".future/") && partition.state === "leading") await appendTo(partition);
+    };
+    await moveTo("other");
+    assert.ok(copiedBytes() < 6_000_000, `${copiedBytes()} bytes were copied`);
+  });
+});
+
+for (const [operation, outcome] of [["remove", "is"], ["syncFolder", "is not"]]) {
+  Deno.test(`After a move whose ${operation} failed, a partition ${outcome} served without its former folder`, async () => {
+    await world(async ({ root, disk, partitions, lead, moveTo }, _, early) => {
+      await appendTo(lead(1));
+      await moveTo("other");
+      disk.hook = operation === "remove"
+        ? failing("remove", new RegExp(`${ID}/0$`))
+        : once("rename", /location/, () => Promise.resolve(disk.hook = failing(operation, /t\/0$/)));
+      await moveTo("base");
+      await partitions.relinquishAll();
+      assert.ok(await exists(disk, `${root}/other/${ID}/0`));
+      assert.equal((await logOf(early.lead(2)))?.logEndOffset, outcome === "is" ? 1 : undefined);
+    });
+  });
+}
 
 Deno.test("What is not led here yet is moved when it is; unknown and unusable folders are refused", async () => {
   await world(async ({ root, partitions, moves, ledOn, placeOf }) => {
