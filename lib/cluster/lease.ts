@@ -137,7 +137,7 @@ export class HeldLease {
     const ageMs = await marks.isChallenged(epoch) ? options.durationMs : 0;
     await marks.removeBelow(epoch);
     const held = new HeldLease(options, lease, { ...startedAt, monotonicMs: startedAt.monotonicMs - ageMs });
-    held.#scheduleRenewal();
+    held.#scheduleRenewal(held.sinceRenewalMs());
     return held;
   }
 
@@ -204,9 +204,9 @@ export class HeldLease {
     });
   }
 
-  #scheduleRenewal(): void {
+  #scheduleRenewal(passedMs = 0): void {
     if (this.#ended) return;
-    const delayMs = this.options.durationMs / (this.#hasFailed ? 16 : 4);
+    const delayMs = Math.max(0, this.options.durationMs / (this.#hasFailed ? 16 : 4) - passedMs);
     this.#timer = this.options.clock.schedule(delayMs, () => void this.#startRenewal());
   }
 

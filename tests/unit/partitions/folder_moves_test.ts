@@ -29,13 +29,15 @@ async function brokerOn(root: string, volume: Disk, names = ["base", "other"]) {
   const partitions = new Partitions({ ...base, folders, logConfigOf: () => defaultLogConfig });
   const config = BrokerConfig.of({ "log.dirs": paths });
   const ledOn: string[] = [];
+  const doubt = { isPending: false };
+  const session = { isValid: () => !doubt.isPending, confirm: () => Promise.resolve(!(doubt.isPending = false)) };
   const moves = new FolderMoves({
     ...base,
-    ...{ config, folders, partitions, session: { isValid: () => true, confirm: () => true } },
+    ...{ config, folders, partitions, session },
     onLedOn: (topic, index) => void ledOn.push(`${topic}/${index}`),
   });
   return {
-    ...{ root, disk, partitions, moves, ledOn, folders, config },
+    ...{ root, disk, partitions, moves, ledOn, folders, config, doubt },
     placeOf: async (index: number) => (await folders.locate(`${root}/base/t/${index}`, ID)).place,
     /** Leads partition 0. */
     lead: (epoch: number) => partitions.lead("t", 0, `${root}/base/t/0`, epoch, ID),
@@ -194,6 +196,14 @@ Deno.test("A move ends when its partition's epoch is released, and leaves the ne
     await tryMove("other");
     assert.deepEqual([await placeOf(0), ledOn], [`${root}/base/t/0`, []]);
     assert.equal((await logOf(remote.lead(3))).logEndOffset, 2);
+  });
+});
+
+Deno.test("A partition is led on if its move ends because the session was in doubt for a moment", async () => {
+  await world(async ({ disk, doubt, lead, moveTo }) => {
+    await appendTo(lead(1));
+    disk.hook = once("syncFolder", /\.future$/, () => Promise.resolve(doubt.isPending = true));
+    assert.equal((await logOf(await moveTo("other"))).logEndOffset, 1);
   });
 });
 
