@@ -87,7 +87,7 @@ export function servingPart(
     guards: node.guards,
     links,
     heartbeats: node.heartbeats,
-    handovers: new HandoverWaits({ nodeId, clock, session, cluster: node.cluster }),
+    handovers: new HandoverWaits({ nodeId, clock, session, partitions, cluster: node.cluster }),
     awaitedRetries: new AwaitedRetries(clock),
     batchThread,
     yielder: new Yielder(),
