@@ -98,9 +98,10 @@ export function temporaryPath(disk: Disk, path: string): string {
   return `${path.slice(0, name)}${temporaryName(disk, path.slice(name))}`;
 }
 
-/** Replaces the file at `path` by `value` as JSON; durable when it resolves. @throws {DiskError} */
-export function replaceJson(disk: Disk, path: string, value: unknown): Promise<void> {
-  return replaceFile(disk, path, new TextEncoder().encode(`${JSON.stringify(value, null, 2)}\n`));
+/** Replaces the file at `path` by `value` as JSON; durable when it resolves. See {@link replaceFiles}. @throws {DiskError} */
+export function replaceJson(disk: Disk, path: string, value: unknown, renamer?: Pick<Disk, "rename">): Promise<void> {
+  const bytes = new TextEncoder().encode(`${JSON.stringify(value, null, 2)}\n`);
+  return replaceFiles(disk, [{ path, bytes }], undefined, renamer);
 }
 
 /**
