@@ -9,7 +9,6 @@ import { endPlaces } from "../coordinators/transaction_markers.ts";
 import { DiskError } from "../disk/disk.ts";
 import type { Part } from "../lifecycle.ts";
 import { errorText } from "../observability/logger.ts";
-import { IncomingPartitions } from "../partitions/incoming_partitions.ts";
 import { Leadership } from "../partitions/leadership.ts";
 import { PartitionMoves } from "../partitions/partition_moves.ts";
 import { PartitionStates } from "../partitions/partition_states.ts";
@@ -75,8 +74,6 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
   const moves = new PartitionMoves(clock);
   const resources = storageResources(options);
   if (guard) guard.descriptors.cache = resources.handles;
-  const folderOf = (topic: string, partition: number) => `${dataFolder}/${topic}/${partition}`;
-  const incoming = new IncomingPartitions({ disk, clock, folders, folderOf });
   const partitions: Partitions = new Partitions({
     states,
     steps: moves.steps,
@@ -99,12 +96,12 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
   const coordinators = createCoordinators({ ...options, clock: coordinatorClock }, session, topics, partitions);
   const shardsOf = (kind: string) => kind === TRANSACTION_SHARDS ? coordinators.transactions : coordinators.groups;
   const leadership = new Leadership({
-    ...{ clock, logger, membership, assignment, requests, propagation, topics, partitions, incoming, states, moves },
+    ...{ clock, logger, membership, assignment, requests, propagation, topics, partitions, states, moves },
     coordinators: {
       lead: (kind, shard, epoch) => shardsOf(kind).lead(shard, epoch),
       resign: (kind, shard) => shardsOf(kind).resign(shard),
     },
-    folderOf,
+    folderOf: (topic, partition) => `${dataFolder}/${topic}/${partition}`,
   });
   const stop = async () => {
     propagation.stop();
@@ -112,7 +109,6 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
     await coordinators.transactions.stop();
     await coordinators.groups.stop();
     const failures = await partitions.relinquishAll();
-    await incoming.stop();
     await lock.stop();
     await store.settled();
     if (failures.length === 0) return;
