@@ -1,6 +1,6 @@
 import { isTemporaryName } from "../partition_state.ts";
 import { temporaryName } from "./atomic_replace.ts";
-import { type Disk, DiskError, type Entry } from "./disk.ts";
+import { type Disk, type Entry, ignoreNotFound } from "./disk.ts";
 
 const LOOK = "look";
 
@@ -15,18 +15,10 @@ export type Freshness = "cached" | "current";
 export async function listUncached(disk: Disk, folder: string): Promise<Entry[]> {
   const change = temporaryName(disk, LOOK);
   await (await disk.open(`${folder}/${change}`, "create")).close();
-  await removeIfThere(disk, `${folder}/${change}`);
+  await disk.remove(`${folder}/${change}`).catch(ignoreNotFound);
   const entries = await disk.list(folder);
   // Remove such files left by crashed processes. A live process no longer needs its file either.
   const isLook = ({ name }: Entry) => name.startsWith(`.${LOOK}.`) && isTemporaryName(name);
-  for (const { name } of entries.filter(isLook)) await removeIfThere(disk, `${folder}/${name}`);
+  for (const { name } of entries.filter(isLook)) await disk.remove(`${folder}/${name}`).catch(ignoreNotFound);
   return entries.filter((entry) => !isLook(entry));
-}
-
-async function removeIfThere(disk: Disk, path: string): Promise<void> {
-  try {
-    await disk.remove(path);
-  } catch (error) {
-    if (!(error instanceof DiskError) || error.kind !== "not-found") throw error;
-  }
 }

@@ -173,9 +173,9 @@ export const realDisk: Disk = {
     }
   },
 
-  async makeFolder(path: string): Promise<void> {
+  async makeFolder(path: string, options?: { parents?: boolean }): Promise<void> {
     try {
-      await Deno.mkdir(path, { recursive: true });
+      await Deno.mkdir(path, { recursive: options?.parents ?? true });
     } catch (error) {
       throw asDiskError("make folder", path, error);
     }

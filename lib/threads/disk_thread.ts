@@ -76,7 +76,7 @@ export function threadDisk(module: string, clock: Clock, writerId: string): Disk
     list: (path) => call("list", path),
     stat: (path) => call("stat", path),
     readFile: (path) => call("readFile", path),
-    makeFolder: (path) => call("makeFolder", path),
+    makeFolder: (path, options) => call("makeFolder", path, [path, options]),
     rename: (from, to) => call("rename", from, [from, to]),
     remove: (path, options) => call("remove", path, [path, options]),
     syncFolder: (path) => call("syncFolder", path),

@@ -136,8 +136,8 @@ export class GuardedDisk implements Disk {
     return this.#call("read", path, "abandon", (pool) => pool.readFile(path));
   }
 
-  makeFolder(path: string): Promise<void> {
-    return this.#call("make folder", path, "refuse", (pool) => pool.makeFolder(path));
+  makeFolder(path: string, options?: { parents?: boolean }): Promise<void> {
+    return this.#call("make folder", path, "refuse", (pool) => pool.makeFolder(path, options));
   }
 
   rename(from: string, to: string): Promise<void> {

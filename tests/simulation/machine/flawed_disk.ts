@@ -22,8 +22,8 @@ export class DiskWrapper implements Disk {
   readFile(path: string): Promise<Uint8Array> {
     return this.disk.readFile(path);
   }
-  makeFolder(path: string): Promise<void> {
-    return this.disk.makeFolder(path);
+  makeFolder(path: string, options?: { parents?: boolean }): Promise<void> {
+    return this.disk.makeFolder(path, options);
   }
   rename(from: string, to: string): Promise<void> {
     return this.disk.rename(from, to);

@@ -170,8 +170,8 @@ class GatedDisk implements Disk {
   readFile(path: string): Promise<Uint8Array> {
     return this.gate.through(() => this.disk.readFile(path));
   }
-  makeFolder(path: string): Promise<void> {
-    return this.gate.through(() => this.disk.makeFolder(path));
+  makeFolder(path: string, options?: { parents?: boolean }): Promise<void> {
+    return this.gate.through(() => this.disk.makeFolder(path, options));
   }
   rename(from: string, to: string): Promise<void> {
     return this.gate.through(() => this.disk.rename(from, to));

@@ -95,8 +95,8 @@ export class HandleRegistry implements Disk {
     return this.disk.readFile(path);
   }
 
-  makeFolder(path: string): Promise<void> {
-    return this.disk.makeFolder(path);
+  makeFolder(path: string, options?: { parents?: boolean }): Promise<void> {
+    return this.disk.makeFolder(path, options);
   }
 
   async rename(from: string, to: string): Promise<void> {
