@@ -8,7 +8,7 @@
  * and then finds no such mark knows that nobody has acted, and that anybody who is about to will see the renewal.
  */
 
-import type { Disk, Entry } from "../disk/disk.ts";
+import { type Disk, type Entry, ignoreNotFound } from "../disk/disk.ts";
 import { listUncached } from "../disk/list_uncached.ts";
 import { createMarker } from "../disk/marker_file.ts";
 
@@ -47,7 +47,7 @@ export class LeaseMarks {
   /** Removes the marks of earlier holders. */
   async removeBelow(epoch: number): Promise<void> {
     for (const mark of this.#among(await this.disk.list(this.#folder))) {
-      if (mark.epoch < epoch) await this.disk.remove(`${this.#folder}/${mark.name}`);
+      if (mark.epoch < epoch) await this.disk.remove(`${this.#folder}/${mark.name}`).catch(ignoreNotFound);
     }
   }
 

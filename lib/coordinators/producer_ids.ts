@@ -7,9 +7,13 @@
  * Ids are reserved in blocks. `DATA/__cluster/producer_ids/kaas-<node id>.json` holds the start of the next block, and is
  * durable before the first id of a block is used. A crash wastes the rest of a block and never repeats an id. If the file is
  * damaged, it is unknown which of its own ids the broker has used, so it takes shared ones from then on.
+ *
+ * A paused process may still reserve after another has taken its node id. So a block is first claimed like the epoch of a
+ * lease, by exclusively creating `kaas-<node id>.json.<end of the block>`.
  */
 import * as z from "zod";
 import { brokerName } from "../cluster/broker_record.ts";
+import { LeaseMarks } from "../cluster/lease_marks.ts";
 import { nullIfDamaged, readJson, replaceJson } from "../disk/atomic_replace.ts";
 import { type Disk } from "../disk/disk.ts";
 import { makeDurableFolder } from "../disk/durable_folder.ts";
@@ -54,10 +58,15 @@ export class ProducerIds {
     const found = await readJson(this.disk, path, (json) => fileSchema.parse(json))
       .catch((error) => nullIfDamaged(error) ?? { nextBlock: 0, shared: true });
     if (found?.shared && this.#base !== 0) this.#base = this.#next = this.#blockEnd = 0;
-    let first = Math.max(found?.nextBlock ?? 0, this.#blockEnd);
-    const isInsideRange = first > FIRST_SHARED_ID && (first - FIRST_SHARED_ID) % RANGE_IDS !== 0;
-    if (this.#base === 0 && !isInsideRange) first = await this.#claimRange();
+    const claims = new LeaseMarks(this.disk, path);
+    let first: number;
+    do {
+      first = Math.max(found?.nextBlock ?? 0, this.#blockEnd, await claims.highestEpoch());
+      const isInsideRange = first > FIRST_SHARED_ID && (first - FIRST_SHARED_ID) % RANGE_IDS !== 0;
+      if (this.#base === 0 && !isInsideRange) first = await this.#claimRange();
+    } while (!await claims.claim(first + BLOCK_IDS) || await claims.isChallenged(first + BLOCK_IDS));
     await replaceJson(this.disk, path, { ...found, nextBlock: first + BLOCK_IDS });
+    await claims.removeBelow(first + BLOCK_IDS);
     this.#next = first;
     this.#blockEnd = first + BLOCK_IDS;
   }

@@ -13,6 +13,8 @@ export interface CommittedOffset {
   readonly expiresAtMs: number;
   /** Orders the commits of a shard. 0 in entries of versions that did not store it. */
   readonly sequence: number;
+  /** Missing if it was imported, or committed by a version that did not store it. */
+  readonly topicId?: string | undefined;
 }
 
 /** A partition, by topic name. */

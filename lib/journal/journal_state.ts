@@ -1,4 +1,5 @@
 /** The durable entries of a journal in memory: the live ones by key, and the feed of changes. */
+import { createHash } from "node:crypto";
 import { ChangeFeed, type JournalRecord } from "./change_feed.ts";
 
 /** Approximate on-disk size of an entry, excluding key and value. */
@@ -59,6 +60,8 @@ const latin1 = new TextDecoder("latin1");
 
 /** Converts a key to a string. Distinct keys give distinct strings. */
 function mapKey(key: Uint8Array): string {
+  // V8 hashes long strings by their length alone. No other key starts with this character.
+  if (key.length > 16_000) return `\uffff${createHash("sha256").update(key).digest("base64")}`;
   // The decoder is slow for short input, and the number of arguments is limited.
   return key.length <= 1024 ? Reflect.apply(String.fromCharCode, null, key) : latin1.decode(key);
 }

@@ -10,6 +10,7 @@
  *   recently used session is evicted if it has been idle for {@link EVICTION_MS} or the new session is larger.
  */
 import { ErrorCode } from "../errors.ts";
+import { MAX_TOPIC_NAME_LENGTH } from "../topics/topic_name.ts";
 
 /** The fetch parameters for one partition. Offsets are record offsets. */
 export interface FetchPartition {
@@ -104,6 +105,11 @@ export class FetchSessionCache {
     owner = "",
   ): SessionOutcome {
     if (this.#sessions.get(sessionId)?.owner !== owner) sessionId = NO_SESSION;
+    if (requested.some(({ topic }) => topic.length > MAX_TOPIC_NAME_LENGTH)) {
+      // No topic has such a name, and a session would keep it in memory.
+      this.#close(sessionId);
+      if (epoch === INITIAL_EPOCH) return { kind: "full", session: null };
+    }
     if (epoch === FINAL_EPOCH) {
       this.#close(sessionId);
       return { kind: "full", session: null };

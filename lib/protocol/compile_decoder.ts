@@ -13,7 +13,7 @@
 
 import { defaultLiteral, type FieldSpec, isPresent, type MemberSpec, type ScalarKind } from "./schema.ts";
 import { MalformedFrame } from "./malformed_frame.ts";
-import { type Cursor, readText, readUuid, readVarintRest } from "./primitives.ts";
+import { type Cursor, MAX_STRING_BYTES, readText, readUuid, readVarintRest } from "./primitives.ts";
 import type { Int64 } from "../int64.ts";
 
 /** Decodes one message at `cursor.position` and advances the cursor past it. */
@@ -34,7 +34,14 @@ const PREALLOCATED_ELEMENTS = 4096;
  * without a limit one frame of legal size could exhaust the heap.
  */
 export const MAX_REQUEST_ELEMENTS = 1 << 18;
-const MAX_STRING_BYTES = 0x7fff;
+/**
+ * V8 hashes a string of more than 16,383 characters by its length alone, so a set of them takes quadratic time. A string
+ * longer than this counts as {@link LONG_STRING_ELEMENTS} elements, and so does each item listed under it.
+ */
+const LONG_STRING_BYTES = 16_000;
+const LONG_STRING_ELEMENTS = 1024;
+/** Keys and messages repeat a name for each item under it. An item counts once for every this many characters. */
+const NAME_CHARS = 256;
 
 const FIXED: Partial<Record<FieldSpec["kind"], { readonly bytes: number; readonly read: (at: string) => string }>> = {
   bool: { bytes: 1, read: (at) => `view.getInt8(${at}) !== 0` },
@@ -54,13 +61,28 @@ export function compileDecoder<Value>(message: DecodableMessage, version: number
   const fail = (position: number, path: string, problem: string) => {
     throw new MalformedFrame(`${message.name} v${version}${path === "" ? "" : `, ${path}`}: ${problem}`, position);
   };
-  const create = new Function("fail", "readText", "readUuid", "readVarintRest", "int64", "int64Exact", source);
-  return create(fail, readText, readUuid, readVarintRest, readInt64, readInt64Exact);
+  const create = new Function(
+    "fail",
+    "readText",
+    "readUuid",
+    "readVarintRest",
+    "int64",
+    "int64Exact",
+    "weightUnder",
+    source,
+  );
+  return create(fail, readText, readUuid, readVarintRest, readInt64, readInt64Exact, weightUnder);
 }
 
 /** Returns the source that {@link compileDecoder} compiles. Exported for tests and debugging. */
 function decoderSource(message: DecodableMessage, version: number): string {
   return new DecoderWriter(message, version).write(message.members);
+}
+
+/** Returns how many elements an item counts as, if it is listed under `name`. */
+function weightUnder(name: string | null): number {
+  if (name === null || name.length <= NAME_CHARS) return 1;
+  return name.length > LONG_STRING_BYTES ? LONG_STRING_ELEMENTS : Math.ceil(name.length / NAME_CHARS);
 }
 
 function readInt64(view: DataView, at: number): number {
@@ -98,6 +120,8 @@ class DecoderWriter {
   #names = 0;
   /** Bytes that generated code has read since it last moved `p`. */
   #ahead = 0;
+  /** The variable with the first string of the innermost nested struct, such as a topic's name. */
+  #itemName: string | null = null;
 
   constructor(message: DecodableMessage, version: number) {
     this.#version = version;
@@ -141,6 +165,7 @@ class DecoderWriter {
   #members(members: readonly MemberSpec[], path: string): string {
     const entries: string[] = [];
     const tagged: { variable: string; member: MemberSpec }[] = [];
+    const outerName = this.#itemName;
     for (const member of members) {
       const { name, spec } = member;
       const variable = this.#name("v");
@@ -148,12 +173,14 @@ class DecoderWriter {
       if (spec.tag === null && isPresent(spec, this.#version)) {
         this.#emit(`let ${variable};`);
         this.#value(spec, variable, path === "" ? name : `${path}.${name}`);
+        if (spec.kind === "string" && path !== "" && this.#itemName === outerName) this.#itemName = variable;
       } else {
         this.#emit(`let ${variable} = ${defaultLiteral(spec)};`);
         if (spec.tag !== null && isPresent(spec, this.#version)) tagged.push({ variable, member });
       }
     }
     if (this.#flexible) this.#taggedFields(tagged, path);
+    this.#itemName = outerName;
     return `{ ${entries.join(", ")} }`;
   }
 
@@ -231,10 +258,7 @@ class DecoderWriter {
     this.#openNullable(count, variable, where, nullable);
     this.#emit(`if (${smallest === 1 ? count : `${count} * ${smallest}`} > end - p)`);
     this.#emit(`  fail(p, ${where}, "not enough bytes for " + ${count} + " elements");`);
-    if (this.#bounded) {
-      this.#emit(`elements += ${count};`);
-      this.#emit(`if (elements > ${MAX_REQUEST_ELEMENTS}) fail(p, ${where}, "too many elements: " + elements);`);
-    }
+    this.#count(this.#itemName === null ? count : `${count} * weightUnder(${this.#itemName})`, where);
     const list = this.#name("list");
     const index = this.#name("i");
     this.#emit(`const ${list} = ${count} <= ${PREALLOCATED_ELEMENTS} ? new Array(${count}) : [];`);
@@ -249,6 +273,13 @@ class DecoderWriter {
     this.#emit(`}`);
   }
 
+  /** Emits code that counts `amount` towards the element limit, if that applies. */
+  #count(amount: string, where: string): void {
+    if (!this.#bounded) return;
+    this.#emit(`if ((elements += ${amount}) > ${MAX_REQUEST_ELEMENTS})`);
+    this.#emit(`  fail(p, ${where}, "too many elements: " + elements);`);
+  }
+
   #lengthPrefixed(kind: ScalarKind, variable: string, path: string, nullable: boolean): void {
     const length = this.#length(kind === "string" ? 2 : 4);
     const where = JSON.stringify(path);
@@ -257,6 +288,7 @@ class DecoderWriter {
       this.#emit(`if (${length} > ${MAX_STRING_BYTES}) fail(p, ${where}, "string too long: " + ${length} + " bytes");`);
     }
     this.#emit(`if (${length} > end - p) fail(p, ${where}, ${length} + " bytes claimed, " + (end - p) + " left");`);
+    if (kind === "string") this.#count(`${length} > ${LONG_STRING_BYTES} ? ${LONG_STRING_ELEMENTS} : 0`, where);
     const read = kind === "string"
       ? `readText(bytes, p, ${length})`
       : `bytes.${kind === "bytes" ? "slice" : "subarray"}(p, p + ${length})`;

@@ -3,9 +3,12 @@
  * Callers must check bounds unless a function documents otherwise.
  */
 
+import { Buffer } from "node:buffer";
 import { ZERO_UUID } from "./schema.ts";
 import { MalformedFrame } from "./malformed_frame.ts";
 
+/** The longest string that the protocol carries. */
+export const MAX_STRING_BYTES = 0x7fff;
 /** Strings up to this size are read in a loop, which is faster than calling TextDecoder. */
 const SHORT_STRING_BYTES = 24;
 
@@ -17,10 +20,15 @@ export interface Cursor {
   position: number;
 }
 
-/** Reads `length` bytes of UTF-8 at `position`. */
+/** Reads `length` bytes of UTF-8 at `position`. @throws {MalformedFrame} if the result could not be encoded again */
 export function readText(bytes: Uint8Array, position: number, length: number): string {
   const end = position + length;
-  if (length > SHORT_STRING_BYTES) return decoder.decode(bytes.subarray(position, end));
+  if (length > SHORT_STRING_BYTES) {
+    const text = decoder.decode(bytes.subarray(position, end));
+    // An invalid byte becomes U+FFFD, which takes three. If that were stored, responses to others could not be encoded.
+    if (3 * length <= MAX_STRING_BYTES || Buffer.byteLength(text) <= MAX_STRING_BYTES) return text;
+    throw new MalformedFrame("a long string is not valid UTF-8", position);
+  }
   let text = "";
   let index = position;
   // Reading four bytes at a time halves the cost for typical names.

@@ -11,6 +11,7 @@
  */
 
 import { assert } from "../errors.ts";
+import { MAX_STRING_BYTES } from "./primitives.ts";
 
 /** Record data of at least this size is linked into the response instead of copied. */
 export const LINKED_BYTES = 8192;
@@ -18,7 +19,6 @@ export const LINKED_BYTES = 8192;
 const KEPT_BYTES = 1 << 20;
 /** Strings up to this length are written in a loop, which is faster than calling TextEncoder. */
 const SHORT_STRING_CHARS = 32;
-const MAX_STRING_BYTES = 0x7fff;
 
 const encoder = new TextEncoder();
 

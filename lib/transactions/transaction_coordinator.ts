@@ -9,6 +9,7 @@
  *   every partition. After a crash they are sent again; a second marker ends nothing;
  * - each attempt to send markers has a higher coordinator epoch than all earlier ones: the shard's epoch plus the id's
  *   retries. So a marker that was given up on is refused if it arrives during the producer's next transaction;
+ * - a deleted topic stays in a transaction, since its name may belong to a new topic by now. A spare marker ends nothing;
  * - requests fail with COORDINATOR_LOAD_IN_PROGRESS during loading, and with COORDINATOR_NOT_AVAILABLE once the journal
  *   has failed.
  *
@@ -214,17 +215,6 @@ export class TransactionCoordinator {
   /** Returns the state of a transactional id, or undefined. Call only while {@link availability} is NONE. */
   describe(transactionalId: string): Transaction | undefined {
     return this.#kept.get(transactionalId)?.transaction;
-  }
-
-  /**
-   * Removes a deleted topic from all transactions, so that they cannot affect a new topic of the same name. Resolves
-   * when that is durable or has failed.
-   */
-  async topicDeleted(topic: string): Promise<void> {
-    await this.loaded;
-    const changed = [...this.#kept.values()].filter(({ transaction }) => transaction.partitions.delete(topic));
-    for (const kept of changed) this.#save(kept);
-    await Promise.all(changed.map(({ saving }) => saving));
   }
 
   /** Removes expired transactional ids. Resolves when that is durable or has failed. */

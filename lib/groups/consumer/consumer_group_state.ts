@@ -19,6 +19,7 @@ import {
   type ConsumerFacts,
   ConsumerMember,
   type Current,
+  JOINING_EPOCH,
   NOTHING_YET,
   sameFacts,
   sameSubscription,
@@ -134,27 +135,32 @@ export class ConsumerGroupState {
     return true;
   }
 
-  /** Finishes restoring. Targets are recomputed if a member was dropped, or if they overlap after a partial save. */
+  /** Finishes restoring. Targets are recomputed if a member was dropped, or a partial save has left them inconsistent. */
   restored(): void {
     if (this.#changes.removed.size > 0) return this.raiseEpoch();
     const wanted = new Map<string, Set<number>>();
-    for (const { target } of this.members.values()) {
-      if (overlap(target, wanted)) return this.raiseEpoch();
+    for (const { target, current } of this.members.values()) {
+      if (current.epoch === JOINING_EPOCH || overlap(target, wanted)) return this.raiseEpoch();
       for (const [topicId, indexes] of target) {
         const before = wanted.get(topicId) ?? new Set();
         wanted.set(topicId, before);
         for (const index of indexes) before.add(index);
       }
     }
+    if (this.epoch === this.targetEpoch && !this.#coversAll(wanted)) this.raiseEpoch();
   }
 
   /** Finishes an upgrade. The members' assignments remain the target if they are final and cover all partitions. */
   inherit(isFinal: boolean): void {
     this.fingerprint = this.#subscribed.fingerprint(this.#listsInUse());
-    const isComplete = [...this.consumedTopics()].flatMap((name) => this.topics.byName(name) ?? [])
-      .every(({ topicId, partitionCount }) => this.#owners.get(topicId)?.size === partitionCount);
-    if (!isFinal || !isComplete) this.raiseEpoch();
+    if (!isFinal || !this.#coversAll(this.#owners)) this.raiseEpoch();
     this.markAll();
+  }
+
+  /** Returns whether these partitions, by topic id, are all those of the subscribed topics. */
+  #coversAll(partitions: ReadonlyMap<string, { readonly size: number }>): boolean {
+    return [...this.consumedTopics()].flatMap((name) => this.topics.byName(name) ?? [])
+      .every(({ topicId, partitionCount }) => partitions.get(topicId)?.size === partitionCount);
   }
 
   /** Removes a member and releases its partitions. */

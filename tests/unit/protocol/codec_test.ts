@@ -173,6 +173,32 @@ Deno.test("A request with more elements than any honest one is refused before th
   );
 });
 
+Deno.test("Long strings, and the items under long names, count as many elements", () => {
+  const decoded = <T>(message: schema.Message<T, unknown>, value: object) => {
+    const writer = new Writer();
+    encode(message, 4, value, writer);
+    return decode(message, 4, writer.finish()[0]);
+  };
+  const names = (count: number, length: number) =>
+    decoded(metadataRequest, { topics: new Array(count).fill({ name: "n".repeat(length) }) });
+  assert.equal(names(300, 16_000).topics!.length, 300);
+  assert.throws(() => names(300, 16_001), /too many elements/);
+  const fetched = (count: number, length: number) => {
+    const partitions = new Array(count).fill({ partition: 0, fetchOffset: 0, partitionMaxBytes: 0 });
+    return decoded(fetchRequest, { maxWaitMs: 0, minBytes: 0, topics: [{ topic: "n".repeat(length), partitions }] });
+  };
+  for (const [count, length] of [[200_000, 249], [50_000, 1000], [200, 32_000]]) {
+    assert.equal(fetched(count, length).topics[0].partitions.length, count);
+    assert.throws(() => fetched(2 * count, length), /too many elements/);
+  }
+});
+
+Deno.test("A string that could not be sent again is refused", () => {
+  const request = (length: number) => Uint8Array.of(0, 0, 0, 1, length >> 8, length, ...new Array(length).fill(0xff));
+  assert.equal(decode(metadataRequest, 1, request(10_922)).topics![0].name, "\ufffd".repeat(10_922));
+  assert.throws(() => decode(metadataRequest, 1, request(10_923)), MalformedFrame);
+});
+
 Deno.test("Lengths of strings and varints have an end", () => {
   // One topic whose name claims 32,768 bytes, which no string has.
   const long = new Uint8Array([2, 0x81, 0x80, 0x02, ...new Array(40000).fill(65)]);

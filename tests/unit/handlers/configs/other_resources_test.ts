@@ -91,7 +91,7 @@ Deno.test("An unknown broker setting is stored and hidden, unless it is for a mi
       await replace(broker, BROKER, "", { "listener.name.a.sasl.kerberos.service.name": "x" }),
       ErrorCode.INVALID_CONFIG,
     );
-    const large = Object.fromEntries(Array.from({ length: 300 }, (_, at) => [`plugin.${at}`, "x".repeat(30_000)]));
+    const large = Object.fromEntries(Array.from({ length: 600 }, (_, at) => [`plugin.${at}`, "x".repeat(15_000)]));
     assert.equal(await replace(broker, BROKER, "", large), ErrorCode.POLICY_VIOLATION);
     assert.deepEqual(await valueAndSource(broker, BROKER, "0", "plugin.secret"), [null, 3]);
     await replace(broker, BROKER, "", {});

@@ -79,3 +79,13 @@ Deno.test("DescribeTransactions tells state, timeout, start, producer and partit
     assert.equal(empty.errorCode, ErrorCode.INVALID_REQUEST);
   });
 });
+
+Deno.test("ListTransactions refuses a pattern that would take seconds for one id", async () => {
+  await withSimulatedBroker(async (broker) => {
+    const id = "a".repeat(32_000);
+    await new TransactionalClient(broker, id, 2).init();
+    assert.deepEqual((await list(broker, { transactionalIdPattern: "a.*" })).ids, [id]);
+    const costly = await list(broker, { transactionalIdPattern: "(?:.*a){200}b" });
+    assert.equal(costly.errorCode, ErrorCode.INVALID_REGULAR_EXPRESSION);
+  });
+});

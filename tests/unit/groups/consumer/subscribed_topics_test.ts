@@ -1,0 +1,20 @@
+import assert from "node:assert/strict";
+import { SubscribedTopics } from "../../../../lib/groups/consumer/subscribed_topics.ts";
+import { ToyTopics } from "../../../support/groups/group_world.ts";
+
+Deno.test("A slow regex is resolved over several renewals, and loses no topic meanwhile", () => {
+  let nowMs = 0;
+  const topics = Object.assign(new ToyTopics(), { monotonicMs: () => nowMs += 100 });
+  const names = [..."abcdefgh"];
+  for (const name of names) topics.set(name, 1);
+  const subscribed = new SubscribedTopics(topics);
+  const steps = () => {
+    const lists: string[] = [];
+    while (subscribed.renew()) lists.push(subscribed.of({ topicNames: [], regex: "[^c]", clientHost: "" }).join(""));
+    return lists;
+  };
+  assert.deepEqual(steps(), ["ab", "abd", "abdef", "abdefgh"]);
+  topics.delete("a");
+  topics.set("i", 1);
+  assert.deepEqual(steps(), ["bdefgh", "bdefgh", "bdefgh", "bdefghi"]);
+});
