@@ -1,7 +1,8 @@
-/** What a new leader learns of a log while it moves: from the old leader, through the controller, and by reading ahead. */
+/** What a new leader learns of a log while it moves: through the controller, and from the old leader's checkpoint. */
 
 import assert from "node:assert/strict";
 import { sleep } from "../../../lib/clock.ts";
+import { ErrorCode } from "../../../lib/errors.ts";
 import { ClusterWorld } from "./cluster_world.ts";
 
 const MOVES = 4;
@@ -25,12 +26,12 @@ Deno.test("A successor neither syncs the old leader's records again nor opens it
     const [leader] = world.leaders("orders", 0);
     const log = await leader.node!.partitions.get("orders", 0)!.log();
     assert.ok(typeof log === "object" && log.leaderEpoch === epoch);
-    // A record arrives after the last checkpoint, and the successor has time to hear of the move.
+    // A record arrives after the last checkpoint.
     const prepare = log.prepareHandover.bind(log);
     log.prepareHandover = async () => {
       await prepare();
       world.produce(leader, "orders", 0);
-      await sleep(world.clock, 600);
+      await sleep(world.clock, 100);
       opened.length = 0;
     };
     world.produce(leader, "orders", 0);
@@ -41,4 +42,25 @@ Deno.test("A successor neither syncs the old leader's records again nor opens it
   }
   for (const process of world.processes.values()) world.kill(process);
   assert.equal(world.failure, null);
+});
+
+Deno.test("A released epoch is not led again after a failed deletion of its topic", async () => {
+  const world = new ClusterWorld(1, 3000, {}, { isOneMachine: true });
+  await world.prepare();
+  world.start(0);
+  await world.pass(1000);
+  const process = world.processes.get(0)!;
+  world.createTopic(process, "orders", 1);
+  await world.pass(1000);
+  const { leadership, membership, partitions, topics, assignment } = process.node!;
+  const outdated = assignment.latest!;
+  // No later assignment reaches this broker.
+  const apply = leadership.apply.bind(leadership);
+  leadership.apply = () => {};
+  void membership.release([{ topic: "orders", partition: 0, epoch: 0 }], "stalled");
+  void leadership.topicClosing(topics.get("orders")!);
+  apply(outdated);
+  await world.pass(500);
+  assert.equal(partitions.get("orders", 0)!.log(), ErrorCode.KAFKA_STORAGE_ERROR);
+  world.kill(process);
 });

@@ -34,6 +34,7 @@ async function brokerOn(root: string, volume: Disk, names = ["base", "other"]) {
   const moves = new FolderMoves({
     ...base,
     ...{ config, folders, partitions, session },
+    isPresent: () => Promise.resolve(true),
     onLedOn: (topic, index) => void ledOn.push(`${topic}/${index}`),
   });
   return {
@@ -167,6 +168,27 @@ Deno.test("A broker that lacks a data folder starts no second log for a partitio
   });
 });
 
+Deno.test("A broker that lacks a data folder does not take a leftover for a partition with a damaged record", async () => {
+  await world(async ({ root, disk, partitions, lead, moveTo }, _, early) => {
+    await appendTo(lead(1));
+    disk.hook = failing("makeFolder", /base.*\.move\./);
+    await appendTo(await moveTo("other"));
+    await partitions.relinquishAll();
+    await Deno.writeTextFile(`${root}/base/t/0/${LOCATION}`, "");
+    assert.equal(await logOf(early.lead(2)), null);
+  });
+});
+
+Deno.test("The copy that a failed move leaves is removed with its topic", async () => {
+  await world(async ({ root, disk, folders, lead, moveTo }) => {
+    await appendTo(lead(1));
+    disk.hook = failing("rename", /location/);
+    await moveTo("other");
+    await folders.removeTopic([`${root}/base/t/0`], ID);
+    assert.equal(await exists(disk, `${root}/other/${ID}`), false);
+  });
+});
+
 Deno.test("A broker that lacks a data folder does not forget a deleted topic's files in it", async () => {
   await world(async ({ root, lead, moveTo }, _, early) => {
     lead(1);
@@ -189,7 +211,7 @@ Deno.test("A move ends when its partition's epoch is released, and leaves the ne
   await world(async ({ root, disk, lead, tryMove, ledOn, placeOf }, remote) => {
     const partition = lead(1);
     await appendTo(partition);
-    disk.hook = once("syncFolder", /\.future$/, () => {
+    disk.hook = once("syncFolder", /other\/.*\/0$/, () => {
       partition.isReleased = true;
       return appendTo(remote.lead(2));
     });
@@ -202,7 +224,7 @@ Deno.test("A move ends when its partition's epoch is released, and leaves the ne
 Deno.test("A partition is led on if its move ends because the session was in doubt for a moment", async () => {
   await world(async ({ disk, doubt, lead, moveTo }) => {
     await appendTo(lead(1));
-    disk.hook = once("syncFolder", /\.future$/, () => Promise.resolve(doubt.isPending = true));
+    disk.hook = once("syncFolder", /other\/.*\/0$/, () => Promise.resolve(doubt.isPending = true));
     assert.equal((await logOf(await moveTo("other"))).logEndOffset, 1);
   });
 });
@@ -244,22 +266,22 @@ Deno.test("A partition that is being written to is closed only for the copy of i
     const partition = lead(1);
     for (let count = 0; count < 10; count++) await appendTo(partition, new Uint8Array(500_000));
     const copiedBytes = () =>
-      [...disk.bytesWritten].reduce((sum, [path, bytes]) => path.includes(".future/") ? sum + bytes : sum, 0);
+      [...disk.bytesWritten].reduce((sum, [path, bytes]) => path.includes("/.move.") ? sum + bytes : sum, 0);
     disk.hook = async (operation, path) => {
-      if (operation === "sync" && path.includes(".future/") && partition.state === "leading") await appendTo(partition);
+      if (operation === "sync" && path.includes("/.move.") && partition.state === "leading") await appendTo(partition);
     };
     await moveTo("other");
     assert.ok(copiedBytes() < 6_000_000, `${copiedBytes()} bytes were copied`);
   });
 });
 
-for (const [operation, outcome] of [["remove", "is"], ["syncFolder", "is not"]]) {
+for (const [operation, outcome] of [["makeFolder", "is"], ["syncFolder", "is not"]]) {
   Deno.test(`After a move whose ${operation} failed, a partition ${outcome} served without its former folder`, async () => {
     await world(async ({ root, disk, partitions, lead, moveTo }, _, early) => {
       await appendTo(lead(1));
       await moveTo("other");
-      disk.hook = operation === "remove"
-        ? failing("remove", new RegExp(`${ID}/0$`))
+      disk.hook = operation === "makeFolder"
+        ? failing(operation, /other.*\.move\./)
         : once("rename", /location/, () => Promise.resolve(disk.hook = failing(operation, /t\/0$/)));
       await moveTo("base");
       await partitions.relinquishAll();
