@@ -4,7 +4,7 @@
  * "literal"}, "operations": ["Read"], "permission": "Allow"}]}`.
  *
  * Nothing that kaas cannot read widens access. An unknown Allow is preserved and has no effect. An unknown Deny makes
- * the file invalid, and a lost file is replaced by rules that deny everything.
+ * the file invalid, and an invalid file is replaced by rules that deny everything.
  */
 
 import * as z from "zod";

@@ -5,19 +5,14 @@
  */
 
 import { isTemporaryName } from "../partition_state.ts";
-import { temporaryPath } from "./atomic_replace.ts";
 import { type Disk, type Entry, ignoreNotFound } from "./disk.ts";
 
-/** Makes the pending renames of earlier leaders fail. @param entries the current listing of `folder` @throws {DiskError} */
-export async function fenceTemporaries(
-  disk: Disk,
-  folder: string,
-  entries: readonly Entry[],
-): Promise<void> {
-  for (const { name } of entries.filter(({ name }) => isTemporaryName(name))) {
-    const path = `${folder}/${name}`;
-    // A folder with an open file cannot be removed on NFS.
-    const setAside = () => disk.rename(path, temporaryPath(disk, `${folder}/fenced`));
-    await disk.remove(path, { recursive: true }).catch(ignoreNotFound).catch(setAside).catch(ignoreNotFound);
+/**
+ * Removes the temporaries among `entries`, which are from a current listing of `folder`.
+ * @throws {DiskError} if one remains. Renaming it would not do: another NFS client keeps its handle of a folder.
+ */
+export async function fenceTemporaries(disk: Disk, folder: string, entries: readonly Entry[]): Promise<void> {
+  for (const { name } of entries) {
+    if (isTemporaryName(name)) await disk.remove(`${folder}/${name}`, { recursive: true }).catch(ignoreNotFound);
   }
 }

@@ -28,6 +28,7 @@ import {
 } from "../protocol/header.ts";
 import { apiVersionsRequest, unsupportedApiVersions } from "../protocol/messages/api_versions.ts";
 import { saslAuthenticateRequest } from "../protocol/messages/sasl_authenticate.ts";
+import { saslHandshakeRequest } from "../protocol/messages/sasl_handshake.ts";
 import { type AnyMessage, defaultOf, isPresent } from "../protocol/schema.ts";
 import type { Writer } from "../protocol/writer.ts";
 import {
@@ -201,7 +202,7 @@ export class Dispatcher {
   run(exchange: Exchange, frame: Uint8Array): void {
     if (this.observer !== null) exchange.startedMs = this.observer.clock.monotonicMs();
     const meter = this.#meter;
-    if (meter === null || !meter.isActive()) return this.#run(exchange, frame, null);
+    if (meter === null || !meter.isActive() || isLoggingIn(exchange)) return this.#run(exchange, frame, null);
     const startMs = meter.nowMs();
     this.#run(exchange, frame, () => exchange.throttle(meter.spent(exchange, meter.nowMs() - startMs)));
   }
@@ -330,6 +331,11 @@ export class Dispatcher {
       error,
     });
   }
+}
+
+/** Such requests have no quota. All clients are anonymous until they have logged in, also brokers, and would share one. */
+function isLoggingIn({ apiKey, connectionState: { login } }: Exchange): boolean {
+  return login?.isPending || apiKey === saslHandshakeRequest.apiKey || apiKey === saslAuthenticateRequest.apiKey;
 }
 
 /** Returns a response with a top-level error code and defaults elsewhere; null if it has no such field. */

@@ -165,6 +165,10 @@ export class FetchSessionCache {
     owner: string,
   ): FetchSession | null {
     if (this.maxSessions === 0) return null;
+    for (const { id, lastUsedMs } of this.#sessions.values()) {
+      if (this.#heldPartitions + requested.length <= MAX_HELD_PARTITIONS || nowMs - lastUsedMs < EVICTION_MS) break;
+      this.#close(id);
+    }
     if (this.#heldPartitions + requested.length > MAX_HELD_PARTITIONS) return null;
     if (this.#sessions.size >= this.maxSessions && !this.#evict(requested.length, nowMs)) return null;
     const session = new FetchSession(this.#nextId, nowMs, usesTopicIds, owner);

@@ -151,8 +151,10 @@ export class StateFile<T extends object> {
       this.#report("state file and its copy are damaged; alter its settings to rewrite it");
       return this.#current?.value ?? this.#use(this.format.fallback, null);
     }
-    this.#problem = "";
     // kaas never removes the file, so its disappearance does not mean that the defaults are wanted.
+    if (content === "missing" && typeof this.#current?.text === "string") {
+      this.#report("state file and its copy are gone; alter its settings to rewrite it before a broker starts");
+    } else this.#problem = "";
     if (content === "missing") return this.#current?.value ?? this.#use(this.format.initial, null);
     return content.text === this.#current?.text ? content.value : this.#use(content.value, content.text);
   }

@@ -48,14 +48,14 @@ Deno.test("Limits come from the settings, an address's own count before the gene
   const config = BrokerConfig.of({
     "max.connections": 7,
     "max.connections.per.ip": 3,
-    "max.connections.per.ip.overrides": "10.0.0.1:5,10.0.0.2:0",
+    "max.connections.per.ip.overrides": "10.0.0.1:5,10.0.0.2:0,[2001:db8::1]:8,0:0:0:0:0:0:0:1:9",
     "connections.max.idle.ms": 1234,
   });
   const limits = connectionLimitsOf(config);
   assert.equal(limits.maxConnections(), 7);
   assert.equal(limits.maxIdleMs(), 1234);
-  const hosts = ["10.0.0.1", "10.0.0.2", "10.0.0.3", "0.0.0.1"];
-  assert.deepEqual(hosts.map((host) => limits.maxConnectionsOf(host)), [5, 0, 3, 3]);
+  const hosts = ["10.0.0.1", "10.0.0.2", "10.0.0.3", "0.0.0.1", "2001:db8::1", "::1"];
+  assert.deepEqual(hosts.map((host) => limits.maxConnectionsOf(host)), [5, 0, 3, 3, 8, 9]);
   config.replaceAltered("dynamic-default", new Map([["max.connections.per.ip", 4]]));
   assert.equal(limits.maxConnectionsOf("10.0.0.3"), 4);
 });

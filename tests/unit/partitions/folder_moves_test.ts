@@ -179,6 +179,16 @@ Deno.test("A broker that lacks a data folder does not take a leftover for a part
   });
 });
 
+Deno.test("A move frees a folder that has no room left at all", async () => {
+  await world(async ({ root, disk, lead, moveTo }) => {
+    await appendTo(lead(1));
+    await moveTo("other");
+    disk.hook = failing("makeFolder", /other/, "no-space");
+    await moveTo("base");
+    assert.deepEqual(await disk.list(`${root}/other/${ID}/0`), []);
+  });
+});
+
 Deno.test("The copy that a failed move leaves is removed with its topic", async () => {
   await world(async ({ root, disk, folders, lead, moveTo }) => {
     await appendTo(lead(1));

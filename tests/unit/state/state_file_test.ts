@@ -4,6 +4,7 @@ import { SeededRandom } from "../../simulation/machine/seeded_random.ts";
 import { SimulatedClock } from "../../simulation/machine/simulated_clock.ts";
 import { SimulatedDisk } from "../../simulation/machine/simulated_disk.ts";
 import { loadState } from "../../support/brokers/cluster_state.ts";
+import { loggedLines } from "../network/toy_broker.ts";
 import { HookedDisk } from "../storage/support.ts";
 
 Deno.test("Missing state files cost one listing for each poll, and a new or changed one is in effect after half a second", async () => {
@@ -47,4 +48,20 @@ Deno.test("A change keeps another broker's first one, though its machine remembe
     assert.equal(await quotaStore.alter((table) => table.altered({ user: `u${nodeId}` }, [change])), null);
   }
   assert.deepEqual(Array.from(brokers[1].quotaStore.table.entries(), ({ entity }) => entity.user), ["u0", "u1"]);
+});
+
+Deno.test("The loss of a state file and its copy is logged once, and the next change brings them back", async () => {
+  const [clock, random] = [new SimulatedClock(), new SeededRandom(1)];
+  const disk = new SimulatedDisk({ random });
+  await disk.makeFolder("data/__cluster");
+  const { logged, logger } = loggedLines();
+  const { quotaStore } = await loadState({ disk, clock, random, logger, dataFolder: "data" });
+  const limit = (user: string) =>
+    quotaStore.alter((table) => table.altered({ user }, [{ key: "producer_byte_rate", value: 1, remove: false }]));
+  await limit("a");
+  await disk.remove("data/__cluster/configs", { recursive: true });
+  await limit("b");
+  assert.deepEqual(logged.map(({ level }) => level), ["error"]);
+  const next = await loadState({ disk, clock, random, dataFolder: "data" });
+  assert.equal([...next.quotaStore.table.entries()].length, 2);
 });

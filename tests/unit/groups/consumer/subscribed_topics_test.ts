@@ -18,3 +18,13 @@ Deno.test("A slow regex is resolved over several renewals, and loses no topic me
   topics.set("i", 1);
   assert.deepEqual(steps(), ["bdefgh", "bdefgh", "bdefgh", "bdefghi"]);
 });
+
+Deno.test("All slow regexes of a group are resolved in the end", () => {
+  let nowMs = 0;
+  const topics = Object.assign(new ToyTopics(), { monotonicMs: () => nowMs += 100 });
+  for (const name of "ab") topics.set(name, 1);
+  const subscribed = new SubscribedTopics(topics);
+  const resolve = () => [".", ".+", ".*"].map((regex) => subscribed.of({ topicNames: [], regex, clientHost: "" }));
+  for (let renewals = 0; subscribed.renew(); resolve()) assert.ok(++renewals < 10);
+  assert.deepEqual(resolve().flat().join(""), "ababab");
+});
