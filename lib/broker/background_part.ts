@@ -18,7 +18,7 @@ const ADDRESS_POLL_MS = 2000;
 
 /** Creates the part. Stopping it waits for the retention or compaction step in progress. */
 export function backgroundPart(
-  { disk, guard, clock, logger, config, dataFolder, cleaning }: ClusterNodeOptions,
+  { disk, guard, clock, logger, config, dataFolder, cleaning, reloadConfig }: ClusterNodeOptions,
   { membership, cluster }: SessionPart,
   { store, topics, partitions, logSettings }: LeadingPart,
 ): Part & Pick<Internals, "maintainLogs"> {
@@ -58,6 +58,10 @@ export function backgroundPart(
     partitions,
     session: membership,
     logConfigOf: logSettings,
+    async reloadSettings(topic) {
+      await reloadConfig?.();
+      await topics.reload(topic);
+    },
     cleaning,
     isFull: () => guard?.spaces.some(({ refusal }) => refusal !== null) === true,
   });

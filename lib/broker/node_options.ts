@@ -36,6 +36,8 @@ export interface ClusterNodeOptions {
   readonly health?: string | null;
   /** Creates the connections to the other brokers. */
   connect(cluster: Cluster, brokers: LeaseWatch<BrokerRecord>): Pick<BrokerConnections, "call" | "close">;
+  /** Rereads the dynamic broker settings. Not called before the node has started. @throws {DiskError} */
+  reloadConfig?(): Promise<void>;
   readonly instruments?: Instruments | undefined;
   readonly cleaning: CleaningExecutor;
   readonly batchThread: BatchThread;

@@ -21,8 +21,14 @@ export function alterBroker(
   const altered = applyAlteration(own, alteration, {
     invalidValue: ErrorCode.INVALID_REQUEST,
     find: (name) => alterable(name, layer),
-    listOf: (name) =>
-      brokerSetting(name)?.type === "list" ? config.exact(name as BrokerSettingName) as string[] ?? [] : null,
+    listOf(name) {
+      if (brokerSetting(name)?.type !== "list") return null;
+      // This broker's own value must not become everybody's.
+      const inEffect = config.layersOf(name as BrokerSettingName).find((one) =>
+        one.layer !== "dynamic-broker" || one.layer === layer
+      );
+      return inEffect?.value as string[] ?? [];
+    },
   });
   if (isRefusal(altered)) return altered;
   const problem = cordonProblem(config, altered.get("cordoned.log.dirs") as readonly string[] ?? []);

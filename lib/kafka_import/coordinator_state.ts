@@ -22,16 +22,14 @@ export type Commit = ValueOf<typeof commitKey> & ValueOf<typeof commitValue>;
  * Returns the producers whose commit was decided, and acknowledged, but whose markers may be missing.
  * @throws {ImportError} @throws {DiskError}
  */
-export async function committingProducers(reading: Reading, logs: readonly Replica[]): Promise<Set<number>> {
+export async function committingProducers(reading: Reading, log: Replica): Promise<Set<number>> {
   const byKey = new Map<string, number>();
-  for (const log of logs) {
-    for await (const { batch } of batchesOfReplica(reading, log)) {
-      for (const { key, value } of dataRecords(batch)) {
-        if (key === null || readInt16(key, 0) !== 0) continue;
-        const state = value && decodeRecord(transactionValue, readInt16(value, 0), value, 2);
-        if (state?.status === PREPARE_COMMIT) byKey.set(key.toBase64(), state.producerId);
-        else byKey.delete(key.toBase64());
-      }
+  for await (const { batch } of batchesOfReplica(reading, log)) {
+    for (const { key, value } of dataRecords(batch)) {
+      if (key === null || readInt16(key, 0) !== 0) continue;
+      const state = value && decodeRecord(transactionValue, readInt16(value, 0), value, 2);
+      if (state?.status === PREPARE_COMMIT) byKey.set(key.toBase64(), state.producerId);
+      else byKey.delete(key.toBase64());
     }
   }
   return new Set(byKey.values());

@@ -100,9 +100,12 @@ class Import {
     for (const topic of topics) {
       await this.#attempt(topic.name, async () => logs.set(topic.name, await this.#logsOf(topic)));
     }
-    await this.#attempt("__transaction_state", async () => {
-      this.#committing = await committingProducers(this.#reading, logs.get("__transaction_state") ?? []);
-    });
+    for (const log of logs.get("__transaction_state") ?? []) {
+      await this.#attempt(`__transaction_state-${log.partition}`, async () => {
+        const found = await this.#withSpares(log, (replica) => committingProducers(this.#reading, replica));
+        this.#committing = found.union(this.#committing);
+      });
+    }
     if (logs.has("__share_group_state")) this.#reading.note("Not imported: share groups.");
 
     const marker = `${dataFolder}/${UNFINISHED_IMPORT}`;
@@ -152,7 +155,10 @@ class Import {
         return { name, topicId: this.options.random.uuid(), partitions };
       });
     }
-    const metadata = this.#metadata = await KraftMetadata.read(this.#reading, await this.#choose(log));
+    const metadata = this.#metadata = await this.#withSpares(
+      await this.#choose(log),
+      (replica) => KraftMetadata.read(this.#reading, replica),
+    );
     if (metadata.others.size > 0) note(`Not imported: ${[...metadata.others].join(", ")}.`);
     const defaults = [...metadata.defaults.keys()].filter((name) => brokerSetting(name)?.effect !== "accepted");
     if (defaults.length > 0) {

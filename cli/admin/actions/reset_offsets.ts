@@ -46,9 +46,13 @@ type Target =
 
 export async function resetOffsets(context: CommandContext, groupId: string, options: ResetOptions): Promise<void> {
   const target = await targetOf(options, context);
-  if (target.kind !== "file" && options.topic === undefined && options.allTopics !== true) {
-    throw new UsageError(["no topics specified: use --topic or --all-topics"]);
-  }
+  const scopes = [
+    options.topic && "--topic",
+    options.allTopics && "--all-topics",
+    target.kind === "file" && "--from-file",
+  ].filter(Boolean);
+  if (scopes.length === 0) throw new UsageError(["no topics specified: use --topic or --all-topics"]);
+  if (scopes.length > 1) throw new UsageError([`${scopes.join(" and ")} are mutually exclusive`]);
   await withCluster(context, options, async (client) => {
     await refuseActive(client, groupId);
     const committed = await committedOf(client, groupId);
@@ -118,6 +122,9 @@ export async function planResets(
   const times = target.kind === "time" ? await at(target.ms) : [];
   return keys.map(({ topic, partition }, index) => {
     const currentOffset = committed.get(`${topic}/${partition}`) ?? null;
+    if (target.kind === "shift" && currentOffset === null) {
+      throw new CommandFailure(`${topic}/${partition} has no committed offset to shift`);
+    }
     const wanted = wantedOffset(target, { index, currentOffset, start: starts[index], end: ends[index], times });
     return {
       topic,
@@ -148,7 +155,7 @@ function wantedOffset(
     case "offset":
       return target.offset;
     case "shift":
-      return BigInt(currentOffset ?? end) + BigInt(target.by);
+      return BigInt(currentOffset!) + BigInt(target.by);
     case "time":
       return times[index] < 0 ? end : times[index];
     case "file":
@@ -213,9 +220,11 @@ async function targetOf(options: ResetOptions, context: CommandContext): Promise
 
 /** Parses an ISO 8601 timestamp. The default time zone is UTC. @throws {UsageError} */
 function parseTime(text: string): number {
-  const hasZone = /(Z|[+-]\d{2}:?\d{2})$/i.test(text);
-  const ms = /^\d{4}-\d{2}-\d{2}/.test(text) ? Date.parse(hasZone || !text.includes("T") ? text : `${text}Z`) : NaN;
-  if (!Number.isNaN(ms)) return ms;
+  const [, day, time = "00:00", zone = "Z"] = /^(\d{4}-\d\d-\d\d)(?:[T ]([\d:.]+)(Z|[+-]\d\d:?\d\d)?)?$/i.exec(text) ??
+    [];
+  const ms = Date.parse(`${day}T${time}${zone}`);
+  // Date.parse takes 31 February for a day in March.
+  if (!Number.isNaN(ms) && new Date(day).toISOString().startsWith(day)) return ms;
   throw new UsageError([`--to-datetime: ${JSON.stringify(text)} is not accepted, expected 2026-01-31T12:00:00Z`]);
 }
 

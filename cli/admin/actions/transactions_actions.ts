@@ -14,6 +14,7 @@ import type { CommandContext } from "../../command_context.ts";
 import { CommandFailure, UsageError } from "../../exit.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
+import { hangingIn } from "./find_hanging.ts";
 
 export async function list(
   context: CommandContext,
@@ -87,9 +88,12 @@ export async function abort(
   });
 }
 
-/** Fences the producer with InitProducerId, which aborts its open transaction. */
+/** Fences the producer with InitProducerId, which aborts its open transaction. @throws {CommandFailure} if it has none */
 export async function fence(client: ClusterClient, id: string): Promise<void> {
-  const { timeoutMs } = await describeTransaction(client, id);
+  const { timeoutMs, state } = await describeTransaction(client, id);
+  if (state !== "Ongoing" && state !== "PrepareAbort") {
+    throw new CommandFailure(`${id} has nothing to abort: it is ${state}`);
+  }
   const { errorCode } = await client.coordinator(
     id,
     initProducerIdRequest,
@@ -109,6 +113,10 @@ export async function abortHanging(client: ClusterClient, topicText: string, sta
   const [producer] = producers.filter(({ transactionStart }) => transactionStart === startOffset);
   if (producer === undefined) {
     throw new CommandFailure(`no open transaction starts at ${startOffset} of ${topicText}`);
+  }
+  // Its producer could still commit it in the other partitions.
+  if (!(await hangingIn(client, keys, -Infinity)).some((one) => one.startOffset === startOffset)) {
+    throw new CommandFailure(`the transaction at ${startOffset} of ${topicText} does not hang: abort it by its id`);
   }
   const { producerId, producerEpoch, coordinatorEpoch } = producer;
   await client.leaders().ask(keys, async (nodeId) => {

@@ -53,7 +53,7 @@ export interface CleaningFindings {
  * for damaged segments, with {@link DiskError}, or with any error from `goOn`.
  */
 export interface CleaningTask {
-  /** Collects the keys of a dirty segment. Returns the first offset that did not fit, or null if all did. */
+  /** Collects the keys of a dirty segment. Returns the first offset that did not fit, `UNLISTED_ABORT`, or null. */
   gather(segment: SealedSegment): Promise<number | null>;
   /**
    * Writes the retained records of `group` to a new file at `path`. On failure, or if nothing changed, the caller must

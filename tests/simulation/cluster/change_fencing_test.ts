@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { sleep, whenSettled } from "../../../lib/clock.ts";
-import type { Disk } from "../../../lib/disk/disk.ts";
+import { type Disk, DiskError, type DiskErrorKind } from "../../../lib/disk/disk.ts";
 import { ErrorCode, isRefusal } from "../../../lib/errors.ts";
 import { type ClusterState, loadState, LOCK_EXPIRY_MS } from "../../support/brokers/cluster_state.ts";
 import { CachingDisk } from "../machine/caching_disk.ts";
@@ -176,5 +176,21 @@ Deno.test("A hung change of a topic does not block rereading, which catches up a
   await world.finish(state.topics.reloadEach(["t"]));
   resumed.resolve();
   await world.finish(new Promise<string>((topicAltered) => state.topics.subscribe({ topicAltered })));
+  assert.equal(state.topics.get("t")?.partitionCount, 2);
+});
+
+Deno.test("A topic whose reread has hung and then failed is read until that succeeds", async () => {
+  const world = new World();
+  const failures: DiskErrorKind[] = [];
+  const state = await world.start(1, (operation, path) => {
+    if (operation === "stat" && path === "data/t" && failures.length > 0) {
+      throw new DiskError(failures.shift()!, operation, path);
+    }
+  });
+  await world.finish(create("t", 1)(state));
+  await world.finish(grow(2)(await world.start(2)));
+  failures.push("hung", "io");
+  await world.finish(state.topics.reloadEach(["t"]));
+  await world.finish(sleep(world.clock, 5000));
   assert.equal(state.topics.get("t")?.partitionCount, 2);
 });

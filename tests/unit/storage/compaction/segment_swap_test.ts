@@ -83,3 +83,36 @@ async function transactionsIn(log: PartitionLog): Promise<[number, number[]][]> 
   }
   return found;
 }
+
+storageTest("An aborted record that its index has lost does not replace the committed one", async (bench) => {
+  const first = await bench.takeOver(1, compacting);
+  const producer = { producerId: 7, producerEpoch: 0 };
+  await put(first, "k");
+  await produce(
+    first,
+    buildBatch({
+      records: [{ key: "k", value }],
+      timestamp: 1_000,
+      ...producer,
+      isTransactional: true,
+      baseSequence: 0,
+    }),
+  );
+  await first.roll();
+  await produce(first, buildEndTransactionMarker({ ...producer, result: "abort", coordinatorEpoch: 0 }, 1_000));
+  await first.roll();
+  await first.relinquish();
+  for (const name of bench.names()) if (name.endsWith(".txnindex")) Deno.removeSync(bench.path(name));
+  const log = await bench.takeOver(2, compacting);
+  assert.equal((await log.clean(options)).kind, "failed");
+  await log.clean(options);
+  assert.deepEqual(await offsetsOf(log), [0, 1, 2]);
+  await log.relinquish();
+
+  // The remedy in docs/troubleshooting.md.
+  Deno.removeSync(bench.path("producer-state.snapshot"));
+  const repaired = await bench.takeOver(3, compacting);
+  await clean(repaired);
+  assert.deepEqual(await offsetsOf(repaired), [0, 2]);
+  await repaired.relinquish();
+});

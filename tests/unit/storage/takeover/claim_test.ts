@@ -1,0 +1,55 @@
+/** What deposed leaders still do while a later one serves. */
+
+import assert from "node:assert/strict";
+import { segmentStem } from "../../../../lib/partition_state.ts";
+import { buildEndTransactionMarker } from "../../../../lib/records/control.ts";
+import { batchOf, Bench, offsetsOf, produce, storageTest } from "../support.ts";
+
+storageTest("A takeover that is paused at any call hides no record that its successor has found", async (bench) => {
+  const segment = bench.path(`${segmentStem(1, 0)}.log`);
+  for (let call = 0, isPaused = true; isPaused; call++) {
+    for (const name of bench.names()) Deno.removeSync(bench.path(name));
+    const first = await bench.takeOver(1);
+    for (let count = 0; count < 2; count++) await produce(first, batchOf(1));
+    await bench.kill(first);
+    // The first leader's second write lands late.
+    const written = Deno.readFileSync(segment);
+    Deno.truncateSync(segment, written.length / 2);
+    const slow = new Bench(bench.folder);
+    const [paused, resumed] = [Promise.withResolvers<boolean>(), Promise.withResolvers<void>()];
+    slow.hooked.hook = () => {
+      if (slow.hooked.operations.length !== call + 1) return;
+      paused.resolve(true);
+      return resumed.promise;
+    };
+    const deposed = slow.takeOver(2).then((log) => log.abandon(), () => {});
+    isPaused = await Promise.race([paused.promise, deposed.then(() => false)]);
+    Deno.writeFileSync(segment, written);
+    const successor = await bench.takeOver(3);
+    await produce(successor, batchOf(1));
+    const served = await offsetsOf(successor);
+    resumed.resolve();
+    await deposed;
+    await successor.relinquish();
+    const last = await bench.takeOver(4);
+    assert.deepEqual(await offsetsOf(last), served, `paused at ${slow.hooked.operations[call]}`);
+    await last.relinquish();
+    assert.deepEqual(bench.names().filter((name) => name.endsWith(".tmp")), []);
+  }
+});
+
+storageTest("A snapshot from before the first segment does not reopen a transaction", async (bench) => {
+  const producer = { producerId: 7, producerEpoch: 0 };
+  const log = await bench.takeOver(1);
+  await produce(log, batchOf(1, { ...producer, isTransactional: true, baseSequence: 0 }));
+  await log.roll();
+  const outdated = Deno.readFileSync(bench.path("producer-state.snapshot"));
+  await produce(log, buildEndTransactionMarker({ ...producer, result: "commit", coordinatorEpoch: 0 }, 1_000));
+  await log.deleteRecords(-1);
+  await produce(log, batchOf(1));
+  await bench.kill(log);
+  Deno.writeFileSync(bench.path("producer-state.snapshot"), outdated);
+  const next = await bench.takeOver(2);
+  assert.equal(next.lastStableOffset, 3);
+  await next.relinquish();
+});
