@@ -1,13 +1,13 @@
 /**
  * A small JSON file with a copy, `<name>.copy`, for state that cannot be derived from anything else on the volume.
  *
- * The file is replaced first, and is authoritative while it is valid. The copy is read if the file is missing or
- * damaged. Both are durable before a change is answered, so the copy never lacks an answered change.
+ * The file is replaced first, and is authoritative while it is valid. The copy is read if the file is missing,
+ * damaged or unreadable. Both are durable before a change is answered, so the copy never lacks an answered change.
  */
 
 import type { Clock } from "../clock.ts";
 import { DamagedFileError, JsonFile, replaceFiles, type Replacement, writeSynced } from "../disk/atomic_replace.ts";
-import type { Disk } from "../disk/disk.ts";
+import { type Disk, DiskError, isHung } from "../disk/disk.ts";
 import { settleAll } from "../disk/settle_all.ts";
 import type { Logger } from "../observability/logger.ts";
 import type { ChangeLock, Fence } from "./change_lock.ts";
@@ -37,7 +37,12 @@ export class MirroredFile<T> {
 
   /** Reads the file, or else its copy. */
   async read(): Promise<Content<T>> {
-    const content = await this.#read(this.path);
+    const content = await this.#read(this.path).catch(async (error) => {
+      if (!(error instanceof DiskError) || isHung(error)) throw error;
+      const copy = await this.#read(this.#copy);
+      if (typeof copy === "object") return copy;
+      throw error;
+    });
     if (typeof content === "object") return content;
     const copy = await this.#read(this.#copy);
     return copy === "missing" ? content : copy;

@@ -9,6 +9,7 @@
 import { temporaryPath } from "../../disk/atomic_replace.ts";
 import { type Disk, type Entry, ignoreDiskError } from "../../disk/disk.ts";
 import { fenceTemporaries } from "../../disk/fence.ts";
+import { listUncached } from "../../disk/list_uncached.ts";
 import { ErrorCode, KafkaError } from "../../errors.ts";
 import { isTemporaryName } from "../../partition_state.ts";
 
@@ -35,8 +36,8 @@ export async function withClaim<T>(
   try {
     // This also invalidates a cached listing.
     await (await disk.open(path, "create")).close();
-    for (;;) {
-      const entries = (await disk.list(folder)).filter(({ name }) => !path.endsWith(`/${name}`));
+    for (let listed = await disk.list(folder);; listed = await listUncached(disk, folder)) {
+      const entries = listed.filter(({ name }) => !path.endsWith(`/${name}`));
       const others = entries.filter(({ name }) => CLAIM_NAME.test(name) && isTemporaryName(name));
       if (others.length === 0) return await work({ path, entries });
       const highest = Math.max(...others.map(({ name }) => Number(CLAIM_NAME.exec(name)![1])));
