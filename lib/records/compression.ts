@@ -40,7 +40,9 @@ export interface CompressionOptions {
   /** Level for gzip (1–9) and zstd (−131072–22). Defaults to the library's level. The lz4 encoder has only one. */
   level?: number;
   /** Scratch memory that may back the result. */
-  scratch?: Scratch;
+  scratch?: Scratch | undefined;
+  /** Called by {@link decompress} for input that it reads, but that the Java consumer or librdkafka does not. */
+  onUnportable?: () => void;
 }
 
 /** Compresses `bytes` as Kafka's own clients do. */
@@ -74,21 +76,18 @@ export function decompress(
   if (!isKnownCompression(kind)) {
     return new RecordsFault(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, `Unknown compression type ${kind}`);
   }
+  const { scratch, onUnportable } = options;
   switch (kind) {
     case Compression.none:
       return bytes;
     case Compression.gzip:
-      return catching(
-        "gzip",
-        maxBytes,
-        () => decodeAll(createGunzip, bytes, { maxOutputLength: maxBytes }, options.scratch),
-      );
+      return gzipDecompress(bytes, maxBytes, options);
     case Compression.snappy:
-      return snappyDecompress(bytes, maxBytes, options.scratch);
+      return snappyDecompress(bytes, maxBytes, scratch, onUnportable);
     case Compression.lz4:
-      return lz4Decompress(bytes, maxBytes, options.lz4BrokenHeaderChecksum ?? false, options.scratch);
+      return lz4Decompress(bytes, maxBytes, options.lz4BrokenHeaderChecksum ?? false, scratch, onUnportable);
     case Compression.zstd:
-      return zstdDecompress(bytes, maxBytes, options.scratch);
+      return zstdDecompress(bytes, maxBytes, scratch);
     default:
       return unreachable(kind);
   }
@@ -128,6 +127,16 @@ function decodeAll(
     engine._chunkSize = length;
   }
   return engine._processChunk(bytes, engine._finishFlushFlag);
+}
+
+function gzipDecompress(bytes: Uint8Array, maxBytes: number, options: CompressionOptions): Uint8Array | RecordsFault {
+  const limits = { maxOutputLength: maxBytes };
+  const unpacked = catching("gzip", maxBytes, () => decodeAll(createGunzip, bytes, limits, options.scratch));
+  if (unpacked instanceof RecordsFault) return unpacked;
+  // A member ends with its size (RFC 1952). librdkafka reads only the first member, and skips the records of others.
+  const lastSize = bytes.subarray(-4).reduceRight((size, byte) => 256 * size + byte, 0);
+  if (lastSize !== unpacked.length) options.onUnportable?.();
+  return unpacked;
 }
 
 function zstdDecompress(bytes: Uint8Array, maxBytes: number, scratch?: Scratch): Uint8Array | RecordsFault {

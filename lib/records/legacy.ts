@@ -52,6 +52,8 @@ const PREFIX_BYTES = { 0: 18, 1: 26 } as const;
 const MOST_SHRINKAGE = 5;
 /** Smallest size field: CRC, magic, attributes and two null lengths. */
 const MIN_SIZE = 14;
+/** What a wrapper counts toward the limit on decompressed bytes, at least. Starting a decoder costs as much. */
+const MIN_WRAPPER_BYTES = 1024;
 
 /**
  * Validates one partition's messages from Produce v0–2 and converts them to one magic-2 batch. Keeps the compression,
@@ -170,7 +172,7 @@ class MessageSetReader {
     const unpacked = room > 0 ? decompress(compression, packed, room, options) : tooLarge(this.maxUnpackedBytes);
     if (unpacked instanceof RecordsFault) return unpacked;
     if (unpacked.length === 0) return invalid("a compressed message set is empty");
-    this.#unpackedBytes += unpacked.length;
+    this.#unpackedBytes += Math.max(unpacked.length, MIN_WRAPPER_BYTES);
     return this.read(unpacked, wrapper);
   }
 }

@@ -87,7 +87,10 @@ export class RecordCursor {
   afterOffset = 0;
   /** Why iteration ended early, or null. */
   fault: RecordsFault | null = null;
+  /** Whether the batch is compressed in a form that the usual consumers can read. */
+  isPortable = true;
 
+  readonly #onUnportable = () => void (this.isPortable = false);
   #reader = new VarintReader(this.bytes);
   #count = 0;
   #left = 0;
@@ -106,7 +109,11 @@ export class RecordCursor {
     // Release the previous batch before allocating more memory.
     this.close();
     const packed = bytes.subarray(start + HEADER_BYTES, start + sizeInBytes(bytes, start));
-    const unpacked = decompress(compressionOf(bytes, start), packed, maxBytes, { scratch });
+    this.isPortable = true;
+    const unpacked = decompress(compressionOf(bytes, start), packed, maxBytes, {
+      scratch,
+      onUnportable: this.#onUnportable,
+    });
     if (unpacked instanceof RecordsFault) return unpacked;
     this.bytes = unpacked;
     this.baseOffset = baseOffset(bytes, start);

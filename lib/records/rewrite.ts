@@ -24,7 +24,7 @@ import {
   writeInt64,
 } from "./batch.ts";
 import { compress, decompress, isKnownCompression, MAX_UNPACKED_BYTES } from "./compression.ts";
-import { RecordsFault } from "./fault.ts";
+import { RecordsFault, tooLarge } from "./fault.ts";
 import { openRecords, type RecordCursor } from "./record.ts";
 import { bytesFrom } from "./scratch.ts";
 import { varintSize, varlongSize, writeVarint, writeVarlong } from "./varint.ts";
@@ -54,12 +54,14 @@ export function recompressBatch(
     maxUnpackedBytes,
   );
   if (unpacked instanceof RecordsFault) return unpacked;
+  // The limit also bounds the work of compressing, and `decompress` does not apply it to uncompressed records.
+  if (unpacked.length > maxUnpackedBytes) return tooLarge(maxUnpackedBytes);
   const batch = withPayload(bytes, start, compress(codec, unpacked, { level }), codec);
   sealCrc(batch);
   return batch;
 }
 
-/** Returns a copy of a producer's well-formed batch in which the offset deltas are 0, 1, 2, … */
+/** Returns a copy of a producer's well-formed batch in which the offset deltas are 0, 1, 2, …, compressed anew. */
 export function renumberBatch(batch: Uint8Array, maxUnpackedBytes: number): Uint8Array | RecordsFault {
   const cursor = openRecords(batch, 0, maxUnpackedBytes);
   if (cursor instanceof RecordsFault) return cursor;

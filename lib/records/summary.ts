@@ -12,6 +12,8 @@ export interface RecordsSummary {
   readonly maxCreateTime: Int64;
   /** Whether the offset deltas increase and stay within the batch's offset range. */
   readonly hasOrderedOffsets: boolean;
+  /** See {@link RecordCursor.isPortable}. */
+  readonly isPortable: boolean;
 }
 
 /** Shared by all calls, which are synchronous. */
@@ -38,7 +40,8 @@ export function summarizeRecords(
     previousDelta = offsetDelta;
     visit?.(cursor, index);
   }
-  const { fault } = cursor;
+  const { fault, isPortable } = cursor;
   cursor.close();
-  return fault ?? { maxCreateTime, hasOrderedOffsets: increases && previousDelta <= lastOffsetDelta(batch) };
+  return fault ??
+    { maxCreateTime, hasOrderedOffsets: increases && previousDelta <= lastOffsetDelta(batch), isPortable };
 }

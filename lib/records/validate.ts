@@ -3,8 +3,8 @@
  * and well-formed records that satisfy the topic's rules.
  *
  * Every record is read, because one malformed record would stop all consumers of the partition. Header fields that
- * follow from the records are corrected: the max timestamp is computed, and the records are numbered 0, 1,
- * 2, …
+ * follow from the records are corrected: the max timestamp is computed, and the records are numbered 0, 1, 2, …
+ * A batch is compressed anew if some consumers could not decompress it.
  *
  * Kafka rejects a base offset other than 0. Here the append overwrites it.
  */
@@ -300,7 +300,7 @@ function corrected(
   // Only compaction may set a delete horizon. A producer's would remove its tombstones early.
   if (hasDeleteHorizon(batch)) clearDeleteHorizon(batch);
   setMaxTimestampAndType(batch, 0, summary.maxCreateTime, "createTime");
-  if (summary.hasOrderedOffsets) return { kind: "valid", batch };
+  if (summary.hasOrderedOffsets && summary.isPortable) return { kind: "valid", batch };
   const renumbered = renumberBatch(batch, maxUnpackedBytes);
   if (renumbered instanceof RecordsFault) return refusedBy(renumbered);
   return checkSize(renumbered, rules) ?? { kind: "valid", batch: renumbered };

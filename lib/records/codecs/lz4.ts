@@ -14,7 +14,7 @@
  */
 import { malformed, RecordsFault, tooLarge } from "../fault.ts";
 import { bytesFrom, type Scratch } from "../scratch.ts";
-import { Lz4BlockDecoder } from "./lz4_block.ts";
+import { LAST_LITERALS, Lz4BlockDecoder, MATCH_LIMIT } from "./lz4_block.ts";
 import { xxhash32 } from "./xxhash32.ts";
 
 const FRAME_MAGIC = 0x184d2204;
@@ -27,13 +27,11 @@ const CONTENT_SIZE = 0x08;
 const CONTENT_CHECKSUM = 0x04;
 const RESERVED_FLAG = 0x02;
 const DICTIONARY_ID = 0x01;
+const RESERVED_SIZE_BITS = 0x8f;
 const STORED = 0x8000_0000;
 const SMALLEST_BLOCK_SIZE_ID = 4;
 const BLOCK_BYTES = 64 * 1024;
 const MIN_MATCH = 4;
-/** A block ends with at least 5 literals, and its last match begins at least 12 bytes before the end. */
-const LAST_LITERALS = 5;
-const MATCH_LIMIT = 12;
 const HASH_BITS = 13;
 /** Hash table: the last position of each four-byte sequence in the block being compressed. */
 const table = new Int32Array(1 << HASH_BITS);
@@ -54,12 +52,15 @@ class Output {
   bytes = new Uint8Array(0);
   length = 0;
   maxBytes = 0;
+  /** Whether the decoders of Java and librdkafka read the input too. */
+  isPortable = true;
   #scratch: Scratch | undefined;
 
   begin(expected: number, maxBytes: number, scratch: Scratch | undefined): void {
     this.bytes = bytesFrom(scratch, Math.min(expected, maxBytes));
     this.length = 0;
     this.maxBytes = maxBytes;
+    this.isPortable = true;
     this.#scratch = scratch;
   }
 
@@ -96,16 +97,21 @@ interface FrameHeader {
   end: number;
 }
 
-/** Decompresses LZ4 frames to at most `maxBytes`. `isMagic0` also accepts the old clients' header checksum. */
+/**
+ * Decompresses LZ4 frames to at most `maxBytes`. `isMagic0` also accepts the old clients' header checksum.
+ * `onUnportable` is called unless the input is one frame of independent blocks that follows the format strictly.
+ */
 export function lz4Decompress(
   bytes: Uint8Array,
   maxBytes: number,
   isMagic0 = false,
   scratch?: Scratch,
+  onUnportable?: () => void,
 ): Uint8Array | RecordsFault {
   output.begin(bytes.length * 4, maxBytes, scratch);
   const fault = unpackFrames(bytes, isMagic0);
   const unpacked = output.end();
+  if (!output.isPortable) onUnportable?.();
   return fault ?? unpacked;
 }
 
@@ -114,6 +120,7 @@ function unpackFrames(bytes: Uint8Array, isMagic0: boolean): RecordsFault | null
   if (bytes.length === 0) return malformed("lz4", "no frame");
   while (at < bytes.length) {
     if (bytes.length - at < 8) return malformed("lz4", "truncated frame");
+    if (at > 0) output.isPortable = false;
     const magic = readUint32(bytes, at);
     if (((magic & 0xfffffff0) >>> 0) === SKIPPABLE_MAGIC) {
       at += 8 + readUint32(bytes, at + 4);
@@ -142,6 +149,7 @@ function readFrameHeader(bytes: Uint8Array, start: number, isMagic0: boolean): F
   const isRight = checksum === headerChecksum(bytes, start + 4, checksumAt) ||
     (isMagic0 && checksum === headerChecksum(bytes, start, checksumAt));
   if (!isRight) return malformed("lz4", "wrong header checksum");
+  if ((flags & INDEPENDENT_BLOCKS) === 0 || (bytes[start + 5] & RESERVED_SIZE_BITS) !== 0) output.isPortable = false;
   return {
     flags,
     blockMaxBytes: 2 ** (8 + 2 * sizeId),
@@ -177,6 +185,7 @@ function readBlocks(bytes: Uint8Array, header: FrameHeader): number | RecordsFau
     if (output.length === frameStart || (header.flags & INDEPENDENT_BLOCKS) !== 0) blocks.reset();
     const content = blocks.decode(bytes.subarray(at, at + length), field < STORED, header.blockMaxBytes);
     if (content === null) return malformed("lz4", "broken block");
+    if (length === 0 || (field < STORED && blocks.endedBadly)) output.isPortable = false;
     if (!output.ensure(content.length)) return tooLarge(output.maxBytes);
     output.bytes.set(content, output.length);
     output.length += content.length;

@@ -44,9 +44,17 @@ export function snappyCompress(bytes: Uint8Array): Uint8Array {
   return packed;
 }
 
-/** Decompresses framed or raw snappy to at most `maxBytes`. */
-export function snappyDecompress(bytes: Uint8Array, maxBytes: number, scratch?: Scratch): Uint8Array | RecordsFault {
-  const blocks = isFramed(bytes, 0) ? framedBlocks(bytes) : [bytes];
+/**
+ * Decompresses framed or raw snappy to at most `maxBytes`. `onUnportable` is called for a version below 1, which Java
+ * refuses, and for a repeated header, which librdkafka does.
+ */
+export function snappyDecompress(
+  bytes: Uint8Array,
+  maxBytes: number,
+  scratch?: Scratch,
+  onUnportable?: () => void,
+): Uint8Array | RecordsFault {
+  const blocks = isFramed(bytes, 0) ? framedBlocks(bytes, onUnportable) : [bytes];
   if (blocks instanceof RecordsFault) return blocks;
   let total = 0;
   for (const block of blocks) {
@@ -70,11 +78,13 @@ function isFramed(bytes: Uint8Array, at: number): boolean {
 }
 
 /** Splits framed data into raw blocks. The header may repeat if streams were concatenated. */
-function framedBlocks(bytes: Uint8Array): Uint8Array[] | RecordsFault {
+function framedBlocks(bytes: Uint8Array, onUnportable?: () => void): Uint8Array[] | RecordsFault {
+  if (readInt32(bytes, MAGIC_HEADER.length) < 1) onUnportable?.();
   const blocks: Uint8Array[] = [];
   let at = FRAMING_HEADER_BYTES;
   while (at < bytes.length) {
     if (isFramed(bytes, at)) {
+      onUnportable?.();
       at += FRAMING_HEADER_BYTES;
       continue;
     }

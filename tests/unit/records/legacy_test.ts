@@ -294,9 +294,10 @@ Deno.test("Small records that would take too much in an old format are a fault",
 });
 
 Deno.test("What many wrappers unpack to counts together", () => {
-  const wrapper = javaBatch("v1 gzip");
-  const two = concatenate(wrapper, wrapper);
-  const unpacked = javaBatch("v1 none").length;
+  const setIn = (compression: Compression) =>
+    downConvert(buildBatch({ records: [{ value: new Uint8Array(2000) }], compression }), 1) as Uint8Array;
+  const two = concatenate(setIn(Compression.gzip), setIn(Compression.gzip));
+  const unpacked = setIn(Compression.none).length;
   assert.equal(upConvert(two, rules, 2 * unpacked).kind, "valid");
   for (const maxUnpackedBytes of [unpacked, unpacked + 1, 2 * unpacked - 1]) {
     assert.equal(refusal(two, {}, maxUnpackedBytes).isTooLarge, true, `${maxUnpackedBytes}`);
@@ -309,4 +310,12 @@ Deno.test("A set that makes too large a batch in any case is refused as it is", 
   messages.set(message);
   const { errorCode, isTooLarge = false } = refusal(messages);
   assert.deepEqual([errorCode, isTooLarge], [ErrorCode.MESSAGE_TOO_LARGE, false]);
+});
+
+Deno.test("Many tiny wrappers exceed the limit on decompressed bytes", () => {
+  const wrapper = downConvert(buildBatch({ records: [{}], compression: Compression.gzip }), 0) as Uint8Array;
+  const set = Uint8Array.from(Array(100).fill([...wrapper]).flat());
+  const outcome = upConvert(set, rules, 50_000);
+  assert.ok(outcome.kind === "refused" && outcome.isTooLarge);
+  assert.equal(upConvert(set, rules).kind, "valid");
 });

@@ -106,3 +106,9 @@ Deno.test("Records that cannot be read are a fault", () => {
   assert.ok(filterBatch(batch, 0, () => true) instanceof RecordsFault);
   assert.ok(recompressBatch(batch, 0, { codec: Compression.none }) instanceof RecordsFault);
 });
+
+Deno.test("The limit on decompressed bytes also bounds the compression of an uncompressed batch", () => {
+  const batch = buildBatch({ records: [{ value: new Uint8Array(2000) }] });
+  const fault = recompressBatch(batch, 0, { codec: Compression.gzip }, 1000);
+  assert.ok(fault instanceof RecordsFault && fault.isTooLarge);
+});
