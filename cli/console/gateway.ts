@@ -118,7 +118,7 @@ export class Gateway {
     const who = { user: authentication.isSecured ? principal.name : null, clientHost };
     const reply = await this.#call({ kind: "operation", name, body, who, home: await this.#home() });
     const change = onVolume.get(name);
-    if (change && reply.status === 200) access.changed(change, { request: body });
+    if (change && reply.status === 200) access.changed(change, { request: reply.input ?? "" });
     return reply;
   }
 

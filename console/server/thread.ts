@@ -58,7 +58,8 @@ async function operate({ name, body, who, home }: Task & { kind: "operation" }, 
   if (operation === undefined) return jsonReply({ error: "there is no such operation" }, 404);
   if (operation.isChange && home.isReadOnly) return jsonReply({ error: "this console is read-only" }, 403);
   const input = operation.input.parse(JSON.parse(body)) as never;
-  return streams.json(id, who.user, await visitor.use((client) => operation.run(input, client, visitor)));
+  const reply = await streams.json(id, who.user, await visitor.use((client) => operation.run(input, client, visitor)));
+  return operation.isChange ? { ...reply, input: JSON.stringify(input) } : reply;
 }
 
 async function answer(task: Task & { id: number }): Promise<Reply> {

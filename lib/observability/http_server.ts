@@ -2,13 +2,16 @@
  * An HTTP server with a limit on its connections, which use the same file descriptors as logs and Kafka clients.
  *
  * At the limit, the address with the most connections loses the one that has gone longest without a request. So idle
- * connections need no timeout, and cannot lock out a probe.
+ * connections need no timeout, and cannot lock out a probe. Unfinished responses are limited in the same way: with
+ * HTTP/2, one connection can ask for 200 and read none.
  */
 
 import { finishesWithin, sleep, systemClock } from "../clock.ts";
 
 /** The pause after a failure to accept, for example for lack of descriptors. */
 const RETRY_MS = 100;
+/** The limit of unfinished responses is this many for each connection that the server may have. */
+const RESPONSES_PER_CONNECTION = 2;
 
 export interface HttpOptions {
   readonly hostname: string;
@@ -26,13 +29,15 @@ interface HttpConnection {
   readonly clientHost: string;
   readonly closing: AbortController;
   readonly server: Deno.HttpServer;
+  /** Responses that have not been sent completely. */
+  responses: number;
 }
 
 /** `Deno.serve` for one socket. The public function accepts by itself, and can neither count nor close connections. */
 const serveSocket: (
   socket: Deno.Conn,
   signal: AbortSignal,
-  answer: (request: Request) => Promise<Response>,
+  answer: (request: Request, info: Pick<Deno.ServeHandlerInfo, "completed">) => Promise<Response>,
   onError: HttpOptions["onError"],
   onListen: () => void,
 ) => Deno.HttpServer = Reflect.get(Deno, Reflect.get(Deno, "internal")).serveHttpOnConnection;
@@ -96,24 +101,55 @@ export class HttpServer {
   #serve(socket: Deno.Conn<Deno.NetAddr>): void {
     const { maxConnections, answer, onError } = this.options;
     const connections = this.#connections;
-    if (connections.size >= maxConnections) this.#evict();
+    if (connections.size >= maxConnections) this.#evict([...connections], () => 1);
     const clientHost = socket.remoteAddr.hostname.replace(/^::ffff:(?=\d+\.)/, "");
     const closing = new AbortController();
-    const onRequest = (request: Request) => {
-      if (connections.delete(connection)) connections.add(connection);
-      return answer(request, clientHost);
-    };
-    const server = serveSocket(socket, closing.signal, onRequest, onError, () => {});
-    const connection: HttpConnection = { clientHost, closing, server };
+    const server = serveSocket(
+      socket,
+      closing.signal,
+      async (request, { completed }) => {
+        if (connections.delete(connection)) connections.add(connection);
+        connection.responses++;
+        completed.catch(() => {}).then(() => connection.responses--);
+        const busy = [...connections].filter(({ responses }) => responses > 0);
+        if (sum(busy, responsesOf) > RESPONSES_PER_CONNECTION * maxConnections) this.#evict(busy, responsesOf);
+        return closing.signal.aborted ? new Response(null, { status: 503 }) : paced(await answer(request, clientHost));
+      },
+      onError,
+      () => {},
+    );
+    const connection: HttpConnection = { clientHost, closing, server, responses: 0 };
     connections.add(connection);
     // It rejects if the client breaks off.
     server.finished.catch(() => {}).then(() => connections.delete(connection));
   }
 
-  #evict(): void {
-    const byHost = Map.groupBy(this.#connections, ({ clientHost }) => clientHost);
-    const [oldest] = byHost.values().reduce((most, own) => own.length > most.length ? own : most);
+  /** Closes the first of the candidates whose address has the greatest weight. */
+  #evict(candidates: readonly HttpConnection[], weight: Weight): void {
+    const byHost = Map.groupBy(candidates, ({ clientHost }) => clientHost);
+    const [oldest] = byHost.values().reduce((most, own) => sum(own, weight) > sum(most, weight) ? own : most);
     this.#connections.delete(oldest);
     oldest.closing.abort();
   }
+}
+
+type Weight = (connection: HttpConnection) => number;
+
+const responsesOf: Weight = ({ responses }) => responses;
+
+function sum(connections: readonly HttpConnection[], weight: Weight): number {
+  return connections.reduce((total, one) => total + weight(one), 0);
+}
+
+/**
+ * Sends the last byte of each piece apart. The runtime counts a response as complete once it has buffered the last
+ * piece, and takes that only when the one before has left.
+ */
+function paced(response: Response): Response {
+  const splitting = new TransformStream<Uint8Array, Uint8Array>({
+    transform(piece, controller) {
+      for (const part of [piece.subarray(0, -1), piece.subarray(-1)]) if (part.length > 0) controller.enqueue(part);
+    },
+  });
+  return new Response(response.body?.pipeThrough(splitting), response);
 }

@@ -135,11 +135,20 @@ export function verifiedPath(presented: readonly Certificate[], trust: Trust, no
   return path;
 }
 
-/** Returns whether a verified path holds under the present trust. An authority that was renewed with its key does. */
-export function isStillTrusted(path: readonly Certificate[], { authorities, revoked }: Trust): boolean {
-  const last = path[path.length - 1];
-  return !path.some(({ id }) => revoked.has(id)) &&
-    authorities.some((one) => one.subject === last.subject && one.publicKey.equals(last.publicKey));
+/** Returns the certificates of a verified path that it needs from the trust store. */
+export function trustedPart(path: readonly Certificate[], presented: readonly Certificate[]): Certificate[] {
+  return path.filter((one, at) => at === path.length - 1 || !isIn(presented, one));
+}
+
+/**
+ * Returns whether a verified path holds under the present trust. An authority that was renewed with its key does.
+ * @param needed see {@link trustedPart}
+ */
+export function isStillTrusted(path: readonly Certificate[], needed: readonly Certificate[], trust: Trust): boolean {
+  return !path.some(({ id }) => trust.revoked.has(id)) &&
+    needed.every(({ subject, publicKey }) =>
+      trust.authorities.some((one) => one.subject === subject && one.publicKey.equals(publicKey))
+    );
 }
 
 /** Returns the certificates that revocation lists name. Like a trust store, the file is trusted as it is. */

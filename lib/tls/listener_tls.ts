@@ -9,7 +9,7 @@ import type { ListenerSecurity } from "../config/listener_security.ts";
 import type { Disk } from "../disk/disk.ts";
 import { Turns } from "../disk/turns.ts";
 import { errorText, type Logger } from "../observability/logger.ts";
-import { Certificate, isStillTrusted, revokedIds, verifiedPath } from "./certificates.ts";
+import { Certificate, isStillTrusted, revokedIds, trustedPart, verifiedPath } from "./certificates.ts";
 import { certificatesIn, type Identity, identityIn, storeAsPem } from "./key_stores.ts";
 import { type PrincipalMapper, principalMapper } from "./principal_names.ts";
 
@@ -96,8 +96,14 @@ export class ListenerTls {
 
   /** Validates the certificates that a client has presented, in DER. @throws {Error} with the reason */
   verify(chain: readonly Uint8Array[]): CertifiedClient {
-    const path = verifiedPath(chain.map((der) => new Certificate(der)), this, this.environment.clock.wallMs());
-    return { name: this.#nameOf(path[0].subject), certificate: path[0], isValid: () => isStillTrusted(path, this) };
+    const presented = chain.map((der) => new Certificate(der));
+    const path = verifiedPath(presented, this, this.environment.clock.wallMs());
+    const needed = trustedPart(path, presented);
+    return {
+      name: this.#nameOf(path[0].subject),
+      certificate: path[0],
+      isValid: () => isStillTrusted(path, needed, this),
+    };
   }
 
   async #reload(source: Source): Promise<void> {

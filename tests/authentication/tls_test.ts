@@ -1,12 +1,14 @@
 /** TLS listeners: client certificates, resumed sessions, revocation and renewal. */
 
 import assert from "node:assert/strict";
+import { X509Certificate } from "node:crypto";
 import { finishesWithin, systemClock } from "../../lib/clock.ts";
 import { BROKER_SERVER_NAME } from "../../lib/network/login.ts";
 import { fetchRequest, fetchResponse } from "../../lib/protocol/messages/fetch.ts";
 import { produceRequest } from "../../lib/protocol/messages/produce.ts";
 import { batchOf, fetchedValues, WireClient } from "../support/brokers/wire_broker.ts";
 import { joined, requestFrame } from "../support/clients/raw_client.ts";
+import { Certificate, isStillTrusted, trustedPart, verifiedPath } from "../../lib/tls/certificates.ts";
 import { until } from "../support/processes/broker_process.ts";
 import { ClientProcess } from "../support/processes/client_process.ts";
 import { succeeds } from "../support/processes/programs.ts";
@@ -194,4 +196,18 @@ securityTest("Encryption", async (pki, t) => {
     }
     assert.match((await broker.admin("configs describe --broker 0 --all")).out, /ssl\.key\.password/);
   });
+});
+
+securityTest("A connection needs the intermediate authorities that its client did not present", (pki) => {
+  pki.issue("middle", { extensions: AUTHORITY });
+  pki.issue("chained", { issuer: "middle" });
+  const [own, middle, root] = ["chained", "middle", "ca"].map((name) =>
+    new Certificate(new X509Certificate(pki.read(`${name}.crt`)).raw)
+  );
+  const trustIn = (...authorities: Certificate[]) => ({ authorities, revoked: new Set<string>() });
+  for (const presented of [[own], [own, middle]]) {
+    const path = verifiedPath(presented, trustIn(root, middle), Date.now());
+    assert.equal(isStillTrusted(path, trustedPart(path, presented), trustIn(root)), presented.includes(middle));
+  }
+  return Promise.resolve();
 });

@@ -124,8 +124,9 @@ browserTest("The console of secured brokers", async (tab, t) => {
     await following.text();
     await tab.page.reload();
     await tab.sees("Log in to kaas");
-    await broker.call("drain", { nodeId: 1 }, session);
+    await broker.call("drain", { padding: " ".repeat(1000), nodeId: 1 }, session);
     await until(() => /"drain requested".*"User:admin"/.test(broker.logs()), "the audit trail");
+    assert.match(broker.logs(), /"drain requested".*"request":"{\\"nodeId\\":1}"/);
     assert.doesNotMatch(broker.logs(), /chéddar|console failed/);
   });
   await t.step("a password is no way round client certificates", async () => {

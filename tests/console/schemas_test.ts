@@ -9,6 +9,7 @@ const avro = (name: string, fields: object) =>
 
 const decimal = { type: "bytes", logicalType: "decimal", precision: 9, scale: 2 };
 const manyFields = Array.from({ length: 200 }, (_, at) => `int32 f${at} = ${at + 2};`);
+const manyNulls = Array.from({ length: 200 }, (_, at) => [`f${at}`, "null"]);
 
 const registered: Record<string, object> = {
   "/schemas/ids/1": {
@@ -27,6 +28,7 @@ const registered: Record<string, object> = {
   "/schemas/ids/3": { schemaType: "JSON", schema: "{}" },
   "/schemas/ids/4": { schema: '{"type":"array","items":"null"}' },
   "/schemas/ids/5": { schema: avro("Price", { net: decimal, off: ["null", decimal] }) },
+  "/schemas/ids/7": { schema: `{"type":"array","items":${avro("Empty", Object.fromEntries(manyNulls))}}` },
   "/schemas/ids/6": {
     schemaType: "PROTOBUF",
     schema: `syntax = "proto3"; message Wide { repeated Wide all = 1; ${manyFields.join(" ")} }`,
@@ -49,6 +51,9 @@ const cases: [string, string, string | RegExp][] = [
   ["04 02feffffff0f", "binary", /more than \d+ items/],
   ["05 0404e2 0202fb", "Avro", '{"net":"12.50","off":"-0.05"}'],
   [`06 00 ${"0a00".repeat(6000)}`, "binary", /more than \d+ fields/],
+  // The limit applies before the flaw at the end is reached.
+  [`06 00 ${"0a00".repeat(6000)}0f`, "binary", /more than \d+ fields/],
+  ["07 e05d00", "binary", /more than \d+ items/],
   ["02 0208", "binary", /no such message type/],
   ["09 00", "binary", /schema 9.*404/],
 ];

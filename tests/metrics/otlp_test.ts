@@ -102,3 +102,14 @@ Deno.test("Java and librdkafka producers push what kafka-client-metrics has subs
     assert.equal(pushed("")[0].resource.principal, "User:ANONYMOUS");
   }
 });
+
+Deno.test("A failed export does not log a token in the collector's URL", async () => {
+  const environment = {
+    OTEL_EXPORTER_OTLP_METRICS_ENDPOINT: "http://sesame@127.0.0.1:1/v1/metrics?key=sesame",
+    OTEL_METRIC_EXPORT_INTERVAL: "100",
+  };
+  const broker = await startBroker({ environment });
+  await using _ = { [Symbol.asyncDispose]: broker.stop };
+  await until(() => broker.logs().includes("OTLP export failed"), "a warning");
+  assert.doesNotMatch(broker.logs(), /sesame/);
+});

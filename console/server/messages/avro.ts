@@ -36,6 +36,17 @@ for (const [type, items] of [[avro.types.ArrayType, "itemsType"], [avro.types.Ma
   };
 }
 
+// Fields count too. A null takes no bytes, and avsc reads on past the end of the data.
+const records = avro.types.RecordType.prototype as unknown as { fields: unknown[]; _createReader(): Readable["_read"] };
+const createReader = records._createReader;
+records._createReader = function () {
+  const read = createReader.call(this);
+  return (tap) => {
+    spend(this.fields.length);
+    return read(tap);
+  };
+};
+
 const long = avro.types.LongType.__with({
   fromBuffer: (bytes: Buffer) => bytes.readBigInt64LE(),
   toBuffer: (value: bigint) => Buffer.from(BigInt64Array.of(value).buffer),

@@ -3,13 +3,19 @@
 import protobuf from "protobufjs";
 
 const MAX_FIELDS = 1 << 20;
+let fieldsLeft = 0;
 
-/** Counts the fields that would be shown. With its defaults, a message of two bytes can have hundreds. */
-function fieldsIn(value: unknown): number {
-  if (typeof value !== "object" || value === null || value instanceof Uint8Array) return 0;
-  const own = value instanceof protobuf.Message ? value.$type.fieldsArray.length : 0;
-  return Object.values(value).reduce((sum: number, one) => sum + fieldsIn(one), own);
-}
+// With its defaults, a message of two bytes can have hundreds of fields. protobufjs has no option for a limit.
+const { setup } = protobuf.Type.prototype;
+protobuf.Type.prototype.setup = function () {
+  const { decode } = setup.call(this);
+  this.decode = (...parameters) => {
+    fieldsLeft -= this.fieldsArray.length;
+    if (fieldsLeft < 0) throw new Error(`more than ${MAX_FIELDS} fields`);
+    return decode.apply(this, parameters);
+  };
+  return this;
+};
 
 function typesIn({ nestedArray }: protobuf.NamespaceBase): protobuf.Type[] {
   return nestedArray.filter((one) => one instanceof protobuf.Type);
@@ -40,8 +46,7 @@ export function protobufDecoder(files: readonly string[]): (data: Uint8Array) =>
     if (!type) throw new Error("the schema has no such message type");
     const resolved = root.lookupType(type.fullName);
     const options = { longs: String, enums: String, bytes: String, defaults: true, json: true };
-    const message = resolved.decode(reader);
-    if (fieldsIn(message) > MAX_FIELDS) throw new Error(`more than ${MAX_FIELDS} fields`);
-    return JSON.stringify(resolved.toObject(message, options));
+    fieldsLeft = MAX_FIELDS;
+    return JSON.stringify(resolved.toObject(resolved.decode(reader), options));
   };
 }

@@ -7,24 +7,31 @@ import { deleteGroup, listGroups } from "../../../cli/client/groups.ts";
 import { existingTopics, partitionsOf } from "../../../cli/client/partitions.ts";
 import { brokerStatus } from "../../../cli/client/status.ts";
 import { known } from "../measurements.ts";
-import { change, offset, place, query, text } from "./operation.ts";
+import { change, list, offset, place, query, text } from "./operation.ts";
 
 const reset = {
   group: text,
-  topics: text.array(),
+  topics: list(text),
   to: z.enum(["earliest", "latest", "time", "offset", "shift"]),
   value: z.int(),
 };
 
-/** A group is as far behind as its slowest partition. */
-function totals(partitions: readonly { topic: string; lag: number | null; lagSeconds: number | null }[]) {
-  const lags = partitions.flatMap(({ lag }) => lag ?? []);
-  const times = partitions.flatMap(({ lagSeconds }) => lagSeconds ?? []);
+/**
+ * A group is as far behind as its slowest partition. The totals are unknown if the lag of a partition is, since its
+ * backlog is largest just when it has no leader.
+ */
+function totals(committed: readonly { lag: number | null; lagSeconds: number | null }[]) {
+  const lags = committed.flatMap(({ lag }) => lag ?? []);
+  const times = committed.flatMap(({ lagSeconds }) => lagSeconds ?? []);
+  const isKnown = lags.length === committed.length;
   return {
-    topics: [...new Set(partitions.map(({ topic }) => topic))],
-    lag: lags.length === 0 ? null : lags.reduce((a, b) => a + b),
-    lagSeconds: times.length === 0 ? null : times.reduce((a, b) => Math.max(a, b)),
+    lag: isKnown && lags.length > 0 ? lags.reduce((a, b) => a + b) : null,
+    lagSeconds: isKnown && times.length > 0 ? times.reduce((a, b) => Math.max(a, b)) : null,
   };
+}
+
+function topicsOf(partitions: readonly { topic: string }[]): string[] {
+  return [...new Set(partitions.map(({ topic }) => topic))];
 }
 
 export const groups = {
@@ -34,18 +41,17 @@ export const groups = {
       statuses.values().flatMap(({ groups }) => groups).map((one) => [one.groupId, one.partitions]),
     );
     return (await listGroups(client)).map(({ groupId: name, type, state }) => {
-      const lags = measured.get(name)?.map(({ topic, lag, lagMs }) => ({
-        topic,
-        lag: known(lag),
-        lagSeconds: known(lagMs / 1000),
-      }));
-      return { name, type, state, ...totals(lags ?? []) };
+      const partitions = measured.get(name) ?? [];
+      const lags = partitions.map(({ lag, lagMs }) => ({ lag: known(lag), lagSeconds: known(lagMs / 1000) }));
+      return { name, type, state, topics: topicsOf(partitions), ...totals(lags) };
     });
   }),
   group: query({ group: text }, async ({ group: name }, client) => {
     const { type, state, members, offsets } = await groupReport(client, name);
     return {
-      ...{ name, type, state, members, ...totals(offsets) },
+      ...{ name, type, state, members, topics: topicsOf(offsets) },
+      // The report fails without a leader. A partition has no lag in it if it is deleted or has no commit.
+      ...totals(offsets.filter(({ lag }) => lag !== null)),
       offsets: offsets.map(({ currentOffset, logEndOffset: end, ...rest }) => ({
         ...rest,
         end,
@@ -69,7 +75,7 @@ export const groups = {
     }));
   }),
   resetOffsets: change(
-    { group: text, offsets: z.object({ ...place, newOffset: offset }).array() },
+    { group: text, offsets: list(z.object({ ...place, newOffset: offset })) },
     async (input, client) => {
       await refuseActive(client, input.group);
       await commitResets(client, input.group, input.offsets);

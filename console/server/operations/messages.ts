@@ -9,7 +9,7 @@ import type { SearchEvent } from "../../api.ts";
 import { SchemaRegistry } from "../messages/schema_registry.ts";
 import { readMessage, searchEvents, type Source } from "../messages/search.ts";
 import type { Visitor } from "../visitor.ts";
-import { change, index, offset, place, query, text } from "./operation.ts";
+import { change, index, list, offset, place, query, text } from "./operation.ts";
 
 const searchSchema = z.object({
   topic: text,
@@ -18,7 +18,7 @@ const searchSchema = z.object({
   at: z.int(),
   filterIn: z.enum(["anywhere", "key", "value", "header", "expression"]),
   filter: z.string().max(1000),
-  rest: z.object({ partition: index, start: offset, end: offset }).array()
+  rest: list(z.object({ partition: index, start: offset, end: offset }))
     .refine((all) => new Set(all.map(({ partition }) => partition)).size === all.length).optional(),
 });
 const record = {
@@ -26,7 +26,7 @@ const record = {
   partition: index.optional(),
   key: z.string().nullable(),
   value: z.string().nullable(),
-  headers: z.tuple([text, z.string()]).array(),
+  headers: list(z.tuple([text, z.string()])),
 };
 let registry: SchemaRegistry | null = null;
 

@@ -32,6 +32,15 @@ export const index = z.int32().nonnegative();
 export const offset = z.int().nonnegative();
 export const place = { topic: text, partition: index };
 
+/** An array that fails at its first invalid item. Zod would describe them all, in a thousand times their size. */
+export function list<T>(item: z.ZodType<T>) {
+  return z.unknown().array().transform((all) => all.map((one) => item.parse(one)));
+}
+
+/** Names and their values; see {@link list}. */
+export const textsByName = z.record(z.string(), z.unknown())
+  .transform((all) => Object.fromEntries(list(z.tuple([text, text])).parse(Object.entries(all))));
+
 /** Decodes a set of authorized operations (KIP-430). */
 export function rightsOf(bits: number, { home }: Visitor): Right[] {
   const changing: Right[] = home.isReadOnly ? [] : ["Write", "Delete", "Alter", "AlterConfigs"];

@@ -13,7 +13,7 @@ import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
 import type { Retention, Topic } from "../../api.ts";
 import { known, totalRates } from "../measurements.ts";
 import type { Visitor } from "../visitor.ts";
-import { byName, change, index, query, rightsOf, text } from "./operation.ts";
+import { byName, change, index, list, query, rightsOf, text, textsByName } from "./operation.ts";
 
 const owner = { kind: z.enum(["topic", "broker"]), name: text };
 
@@ -78,13 +78,16 @@ export const topics = {
       (await describe(null, client, visitor)).map(({ partitions: _, rights: __, ...summary }) => summary),
   ),
   topic: query({ topic: text }, async ({ topic }, client, visitor) => (await describe(topic, client, visitor))[0]),
-  offsets: query({ topic: text, partitions: index.array().max(100) }, async ({ topic, partitions }, client) => {
-    const keys = partitions.map((partition) => ({ topic, partition }));
-    const at = (timestamp: number) => offsetsAt(client.leaders(), keys, timestamp);
-    const [starts, ends] = [await at(EARLIEST), await at(LATEST)];
-    return partitions.map((partition, at) => ({ partition, start: starts[at], end: ends[at] }));
-  }),
-  createTopic: change({ topic: text, partitions: z.int32(), settings: z.record(text, text) }, async (input, client) => {
+  offsets: query(
+    { topic: text, partitions: list(index).refine(({ length }) => length <= 100) },
+    async ({ topic, partitions }, client) => {
+      const keys = partitions.map((partition) => ({ topic, partition }));
+      const at = (timestamp: number) => offsetsAt(client.leaders(), keys, timestamp);
+      const [starts, ends] = [await at(EARLIEST), await at(LATEST)];
+      return partitions.map((partition, at) => ({ partition, start: starts[at], end: ends[at] }));
+    },
+  ),
+  createTopic: change({ topic: text, partitions: z.int32(), settings: textsByName }, async (input, client) => {
     const configs = Object.entries(input.settings).map(([name, value]) => ({ name, value }));
     const topics = [{
       name: input.topic,

@@ -20,7 +20,7 @@ export class OtlpSender {
       this.#isFailing = false;
     } catch (error) {
       this.failures++;
-      if (!this.#isFailing) this.logger.warn("OTLP export failed", { url: this.target.url, error: errorText(error) });
+      if (!this.#isFailing) this.#report(error);
       this.#isFailing = true;
     }
     return !this.#isFailing;
@@ -30,6 +30,13 @@ export class OtlpSender {
   close(): void {
     this.#closing.abort();
     this.#client?.close();
+  }
+
+  #report(error: unknown): void {
+    // A user name or a query can be a token. The runtime's errors repeat the URL.
+    const { origin, pathname } = new URL(this.target.url);
+    const url = origin + pathname;
+    this.logger.warn("OTLP export failed", { url, error: errorText(error).replace(/https?:\/\/[^\s)]+/g, () => url) });
   }
 
   async #post(data: Blob): Promise<void> {
