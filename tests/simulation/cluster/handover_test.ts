@@ -2,18 +2,14 @@
 
 import assert from "node:assert/strict";
 import { sleep } from "../../../lib/clock.ts";
+import { requestDrain } from "../../../lib/controller/drain_requests.ts";
 import { ErrorCode } from "../../../lib/errors.ts";
 import { ClusterWorld } from "./cluster_world.ts";
 
 const MOVES = 4;
 
 Deno.test("A successor neither syncs the old leader's records again nor opens its sealed segments", async () => {
-  const world = new ClusterWorld(1, 3000, {}, { isOneMachine: true });
-  await world.prepare();
-  for (const nodeId of [0, 1]) world.start(nodeId);
-  await world.pass(1000);
-  world.createTopic(world.processes.get(0)!, "orders", 1);
-  await world.pass(1000);
+  const world = await worldOf([0, 1]);
   const opened: string[] = [];
   const open = world.disk.open.bind(world.disk);
   world.disk.open = (path, mode) => {
@@ -45,13 +41,8 @@ Deno.test("A successor neither syncs the old leader's records again nor opens it
 });
 
 Deno.test("A released epoch is not led again after a failed deletion of its topic", async () => {
-  const world = new ClusterWorld(1, 3000, {}, { isOneMachine: true });
-  await world.prepare();
-  world.start(0);
-  await world.pass(1000);
+  const world = await worldOf([0]);
   const process = world.processes.get(0)!;
-  world.createTopic(process, "orders", 1);
-  await world.pass(1000);
   const { leadership, membership, partitions, topics, assignment } = process.node!;
   const outdated = assignment.latest!;
   // No later assignment reaches this broker.
@@ -63,4 +54,42 @@ Deno.test("A released epoch is not led again after a failed deletion of its topi
   await world.pass(500);
   assert.equal(partitions.get("orders", 0)!.log(), ErrorCode.KAFKA_STORAGE_ERROR);
   world.kill(process);
+});
+
+async function worldOf(nodeIds: readonly number[]): Promise<ClusterWorld> {
+  const world = new ClusterWorld(1, 3000, {}, { isOneMachine: true });
+  await world.prepare();
+  for (const nodeId of nodeIds) {
+    world.start(nodeId);
+    await world.pass(1000);
+  }
+  world.createTopic(world.processes.get(0)!, "orders", 1);
+  await world.pass(1000);
+  return world;
+}
+
+Deno.test("The choice of a leader that a dead broker could not withdraw does not overrule later ones", async () => {
+  const world = await worldOf([0, 1, 2]);
+  const choose = (through: number, leader: number) => {
+    const chosen = [{ topic: "orders", partition: 0, replicas: [leader] }];
+    void world.processes.get(through)!.node!.cluster.chooseLeaders(chosen);
+    return world.pass(2000);
+  };
+  world.processes.get(2)!.node!.leadership.apply = () => {};
+  await choose(2, 1);
+  world.kill(world.processes.get(2)!);
+  await world.pass(5000);
+  await choose(0, 0);
+  assert.deepEqual(world.leaders("orders", 0).map(({ nodeId }) => nodeId), [0]);
+  for (const process of world.processes.values()) world.kill(process);
+});
+
+Deno.test("A broker stops at once if an operator has drained all the others", async () => {
+  const world = await worldOf([0, 1]);
+  void requestDrain(world.disk, "/data", 1);
+  await world.pass(5000);
+  world.terminate(world.processes.get(0)!);
+  await world.pass(1000);
+  assert.deepEqual([...world.processes.keys()], [1]);
+  world.kill(world.processes.get(1)!);
 });

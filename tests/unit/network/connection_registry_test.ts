@@ -58,6 +58,7 @@ Deno.test("Limits come from the settings, an address's own count before the gene
   assert.deepEqual(hosts.map((host) => limits.maxConnectionsOf(host)), [5, 0, 3, 3, 8, 9]);
   config.replaceAltered("dynamic-default", new Map([["max.connections.per.ip", 4]]));
   assert.equal(limits.maxConnectionsOf("10.0.0.3"), 4);
+  assert.throws(() => BrokerConfig.of({ "max.connections.per.ip.overrides": "10.0.0.1:9092:5" }), /HOST:COUNT/);
 });
 
 Deno.test("An idle connection is closed after its time, one that sends meanwhile is not", async () => {
