@@ -113,7 +113,10 @@ export class HttpServer {
         completed.catch(() => {}).then(() => connection.responses--);
         const busy = [...connections].filter(({ responses }) => responses > 0);
         if (sum(busy, responsesOf) > RESPONSES_PER_CONNECTION * maxConnections) this.#evict(busy, responsesOf);
-        return closing.signal.aborted ? new Response(null, { status: 503 }) : paced(await answer(request, clientHost));
+        if (closing.signal.aborted) return new Response(null, { status: 503 });
+        const isHead = request.method === "HEAD";
+        const response = await answer(request, clientHost);
+        return isHead ? response : paced(response);
       },
       onError,
       () => {},

@@ -1,6 +1,6 @@
 /** Lookups in the latest assignment that this broker has seen. */
 
-import { type AssignedTopic, type Assignment, type PartitionAssignment } from "../cluster/assignment.ts";
+import { type AssignedTopic, type Assignment, avoids, type PartitionAssignment } from "../cluster/assignment.ts";
 import { nodeIdOf } from "../cluster/broker_record.ts";
 import { PartitionMap } from "../cluster/partition_map.ts";
 import { GROUP_SHARDS } from "../cluster/shard_layout.ts";
@@ -78,7 +78,8 @@ export class AssignmentView {
     const entry = topic === OFFSETS_TOPIC ? this.entryOf(GROUP_SHARDS, partition) : this.#entries.get(topic, partition);
     if (entry === undefined) return null;
     const { broker, epoch, moveTo, preferred } = entry;
-    const isWanted = preferred !== undefined && preferred !== broker && this.#isAliveByName(preferred);
+    const isWanted = preferred !== undefined && preferred !== broker && this.#isAliveByName(preferred) &&
+      !avoids(entry, preferred);
     const target = moveTo ?? (isWanted ? preferred : undefined);
     return {
       nodeId: nodeIdOf(broker),

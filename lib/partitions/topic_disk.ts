@@ -16,6 +16,9 @@ const CHECK_HOLDS_MS = 250;
 
 /** The volume as one partition's log sees it. Once its topic is gone, changes fail with `"not-found"`. */
 export class TopicDisk implements Disk {
+  /** Whether an open was so slow, since the last check, that its file may be in the next topic. */
+  #isInDoubt = false;
+
   /**
    * @param isPresent returns whether the folder still has the topic's id
    * @param checkedMs when the last call of it began, in monotonic ms
@@ -32,9 +35,13 @@ export class TopicDisk implements Disk {
   }
 
   async open(path: string, mode: OpenMode): Promise<FileHandle> {
-    if (mode === "read" || isTemporaryName(basename(path))) return await this.disk.open(path, mode);
-    await this.#assertPresent(path);
+    if (mode === "read") return await this.disk.open(path, mode);
+    const isTemporary = isTemporaryName(basename(path));
+    if (!isTemporary) await this.#assertPresent(path);
+    const beganMs = this.clock.monotonicMs();
     const handle = await this.disk.open(path, mode);
+    this.#isInDoubt ||= this.clock.monotonicMs() - beganMs >= CHECK_HOLDS_MS;
+    if (isTemporary) return handle;
     try {
       await this.#assertPresent(path);
       return handle;
@@ -92,9 +99,9 @@ export class TopicDisk implements Disk {
   async #assertPresent(path: string): Promise<void> {
     const nowMs = this.clock.monotonicMs();
     if (nowMs - this.checkedMs < CHECK_HOLDS_MS) return;
-    // An id file that cannot be read must not stop all partitions of its topic.
-    const isPresent = await this.isPresent().catch(ignoreDiskError);
+    // Without such a doubt, an id file that cannot be read must not stop all partitions of its topic.
+    const isPresent = await (this.#isInDoubt ? this.isPresent() : this.isPresent().catch(ignoreDiskError));
     if (isPresent === false) throw new DiskError("not-found", "find the topic of", path);
-    this.checkedMs = nowMs;
+    if (isPresent) [this.checkedMs, this.#isInDoubt] = [nowMs, false];
   }
 }

@@ -119,7 +119,7 @@ Deno.test("The console's server", async (t) => {
   await t.step("bounds what a record can cost, and compares IDs exactly", () => hostileRecords(broker));
   await t.step("reports only the first invalid item of a list", async () => {
     const { error } = await broker.search({ rest: Array(5000).fill({}) });
-    assert.ok(error!.length < 1000);
+    assert.match(error!, /^.*\n.*at rest\[0\]\.partition$/);
   });
   await t.step("closes connections that ask for many responses and read none", async () => {
     const sessions = Array.from({ length: 4 }, () => http2.connect(broker.url, { settings: { initialWindowSize: 1 } }));

@@ -34,12 +34,24 @@ export const place = { topic: text, partition: index };
 
 /** An array that fails at its first invalid item. Zod would describe them all, in a thousand times their size. */
 export function list<T>(item: z.ZodType<T>) {
-  return z.unknown().array().transform((all) => all.map((one) => item.parse(one)));
+  return z.unknown().array().transform((all, context) => {
+    const items: T[] = [];
+    for (const one of all) {
+      const { data, error } = item.safeParse(one);
+      if (error) {
+        const [{ message, path }] = error.issues;
+        context.addIssue({ code: "custom", message, path: [items.length, ...path] });
+        return z.NEVER;
+      }
+      items.push(data);
+    }
+    return items;
+  });
 }
 
 /** Names and their values; see {@link list}. */
-export const textsByName = z.record(z.string(), z.unknown())
-  .transform((all) => Object.fromEntries(list(z.tuple([text, text])).parse(Object.entries(all))));
+export const textsByName = z.record(z.string(), z.unknown()).transform((all): unknown[] => Object.entries(all))
+  .pipe(list(z.tuple([text, text]))).transform((pairs) => Object.fromEntries(pairs));
 
 /** Decodes a set of authorized operations (KIP-430). */
 export function rightsOf(bits: number, { home }: Visitor): Right[] {
