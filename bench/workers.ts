@@ -3,7 +3,8 @@
  *
  *     deno run -A bench/workers.ts [--rounds N] [--megabytes N] [--idle] [--write]
  *
- * In the first loads, every broker gets the same requests. A real client sizes its own batches.
+ * In the first loads, every broker gets the same requests. A real client sizes its own batches. The floor is
+ * a server without any Kafka in it, with as many threads; see `threaded_floor.ts`.
  */
 
 import assert from "node:assert/strict";
@@ -17,11 +18,13 @@ import { RawClient } from "../tests/support/clients/raw_client.ts";
 import { Brokers, type MeasuredBroker } from "./support/brokers.ts";
 import { createTopic } from "./support/create_topic.ts";
 import { putResults } from "./support/results.ts";
+import { startThreadedFloor, type ThreadedFloor } from "./support/threaded_floor.ts";
 import { cpuSeconds, findTools, median, output, pause, touchMemory } from "./support/tools.ts";
 
 const PARTITIONS = 8;
 const RECORDS = 500;
 const IDLE_MS = 4000;
+const FLOOR = "floor: write and sync 500 KB";
 
 const { values } = parseArgs({
   args: Deno.args,
@@ -104,7 +107,11 @@ const loads: Record<string, (broker: MeasuredBroker, topic: string) => Promise<u
 async function loadRows(): Promise<string[][]> {
   const runs: { load: string; at: number; cpu: number; speed: number }[] = [];
   const brokers = await Brokers.open(tools);
+  const floors: ThreadedFloor[] = [];
   try {
+    for (const threads of [1, 2, 4]) {
+      floors.push(await startThreadedFloor(brokers.folder("floor"), threads, records.length));
+    }
     const all = [await start(brokers, 1), await start(brokers, 2), await start(brokers, 4)];
     for (const [at, broker] of all.entries()) await warmUp(broker, 2 ** at);
     await touchMemory(brokers.folder("memory"), 4e6 * megabytes);
@@ -113,17 +120,24 @@ async function loadRows(): Promise<string[][]> {
       for (const at of all.map((_, at) => (at + round) % all.length)) {
         const [broker, topic] = [all[at], `t${round}`];
         await createTopic(broker, topic, PARTITIONS);
-        for (const [load, run] of Object.entries(loads)) {
-          const [startMs, startCpu] = [performance.now(), cpuSeconds(broker.pid)];
-          await run(broker, topic);
-          const cpu = 1000 * (cpuSeconds(broker.pid) - startCpu) / megabytes;
+        const measure = async (load: string, pid: number, run: () => Promise<unknown>) => {
+          const [startMs, startCpu] = [performance.now(), cpuSeconds(pid)];
+          await run();
+          const cpu = 1000 * (cpuSeconds(pid) - startCpu) / megabytes;
           if (round > 0) runs.push({ load, at, cpu, speed: 1000 * megabytes / (performance.now() - startMs) });
-        }
+        };
+        await measure(
+          FLOOR,
+          floors[at].pid,
+          () => floors[at].load(PARTITIONS, 1000 * megabytes / PARTITIONS / RECORDS),
+        );
+        for (const [load, run] of Object.entries(loads)) await measure(load, broker.pid, () => run(broker, topic));
         using client = await RawClient.connect(broker.port);
         await new WireClient(client).deleteTopic(topic);
       }
     }
   } finally {
+    for (const floor of floors) floor[Symbol.dispose]();
     await brokers.stop();
   }
   const cell = (load: string, at: number) => {
@@ -132,7 +146,7 @@ async function loadRows(): Promise<string[][]> {
   };
   return [
     ["CPU s per GB (MB/s)", "1 worker", "2 workers", "4 workers"],
-    ...Object.keys(loads).map((load) => [load, ...[0, 1, 2].map((at) => cell(load, at))]),
+    ...[...Object.keys(loads), FLOOR].map((load) => [load, ...[0, 1, 2].map((at) => cell(load, at))]),
   ];
 }
 

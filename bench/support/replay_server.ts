@@ -68,6 +68,7 @@ async function fill(socket: Deno.Conn, bytes: Uint8Array, from: number): Promise
   return bytes;
 }
 
-async function writeAll(socket: Deno.Conn, bytes: Uint8Array): Promise<void> {
+/** Continues short writes. */
+export async function writeAll(socket: Pick<Deno.Conn, "write">, bytes: Uint8Array): Promise<void> {
   for (let at = 0; at < bytes.length;) at += await socket.write(bytes.subarray(at));
 }

@@ -77,6 +77,13 @@ export class StateFile<T extends object> {
     await this.#access.run(this.#file.path, () => this.#read());
   }
 
+  /** Like {@link load}, but also finds a file that another machine has only just created. @throws {DiskError} */
+  async loadCurrent(): Promise<void> {
+    // A full or read-only volume allows only the cached view.
+    if (typeof this.#current?.text !== "string") await this.#forgetMissing().catch(ignoreDiskError);
+    await this.load();
+  }
+
   /** Starts to follow changes by other processes, and to repair the file. */
   start(): void {
     const { clock } = this.options;
