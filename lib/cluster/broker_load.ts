@@ -34,11 +34,15 @@ export async function writeLoads(disk: Disk, dataFolder: string, nodeId: number,
   await replaceJson(disk, `${folderOf(dataFolder)}/${nodeId}.json`, { bytesPerSecond: Object.fromEntries(loads) });
 }
 
-/** Reads the loads of all brokers, skipping damaged files. @throws {DiskError} */
-export async function readLoads(disk: Disk, dataFolder: string): Promise<PartitionLoads> {
+/** Reads the loads of these nodes, skipping damaged files. The files of dead ones stay for ever. @throws {DiskError} */
+export async function readLoads(
+  disk: Disk,
+  dataFolder: string,
+  liveNodeIds: readonly number[],
+): Promise<PartitionLoads> {
   const loads = new Map<string, number>();
   for (const { name } of await listIfExists(disk, folderOf(dataFolder))) {
-    if (!/^\d+\.json$/.test(name)) continue;
+    if (!liveNodeIds.some((nodeId) => name === `${nodeId}.json`)) continue;
     for (const [partition, rate] of Object.entries(await readOne(disk, `${folderOf(dataFolder)}/${name}`))) {
       // A partition that moved may be in two files.
       loads.set(partition, Math.max(rate, loads.get(partition) ?? 0));

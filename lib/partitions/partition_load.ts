@@ -1,6 +1,6 @@
 /** Measures and periodically publishes the throughput of this broker's partitions, for balancing by load. */
 import { type Clock, repeat, type Timer } from "../clock.ts";
-import { writeLoads } from "../cluster/broker_load.ts";
+import { readLoads, writeLoads } from "../cluster/broker_load.ts";
 import { type Disk, DiskError } from "../disk/disk.ts";
 import type { Partition, Partitions } from "./partitions.ts";
 
@@ -26,7 +26,8 @@ export class PartitionLoad {
   /** The rates of the last measurement. */
   #loads = new Map<string, number>();
   #measuredAtMs: number;
-  #hasReported = false;
+  /** Whether its file has loads, which may be those of an earlier process. Null until it has been read. */
+  #hasReported: boolean | null = null;
   #timer: Timer | null = null;
 
   constructor(private readonly options: PartitionLoadOptions) {
@@ -45,9 +46,10 @@ export class PartitionLoad {
   /** Measures the throughput since the last call and publishes it, unless the broker has stayed idle. */
   async tell(): Promise<void> {
     const loads = this.#measure();
-    if (loads.size === 0 && !this.#hasReported) return;
     const { disk, dataFolder, nodeId } = this.options;
     try {
+      this.#hasReported ??= (await readLoads(disk, dataFolder, [nodeId])).size > 0;
+      if (loads.size === 0 && !this.#hasReported) return;
       await writeLoads(disk, dataFolder, nodeId, loads);
       this.#hasReported = loads.size > 0;
     } catch (error) {

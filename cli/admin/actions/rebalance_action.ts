@@ -68,7 +68,7 @@ export async function planRebalance(
     by: options.by ?? present.by,
     releases: present.releases + (options.release === true ? 1 : 0),
   };
-  const loads = await readLoads(realDisk, folder);
+  const loads = await loadsOf(folder, volume.brokers);
   const planned = planOf(volume, volume.assignment, policy, loads);
   const moves = plannedMoves(planned, loads);
   const shares = sharesOf(volume, volume.assignment, planned, loads);
@@ -134,8 +134,12 @@ async function movesLeft(folder: string, volume: VolumeCluster, assignment: Assi
     if (known !== undefined) return { ...broker, state: known.health === "dead" ? "silent" : "alive" };
     return volume.brokers.find(({ nodeId }) => nodeId === broker.nodeId) ?? broker;
   });
-  const loads = await readLoads(realDisk, folder);
+  const loads = await loadsOf(folder, brokers);
   return movesOf(planOf({ ...volume, brokers }, assignment, policy, loads)).length;
+}
+
+function loadsOf(folder: string, brokers: readonly ReportedBroker[]): Promise<PartitionLoads> {
+  return readLoads(realDisk, folder, brokers.flatMap(({ nodeId, state }) => state === "alive" ? nodeId : []));
 }
 
 /** Returns the assignment that the controller would plan now, with no limit on concurrent moves. */

@@ -68,21 +68,27 @@ async function worldOf(nodeIds: readonly number[]): Promise<ClusterWorld> {
   return world;
 }
 
-Deno.test("The choice of a leader that a dead broker could not withdraw does not overrule later ones", async () => {
-  const world = await worldOf([0, 1, 2]);
-  const choose = (through: number, leader: number) => {
-    const chosen = [{ topic: "orders", partition: 0, replicas: [leader] }];
-    void world.processes.get(through)!.node!.cluster.chooseLeaders(chosen);
-    return world.pass(2000);
-  };
-  world.processes.get(2)!.node!.leadership.apply = () => {};
-  await choose(2, 1);
-  world.kill(world.processes.get(2)!);
-  await world.pass(5000);
-  await choose(0, 0);
-  assert.deepEqual(world.leaders("orders", 0).map(({ nodeId }) => nodeId), [0]);
-  for (const process of world.processes.values()) world.kill(process);
-});
+for (const fate of ["dead", "paused"]) {
+  Deno.test(`The choice of a leader that a ${fate} broker could not withdraw does not overrule later ones`, async () => {
+    const world = await worldOf([0, 1, 2]);
+    const asked = world.processes.get(2)!;
+    const choose = (through: number, leader: number) => {
+      const chosen = [{ topic: "orders", partition: 0, replicas: [leader] }];
+      void world.processes.get(through)!.node!.cluster.chooseLeaders(chosen);
+      return world.pass(2000);
+    };
+    asked.node!.leadership.apply = () => {};
+    await choose(2, 1);
+    if (fate === "dead") world.kill(asked);
+    else asked.gate.pause();
+    await world.pass(5000);
+    await choose(0, 0);
+    if (fate === "paused") asked.gate.resume();
+    await world.pass(5000);
+    assert.deepEqual(world.leaders("orders", 0).map(({ nodeId }) => nodeId), [0]);
+    for (const process of world.processes.values()) world.kill(process);
+  });
+}
 
 Deno.test("A broker stops at once if an operator has drained all the others", async () => {
   const world = await worldOf([0, 1]);
