@@ -1,7 +1,7 @@
 /** Implements `kaas consume`. A group's offsets are committed only after their records were written to the output. */
 
 import { type ReadRecord, RecordReader } from "../../lib/client/record_reader.ts";
-import { sleep } from "../../lib/clock.ts";
+import { finishesWithin, sleep } from "../../lib/clock.ts";
 import { concatenate } from "../../lib/records/concatenate.ts";
 import { type ConnectedOptions, counted, withCluster } from "../admin/connected.ts";
 import { topicsAndPartitions } from "../admin/topic_arguments.ts";
@@ -28,6 +28,9 @@ export interface ConsumeOptions extends ConnectedOptions {
 
 const UNASSIGNED_PAUSE_MS = 200;
 const WRITE_BYTES = 64 * 1024;
+/** Behind a slow reader, printing pauses this often for a commit. After a signal, it gets twice as long. */
+const PRINT_MS = 1000;
+const WAIT_STEP_MS = 50;
 
 export async function consume(context: CommandContext, names: readonly string[], options: ConsumeOptions) {
   const { terminal, streams } = context;
@@ -51,6 +54,14 @@ export async function consume(context: CommandContext, names: readonly string[],
     if (member === null) await reader.assign(await topicsAndPartitions(client, names, "TOPIC"), from, until);
     const bar = new ProgressBar(terminal, clock, member === null ? Math.min(reader.remaining, count) : Infinity);
     const assignedByMs = follows ? Infinity : clock.monotonicMs() + client.timeoutMs;
+    /** Keeps the session alive meanwhile. Returns false if a signal came and the output stays blocked. */
+    const finishes = async (printing: Promise<unknown>) => {
+      for (let stoppingMs = 0; !await finishesWithin(clock, WAIT_STEP_MS, printing);) {
+        if (signal !== null && (stoppingMs += WAIT_STEP_MS) > 2 * PRINT_MS) return false;
+        await member?.stayAlive();
+      }
+      return true;
+    };
     try {
       while (signal === null && output.count < count) {
         await member?.keepUp();
@@ -62,7 +73,9 @@ export async function consume(context: CommandContext, names: readonly string[],
           continue;
         }
         const before = output.count;
-        if (!await output.print(await reader.poll())) return;
+        const printing = output.print(await reader.poll());
+        if (!await finishes(printing)) break;
+        if (!await printing) return;
         await member?.commit();
         if (!follows && reader.isDone) return;
         // In a pipe, the next program may be writing to the same terminal.
@@ -87,9 +100,10 @@ class Output {
 
   constructor(private readonly streams: Streams, private readonly printer: Printer, private readonly limit: number) {}
 
-  /** Returns false if nobody reads the output any longer. */
+  /** Returns false if nobody reads the output any longer. It leaves the rest to the next poll after a second. */
   async print(records: Iterable<ReadRecord>): Promise<boolean> {
     const pieces: Uint8Array[] = [];
+    const endMs = performance.now() + PRINT_MS;
     let bytes = 0;
     for (const record of records) {
       for (const piece of this.printer(record)) {
@@ -99,6 +113,7 @@ class Output {
       if (++this.count === this.limit) break;
       if (bytes < WRITE_BYTES) continue;
       if (!await this.streams.write(concatenate(pieces.splice(0)))) return false;
+      if (performance.now() > endMs) return true;
       bytes = 0;
     }
     return await this.streams.write(concatenate(pieces));

@@ -30,7 +30,11 @@ const ESCAPES: Readonly<Record<string, string>> = {
 const printed: Readonly<Record<string, (record: ReadRecord) => Uint8Array | string | number | bigint | null>> = {
   "%k": ({ key }) => key,
   "%v": ({ value }) => value,
-  "%h": ({ headers }) => headers.map(({ key, value }) => value === null ? key : `${key}=${Buffer.from(value)}`).join(),
+  "%h": ({ headers }) =>
+    Buffer.concat(headers.flatMap(({ key, value }, at) => {
+      const name = `${at > 0 ? "," : ""}${key}`;
+      return value === null ? [Buffer.from(name)] : [Buffer.from(`${name}=`), value];
+    })),
   "%t": ({ topic }) => topic,
   "%p": ({ partition }) => partition,
   "%o": ({ offset }) => offset,
@@ -43,7 +47,7 @@ const printed: Readonly<Record<string, (record: ReadRecord) => Uint8Array | stri
 const parsed: Readonly<Record<string, (bytes: Buffer) => NewRecord>> = {
   "%k": (key) => ({ key: key.length === 0 ? null : key }),
   "%v": (value) => ({ value }),
-  "%h": (bytes) => ({ headers: bytes.length === 0 ? [] : `${bytes}`.split(",").map(parseHeader) }),
+  "%h": (bytes) => ({ headers: bytes.length === 0 ? [] : parseHeaders(bytes) }),
   "%p": (bytes) => ({ partition: integerOf(`${bytes}`) }),
   "%T": (bytes) => ({ timestamp: integerOf(`${bytes}`) }),
 };
@@ -93,6 +97,14 @@ export function formatLayout(format: string): InputLayout {
 export function parseHeader(text: string): { key: string; value: string | null } {
   const [key, ...rest] = text.split("=");
   return { key, value: rest.length === 0 ? null : rest.join("=") };
+}
+
+/** Parses headers with commas between them. Latin-1 keeps the bytes of their values as they are. */
+function parseHeaders(bytes: Buffer): NewRecord["headers"] {
+  return bytes.toString("latin1").split(",").map(parseHeader).map(({ key, value }) => ({
+    key: `${Buffer.from(key, "latin1")}`,
+    value: value === null ? null : Buffer.from(value, "latin1"),
+  }));
 }
 
 /** Returns the fields of a format, and the text before, between and after them. */

@@ -1,7 +1,4 @@
-/**
- * Makes a reader a member of a consumer group (KIP-848). Heartbeats are sent between polls, so a member whose output
- * blocks for a session timeout loses its partitions, and joins again.
- */
+/** Makes a reader a member of a consumer group (KIP-848). Its partitions change only between polls. */
 
 import { nameOf, type PartitionKey } from "../../lib/client/leaders.ts";
 import type { Position, Range, RecordReader } from "../../lib/client/record_reader.ts";
@@ -39,23 +36,35 @@ export class GroupMember {
   readonly #committed = new WeakMap<Range, number>();
   #epoch = JOINING;
   #dueMs = 0;
+  /** Partitions that a heartbeat has assigned, and that the reader does not have yet. */
+  #assigned: PartitionKey[] | null = null;
 
   constructor(private readonly options: GroupMemberOptions) {}
 
   /** Sends a heartbeat if one is due, and gives the reader the assigned partitions. Commit first. */
   async keepUp(): Promise<void> {
-    const { reader, groupId, topics } = this.options;
-    if (performance.now() < this.#dueMs && reader.ranges.length > 0) return;
+    if (this.options.reader.ranges.length === 0) this.#dueMs = 0;
+    if (!await this.stayAlive()) return this.#startOver();
+    const assigned = this.#assigned;
+    this.#assigned = null;
+    if (assigned !== null) await this.#follow(assigned);
+  }
+
+  /** Sends a heartbeat if one is due, and leaves the reader alone. Returns false if the member has been expelled. */
+  async stayAlive(): Promise<boolean> {
+    const { groupId, topics } = this.options;
+    if (performance.now() < this.#dueMs) return true;
     const { errorCode, errorMessage, memberEpoch, heartbeatIntervalMs, assignment } = await this.#heartbeat();
-    if (EXPELLED.includes(errorCode)) return this.#startOver();
+    if (EXPELLED.includes(errorCode)) return false;
     if (errorCode !== ErrorCode.NONE) throw new Refused(`group ${groupId}`, errorCode, errorMessage);
     this.#epoch = memberEpoch;
     this.#dueMs = performance.now() + heartbeatIntervalMs;
-    if (assignment === null) return;
-    await this.#follow(topics.flatMap(({ name, topicId }) => {
+    if (assignment === null) return true;
+    this.#assigned = topics.flatMap(({ name, topicId }) => {
       const partitions = assignment.topicPartitions.find((one) => one.topicId === topicId)?.partitions ?? [];
       return partitions.map((partition) => ({ topic: name!, partition }));
-    }));
+    });
+    return true;
   }
 
   /** Commits the reader's positions. */
@@ -111,6 +120,7 @@ export class GroupMember {
       throw new Refused(`group ${groupId}`, ErrorCode.UNKNOWN_MEMBER_ID, "the session expired before the last commit");
     }
     this.#epoch = JOINING;
+    this.#assigned = null;
     for (const range of reader.ranges) reader.unassign(range);
   }
 

@@ -18,6 +18,7 @@ export const jsonPrinter: Printer = (record) => {
 export const jsonLayout: InputLayout = {
   terminator: NEWLINE,
   parse(bytes) {
+    if (!isUtf8(bytes)) throw new SyntaxError('not UTF-8; write other bytes as {"base64": …}');
     const { key = null, value, headers = [], timestamp } = Object(parseExactJson(`${bytes}`));
     if (timestamp !== undefined && !Number.isSafeInteger(timestamp) && typeof timestamp !== "bigint") {
       throw new SyntaxError('"timestamp" must be in ms since 1970');

@@ -51,13 +51,17 @@ export async function produce(
     if (isTyped) terminal.err("Type one record per line. Ctrl-D ends.\n");
     const writer = new RecordWriter(leaders, systemRandom, topic, Compression[options.compression ?? "none"]);
     const bar = new ProgressBar(terminal, leaders.clock, inputs.reduce((sum, { size }) => sum + size, 0));
-    try {
+    const writeAll = async () => {
       for (const input of inputs) {
         for await (const { records, bytes } of readRecords(input, layout)) {
           await writer.write(records);
           if (!isTyped) bar.advance(bytes, counted(writer.acknowledged, "record"));
         }
       }
+    };
+    try {
+      const signal = await Promise.race([writeAll(), context.nextStopSignal()]);
+      if (signal !== undefined) throw new CommandFailure(`stopped by ${signal}`);
       return writer.acknowledged;
     } catch (error) {
       if (!(error instanceof CommandFailure || error instanceof KafkaError)) throw error;
@@ -142,5 +146,13 @@ async function* split(input: Input, terminator: Uint8Array | null): AsyncGenerat
     heldBytes = bytes.length - start;
     yield pieces;
   }
-  if (heldBytes > 0 || terminator === null) yield [Buffer.concat(held)];
+  if (terminator === null) yield [Buffer.concat(held)];
+  else if (heldBytes > 0) yield [withoutClosing(Buffer.concat(held), terminator)];
+}
+
+/** A last line may lack its newline, and still have the text that the format puts before that. */
+function withoutClosing(line: Buffer, terminator: Uint8Array): Buffer {
+  const closing = Buffer.from(`${Buffer.from(terminator)}`.replace(/\r?\n$/, ""));
+  const end = line.length - closing.length;
+  return end >= 0 && line.subarray(end).equals(closing) ? line.subarray(0, end) : line;
 }

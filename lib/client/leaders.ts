@@ -42,9 +42,13 @@ interface KnownTopic {
   readonly topicId: string;
   /** Node id by partition index; negative for none. */
   readonly leaders: ReadonlyMap<number, number>;
+  /** When this was read, in monotonic ms. */
+  readonly readMs: number;
 }
 
 const RETRY_PAUSE_MS = 100;
+/** Added partitions are noticed within this time. Until then, keys go to other partitions than from other producers. */
+const MAX_AGE_MS = 30_000;
 
 /** Returns the error for a broker's refusal of `what`. */
 export function refusalOf(what: string, errorCode: number, message: string | null = null): KafkaError {
@@ -64,7 +68,9 @@ export class Leaders {
 
   /** Returns all partitions of a topic, in order. @throws {KafkaError} */
   async partitionsOf(topic: string): Promise<PartitionKey[]> {
-    if (!this.#topics.has(topic)) await this.#refresh([topic]);
+    const known = this.#topics.get(topic);
+    if (known === undefined) await this.#refresh([topic]);
+    else if (this.clock.monotonicMs() - known.readMs > MAX_AGE_MS) await this.#refreshIfReachable([topic]);
     return Array.from({ length: this.#topics.get(topic)!.leaders.size }, (_, partition) => ({ topic, partition }));
   }
 
@@ -103,10 +109,7 @@ export class Leaders {
       }
       left = [...failures.keys()];
       await sleep(this.clock, RETRY_PAUSE_MS);
-      await this.#refresh(names).catch((error) => {
-        // Otherwise no broker answers at the moment, as during a restart.
-        if (error instanceof KafkaError) throw error;
-      });
+      await this.#refreshIfReachable(names);
     }
   }
 
@@ -124,6 +127,13 @@ export class Leaders {
     }));
   }
 
+  async #refreshIfReachable(names: readonly string[]): Promise<void> {
+    await this.#refresh(names).catch((error) => {
+      // Otherwise no broker answers at the moment, as during a restart.
+      if (error instanceof KafkaError) throw error;
+    });
+  }
+
   async #refresh(names: readonly string[]): Promise<void> {
     for (const { name, topicId, errorCode, partitions } of (await this.brokers.metadata(names)).topics) {
       if (errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION) {
@@ -135,7 +145,7 @@ export class Leaders {
         throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_ID, `topic ${name} was deleted and created again`);
       }
       const leaders = new Map(partitions.map((one) => [one.partitionIndex, one.leaderId]));
-      this.#topics.set(name!, { topicId, leaders });
+      this.#topics.set(name!, { topicId, leaders, readMs: this.clock.monotonicMs() });
     }
   }
 }

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { processStreams } from "../../cli/streams.ts";
-import { systemClock } from "../../lib/clock.ts";
+import { sleep, systemClock } from "../../lib/clock.ts";
 import { WireBroker } from "../support/brokers/wire_broker.ts";
 import { startCommand } from "../support/clients/record_commands.ts";
 import { TransactionalClient } from "../support/clients/transactional_client.ts";
@@ -41,6 +41,10 @@ Deno.test("produce and consume: lines, formats, files and JSON", async () => {
     await says(`produce ${codec} --json -z ${codec}`, json);
     assert.equal(await says(`consume ${codec} --json`), json.replaceAll("fields", codec));
   }
+  await says('produce quoted -f %h:"%v"\\n', "é=", Uint8Array.of(0xff), ':"a"\n:"b"');
+  assert.equal(await says("consume quoted -f %v"), "ab");
+  const { headers } = JSON.parse(await says("consume quoted -n 1 --json"));
+  assert.deepEqual(headers, [{ key: "é", value: { base64: "/w==" } }]);
   const file = `${wire.folder}/input`;
   await Deno.writeTextFile(file, "\ufeffa\nb\n");
   await says(`produce files ${file} -`, "c");
@@ -103,6 +107,7 @@ Deno.test("produce and consume: failures and exit codes", async () => {
   assert.equal(await says("consume short"), lines + lines);
   await fails(1, /input, record 2: does not match.*\(1 record ack/, "produce small -f %k:%v", "a:b\nc\nd:e\n");
   await fails(1, /record 1: "value" must be/, "produce small --json", '{"name":1}');
+  await fails(1, /record 1: not UTF-8/, "produce small --json", '{"value":"', Uint8Array.of(0xe9), '"}');
   await fails(1, /has no partition 7/, "produce small -p 7", "a");
   await fails(1, /cannot read missing/, "produce small missing");
   await fails(1, /there is no topic none/, "consume none");
@@ -135,6 +140,41 @@ Deno.test("consume: a group commits what was printed, and its members share the 
   for (const member of members) member.interrupt();
   assert.deepEqual((await Promise.all(members.map(({ output }) => output()))).sort(), ["d\n", "e\n"]);
   assert.equal(await says("consume t -g g"), "");
+});
+
+Deno.test("consume: a blocked output costs no session, and does not hold up a signal", async () => {
+  await using wire = await WireBroker.start({
+    "group.consumer.min.heartbeat.interval.ms": 50,
+    "group.consumer.heartbeat.interval.ms": 50,
+    "group.consumer.min.session.timeout.ms": 2000,
+    "group.consumer.session.timeout.ms": 2000,
+  });
+  const { says } = commandsOf(wire);
+  const consume = (flags: string[], write: () => Promise<boolean>, signal: Promise<string>) =>
+    run(["consume", "t", "-g", "g", ...flags, "--bootstrap", `127.0.0.1:${wire.port}`], {
+      streams: { ...processStreams, write },
+      nextStopSignal: () => signal,
+    });
+  await says("produce t", "a\n");
+  assert.equal((await consume([], () => sleep(systemClock, 3000).then(() => true), new Promise(() => {}))).code, 0);
+  await says("produce t", "b\n");
+  const signal = Promise.withResolvers<string>();
+  const blocked = () => new Promise<boolean>(() => signal.resolve("SIGTERM"));
+  assert.equal((await consume(["-F"], blocked, signal.promise)).code, 0);
+  assert.equal(await says("consume t -g g"), "b\n");
+});
+
+Deno.test("produce: a signal ends it with the count of what was acknowledged", async () => {
+  await using wire = await WireBroker.start();
+  async function* input() {
+    yield "a\n";
+    producer.interrupt();
+    await new Promise(() => {});
+  }
+  const producer = startCommand(`127.0.0.1:${wire.port}`, "produce t", input());
+  const { code, err } = await producer.ended;
+  assert.match(err, /stopped by SIG.*\(1 record acknowledged\)/);
+  assert.equal(code, 1);
 });
 
 Deno.test("Completion knows commands, flags, and the cluster's topics, groups and settings", async () => {

@@ -5,9 +5,11 @@ import { type Brokers, Leaders } from "../../../lib/client/leaders.ts";
 import { RecordReader } from "../../../lib/client/record_reader.ts";
 import { RecordWriter } from "../../../lib/client/record_writer.ts";
 import { systemClock, systemRandom } from "../../../lib/clock.ts";
+import { createPartitionsRequest, createPartitionsResponse } from "../../../lib/protocol/messages/create_partitions.ts";
 import { metadataRequest, metadataResponse } from "../../../lib/protocol/messages/metadata.ts";
 import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
 import { WireBroker } from "../../support/brokers/wire_broker.ts";
+import { ManualClock } from "../storage/support.ts";
 
 /** Loses the first response of each API. */
 function lossy({ client }: WireBroker): Brokers {
@@ -45,4 +47,20 @@ Deno.test("A retry duplicates nothing, deleted records are skipped, and a new to
   await wire.deleteTopic("t");
   await wire.createTopic("t");
   await assert.rejects(reader.poll(), /deleted and created again/);
+});
+
+Deno.test("A client notices partitions that were added", async () => {
+  await using wire = await WireBroker.start();
+  await wire.createTopic("t");
+  const clock = new ManualClock();
+  const leaders = new Leaders(lossy(wire), clock);
+  await leaders.partitionsOf("t");
+  const topics = [{ name: "t", count: 3, assignments: null }];
+  await wire.client.call(createPartitionsRequest, createPartitionsResponse, 3, {
+    topics,
+    timeoutMs: 30_000,
+    validateOnly: false,
+  });
+  clock.advance(31_000);
+  assert.equal((await leaders.partitionsOf("t")).length, 3);
 });
