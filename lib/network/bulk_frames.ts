@@ -15,16 +15,21 @@ const BUSY_BYTES = 256 * 1024;
 /** The queue of bulk frames that have not begun, shared by all connections of an event loop. */
 export class BulkFrames {
   #receivedBytes = 0;
-  #last: Promise<void> = Promise.resolve();
+  /** The id of the connection that received last. */
+  #receiver = -1;
+  /** The turn of the last frame in the queue. */
+  #last: Promise<void> | null = null;
 
   /** Counts bytes of a bulk frame that has begun. */
-  received(bytes: number): void {
+  received(connectionId: number, bytes: number): void {
+    this.#receiver = connectionId;
     this.#receivedBytes += bytes;
   }
 
   /** Resolves when the caller's frame may begin. Callers are served in order. */
-  turn(): Promise<void> {
-    return this.#last = this.#last.then(async () => {
+  async turn(connectionId: number): Promise<void> {
+    if (this.#last === null && this.#receiver === connectionId) return;
+    const turn = this.#last = Promise.resolve(this.#last).then(async () => {
       do {
         this.#receivedBytes = 0;
         // A busy connection reads once in each turn, so a single turn could just miss it.
@@ -32,5 +37,7 @@ export class BulkFrames {
         await othersTurn();
       } while (this.#receivedBytes >= BUSY_BYTES);
     });
+    await turn;
+    if (this.#last === turn) this.#last = null;
   }
 }
