@@ -158,8 +158,11 @@ export class RecordReader {
     await this.#skipDeleted(overtaken);
     this.#isIdle = fetched.size === 0;
     const served = open.filter((range) => fetched.has(range));
-    for (const range of served) if (this.#ranges.delete(range)) this.#ranges.add(range);
-    return served.values().flatMap((range) => recordsIn(range, fetched.get(range)!, this.maxHeaders));
+    return served.values().flatMap((range) => {
+      // It goes to the back only now, so that those that the caller does not get to come first next time.
+      if (this.#ranges.delete(range)) this.#ranges.add(range);
+      return recordsIn(range, fetched.get(range)!, this.maxHeaders);
+    });
   }
 
   async #skipDeleted(ranges: readonly Range[]): Promise<void> {

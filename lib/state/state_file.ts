@@ -79,8 +79,13 @@ export class StateFile<T extends object> {
 
   /** Like {@link load}, but also finds a file that another machine has only just created. @throws {DiskError} */
   async loadCurrent(): Promise<void> {
-    // A full or read-only volume allows only the cached view.
-    if (typeof this.#current?.text !== "string") await this.#forgetMissing().catch(ignoreDiskError);
+    const { disk, dataFolder } = this.options;
+    if (typeof this.#current?.text !== "string") {
+      // The folder may seem to be missing too. A full or read-only volume allows only the cached view.
+      await listUncached(disk, this.#folder).catch(() => listUncached(disk, `${dataFolder}/__cluster`)).catch(
+        ignoreDiskError,
+      );
+    }
     await this.load();
   }
 

@@ -64,3 +64,14 @@ Deno.test("A client notices partitions that were added", async () => {
   clock.advance(31_000);
   assert.equal((await leaders.partitionsOf("t")).length, 3);
 });
+
+Deno.test("Partitions take turns if only the first record of each poll is taken", async () => {
+  await using wire = await WireBroker.start();
+  await wire.createTopic("t", {}, 2);
+  const leaders = new Leaders(lossy(wire), systemClock);
+  await new RecordWriter(leaders, systemRandom, "t").write([0, 0, 1, 1].map((partition) => ({ partition })));
+  const reader = new RecordReader(leaders, "read_committed");
+  await reader.assign(await leaders.partitionsOf("t"), "start", null);
+  const [[first], [second]] = [await reader.poll().then(([one]) => [one]), await reader.poll()];
+  assert.deepEqual([first.partition, second.partition], [0, 1]);
+});
