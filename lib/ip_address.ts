@@ -15,6 +15,11 @@ export function parseAddress(text: string): bigint | null {
   return groups.reduce((bits, group) => bits << 16n | BigInt(`0x${group}`), 0n);
 }
 
+/** Like {@link parseAddress}, for the host in `HOST:NUMBER`, which may be in brackets. */
+export function parseHostAddress(host: string): bigint | null {
+  return parseAddress(host.replace(/^\[(.*)\]$/, "$1"));
+}
+
 /** Returns a test for an address or a CIDR range, or null if the text is neither. A range has one address family. */
 export function parseRange(text: string): ((address: bigint) => boolean) | null {
   const [, spelled = "", length] = /^([^/]*)(?:\/(\d{1,3}))?$/.exec(text) ?? [];
