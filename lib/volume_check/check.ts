@@ -63,7 +63,7 @@ export interface Check {
   run(trial: Trial): Promise<CheckOutcome>;
 }
 
-/** Runs a check. An unexpected disk error fails the check. @throws the abort reason */
+/** Runs a check. An unexpected disk error ends it; see {@link outcomeOf}. @throws the abort reason */
 export async function runCheck(check: Check, trial: Trial): Promise<CheckResult> {
   const { name, meaning } = check;
   try {
@@ -71,8 +71,18 @@ export async function runCheck(check: Check, trial: Trial): Promise<CheckResult>
     return { name, verdict, finding, meaning, counts };
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
-    return { name, verdict: "fail", finding: failureText(error), meaning, counts: {} };
+    return { name, ...outcomeOf(error), meaning, counts: {} };
   }
+}
+
+/**
+ * Judges a failed operation. Lack of space is only a warning: the check runs before brokers start, and only a broker can
+ * make room.
+ */
+export function outcomeOf(error: DiskError): Pick<CheckOutcome, "verdict" | "finding"> {
+  return error.kind === "no-space"
+    ? { verdict: "warn", finding: `not tested, because the volume is full: ${failureText(error)}` }
+    : { verdict: "fail", finding: failureText(error) };
 }
 
 /** Describes a failed operation: `fdatasync failed: Input/output error (os error 5)`. */

@@ -41,7 +41,7 @@ async function race(views: readonly View[], name: string, turn: number): Promise
   });
   try {
     for (const error of refusals) {
-      if (!(error instanceof DiskError)) throw error;
+      if (!(error instanceof DiskError) || error.kind === "no-space") throw error;
       if (error.kind !== "exists") {
         return {
           verdict: "fail",

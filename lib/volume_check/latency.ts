@@ -4,7 +4,7 @@
  */
 
 import { DiskError } from "../disk/disk.ts";
-import { type CheckVerdict, failureText, type Trial, type View, writeNew } from "./check.ts";
+import { type CheckVerdict, outcomeOf, type Trial, type View, writeNew } from "./check.ts";
 
 const LEAST_SAMPLES = 20;
 const MAX_SAMPLES = 20_000;
@@ -151,7 +151,7 @@ export async function measure(measurement: Measurement, trial: Trial): Promise<L
 /** Returns the result for a failed measurement. */
 export function failedLatency({ name, what }: Measurement, samples: number, error: DiskError): Latency {
   const none = { p50Ms: null, p99Ms: null, maxMs: null };
-  return { name, what, samples, ...none, verdict: "fail", finding: failureText(error) };
+  return { name, what, samples, ...none, ...outcomeOf(error) };
 }
 
 /** Returns the nearest-rank percentile (`part` is 0 to 1), rounded to three decimals. */

@@ -6,7 +6,7 @@
 import { type Clock, sleep } from "../clock.ts";
 import { type Disk, DiskError } from "../disk/disk.ts";
 import type { LockFinding } from "../disk/machine.ts";
-import { type Check, type CheckResult, delayUntil, failureText, runCheck, type Trial, type View } from "./check.ts";
+import { type Check, type CheckResult, delayUntil, outcomeOf, runCheck, type Trial, type View } from "./check.ts";
 import { exclusiveCheck } from "./exclusive_check.ts";
 import { appendCheck, namesCheck, syncCheck } from "./file_checks.ts";
 import { failedLatency, type Latency, measure, type Measurement, measurements } from "./latency.ts";
@@ -102,7 +102,7 @@ async function runOne(options: VolumeCheckOptions, own: View, other: View, check
     return result;
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
-    return { name: check.name, meaning: check.meaning, verdict: "fail", finding: failureText(error), counts: {} };
+    return { name: check.name, meaning: check.meaning, ...outcomeOf(error), counts: {} };
   }
 }
 
@@ -179,7 +179,7 @@ async function removeFolder({ disk, clock, boundMs }: VolumeCheckOptions, folder
 
 function unwritable(error: DiskError, checks: readonly Check[]): CheckResult[] {
   return [
-    { ...writable, verdict: "fail", finding: failureText(error), counts: {} },
+    { ...writable, ...outcomeOf(error), counts: {} },
     ...checks.map(({ name, meaning }) => ({
       name,
       verdict: "not-tested" as const,

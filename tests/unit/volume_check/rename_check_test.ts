@@ -62,10 +62,10 @@ folderTest("A stale handle is no fault, another failed read is", async (folder) 
 folderTest("A writer that fails ends the check, and its readers", async (folder) => {
   const disk = diskWithHandles((handle) => ({
     async write(position, bytes) {
-      if (handle.path.endsWith("next-7")) throw new DiskError("no-space", "write", handle.path);
+      if (handle.path.endsWith("next-7")) throw new DiskError("io", "write", handle.path);
       await handle.write(position, bytes);
     },
   }));
   const { verdict, finding } = await runOne(renameCheck, folder, disk);
-  assert.deepEqual([verdict, finding], ["fail", "write failed: no-space"]);
+  assert.deepEqual([verdict, finding], ["fail", "write failed: io"]);
 });

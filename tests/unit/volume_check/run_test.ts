@@ -50,6 +50,21 @@ folderTest("A volume that cannot be written to must not be used, and nothing els
   assert.ok(report.checks.length > 10);
 });
 
+folderTest("A full volume gets warnings, so that brokers can start and make room", async (folder) => {
+  const full = (path: string) => Promise.reject(new DiskError("no-space", "write", path));
+  const disks = [
+    faultyDisk({ makeFolder: full }),
+    faultyDisk({ open: full }),
+    diskWithHandles((handle) => ({ write: () => full(handle.path) })),
+  ];
+  for (const disk of disks) {
+    const report = await checkAll(folder, { disk });
+    assert.match(report.verdict, /^this volume can be used; see the warnings/);
+    assert.match(report.checks.find((one) => one.verdict === "warn")!.finding, /the volume is full/);
+    assert.deepEqual(namesIn(folder), []);
+  }
+});
+
 folderTest("A volume whose syncs fail is named with every check that failed, and cleaned up", async (folder) => {
   const disk = diskWithHandles((handle) => ({
     sync: () => Promise.reject(new DiskError("io", "sync", handle.path)),
