@@ -127,6 +127,7 @@ async function refuseReleases(world: World): Promise<void> {
   await assert.rejects(upgrade(world, "broker.replicas=4"), /first run: kubectl .* scale statefulset\/kaas-broker/);
   await assert.rejects(upgrade(world, "brokersBy=operator"), /brokersBy: .*helm uninstall/);
   await assert.rejects(upgrade(world, "clusterName=other"), /clusterName: cannot be changed/);
+  await assert.rejects(upgrade(world, "volume.existingClaim=other"), /data is on the claim kaas-data/);
   for (const name of ["a".repeat(46), "1kaas", "a.b"]) {
     await assert.rejects(helm(world, "install", name), /clusterName: /);
   }

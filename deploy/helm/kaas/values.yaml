@@ -115,6 +115,7 @@ networkPolicy:
   clientNamespaceLabels:
     kaas.dev/client: "true"
   # Who may reach external listeners, such as [{ipBlock: {cidr: 10.0.0.0/8}}]. Everyone if empty.
+  # On node ports, clients may appear with a node's address; see deploy/README.md.
   externalFrom: []
   # Ports of the API server.
   apiServerPorts: [443, 6443]

@@ -11,6 +11,7 @@ import { SeededRandom } from "../../simulation/machine/seeded_random.ts";
 export const defaultTopicPolicy: TopicPolicy = {
   createResources: false,
   deletionPolicy: "Delete",
+  mayDelete: true,
   isFromCluster: true,
   partitions: null,
 };
@@ -20,6 +21,6 @@ export function fakeContext(api: KubeApi, clock: Clock, isActive = () => true): 
   return {
     ...{ api, clock, random: new SeededRandom(7), logger: silentLogger, cluster: "kaas", image: null, isActive },
     checkSettings,
-    topicDefaults: { createResources: false, deletionPolicy: undefined },
+    topicDefaults: { createResources: false, deletionPolicy: undefined, mayDelete: true },
   };
 }

@@ -13,6 +13,13 @@
   {{- if and $set (eq $isOperated (hasKey (dig "metadata" "labels" dict $set) "helm.sh/chart")) }}
     {{- fail (printf "brokersBy: cannot be changed to %s by an upgrade, because all brokers must stop; run helm uninstall, wait until the pods are gone, then helm install with the new value; the claim, topics and users are kept" .Values.brokersBy) }}
   {{- end }}
+  {{- $controller := lookup "apps/v1" "Deployment" .Release.Namespace (printf "%s-controller" $cluster) }}
+  {{- range dig "spec" "template" "spec" "volumes" list $controller }}
+    {{- $former := dig "persistentVolumeClaim" "claimName" "" . }}
+    {{- if and (eq .name "data") (ne $former (include "kaas.claim" $)) }}
+      {{- fail (printf "volume.existingClaim: the cluster's data is on the claim %s, and an upgrade cannot switch to %s; if that is intended, run helm uninstall, wait until the pods are gone, then helm install" $former (include "kaas.claim" $)) }}
+    {{- end }}
+  {{- end }}
   {{- range (lookup "apps/v1" "Deployment" .Release.Namespace "").items }}
     {{- $former := dig "metadata" "labels" "kaas.dev/cluster" $cluster . }}
     {{- if and (not $set) $.Chart.IsRoot (ne $former $cluster) (eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" .) $.Release.Name) }}

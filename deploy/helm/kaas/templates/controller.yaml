@@ -56,6 +56,10 @@ spec:
             {{- if ne .Values.controller.logLevel "info" }}
             - --log-level={{ .Values.controller.logLevel }}
             {{- end }}
+            {{- /* The settings that a controller acts on too. */}}
+            {{- range $name, $value := pick (default dict .Values.broker.settings) "broker.session.timeout.ms" "cluster.id" "default.replication.factor" "delete.topic.enable" "num.partitions" }}
+            - {{ printf "--set=%s=%s" $name (include "kaas.settingText" $value) | quote }}
+            {{- end }}
             {{- if eq .Values.brokersBy "chart" }}
             - --topic-deletion-policy={{ default "Delete" (.Values.topicOperator).deletionPolicy }}
             {{- if (.Values.topicOperator).createResources }}
