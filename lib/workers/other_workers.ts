@@ -75,9 +75,9 @@ export class OtherWorkers {
     await finishesWithin(clock, config.get("broker.session.timeout.ms") / 4, Promise.all(joining));
   }
 
-  /** Resolves when all serve clients. */
+  /** Resolves when all serve clients. @throws {Error} if one fails or hangs */
   async started(): Promise<void> {
-    await Promise.all(this.#workers.map((one) => one.call("started")));
+    await Promise.all(this.#workers.map((one) => one.callUnlessHung("started", "load")));
     this.#isStarted = true;
     for (const one of this.#workers) {
       one.call("superseded").then((reason) => `worker ${one.index}: ${reason}`, ({ message }) => message)
@@ -87,7 +87,7 @@ export class OtherWorkers {
 
   /** Shuts all down cleanly, once. Their threads end with the process. */
   async stop(): Promise<void> {
-    await (this.#stopping ??= settleAll(this.#workers.map((one) => one.stop())));
+    await (this.#stopping ??= settleAll(this.#workers.map((one) => one.callUnlessHung("stop", "health"))));
   }
 
   /** Returns each one's answer, or null for one that hangs. Empty until they have started. */
@@ -117,13 +117,13 @@ class OtherWorker {
     return await finishesWithin(this.options.clock, ANSWER_MS, answer) ? await answer as Result<Method> : null;
   }
 
-  /** A worker limits the time of its own shutdown, unless its event loop hangs. */
-  async stop(): Promise<void> {
+  /** Waits for a long call for as long as the worker answers `probe`. */
+  async callUnlessHung(method: "started" | "stop", probe: "load" | "health"): Promise<void> {
     const { clock, config } = this.options;
-    const stopping = this.call("stop");
-    while (!await finishesWithin(clock, ANSWER_MS, stopping)) {
+    const done = this.call(method);
+    while (!await finishesWithin(clock, ANSWER_MS, done)) {
       const patienceMs = ANSWER_MS + config.get("broker.session.timeout.ms");
-      if (!await finishesWithin(clock, patienceMs, this.call("health"))) throw new Error(`worker ${this.index} hangs`);
+      if (!await finishesWithin(clock, patienceMs, this.call(probe))) throw new Error(`worker ${this.index} hangs`);
     }
   }
 }
