@@ -101,6 +101,13 @@ export class AssignmentView {
     return nodeIdOf(this.#assignment?.controller ?? "");
   }
 
+  /** Returns whether a broker is being drained, and others can lead in its place. */
+  isDrained(nodeId: number): boolean {
+    const brokers = this.#assignment?.brokers ?? [];
+    return brokers.some(({ id, health }) => health === "draining" && nodeIdOf(id) === nodeId) &&
+      brokers.some(({ health }) => health === "alive");
+  }
+
   /** Returns the partitions and shards assigned to this broker. */
   duties(): PartitionAssignment[] {
     return [...this.#entries.values(), ...this.#shards.values()].filter(({ broker }) => broker === this.broker);

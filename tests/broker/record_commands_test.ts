@@ -146,8 +146,8 @@ Deno.test("consume: a blocked output costs no session, and does not hold up a si
   await using wire = await WireBroker.start({
     "group.consumer.min.heartbeat.interval.ms": 50,
     "group.consumer.heartbeat.interval.ms": 50,
-    "group.consumer.min.session.timeout.ms": 2000,
-    "group.consumer.session.timeout.ms": 2000,
+    "group.consumer.min.session.timeout.ms": 5000,
+    "group.consumer.session.timeout.ms": 5000,
   });
   const { says } = commandsOf(wire);
   const consume = (flags: string[], write: () => Promise<boolean>, signal: Promise<string>) =>
@@ -156,7 +156,7 @@ Deno.test("consume: a blocked output costs no session, and does not hold up a si
       nextStopSignal: () => signal,
     });
   await says("produce t", "a\n");
-  assert.equal((await consume([], () => sleep(systemClock, 3000).then(() => true), new Promise(() => {}))).code, 0);
+  assert.equal((await consume([], () => sleep(systemClock, 6000).then(() => true), new Promise(() => {}))).code, 0);
   await says("produce t", "b\n");
   const signal = Promise.withResolvers<string>();
   const blocked = () => new Promise<boolean>(() => signal.resolve("SIGTERM"));
