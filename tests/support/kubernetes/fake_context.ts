@@ -11,7 +11,6 @@ import { SeededRandom } from "../../simulation/machine/seeded_random.ts";
 export const defaultTopicPolicy: TopicPolicy = {
   createResources: false,
   deletionPolicy: "Delete",
-  mayDelete: true,
   isFromCluster: true,
   partitions: null,
 };
@@ -21,6 +20,6 @@ export function fakeContext(api: KubeApi, clock: Clock, isActive = () => true): 
   return {
     ...{ api, clock, random: new SeededRandom(7), logger: silentLogger, cluster: "kaas", image: null, isActive },
     checkSettings,
-    topicDefaults: { createResources: false, deletionPolicy: undefined, mayDelete: true },
+    topicDefaults: { createResources: false, deletionPolicy: undefined },
   };
 }

@@ -39,7 +39,7 @@ export class TopicDeletion {
     const before = await this.topics.ownership(topic);
     const { deletionPolicy: general, isFromCluster } = this.policy();
     const recorded = isFromCluster ? [] : [before?.deletionPolicy, statusOf(resource).deletionPolicy];
-    const deletionPolicy = this.#overruling(resource) ?? safest(general, ...recorded);
+    const deletionPolicy = ownPolicy(resource) ?? safest(general, ...recorded);
     const owner = resource.metadata.uid ?? null;
     if (before?.owner !== owner || before.deletionPolicy !== deletionPolicy) {
       await this.topics.setOwnership(topic, { owner, deletionPolicy });
@@ -57,7 +57,7 @@ export class TopicDeletion {
     const topic = await this.topics.look(topicNameOf(resource));
     const ownership = topic === null ? null : await this.topics.ownership(topic);
     if (topic === null || ownership === null || ownership.owner !== resource.metadata.uid) return;
-    const deletionPolicy = this.#overruling(resource) ??
+    const deletionPolicy = ownPolicy(resource) ??
       safest(this.policy().deletionPolicy, ownership.deletionPolicy, statusOf(resource).deletionPolicy);
     const reason = deletionPolicy === "Retain"
       ? "its deletion policy is Retain"
@@ -75,11 +75,6 @@ export class TopicDeletion {
     throw new Error(`cannot delete topic ${topic.name}: ${refusal.message}`);
   }
 
-  /** Returns the policy that goes before the general and the recorded one, if there is any. */
-  #overruling(resource: KubeObject): DeletionPolicy | undefined {
-    return this.context.topicDefaults.mayDelete && this.policy().mayDelete ? ownPolicy(resource) : "Retain";
-  }
-
   /**
    * Returns why a deletion may not be aimed at the topic, or null. Resources also go when their namespace or CRD is
    * deleted. The API server then refuses to create them again, as it does once the controller's Role is gone.
@@ -91,11 +86,10 @@ export class TopicDeletion {
       const present = await api.get(kafkaTopics, name);
       if (present?.metadata.uid === uid) return "the resource still exists";
       if (present !== null && ownPolicy(present) === "Retain") return "the resource was created again with Retain";
-      // The watch of the KafkaCluster may be behind that of the topics.
-      const { items } = await api.list(kafkaClusters, { fieldSelector: `metadata.name=${cluster}` });
-      for (const policy of items.map(topicPolicyOf)) {
-        if (policy?.mayDelete === false) return "the KafkaCluster has delete.topic.enable=false";
-        if ((ownPolicy(resource) ?? policy?.deletionPolicy) !== "Delete") return "the KafkaCluster says Retain";
+      if (ownPolicy(resource) === undefined) {
+        // The watch of the KafkaCluster may be behind that of the topics.
+        const { items } = await api.list(kafkaClusters, { fieldSelector: `metadata.name=${cluster}` });
+        if (items.some((one) => topicPolicyOf(one)?.deletionPolicy !== "Delete")) return "the KafkaCluster says Retain";
       }
       await api.dryRun.create(kafkaTopics, { apiVersion, kind, metadata: { name, labels }, spec });
       return null;

@@ -150,16 +150,10 @@ Deno.test("How topics are looked after is read from the cluster, and told when i
   assert.equal(world.operator.topicPolicy.deletionPolicy, undefined);
   await world.make({
     ...spec,
-    config: { "num.partitions": "6", "delete.topic.enable": "False" },
+    config: { "num.partitions": "6" },
     topicOperator: { createResources: true, deletionPolicy: "Retain" },
   });
-  const policy = {
-    createResources: true,
-    deletionPolicy: "Retain",
-    mayDelete: false,
-    isFromCluster: true,
-    partitions: 6,
-  };
+  const policy = { createResources: true, deletionPolicy: "Retain", isFromCluster: true, partitions: 6 };
   assert.deepEqual([world.operator.topicPolicy, world.policies], [policy, 1]);
   await world.edit({ ...spec, topicOperator: null });
   assert.equal(await world.reason("Ready"), "InvalidSpec");
