@@ -89,6 +89,7 @@ export class Accounts {
   /**
    * Checks a password that was sent as it is.
    * @param configured the passwords that the settings have for this name
+   * @param only the one mechanism whose credentials count, if not all do
    * @throws {LoginFailure}
    */
   async checkPassword(
@@ -96,6 +97,7 @@ export class Accounts {
     password: string,
     configured: readonly string[],
     applicant: Applicant,
+    only?: ScramMechanism,
   ): Promise<Proof> {
     if (name.length + password.length > MAX_PLAIN_LENGTH) throw new LoginFailure("the name or password is too long");
     const hashed = (text: string) => digest("SCRAM-SHA-256", text);
@@ -103,9 +105,8 @@ export class Accounts {
       return { principal: userPrincipal(name) };
     }
     const [strong, weak] = [this.user("SCRAM-SHA-512", name), this.user("SCRAM-SHA-256", name)];
-    const [mechanism, { credential, proof }] = weak.proof && !strong.proof
-      ? ["SCRAM-SHA-256", weak] as const
-      : ["SCRAM-SHA-512", strong] as const;
+    const mechanism = only ?? (weak.proof && !strong.proof ? "SCRAM-SHA-256" : "SCRAM-SHA-512");
+    const { credential, proof } = mechanism === "SCRAM-SHA-256" ? weak : strong;
     for (const spelling of new Set([password, saslPrep(password)])) {
       const isRight = await this.#hash(() => isPasswordOf(mechanism, credential, spelling), applicant);
       if (isRight && proof?.isValid?.()) return proof;

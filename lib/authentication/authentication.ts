@@ -151,7 +151,11 @@ export class Authentication {
     const [, name, password] = /^([^:]+):(.+)$/s.exec(fromBase64(value ?? "").toString()) ?? [];
     if (name === undefined) throw new LoginFailure("malformed Authorization header");
     const configured = listeners.flatMap((security) => configuredPasswords(security, name));
-    return await this.#accounts.checkPassword(name, password, configured, { clientHost });
+    // PLAIN accepts any stored credential. Without it, one of a disabled mechanism opens no listener.
+    const enabled = new Set(listeners.flatMap(({ mechanisms }) => mechanisms));
+    const scram = [...enabled].filter(isScramMechanism);
+    const only = scram.length === 1 && !enabled.has("PLAIN") ? scram[0] : undefined;
+    return await this.#accounts.checkPassword(name, password, configured, { clientHost }, only);
   }
 
   async #recheck(): Promise<void> {

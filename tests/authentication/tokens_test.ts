@@ -157,6 +157,28 @@ securityTest("An HTTP header names a principal, and hashing leaves the event loo
   for (const header of [null, "Basic", "Digest a", "Bearer a", ...wrong]) assert.equal(await idOf(header), undefined);
 });
 
+securityTest("Over HTTP, a credential of a disabled mechanism does not count", async (pki) => {
+  const state = stateOptions({ disk: realDisk, clock: systemClock, dataFolder: pki.folder });
+  const authentication = new Authentication({
+    ...{ ...state, tls: [], hasOldBrokers: () => false },
+    config: BrokerConfig.of({
+      listeners: `${SASL}://:0`,
+      "connection.failed.authentication.delay.ms": 0,
+      "sasl.enabled.mechanisms": "SCRAM-SHA-512",
+    }),
+    audit: new Audit(systemClock, silentLogger, "off"),
+    secret: new ClusterSecret(state),
+  });
+  await using stack = new AsyncDisposableStack();
+  stack.defer(inOrder(state.lock, authentication).stop);
+  await keepAlive(authentication.start());
+  for (const [mechanism, id] of [["SCRAM-SHA-256", undefined], ["SCRAM-SHA-512", "User:alice"]] as const) {
+    const credential = credentialOf(mechanism, await saltPassword(mechanism, PASSWORD));
+    await authentication.users.alter(() => [{ name: "alice", mechanism, credential }]);
+    assert.equal((await keepAlive(authentication.httpPrincipal(`Basic ${btoa(`alice:${PASSWORD}`)}`, "::1")))?.id, id);
+  }
+});
+
 securityTest("A delegation token logs in as its owner until it expires or is removed", async (pki) => {
   await using broker = await SecuredBroker.start(pki, [SASL], {
     "delegation.token.secret.key": PASSWORD,
