@@ -56,7 +56,7 @@ export function servingPart(
   const { nodeId } = session;
   const quotas = new ClientQuotas({ clock, config, table: () => quotaStore.table, sharedBucket: usage?.bucket });
   const folderMoves = new FolderMoves({
-    ...{ disk, clock, logger, config, folders, partitions, session },
+    ...{ disk, guard, clock, logger, config, folders, partitions, session },
     isPresent: (name, topicId) => node.store.isPresent({ name, topicId }),
     onLedOn: (topic, index) => node.leadership.ledOn(topic, index),
   });

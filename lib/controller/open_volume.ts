@@ -40,7 +40,8 @@ export async function openVolume(
   if (wanted !== null && wanted !== clusterId) logger.warn("the cluster keeps its id", { clusterId, wanted });
   const folders = await DataFolders.open({
     ...{ disk, logger, paths, clusterId },
-    isCordoned: (path) => isCordoned(config, path) || disk.spaceAt(path).refusal !== null,
+    isCordoned: (path) => isCordoned(config, path),
+    isFull: (path) => disk.spaceAt(path).refusal !== null,
   });
   return { dataFolder, clusterId, folders };
 }

@@ -15,7 +15,7 @@ import { defaultLogConfig } from "../../../lib/storage/log/log_config.ts";
 import type { PartitionLog } from "../../../lib/storage/partition_log.ts";
 import { closedSize } from "../../../lib/storage/unopened_log.ts";
 import { CachingDisk } from "../../simulation/machine/caching_disk.ts";
-import { failing, HookedDisk } from "../storage/support.ts";
+import { batchOfBytes, failing, HookedDisk, produce } from "../storage/support.ts";
 import { until } from "../../support/processes/broker_process.ts";
 
 const ID = "00000000-0000-4000-8000-000000000001";
@@ -31,14 +31,20 @@ async function brokerOn(root: string, volume: Disk, names = ["base", "other"]) {
   const ledOn: string[] = [];
   const doubt = { isPending: false };
   const session = { isValid: () => !doubt.isPending, confirm: () => Promise.resolve(!(doubt.isPending = false)) };
+  const space = {
+    roomBytes: Infinity,
+    refusal: null as string | null,
+    admit: (bytes: number): string | null => space.refusal ??= (space.roomBytes -= bytes) < 0 ? "full" : null,
+  };
   const moves = new FolderMoves({
     ...base,
+    guard: { spaceAt: () => space },
     ...{ config, folders, partitions, session },
     isPresent: () => Promise.resolve(true),
     onLedOn: (topic, index) => void ledOn.push(`${topic}/${index}`),
   });
   return {
-    ...{ root, disk, partitions, moves, ledOn, folders, config, doubt },
+    ...{ root, disk, partitions, moves, ledOn, folders, config, doubt, space },
     placeOf: async (index: number) => (await folders.locate(`${root}/base/t/${index}`, ID)).place,
     /** Leads partition 0. */
     lead: (epoch: number) => partitions.lead("t", 0, `${root}/base/t/0`, epoch, ID),
@@ -321,6 +327,21 @@ Deno.test("Nothing is moved to a cordoned folder", async () => {
     assert.equal(await moves.wish("t", 0, `${root}/other`), ErrorCode.INVALID_REPLICA_ASSIGNMENT);
     config.replaceAltered("dynamic-default", new Map());
     assert.equal(await moves.wish("t", 0, `${root}/other`), ErrorCode.NONE);
+  });
+});
+
+Deno.test("A move stops at the reserve of its target, and takes its copy back", async () => {
+  await world(async ({ root, moves, lead, placeOf, space, tryMove }) => {
+    const log = await lead(4).log() as PartitionLog;
+    for (let segment = 0; segment < 3; segment++) {
+      await produce(log, batchOfBytes(10_000));
+      await log.roll();
+    }
+    space.roomBytes = 25_000;
+    await tryMove("other");
+    assert.equal(await placeOf(0), `${root}/base/t/0`);
+    assert.deepEqual([...Deno.readDirSync(`${root}/other/${ID}/0`)], []);
+    assert.equal(await moves.wish("t", 0, `${root}/other`), ErrorCode.KAFKA_STORAGE_ERROR);
   });
 });
 
