@@ -50,6 +50,7 @@ export async function sessionPart(options: ClusterNodeOptions): Promise<SessionP
     health: options.health,
     security: securityFeatures(options),
     healthNeedsLogin: healthNeedsLogin(config),
+    deletesTopics: config.get("delete.topic.enable"),
     durationMs,
     newIncarnation: () => random.uuid(),
   });

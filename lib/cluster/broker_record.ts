@@ -35,6 +35,8 @@ const recordSchema = z.looseObject({
   security: z.array(z.string()).optional(),
   /** Whether its health listener asks for a log-in. Dedicated controllers then do so too. */
   healthNeedsLogin: z.boolean().optional(),
+  /** Its `delete.topic.enable`, which the Kubernetes operator obeys too; true if absent. */
+  deletesTopics: z.boolean().optional(),
   /** When this record was written, in wall-clock ms. Only for metrics. */
   writtenMs: z.number().optional(),
   /** Whether the broker asks to be drained. */

@@ -113,6 +113,13 @@ export class LeaseWatch<Record extends LeaseRecord> {
     );
   }
 
+  /** Returns the records of the live holders, or all records while there is none. */
+  latestRecords(): Record[] {
+    const all = this.sightings();
+    const live = all.filter(({ alive }) => alive);
+    return (live.length > 0 ? live : all).map(({ record }) => record);
+  }
+
   async #expire(seen: Seen<Record>): Promise<void> {
     const marks = new LeaseMarks(this.options.disk, seen.path);
     await marks.markExpired(seen.record?.epoch ?? await marks.highestEpoch());

@@ -56,11 +56,7 @@ export function controllerAccess(
     if (authorizer.mode !== "off") acls = await AclStore.load(state, (all) => authorizer.use(all));
     acls?.start();
   };
-  const needsLogin = () => {
-    const all = brokers.sightings();
-    const live = all.filter(({ alive }) => alive);
-    return healthNeedsLogin(config) || (live.length > 0 ? live : all).some(({ record }) => record.healthNeedsLogin);
-  };
+  const needsLogin = () => healthNeedsLogin(config) || brokers.latestRecords().some((one) => one.healthNeedsLogin);
   return {
     ...inOrder(audit, authentication, { start: followAcls, stop: () => acls?.stop() }),
     access: healthAccess({

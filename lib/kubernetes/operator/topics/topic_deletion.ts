@@ -61,6 +61,8 @@ export class TopicDeletion {
       safest(this.policy().deletionPolicy, ownership.deletionPolicy, statusOf(resource).deletionPolicy);
     const reason = deletionPolicy === "Retain"
       ? "its deletion policy is Retain"
+      : !this.topics.mayDelete()
+      ? "a broker has delete.topic.enable=false"
       : reasonToKeep ?? await this.#doubt(resource);
     if (!isActive()) throw new Error("this controller is no longer active");
     const fields = { topic: topic.name, resource: resource.metadata.name };
