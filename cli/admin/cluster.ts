@@ -30,7 +30,7 @@ export function clusterCommand(context: CommandContext) {
 
 export function brokersCommand(context: CommandContext) {
   return onVolumeOrBroker(new Command("brokers").description("Show the brokers, and which of them are alive."))
-    .addHelpText("after", "\nWaits up to half a session timeout. Brokers that renew their session are alive.")
+    .addHelpText("after", "\nWaits up to a session timeout. Brokers that renew their session are alive.")
     .action(async (options) => {
       const { brokers } = await import("./actions/cluster_actions.ts");
       await brokers(context, options);

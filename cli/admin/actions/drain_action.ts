@@ -95,8 +95,8 @@ async function order(context: CommandContext, folder: string, nodeId: number, op
   const { terminal } = context;
   checkDrainable(await readVolume(folder, { watch: true }), folder, nodeId);
   const partitionTimeoutMs = (options.partitionTimeout ?? DEFAULT_PARTITION_TIMEOUT_S) * 1000;
-  await requestDrain(realDisk, folder, nodeId, { partitionTimeoutMs });
   const before = await dutiesOf(folder, nodeId);
+  await requestDrain(realDisk, folder, nodeId, { partitionTimeoutMs });
   const total = before.names.length;
   const bar = new ProgressBar(terminal, systemClock, total);
   const patience = new Patience(partitionTimeoutMs * (1 + (options.retries ?? DEFAULT_RETRIES)));
