@@ -159,8 +159,11 @@ securedTest("The Rust system's file is served, and an unreadable one opens nothi
     operations: ["Read", "Future"],
   };
   const fileWith = (permission: string) => JSON.stringify({ version: 1, acls: [{ ...entry, permission }] });
-  const reads = async (user: string, topic: string) =>
-    (await wire.fetch(topic, 0, { client: (await as(user)).raw })).errorCode;
+  const reads = async (user: string, topic: string) => {
+    const client = (await as(user)).raw;
+    await wire.opened(topic, 0, client);
+    return (await wire.fetch(topic, 0, { client })).errorCode;
+  };
   await wire.restart(() => Deno.writeTextFile(path, fileWith("Allow")));
   assert.deepEqual([await reads("alice", "t"), await reads("bob", "t"), await reads("bob", "u")], [0, DENIED, 0]);
   await (await as()).revoke({});

@@ -126,6 +126,7 @@ Deno.test("Old versions step over what has no form in message sets, however litt
   await mark(7);
   // The next record is in another segment, which no read of this one reaches into.
   await wire.restart();
+  await wire.opened("t");
   for (const version of oldVersions) {
     const nothing = await wire.fetch("t", 3, { version });
     assert.deepEqual([nothing.errorCode, nothing.records?.length, nothing.highWatermark], [0, 0, 4]);

@@ -11,7 +11,7 @@ export interface Answer {
 /** Null where nobody answers. */
 export async function ask(port: number, path: string): Promise<Answer | null> {
   try {
-    const response = await fetch(`http://127.0.0.1:${port}${path}`, { signal: AbortSignal.timeout(1000) });
+    const response = await fetch(`http://127.0.0.1:${port}${path}`, { signal: AbortSignal.timeout(5000) });
     return { status: response.status, text: await response.text() };
   } catch {
     return null;
