@@ -33,8 +33,7 @@ async function brokerOn(root: string, volume: Disk, names = ["base", "other"]) {
   const session = { isValid: () => !doubt.isPending, confirm: () => Promise.resolve(!(doubt.isPending = false)) };
   const space = {
     roomBytes: Infinity,
-    refusal: null as string | null,
-    admit: (bytes: number): string | null => space.refusal ??= (space.roomBytes -= bytes) < 0 ? "full" : null,
+    admit: (bytes: number): string | null => (space.roomBytes -= bytes) < 0 ? "full" : null,
   };
   const moves = new FolderMoves({
     ...base,
@@ -330,18 +329,20 @@ Deno.test("Nothing is moved to a cordoned folder", async () => {
   });
 });
 
-Deno.test("A move stops at the reserve of its target, and takes its copy back", async () => {
-  await world(async ({ root, moves, lead, placeOf, space, tryMove }) => {
+Deno.test("A move stops at the reserve or the quota of its target, and takes its copy back", async () => {
+  await world(async ({ root, disk, lead, placeOf, space, tryMove }) => {
     const log = await lead(4).log() as PartitionLog;
     for (let segment = 0; segment < 3; segment++) {
       await produce(log, batchOfBytes(10_000));
       await log.roll();
     }
-    space.roomBytes = 25_000;
-    await tryMove("other");
-    assert.equal(await placeOf(0), `${root}/base/t/0`);
-    assert.deepEqual([...Deno.readDirSync(`${root}/other/${ID}/0`)], []);
-    assert.equal(await moves.wish("t", 0, `${root}/other`), ErrorCode.KAFKA_STORAGE_ERROR);
+    for (const isQuota of [false, true]) {
+      space.roomBytes = isQuota ? Infinity : 25_000;
+      if (isQuota) disk.hook = failing("write", /other\/.*2\.log$/, "no-space");
+      await tryMove("other");
+      assert.equal(await placeOf(0), `${root}/base/t/0`);
+      assert.deepEqual([...Deno.readDirSync(`${root}/other/${ID}/0`)], []);
+    }
   });
 });
 

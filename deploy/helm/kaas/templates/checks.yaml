@@ -16,7 +16,7 @@
   {{- $controller := lookup "apps/v1" "Deployment" .Release.Namespace (printf "%s-controller" $cluster) }}
   {{- range dig "spec" "template" "spec" "volumes" list $controller }}
     {{- $former := dig "persistentVolumeClaim" "claimName" "" . }}
-    {{- if and (eq .name "data") (ne $former (include "kaas.claim" $)) }}
+    {{- if and (eq .name "data") (ne $former (include "kaas.claim" $)) (lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $former) }}
       {{- fail (printf "volume.existingClaim: the cluster's data is on the claim %s, and an upgrade cannot switch to %s; if that is intended, run helm uninstall, wait until the pods are gone, then helm install" $former (include "kaas.claim" $)) }}
     {{- end }}
   {{- end }}

@@ -62,7 +62,7 @@ export class TopicDeletion {
     const reason = deletionPolicy === "Retain"
       ? "its deletion policy is Retain"
       : !this.topics.mayDelete()
-      ? "a broker has delete.topic.enable=false"
+      ? "delete.topic.enable is false, or not known of every broker"
       : reasonToKeep ?? await this.#doubt(resource);
     if (!isActive()) throw new Error("this controller is no longer active");
     const fields = { topic: topic.name, resource: resource.metadata.name };
