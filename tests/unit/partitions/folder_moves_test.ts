@@ -331,7 +331,7 @@ Deno.test("Nothing is moved to a cordoned folder", async () => {
 
 Deno.test("A move stops at the reserve or the quota of its target, and takes its copy back", async () => {
   await world(async ({ root, disk, lead, placeOf, space, tryMove }) => {
-    const log = await lead(4).log() as PartitionLog;
+    const log = await logOf(lead(4));
     for (let segment = 0; segment < 3; segment++) {
       await produce(log, batchOfBytes(10_000));
       await log.roll();

@@ -31,7 +31,9 @@ Deno.test("DeleteRecords raises the log start, in every version, and it stays ra
     for (let version = deleteRecordsRequest.minVersion; version <= deleteRecordsRequest.maxVersion; version++) {
       assert.deepEqual(await trim(broker, "t", 2 + version, { version }), [ErrorCode.NONE, 2 + version]);
     }
-    const log = await (await restart()).partitions.get("t", 0)?.log();
+    const partition = (await restart()).partitions.get("t", 0);
+    await partition?.opened();
+    const log = await partition?.log();
     assert.ok(typeof log === "object");
     assert.equal(log.logStartOffset, 4);
     assert.equal(log.highWatermark, 10);
