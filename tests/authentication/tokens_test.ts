@@ -124,24 +124,30 @@ Deno.test("Keys are read for an unknown key id, but not each time, and outlive t
   assert.ok(!await accepts(second));
 });
 
-securityTest("An HTTP header names a principal, and hashing leaves the event loop free", async (pki) => {
-  const { jwks, sign } = await signer("one");
-  const state = stateOptions({ disk: realDisk, clock: systemClock, dataFolder: pki.folder });
+/** Starts the log-ins of a broker with one SASL listener. `stack` stops them. */
+async function startAuthentication(
+  stack: AsyncDisposableStack,
+  dataFolder: string,
+  settings: Readonly<Record<string, string>>,
+): Promise<Authentication> {
+  const state = stateOptions({ disk: realDisk, clock: systemClock, dataFolder });
   const authentication = new Authentication({
     ...state,
-    config: BrokerConfig.of({
-      listeners: `${SASL}://:0`,
-      "connection.failed.authentication.delay.ms": 0,
-      ...oauthSettings(pki.write("jwks", jwks)),
-    }),
+    config: BrokerConfig.of({ listeners: `${SASL}://:0`, "connection.failed.authentication.delay.ms": 0, ...settings }),
     audit: new Audit(systemClock, silentLogger, "off"),
     secret: new ClusterSecret(state),
     tls: [],
     hasOldBrokers: () => false,
   });
-  await using stack = new AsyncDisposableStack();
   stack.defer(inOrder(state.lock, authentication).stop);
   await keepAlive(authentication.start());
+  return authentication;
+}
+
+securityTest("An HTTP header names a principal, and hashing leaves the event loop free", async (pki) => {
+  const { jwks, sign } = await signer("one");
+  await using stack = new AsyncDisposableStack();
+  const authentication = await startAuthentication(stack, pki.folder, oauthSettings(pki.write("jwks", jwks)));
   const mechanism = "SCRAM-SHA-512";
   const hashing = saltPassword(mechanism, `${PASSWORD}:`, undefined, 16384);
   let isHashed = false;
@@ -158,20 +164,8 @@ securityTest("An HTTP header names a principal, and hashing leaves the event loo
 });
 
 securityTest("Over HTTP, a credential of a disabled mechanism does not count", async (pki) => {
-  const state = stateOptions({ disk: realDisk, clock: systemClock, dataFolder: pki.folder });
-  const authentication = new Authentication({
-    ...{ ...state, tls: [], hasOldBrokers: () => false },
-    config: BrokerConfig.of({
-      listeners: `${SASL}://:0`,
-      "connection.failed.authentication.delay.ms": 0,
-      "sasl.enabled.mechanisms": "SCRAM-SHA-512",
-    }),
-    audit: new Audit(systemClock, silentLogger, "off"),
-    secret: new ClusterSecret(state),
-  });
   await using stack = new AsyncDisposableStack();
-  stack.defer(inOrder(state.lock, authentication).stop);
-  await keepAlive(authentication.start());
+  const authentication = await startAuthentication(stack, pki.folder, { "sasl.enabled.mechanisms": "SCRAM-SHA-512" });
   for (const [mechanism, id] of [["SCRAM-SHA-256", undefined], ["SCRAM-SHA-512", "User:alice"]] as const) {
     const credential = credentialOf(mechanism, await saltPassword(mechanism, PASSWORD));
     await authentication.users.alter(() => [{ name: "alice", mechanism, credential }]);

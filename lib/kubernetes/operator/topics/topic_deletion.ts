@@ -59,11 +59,7 @@ export class TopicDeletion {
     if (topic === null || ownership === null || ownership.owner !== resource.metadata.uid) return;
     const deletionPolicy = ownPolicy(resource) ??
       safest(this.policy().deletionPolicy, ownership.deletionPolicy, statusOf(resource).deletionPolicy);
-    const reason = deletionPolicy === "Retain"
-      ? "its deletion policy is Retain"
-      : !this.topics.mayDelete()
-      ? "delete.topic.enable is false, or not known of every broker"
-      : reasonToKeep ?? await this.#doubt(resource);
+    const reason = this.#prohibition(deletionPolicy) ?? reasonToKeep ?? await this.#doubt(resource);
     if (!isActive()) throw new Error("this controller is no longer active");
     const fields = { topic: topic.name, resource: resource.metadata.name };
     if (reason !== null) {
@@ -75,6 +71,12 @@ export class TopicDeletion {
     if (refusal === null) return;
     await tell(this.context, resource, notReady(refusal.reason, refusal.message));
     throw new Error(`cannot delete topic ${topic.name}: ${refusal.message}`);
+  }
+
+  /** Returns which setting forbids a deletion, or null. */
+  #prohibition(policy: DeletionPolicy): string | null {
+    if (policy === "Retain") return "its deletion policy is Retain";
+    return this.topics.mayDelete() ? null : "delete.topic.enable is false, or not known of every broker";
   }
 
   /**
