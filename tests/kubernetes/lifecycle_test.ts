@@ -22,16 +22,16 @@ import {
   scratchFolder,
   writeOverlay,
 } from "../support/kubernetes/installation.ts";
-import { bareKube, kubeLauncher, type KubeServer, startKube } from "../support/kubernetes/kube.ts";
+import { bareKube, type KubeServer, startKube } from "../support/kubernetes/kube.ts";
 import { deployFolder, type Manifest } from "../support/kubernetes/manifests.ts";
 import { applyResource, conditionOf, objectWhen, says } from "../support/kubernetes/resources.ts";
-import { outputOf } from "../support/kubernetes/tools.ts";
+import { hasKubeTools, outputOf } from "../support/kubernetes/tools.ts";
 import { brokerIsKaas, brokersAreOwned, until } from "../support/processes/broker_process.ts";
 import { healthSays } from "../support/processes/health_checks.ts";
 import { repositoryFolder } from "../support/source/source_files.ts";
 
 const options = {
-  ignore: kubeLauncher() === null || !brokersAreOwned || !brokerIsKaas,
+  ignore: !hasKubeTools() || !brokersAreOwned || !brokerIsKaas,
   sanitizeOps: false,
   sanitizeResources: false,
 };
