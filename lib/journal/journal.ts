@@ -18,6 +18,7 @@ import {
   batchesOf,
   begin,
   type JournalPlace,
+  markOf,
   readState,
   removeOthers,
   snapshotOf,
@@ -64,6 +65,7 @@ interface Queued {
 export class Journal {
   readonly #options: JournalOptions;
   readonly #live: JournalState;
+  readonly #mark: number;
   #logBytes = HEADER_BYTES;
   #sequence: number;
   #log: FileHandle;
@@ -77,6 +79,7 @@ export class Journal {
   private constructor(options: JournalOptions, live: JournalState, sequence: number, log: FileHandle) {
     this.#options = options;
     this.#live = live;
+    this.#mark = markOf(options.disk);
     this.#sequence = sequence;
     this.#log = log;
   }
@@ -161,7 +164,7 @@ export class Journal {
       try {
         const { entries, finished } = this.#nextRound();
         if (entries.length > 0) {
-          const batches = concatenate([...batchesOf(entries, this.#options.epoch)]);
+          const batches = concatenate([...batchesOf(entries, this.#options.epoch, this.#mark)]);
           await this.#log.write(this.#logBytes, batches);
           this.#logBytes += batches.length;
           await this.#log.sync();

@@ -8,6 +8,10 @@
  *
  * They hold record batches, one record per entry; a null value is a tombstone. The empty batches show that a file has
  * not been cut or emptied. Earlier versions wrote no copy, and no empty batch in the log.
+ *
+ * The first batch of each write to a log has the log's *mark* as its producer ID. A write begins when all earlier ones
+ * are synced, so an invalid batch before a marked one is damage, and not an unfinished write. Earlier versions wrote no
+ * marks.
  */
 
 import { readIfExists, replaceFiles } from "../disk/atomic_replace.ts";
@@ -16,7 +20,16 @@ import { listUncached } from "../disk/list_uncached.ts";
 import { ErrorCode, KafkaError } from "../errors.ts";
 import { concatenate } from "../records/concatenate.ts";
 import { buildBatch, type RecordInput, recordsOf } from "../records/record.ts";
-import { checkBatch, HEADER_BYTES, MAX_OFFSET_DELTA, recordsCount, sizeInBytes } from "../records/batch.ts";
+import {
+  checkBatch,
+  HEADER_BYTES,
+  MAX_OFFSET_DELTA,
+  NO_PRODUCER_ID,
+  producerId,
+  recordsCount,
+  sizeInBytes,
+} from "../records/batch.ts";
+import { crc32c } from "../records/crc32c.ts";
 import { RecordsFault } from "../records/fault.ts";
 import { isTemporaryName } from "../partition_state.ts";
 import type { JournalRecord } from "./change_feed.ts";
@@ -69,6 +82,11 @@ export async function survey({ disk, folder, epoch }: JournalPlace) {
   return { newest, highest: files.at(-1) };
 }
 
+/** Returns the mark of this process's logs. Clients cannot know it, so they cannot plant a marked batch in a value. */
+export function markOf({ writerId }: Disk): number {
+  return crc32c(new TextEncoder().encode(writerId));
+}
+
 /** Creates the snapshot and log of a sequence number and returns the log. One folder sync makes all names durable. */
 export async function begin(
   { disk, folder, epoch }: JournalPlace,
@@ -80,7 +98,7 @@ export async function begin(
   const log = await disk.open(`${path}.log`, "create");
   try {
     await replaceFiles(disk, [{ path: `${path}.snapshot`, bytes }, { path: `${path}.copy`, bytes }], async () => {
-      await log.write(0, buildBatch({ records: [], leaderEpoch: epoch }));
+      await log.write(0, buildBatch({ records: [], leaderEpoch: epoch, producerId: markOf(disk) }));
       await log.sync();
     });
     return log;
@@ -120,9 +138,13 @@ export function snapshotOf(live: JournalState, epoch: number): Uint8Array {
   return concatenate([...batchesOf(live.snapshot(), epoch), end]);
 }
 
-/** Encodes records with increasing offsets as batches. */
-export function* batchesOf(all: readonly JournalRecord[], leaderEpoch: number): Generator<Uint8Array> {
-  for (let at = 0; at < all.length;) {
+/** Encodes records with increasing offsets as batches. The first one gets `mark`. */
+export function* batchesOf(
+  all: readonly JournalRecord[],
+  leaderEpoch: number,
+  mark = NO_PRODUCER_ID,
+): Generator<Uint8Array> {
+  for (let at = 0; at < all.length; mark = NO_PRODUCER_ID) {
     const baseOffset = all[at].offset;
     const records: RecordInput[] = [];
     for (let bytes = 0; at < all.length && bytes < MAX_BATCH_BYTES; bytes += bytesOf(all[at++])) {
@@ -130,7 +152,7 @@ export function* batchesOf(all: readonly JournalRecord[], leaderEpoch: number): 
       if (offset - baseOffset > MAX_OFFSET_DELTA) break;
       records.push({ key, value, timestamp, offsetDelta: offset - baseOffset });
     }
-    yield buildBatch({ records, baseOffset, leaderEpoch });
+    yield buildBatch({ records, baseOffset, leaderEpoch, producerId: mark });
   }
 }
 
@@ -165,9 +187,10 @@ export async function readState(
   const { live } = snapshot;
   // A missing log means that a crash happened before the first append.
   const log = await read("log");
-  const isLogLost = log !== null && replay(log, live) === 0 && await read("copy") !== null;
-  if (isLogLost) damaged.push(`${path}.log`);
-  if (snapshot.isWhole && !isLogLost) return { live, damaged, consent: null };
+  const outcome = log === null ? "whole" : replayLog(log, live);
+  const isLogDamaged = outcome === "damaged" || (outcome === "empty" && await read("copy") !== null);
+  if (isLogDamaged) damaged.push(`${path}.log`);
+  if (snapshot.isWhole && !isLogDamaged) return { live, damaged, consent: null };
   return { live, damaged, consent: { path: `${path}.salvage`, isGiven: await read("salvage") !== null } };
 }
 
@@ -178,9 +201,22 @@ function decodeSnapshot(bytes: Uint8Array | null, isInFeed?: FeedFilter) {
   return { live, isWhole: replay(bytes, live) === bytes.length && last >= 0 && recordsCount(bytes, last) === 0 };
 }
 
-/** Applies the intact batches at the start of `bytes`. Returns the position after them. */
-function replay(bytes: Uint8Array, live: JournalState): number {
-  let at = 0;
+/** Applies what is readable of a log. It is whole if only its last write is not, and empty without a valid first batch. */
+function replayLog(bytes: Uint8Array, live: JournalState): "whole" | "damaged" | "empty" {
+  const end = replay(bytes, live);
+  if (end === 0) return "empty";
+  const mark = producerId(bytes);
+  let outcome: "whole" | "damaged" = "whole";
+  for (let at = end + 1; mark !== NO_PRODUCER_ID && at + HEADER_BYTES <= bytes.length; at++) {
+    if (producerId(bytes, at) !== mark || checkBatch(bytes, at) !== "whole") continue;
+    outcome = "damaged";
+    at = replay(bytes, live, at);
+  }
+  return outcome;
+}
+
+/** Applies the intact batches from position `at` on. Returns the position after them. */
+function replay(bytes: Uint8Array, live: JournalState, at = 0): number {
   while (at < bytes.length && checkBatch(bytes, at) === "whole") {
     const end = at + sizeInBytes(bytes, at);
     const records = recordsOf(bytes.subarray(at, end));
