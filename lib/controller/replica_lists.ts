@@ -17,6 +17,11 @@ export interface ListedBroker {
   readonly gone?: boolean;
 }
 
+/** Returns whether a partition has a list, or is to get one. */
+export function hasList({ replicas, factor }: PartitionAssignment): boolean {
+  return replicas !== undefined || factor !== undefined;
+}
+
 /** The lists of one assignment. */
 export class ReplicaLists {
   /** The brokers that are not gone. */
@@ -36,8 +41,9 @@ export class ReplicaLists {
   ) {
     for (const { id } of brokers) if (workerOf(nodeIdOf(id)) > 0) this.#brokers.set(id, brokerName(brokerIdByName(id)));
     this.#racks = new Map(brokers.filter(({ gone }) => !gone).map(({ id, rack }) => [id, rack]));
-    for (const { replicas, factor } of entries) if (replicas && factor === undefined) this.#count(replicas, 1);
-    this.#fairFirsts = Math.floor(entries.filter((one) => one.replicas ?? one.factor).length / eligible.length);
+    const listed = entries.filter(hasList);
+    for (const { replicas, factor } of listed) if (replicas && factor === undefined) this.#count(replicas, 1);
+    this.#fairFirsts = Math.floor(listed.length / eligible.length);
   }
 
   /** Returns the entry with the list that it should have. A partition that `isNew` prefers the leader it was given. */

@@ -2,7 +2,7 @@
 
 import { type AssignedTopic, type Assignment, avoids, type PartitionAssignment } from "../cluster/assignment.ts";
 import { nodeIdOf } from "../cluster/broker_record.ts";
-import { PartitionMap } from "../cluster/partition_map.ts";
+import { indexOf, type PartitionIndex } from "../cluster/partition_map.ts";
 import { GROUP_SHARDS } from "../cluster/shard_layout.ts";
 import { OFFSETS_TOPIC } from "../topics/topic_name.ts";
 
@@ -31,8 +31,8 @@ export function reassignedTo({ replicas, nodeId, movesTo }: PartitionPlace): num
 /** An assignment, indexed by partition and shard. Only `Leadership` updates it. */
 export class AssignmentView {
   #assignment: Assignment | null = null;
-  #entries = new PartitionMap<PartitionAssignment>();
-  #shards = new PartitionMap<PartitionAssignment>();
+  #entries = indexOf<PartitionAssignment>([]);
+  #shards = indexOf<PartitionAssignment>([]);
   /** By name in lower case. */
   #topics = new Map<string, AssignedTopic[]>();
   #change = Promise.withResolvers<void>();
@@ -47,15 +47,15 @@ export class AssignmentView {
   }
 
   /** The entries of all partitions. An update replaces the map. */
-  get partitions(): Pick<PartitionMap<PartitionAssignment>, "get" | "values"> {
+  get partitions(): PartitionIndex<PartitionAssignment> {
     return this.#entries;
   }
 
   update(assignment: Assignment): void {
     this.#assignment = assignment;
     this.#topics = Map.groupBy(assignment.topics ?? [], ({ name }) => name.toLowerCase());
-    this.#entries = new PartitionMap(assignment.partitions);
-    this.#shards = new PartitionMap(assignment.coordinators);
+    this.#entries = indexOf(assignment.partitions);
+    this.#shards = indexOf(assignment.coordinators ?? []);
   }
 
   /** Returns the entry of a topic. */
