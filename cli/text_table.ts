@@ -9,7 +9,7 @@ export interface Column {
 /** Formats a header line and one line per row, without trailing spaces. */
 export function textTable(columns: readonly Column[], rows: readonly (readonly string[])[]): string {
   const lines = [columns.map((column) => column.title), ...rows];
-  const widths = columns.map((_, at) => Math.max(...lines.map((line) => line[at].length)));
+  const widths = columns.map((_, at) => lines.reduce((width, line) => Math.max(width, line[at].length), 0));
   return lines.map((line) => {
     const cells = line.map((cell, at) =>
       columns[at].align === "right" ? cell.padStart(widths[at]) : cell.padEnd(widths[at])

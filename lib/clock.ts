@@ -61,7 +61,12 @@ function repeating(schedule: Clock["schedule"], intervalMs: Interval, run: () =>
   const wait = () => {
     if (isCancelled) return;
     timer = schedule(typeof intervalMs === "number" ? intervalMs : intervalMs(), () => {
-      const running = run();
+      let running: unknown;
+      try {
+        running = run();
+      } catch (error) {
+        reportError(error); // it must not end this loop, or others that share the beat
+      }
       if (running instanceof Promise) void running.finally(wait);
       else wait();
     });

@@ -1,11 +1,14 @@
 /** The lease by which a dedicated controller shows that it is alive. Brokers do not campaign while one exists. */
-import type { Random } from "../clock.ts";
+import type { Clock, Random } from "../clock.ts";
 import { HeldLease, parseLease } from "../cluster/lease.ts";
 import { nullIfDamaged, readJson } from "../disk/atomic_replace.ts";
-import type { Disk } from "../disk/disk.ts";
+import { type Disk, ignoreNotFound } from "../disk/disk.ts";
 import { makeDurableFolder } from "../disk/durable_folder.ts";
 import type { Part } from "../lifecycle.ts";
 import { controllersFolder, type VolumeView } from "./create_controller.ts";
+
+/** A lease that has not been renewed for this long is removed. Allows for clock skew. */
+const ABANDONED_MS = 60 * 60_000;
 
 /** Stopping it releases the lease. */
 export interface Presence extends Part {
@@ -22,14 +25,14 @@ export interface Presence extends Part {
  * @throws {DiskError}
  */
 export async function acquirePresence(
-  { disk, clock, dataFolder, machine, durationMs }: VolumeView,
+  { disk, clock, dataFolder, machine, durationMs }: Omit<VolumeView, "locks" | "nodeId">,
   random: Random,
   name: string,
 ): Promise<Presence> {
   const folder = controllersFolder(dataFolder);
   const path = `${folder}/${name}.json`;
   await makeDurableFolder(disk, folder);
-  await removeReleased(disk, folder);
+  await removeEnded(disk, clock, folder);
   const acquire = () =>
     HeldLease.acquire({
       disk,
@@ -53,12 +56,16 @@ export async function acquirePresence(
   };
 }
 
-/** Removes the leases of processes that stopped cleanly. */
-async function removeReleased(disk: Disk, folder: string): Promise<void> {
+/** Removes the leases of processes that stopped cleanly, or died long ago. Brokers poll every lease that is there. */
+async function removeEnded(disk: Disk, clock: Clock, folder: string): Promise<void> {
   const entries = await disk.list(folder);
   for (const { name } of entries.filter(({ name }) => name.endsWith(".json"))) {
     const lease = await readJson(disk, `${folder}/${name}`, parseLease).catch(nullIfDamaged);
-    if (lease?.released !== true) continue;
-    for (const one of entries) if (one.name.startsWith(name)) await disk.remove(`${folder}/${one.name}`);
+    const stat = await disk.stat(`${folder}/${name}`).catch(ignoreNotFound);
+    const isAbandoned = stat && clock.wallMs() - stat.modifiedMs > ABANDONED_MS;
+    if (lease?.released !== true && !isAbandoned) continue;
+    for (const one of entries) {
+      if (one.name.startsWith(name)) await disk.remove(`${folder}/${one.name}`).catch(ignoreNotFound);
+    }
   }
 }

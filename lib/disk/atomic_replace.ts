@@ -10,6 +10,7 @@ import { Buffer } from "node:buffer";
 import { type Clock, finishesWithin } from "../clock.ts";
 import { isTemporaryName } from "../partition_state.ts";
 import { assert } from "../errors.ts";
+import { decodeChecked, encodeChecked } from "./checked_text.ts";
 import { settleAll } from "./settle_all.ts";
 import { type Disk, DiskError, ignoreDiskError } from "./disk.ts";
 
@@ -100,14 +101,14 @@ export function temporaryPath(disk: Disk, path: string): string {
 
 /** Replaces the file at `path` by `value` as JSON; durable when it resolves. See {@link replaceFiles}. @throws {DiskError} */
 export function replaceJson(disk: Disk, path: string, value: unknown, renamer?: Pick<Disk, "rename">): Promise<void> {
-  const bytes = new TextEncoder().encode(`${JSON.stringify(value, null, 2)}\n`);
+  const bytes = encodeChecked(`${JSON.stringify(value, null, 2)}\n`);
   return replaceFiles(disk, [{ path, bytes }], undefined, renamer);
 }
 
 /**
  * Reads and parses the JSON file at `path`. Returns null if it does not exist. A file may be briefly invisible while it
  * is replaced (NFS first silly-renames an open file), so the read is retried if the folder shows signs of that.
- * @throws {DamagedFileError} if it is not JSON, or `parse` throws
+ * @throws {DamagedFileError} if it is not JSON, its checksum is wrong, or `parse` throws
  * @throws {DiskError}
  */
 export async function readJson<T>(
@@ -170,7 +171,7 @@ export class JsonFile<T> {
     const known = [this.#last, this.#writing].find((one) => one !== null && Buffer.compare(one.bytes, bytes) === 0);
     if (known) return known.value;
     try {
-      this.#last = { bytes, value: this.fromText(new TextDecoder("utf-8", { fatal: true }).decode(bytes)) };
+      this.#last = { bytes, value: this.fromText(decodeChecked(bytes)) };
       return this.#last.value;
     } catch (error) {
       throw new DamagedFileError(this.path, { cause: error });
@@ -179,7 +180,7 @@ export class JsonFile<T> {
 
   /** Durably replaces the content by compact JSON. Reading that back returns `value` itself. @throws {DiskError} */
   async write(value: T): Promise<void> {
-    const bytes = new TextEncoder().encode(`${this.toText(value)}\n`);
+    const bytes = encodeChecked(`${this.toText(value)}\n`);
     this.#writing = { bytes, value };
     await replaceFile(this.disk, this.path, bytes).finally(() => this.#writing = null);
     this.#last = { bytes, value };

@@ -82,7 +82,7 @@ export async function survey({ disk, folder, epoch }: JournalPlace) {
   return { newest, highest: files.at(-1) };
 }
 
-/** Returns the mark of this process's logs. Clients cannot know it, so they cannot plant a marked batch in a value. */
+/** Returns the mark of this process's logs. It is hard to guess for a client that plants a batch in a value. */
 export function markOf({ writerId }: Disk): number {
   return crc32c(new TextEncoder().encode(writerId));
 }

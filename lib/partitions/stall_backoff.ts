@@ -13,6 +13,7 @@ const RESET_AFTER_MS = 120_000;
 
 /** The recent stalls of each partition. */
 export class StallBackoff {
+  /** Oldest first. */
   readonly #stalls = new Map<string, { readonly count: number; readonly atMs: number }>();
 
   constructor(private readonly clock: Clock, private readonly requests: Pick<ControllerRequests, "release">) {}
@@ -21,9 +22,14 @@ export class StallBackoff {
   stalled(partition: Partition, isStillLed: () => boolean): void {
     const { topic, index, leaderEpoch } = partition;
     const nowMs = this.clock.monotonicMs();
-    const before = this.#stalls.get(`${topic}/${index}`);
-    const count = before === undefined || nowMs - before.atMs > RESET_AFTER_MS ? 0 : before.count;
-    this.#stalls.set(`${topic}/${index}`, { count: count + 1, atMs: nowMs });
+    for (const [key, { atMs }] of this.#stalls) {
+      if (nowMs - atMs <= RESET_AFTER_MS) break;
+      this.#stalls.delete(key);
+    }
+    const key = `${topic}/${index}`;
+    const count = this.#stalls.get(key)?.count ?? 0;
+    this.#stalls.delete(key);
+    this.#stalls.set(key, { count: count + 1, atMs: nowMs });
     // A stalled partition goes to another broker, a closed one stays. A full folder is just as full for the others.
     const why = partition.openLog?.stalled?.kind === "no-space" ? "closed" : "stalled";
     const endedMs = this.clock.wallMs();

@@ -7,6 +7,7 @@
 
 import type { Clock } from "../clock.ts";
 import { DamagedFileError, JsonFile, replaceFiles, type Replacement, writeSynced } from "../disk/atomic_replace.ts";
+import { encodeChecked } from "../disk/checked_text.ts";
 import { type Disk, DiskError, isHung } from "../disk/disk.ts";
 import { settleAll } from "../disk/settle_all.ts";
 import type { Logger } from "../observability/logger.ts";
@@ -59,7 +60,7 @@ export class MirroredFile<T> {
   }
 
   #filesWith(text: string): Replacement[] {
-    const bytes = new TextEncoder().encode(text);
+    const bytes = encodeChecked(text);
     return [this.path, this.#copy].map((path) => ({ path, bytes, isPrivate: this.isPrivate }));
   }
 

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { atNextBeat, onBeats } from "../../lib/clock.ts";
 import { SimulatedClock } from "../simulation/machine/simulated_clock.ts";
+import { Unhandled } from "../support/processes/unhandled.ts";
 
 Deno.test("Polls that were started at different times run at the same moments", () => {
   const clock = new SimulatedClock();
@@ -40,4 +41,14 @@ Deno.test("Waits for the same beat share a timer, which ends with the last of th
   assert.equal(timers, 1);
   clock.advance(1000);
   assert.deepEqual(fired, ["kept"]);
+});
+
+Deno.test("A poll that throws is reported, and ends neither itself nor the others of its beat", () => {
+  using unhandled = new Unhandled();
+  const clock = new SimulatedClock();
+  let runs = 0;
+  onBeats(clock, 250, () => assert.fail());
+  onBeats(clock, 250, () => runs++);
+  clock.advance(1000);
+  assert.deepEqual([unhandled.errors.length, runs], [4, 4]);
 });

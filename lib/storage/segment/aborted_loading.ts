@@ -1,62 +1,83 @@
 /** Loads the aborted transactions of a segment, from its `.txnindex` or, if that is damaged, from the log. */
 
 import { readIfExists } from "../../disk/atomic_replace.ts";
-import type { Disk } from "../../disk/disk.ts";
-import { baseOffset, isControl, isTransactional, producerId } from "../../records/batch.ts";
+import { type Disk, DiskError } from "../../disk/disk.ts";
+import { baseOffset, isControl, isTransactional, producerId, sizeInBytes } from "../../records/batch.ts";
 import { readEndTransactionMarker } from "../../records/control.ts";
 import { AbortedTransactions } from "./aborted_transactions.ts";
 import { scanPastDamage } from "./batch_scan.ts";
 import type { Segment } from "./segment.ts";
 
+/** The log that a segment is part of. */
+export interface AbortedSource {
+  readonly disk: Disk;
+  readonly segments: readonly Segment[];
+  /** The caller finds the markers from this offset on itself. */
+  readonly replayedFrom?: number;
+  /** Whether a scan must end. A long one must not delay a handover. */
+  isStopped?(): boolean;
+}
+
 /**
  * Sets `segment.aborted`. Resolves to whether the file was damaged; the next checkpoint then replaces it.
- * @param segments the log that `segment` is part of
- * @param replayedFrom the caller finds the markers from this offset on itself
- * @throws {DiskError}
+ * @throws {DiskError} `"closed"` if it was stopped
  */
-export async function loadAborted(
-  disk: Disk,
-  segments: readonly Segment[],
-  segment: Segment,
-  replayedFrom = Infinity,
-): Promise<boolean> {
-  const earlier = segments.filter((one) => one.baseOffset < segment.baseOffset);
-  const bytes = await readIfExists(disk, segment.abortedPath);
+export async function loadAborted(source: AbortedSource, segment: Segment): Promise<boolean> {
+  const segments = source.segments.filter((one) => one.baseOffset < segment.baseOffset).concat(segment);
+  const bytes = await readIfExists(source.disk, segment.abortedPath);
   // The file was there at the takeover. Only the removal of the segment takes it away.
-  const saved = bytes === null && segment.isEnding
-    ? new AbortedTransactions()
-    : bytes && AbortedTransactions.decode(bytes);
-  const aborted = saved ?? await findAborted(earlier, segment, replayedFrom);
+  const isRemoved = bytes === null && segment.isEnding;
+  const saved = isRemoved ? new AbortedTransactions() : bytes && AbortedTransactions.decode(bytes);
+  const aborted = saved ?? await findAborted(source, segments);
   aborted.truncate(segment.endOffset); // an interrupted swap leaves entries of later segments
   segment.aborted = aborted;
   segment.abortedChanged = saved === null;
-  return saved === null;
+  // Earlier versions wrote an empty file for an empty list.
+  return saved === null && (bytes?.length !== 0 || aborted.count > 0);
 }
 
-/** Reads the batch headers from the start of the log, since a transaction may have begun in any earlier segment. */
-async function findAborted(
-  earlier: readonly Segment[],
-  segment: Segment,
-  endOffset: number,
-): Promise<AbortedTransactions> {
+/** Returns the transactions that were aborted in the last of `segments`. They may have begun in any of them. */
+async function findAborted(source: AbortedSource, segments: readonly Segment[]): Promise<AbortedTransactions> {
+  const last = segments[segments.length - 1];
   const aborted = new AbortedTransactions();
-  if (endOffset <= segment.baseOffset) return aborted;
+  let hasAborts = false;
+  await scan(source, last, () => {}, (bytes, start) => void (hasAborts ||= isAbort(bytes, start)));
   /** The first offsets of the open transactions by producer ID, oldest first. */
   const open = new Map<number, number>();
-  for (const one of [...earlier, segment]) {
-    const range = { ...one.range("headers"), endOffset: Math.min(one.endOffset, endOffset) };
-    await scanPastDamage(one.file, range, (bytes, start) => {
-      if (!isTransactional(bytes, start)) return;
+  for (const segment of hasAborts ? segments : []) {
+    // Damage may hide a commit marker. The producer's next abort must not take in the committed records.
+    await scan(source, segment, () => open.clear(), (bytes, start) => {
       const id = producerId(bytes, start);
       const offset = baseOffset(bytes, start);
       const firstOffset = open.get(id);
       if (!isControl(bytes, start)) return void open.set(id, firstOffset ?? offset);
       open.delete(id);
-      if (one !== segment || firstOffset === undefined) return;
-      if (readEndTransactionMarker(bytes, start)?.result !== "abort") return;
+      if (segment !== last || firstOffset === undefined || !isAbort(bytes, start)) return;
       const [lastStableOffset = offset + 1] = open.values();
       aborted.add({ producerId: id, firstOffset, lastOffset: offset, lastStableOffset });
     });
   }
   return aborted;
+}
+
+/** Visits the transactional batches of a segment, and calls `onDamage` in place of those that cannot be read. */
+async function scan(
+  { replayedFrom = Infinity, isStopped }: AbortedSource,
+  segment: Segment,
+  onDamage: () => void,
+  visit: (bytes: Uint8Array, start: number) => void,
+): Promise<void> {
+  const range = { ...segment.range("checksums"), endOffset: Math.min(segment.endOffset, replayedFrom) };
+  let expected = 0;
+  const { stop } = await scanPastDamage(segment.file, range, (bytes, start, position) => {
+    if (isStopped?.()) throw new DiskError("closed", "read", segment.logPath);
+    if (position !== expected) onDamage();
+    expected = position + sizeInBytes(bytes, start);
+    if (isTransactional(bytes, start)) visit(bytes, start);
+  });
+  if (stop === "corrupt" || stop === "incomplete") onDamage();
+}
+
+function isAbort(bytes: Uint8Array, start: number): boolean {
+  return isControl(bytes, start) && readEndTransactionMarker(bytes, start)?.result === "abort";
 }

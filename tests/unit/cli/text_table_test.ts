@@ -16,3 +16,8 @@ Deno.test("Sizes are given in the largest unit that they reach", () => {
   const texts = [0, 1023, 1024, 1536, 1024 ** 2 * 20, 1024 ** 3 - 1, 1024 ** 5].map(sizeText);
   assert.deepEqual(texts, ["0 B", "1023 B", "1 KiB", "1.5 KiB", "20 MiB", "1024 MiB", "1024 TiB"]);
 });
+
+Deno.test("A table may have more rows than a call has arguments", () => {
+  const rows = Array.from({ length: 200_000 }, () => ["x"]);
+  assert.equal(textTable([{ title: "n", align: "left" }], rows).length, 2 * 200_001);
+});

@@ -42,7 +42,7 @@ storageTest("A file in another layout is read, and a damaged line is noticed", a
   const written = assignmentOf([...topic("a", 2), ...topic("b", 2)]);
   const file = new AssignmentFile(bench.disk, bench.folder);
   await file.write(written);
-  const text = Deno.readTextFileSync(bench.path(NAME));
+  const text = Deno.readTextFileSync(bench.path(NAME)).trimEnd(); // without the checksum
   const read = (changed: string) => {
     Deno.writeTextFileSync(bench.path(NAME), changed);
     return file.read();

@@ -115,3 +115,18 @@ Deno.test("A file that is polled is parsed only when it has changed", async () =
   }
   assert.deepEqual(parsed, [1, 2, 1]);
 });
+
+Deno.test("A file in which a digit has changed is read from its copy, and does not replace it", async () => {
+  const { disk, write, start, maintain, running } = await volume();
+  const { topicId } = running.topics.get("t")!;
+  for (const file of [...FILES, "t/.topic-id.json"]) {
+    const text = new TextDecoder().decode(await disk.readFile(`data/${file}`));
+    const lastDigit = /\d(?=\D*$)/;
+    await write([file], text.replace(lastDigit, (digit) => String(Number(digit) ^ 1)));
+  }
+  assert.deepEqual(valuesOf(await start()), [1e12, 2e12, 3]);
+  await maintain();
+  await write(FILES.map((file) => `${file}.copy`));
+  const restarted = await start();
+  assert.deepEqual([...valuesOf(restarted), restarted.topics.get("t")!.topicId], [1e12, 2e12, 3, topicId]);
+});
