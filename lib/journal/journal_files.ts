@@ -17,6 +17,7 @@
 import { readIfExists, replaceFiles } from "../disk/atomic_replace.ts";
 import { type Disk, DiskError, type Entry, type FileHandle } from "../disk/disk.ts";
 import { listUncached } from "../disk/list_uncached.ts";
+import { settleAll } from "../disk/settle_all.ts";
 import { ErrorCode, KafkaError } from "../errors.ts";
 import { concatenate } from "../records/concatenate.ts";
 import { buildBatch, type RecordInput, recordsOf } from "../records/record.ts";
@@ -87,7 +88,7 @@ export function markOf({ writerId }: Disk): number {
   return crc32c(new TextEncoder().encode(writerId));
 }
 
-/** Creates the snapshot and log of a sequence number and returns the log. One folder sync makes all names durable. */
+/** Creates the snapshot and log of a sequence number and returns the log. All are durable, the log first. */
 export async function begin(
   { disk, folder, epoch }: JournalPlace,
   sequence: number,
@@ -99,7 +100,7 @@ export async function begin(
   try {
     await replaceFiles(disk, [{ path: `${path}.snapshot`, bytes }, { path: `${path}.copy`, bytes }], async () => {
       await log.write(0, buildBatch({ records: [], leaderEpoch: epoch, producerId: markOf(disk) }));
-      await log.sync();
+      await settleAll([log.sync(), disk.syncFolder(folder)]);
     });
     return log;
   } catch (error) {
@@ -185,9 +186,9 @@ export async function readState(
   }
   if (snapshot === null) return null;
   const { live } = snapshot;
-  // A missing log means that a crash happened before the first append.
   const log = await read("log");
-  const outcome = log === null ? "whole" : replayLog(log, live);
+  const outcome = log === null ? "empty" : replayLog(log, live);
+  // Versions that wrote no copy could leave no log, or an empty one.
   const isLogDamaged = outcome === "damaged" || (outcome === "empty" && await read("copy") !== null);
   if (isLogDamaged) damaged.push(`${path}.log`);
   if (snapshot.isWhole && !isLogDamaged) return { live, damaged, consent: null };

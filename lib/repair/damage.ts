@@ -3,7 +3,7 @@
 import type { Random } from "../clock.ts";
 import { proposeClusterId, readClusterId, uuidText } from "../cluster/cluster_id.ts";
 import { GROUP_SHARDS, TRANSACTION_SHARDS } from "../cluster/shard_layout.ts";
-import { replaceFile } from "../disk/atomic_replace.ts";
+import { readIfExists, replaceFile } from "../disk/atomic_replace.ts";
 import type { Disk } from "../disk/disk.ts";
 import { listIfExists } from "../disk/list_if_exists.ts";
 import { readState, survey } from "../journal/journal_files.ts";
@@ -62,7 +62,10 @@ async function damagedJournals({ disk, dataFolder }: Search): Promise<Damage[]> 
         effect: `The readable entries (${live.size}) are kept, and the files are saved as *.damaged. ${loss}`,
         // Only the shard's owner changes its files, at its next attempt to load them.
         async repair() {
-          for (const path of damaged) await replaceFile(disk, `${path}.damaged`, await disk.readFile(path));
+          for (const path of damaged) {
+            const bytes = await readIfExists(disk, path);
+            if (bytes !== null) await replaceFile(disk, `${path}.damaged`, bytes);
+          }
           await replaceFile(disk, consent.path, new Uint8Array(0));
         },
       });

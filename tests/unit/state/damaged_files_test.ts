@@ -1,9 +1,11 @@
 /** The ways back from emptied files of topics, broker settings and quotas. */
 
 import assert from "node:assert/strict";
-import { replaceFile } from "../../../lib/disk/atomic_replace.ts";
+import { replaceFile, replaceJson } from "../../../lib/disk/atomic_replace.ts";
 import { silentLogger } from "../../../lib/observability/logger.ts";
+import { segmentStem } from "../../../lib/partition_state.ts";
 import { MirroredFile } from "../../../lib/state/mirrored_file.ts";
+import type { Topic } from "../../../lib/topics/topic_registry.ts";
 import { SeededRandom } from "../../simulation/machine/seeded_random.ts";
 import { SimulatedClock } from "../../simulation/machine/simulated_clock.ts";
 import { SimulatedDisk } from "../../simulation/machine/simulated_disk.ts";
@@ -129,4 +131,37 @@ Deno.test("A file in which a digit has changed is read from its copy, and does n
   await write(FILES.map((file) => `${file}.copy`));
   const restarted = await start();
   assert.deepEqual([...valuesOf(restarted), restarted.topics.get("t")!.topicId], [1e12, 2e12, 3, topicId]);
+});
+
+/** Writes what the store reads of an assignment. */
+function assign(disk: SimulatedDisk, { name, topicId }: Topic, partitionCount: number): Promise<void> {
+  const partitions = Array.from({ length: partitionCount }, (_, partition) => ({ topic: name, partition }));
+  return replaceJson(disk, "data/__cluster/assignment.json", { topics: [{ name, topicId }], partitions });
+}
+
+Deno.test("A running broker keeps a topic's settings when their files are removed", async () => {
+  const { disk, errors, maintain, running } = await volume();
+  for (const file of withCopies(["t/.config.json"])) await disk.remove(`data/${file}`);
+  await maintain();
+  assert.equal(running.topics.get("t")!.settings["retention.ms"], 1e12);
+  assert.match(errors.join(), /topic settings and their copy are gone/);
+});
+
+Deno.test("A topic that has lost its dot files keeps its records, also at later starts", async () => {
+  const { disk, errors, start, running } = await volume();
+  await assign(disk, running.topics.get("t")!, 1);
+  for (const file of withCopies(["t/.config.json", "t/.topic-id.json"])) await disk.remove(`data/${file}`);
+  await replaceFile(disk, `data/t/0/${segmentStem(0, 0)}.log`, new Uint8Array(0));
+  for (const _ of [1, 2]) assert.equal((await start()).topics.get("t")!.settings["retention.ms"], -1);
+  assert.match(errors.join(), /topic settings may be lost/);
+});
+
+Deno.test("Assigned partitions whose folders are gone at the start are neither dropped nor created empty", async () => {
+  const { disk, start, running } = await volume();
+  await assign(disk, running.topics.get("t")!, 4);
+  await disk.makeFolder("data/t/2");
+  const { topics } = await start();
+  await topics.reloadAll();
+  assert.equal(topics.get("t")!.partitionCount, 4);
+  assert.deepEqual((await disk.list("data/t")).filter(({ isFolder }) => isFolder).map(({ name }) => name), ["0", "2"]);
 });

@@ -1,4 +1,4 @@
-/** Side files that damage has changed, but that are still valid JSON. */
+/** Damage that leaves a partition's folder plausible: changed digits and removed files. */
 
 import assert from "node:assert/strict";
 import { batchOf, type Bench, offsetsOf, produce, storageTest } from "../support.ts";
@@ -32,4 +32,22 @@ storageTest("A changed producer snapshot opens no transaction", async (bench) =>
   const next = await bench.takeOver(2);
   assert.equal(next.lastStableOffset, 3);
   await next.relinquish();
+});
+
+storageTest("A lost last segment is reported, and is not removed if it is put back too late", async (bench) => {
+  const log = await bench.takeOver(1);
+  await produce(log, batchOf(3));
+  await log.roll();
+  await produce(log, batchOf(2));
+  await log.roll();
+  await produce(log, batchOf(1));
+  await log.relinquish();
+  const lost = bench.names().filter((name) => name.endsWith(".log")).slice(1).map((name) => bench.path(name));
+  const content = Deno.readFileSync(lost[0]);
+  for (const path of lost) Deno.removeSync(path);
+  await (await bench.takeOver(2)).relinquish();
+  assert.match(bench.messages.join(), /synced records are missing .*"firstOffset":3,"endOffset":6/);
+  Deno.writeFileSync(lost[0], content);
+  await (await bench.takeOver(3)).relinquish();
+  assert.deepEqual(Deno.readFileSync(`${lost[0]}.cut-3`), content);
 });
