@@ -43,7 +43,8 @@ Deno.test("A topic that was set aside is served again after its folder is rename
     const assignment = `${wire.folder}/__cluster/assignment.json`;
     await Deno.writeTextFile(
       assignment,
-      (await Deno.readTextFile(assignment)).replaceAll('"t"', '"__consumer_offsets"'),
+      // Without the checksum.
+      (await Deno.readTextFile(assignment)).trimEnd().replaceAll('"t"', '"__consumer_offsets"'),
     );
   });
   assert.deepEqual(fetchedValues((await wire.fetch("__consumer_offsets", 0)).records), []);

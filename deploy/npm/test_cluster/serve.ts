@@ -3,7 +3,7 @@
  * on stdout and logs to stderr, so only its parent can control it. It ends when the parent does.
  */
 
-import { stopSignals } from "../../../cli/exit.ts";
+import { reportUnhandled, stopSignals } from "../../../cli/exit.ts";
 import { processTerminal } from "../../../cli/terminal.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { createLogger, errorText } from "../../../lib/observability/logger.ts";
@@ -15,6 +15,7 @@ const REMOVAL_TRIES = 5;
 const [dataFolder] = Deno.args;
 const { out, err } = processTerminal();
 const logger = createLogger({ level: "info", format: "text", clock: systemClock, write: err });
+reportUnhandled((error) => logger.error("unexpected failure; please report it", { error }));
 const cluster = new TestCluster(dataFolder, logger);
 
 async function answer({ id, method, args }: { id: number; method: keyof TestCluster; args: unknown[] }) {

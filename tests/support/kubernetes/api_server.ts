@@ -4,6 +4,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { generateKeyPairSync } from "node:crypto";
 import { once } from "node:events";
 import { closeSync, openSync } from "node:fs";
+import process from "node:process";
 import { installedFolder } from "../clients/toolchain.ts";
 import { freePort, until } from "../processes/broker_process.ts";
 import { runTool } from "./tools.ts";
@@ -21,6 +22,7 @@ export class ApiServer {
     ...[`--listen-client-urls=${this.#etcdUrl}`, `--advertise-client-urls=${this.#etcdUrl}`],
   ]);
   #server: ChildProcess | null = null;
+  #starting: Promise<void> | null = null;
 
   constructor() {
     const { privateKey } = generateKeyPairSync("rsa", { modulusLength: 2048 });
@@ -37,8 +39,11 @@ export class ApiServer {
   }
 
   /** Starts the server unless it runs, and resolves when it is ready. */
-  async start(): Promise<void> {
-    if (this.#server !== null) return;
+  start(): Promise<void> {
+    return this.#starting ??= this.#start();
+  }
+
+  async #start(): Promise<void> {
     const server = this.#server = this.#spawn("kube-apiserver", [
       ...["--bind-address=127.0.0.1", `--secure-port=${this.port}`, "--cert-dir=certs"],
       ...[`--etcd-servers=${this.#etcdUrl}`, "--service-cluster-ip-range=10.0.0.0/24"],
@@ -58,7 +63,7 @@ export class ApiServer {
   /** Kills the server. */
   async stop(): Promise<void> {
     const server = this.#server;
-    this.#server = null;
+    this.#server = this.#starting = null;
     server?.ref();
     if (server?.kill("SIGKILL")) await once(server, "exit");
   }
@@ -83,7 +88,9 @@ export class ApiServer {
   #spawn(program: string, args: string[]): ChildProcess {
     const log = openSync(`${this.folder}/log`, "a");
     const path = `${installedFolder("kube-tools")}/bin/${program}`;
-    const child = spawn(path, args, { cwd: this.folder, stdio: ["ignore", log, log] });
+    // etcd 3.4 runs on Arm only if asked to.
+    const env = { ...Deno.env.toObject(), ETCD_UNSUPPORTED_ARCH: process.arch };
+    const child = spawn(path, args, { cwd: this.folder, env, stdio: ["ignore", log, log] });
     closeSync(log);
     child.unref();
     return child;

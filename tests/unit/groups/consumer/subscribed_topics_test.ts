@@ -16,7 +16,9 @@ Deno.test("A slow regex is resolved over several renewals, and loses no topic me
   assert.deepEqual(steps(), ["ab", "abd", "abdef", "abdefgh"]);
   topics.delete("a");
   topics.set("i", 1);
-  assert.deepEqual(steps(), ["bdefgh", "bdefgh", "bdefgh", "bdefghi"]);
+  assert.deepEqual(steps(), ["bdefghi"], "only the new topic is matched");
+  for (const name of "acjkl") topics.set(name, 1);
+  assert.deepEqual(steps(), ["abdefghij", "abdefghijkl"]);
 });
 
 Deno.test("All slow regexes of a group are resolved in the end", () => {
