@@ -7,27 +7,25 @@
  *     deno task test tests/unit         what is under the given paths
  *     deno task test --filter WORD …    flags go to `deno test`
  *
- * Test files come in groups: those that need nothing but files and loopback sockets run together, so that types are
- * checked and modules loaded once; each suite that starts programs of its own runs alone, for the machine's sake.
- * The simulations need much CPU and no real time, so they run at the lowest priority while the other suites wait.
+ * The suites that need one core and no cluster come first, in two processes. Each of the others runs alone, since brokers
+ * with short sessions must not wait for a core. The simulations need much CPU and no real time, so they run all the while
+ * at the lowest priority.
  */
 
 import { type Outcome, outcomeOf } from "./support/processes/test_output.ts";
 
-/** Folders of suites, in the order they run: what fails fast comes first. */
-const groups = [
-  ["tests/unit", "tests/conformance", "tests/broker"],
-  ["tests/binary", "tests/package"],
-  ["tests/cluster"],
-  ["tests/metrics"],
-  ["tests/kubernetes"],
-  ["tests/authentication"],
-  ["tests/console"],
-  ["tests/fuzz"],
-  ["tests/oracle"],
-  ["tests/clients"],
+const units = ["tests/unit", "tests/conformance"];
+const besideUnits = ["tests/broker", "tests/binary", "tests/package"];
+const alone = [
+  "tests/cluster",
+  "tests/metrics",
+  "tests/kubernetes",
+  "tests/authentication",
+  "tests/console",
+  "tests/fuzz",
+  "tests/oracle",
+  "tests/clients",
 ];
-
 const background = ["tests/simulation"];
 
 /** Tests start brokers, clients and compilers and talk to them: all rights but native libraries and remote code. */
@@ -44,10 +42,12 @@ async function main(args: readonly string[]): Promise<number> {
 }
 
 async function runAll(flags: readonly string[]): Promise<Outcome> {
-  const empty = [...groups.flat(), ...background].filter((folder) => !hasTests(folder));
-  const foreground = Array.fromAsync(groups, (group) => runTests(group, flags));
+  const empty = [...units, ...besideUnits, ...alone, ...background].filter((folder) => !hasTests(folder));
+  const running = runTests(units, flags);
+  const foreground = Promise.all([running, runTests(besideUnits, flags, { shownAfter: running })])
+    .then(async (first) => [...first, ...await Array.fromAsync(alone, (folder) => runTests([folder], flags))]);
   const outcomes = [
-    await runTests(background, flags, foreground),
+    await runTests(background, flags, { shownAfter: foreground, yields: true }),
     ...await foreground,
     ...empty.map((folder) => failure(`${folder} has no tests`)),
   ];
@@ -58,14 +58,14 @@ async function runAll(flags: readonly string[]): Promise<Outcome> {
 
 /**
  * Runs `deno test`, shows its output, and counts by its closing line. A run without one counts as failed.
- * @param foreground other work, which gets the CPU first and is shown first
+ * Its output is held back until `shownAfter` resolves. If it `yields`, other work gets the CPU first.
  */
 async function runTests(
   paths: readonly string[],
   flags: readonly string[],
-  foreground?: Promise<unknown>,
+  { shownAfter, yields = false }: { shownAfter?: Promise<unknown>; yields?: boolean } = {},
 ): Promise<Outcome> {
-  const priority = foreground && Deno.build.os !== "windows" ? ["nice", "-n", "19"] : [];
+  const priority = yields && Deno.build.os !== "windows" ? ["nice", "-n", "19"] : [];
   const [program, ...args] = [...priority, Deno.execPath(), "test", "--no-prompt", ...rights, ...flags, ...paths];
   const child = new Deno.Command(program, {
     args,
@@ -76,7 +76,7 @@ async function runTests(
   }).spawn();
   const [shown, counted] = child.stdout.tee();
   const output = new Response(counted).text();
-  await foreground;
+  await shownAfter;
   await shown.pipeTo(Deno.stdout.writable, { preventClose: true });
   const { success, code } = await child.status;
   const outcome = outcomeOf(await output);

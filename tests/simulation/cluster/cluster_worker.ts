@@ -10,6 +10,9 @@ export interface SeedOutcome {
   readonly failure: string | null;
 }
 
+// Seeds throw thousands of expected errors. One that fails has its stack when it is run alone.
+Error.stackTraceLimit = 0;
+
 const thread = self as unknown as {
   onmessage: (event: MessageEvent<number>) => void;
   postMessage(outcome: SeedOutcome): void;
