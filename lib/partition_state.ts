@@ -3,7 +3,7 @@
  * nothing. Broker, controller and admin all use these rules.
  *
  *     <leader epoch, 8 hex>-<base offset, 20 decimal>.log   record batches; .index .timeindex .txnindex share the stem
- *     <stem>.log.cut-<leader epoch>                         a tail that a takeover truncated and saved
+ *     <stem>.log.cut-<leader epoch>                         a tail or a dead segment that a takeover set aside
  *     manifest.json  producer-state.snapshot  recovery-checkpoint.json  cleaner-checkpoint.json
  *     .<name>.<writer>-<n>.tmp                              temporary file of an atomic replace
  *

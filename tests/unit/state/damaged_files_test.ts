@@ -139,12 +139,11 @@ function assign(disk: SimulatedDisk, { name, topicId }: Topic, partitionCount: n
   return replaceJson(disk, "data/__cluster/assignment.json", { topics: [{ name, topicId }], partitions });
 }
 
-Deno.test("A running broker keeps a topic's settings when their files are removed", async () => {
-  const { disk, errors, maintain, running } = await volume();
+Deno.test("A running broker restores a topic's settings when their files are removed", async () => {
+  const { disk, start, maintain, running } = await volume();
   for (const file of withCopies(["t/.config.json"])) await disk.remove(`data/${file}`);
   await maintain();
-  assert.equal(running.topics.get("t")!.settings["retention.ms"], 1e12);
-  assert.match(errors.join(), /topic settings and their copy are gone/);
+  for (const state of [running, await start()]) assert.deepEqual(valuesOf(state), [1e12, 2e12, 3]);
 });
 
 Deno.test("A topic that has lost its dot files keeps its records, also at later starts", async () => {
