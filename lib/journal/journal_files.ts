@@ -202,7 +202,10 @@ function decodeSnapshot(bytes: Uint8Array | null, isInFeed?: FeedFilter) {
   return { live, isWhole: replay(bytes, live) === bytes.length && last >= 0 && recordsCount(bytes, last) === 0 };
 }
 
-/** Applies what is readable of a log. It is whole if only its last write is not, and empty without a valid first batch. */
+/**
+ * Applies what is readable of a log. An unfinished last write leaves it whole. It is empty if its first batch is
+ * invalid.
+ */
 function replayLog(bytes: Uint8Array, live: JournalState): "whole" | "damaged" | "empty" {
   const end = replay(bytes, live);
   if (end === 0) return "empty";
