@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { replaceFile, replaceJson } from "../../../lib/disk/atomic_replace.ts";
+import { DiskError } from "../../../lib/disk/disk.ts";
 import { silentLogger } from "../../../lib/observability/logger.ts";
 import { segmentStem } from "../../../lib/partition_state.ts";
 import { MirroredFile } from "../../../lib/state/mirrored_file.ts";
@@ -144,6 +145,17 @@ Deno.test("A running broker restores a topic's settings when their files are rem
   for (const file of withCopies(["t/.config.json"])) await disk.remove(`data/${file}`);
   await maintain();
   for (const state of [running, await start()]) assert.deepEqual(valuesOf(state), [1e12, 2e12, 3]);
+});
+
+Deno.test("Settings that cannot be restored stay in effect, and fail no reload", async () => {
+  const { disk, errors, running: { topics } } = await volume();
+  for (const file of withCopies(["t/.config.json"])) await disk.remove(`data/${file}`);
+  const open = disk.open.bind(disk);
+  disk.open = (path, mode) =>
+    path.includes(".config.json") ? Promise.reject(new DiskError("permission", "open", path)) : open(path, mode);
+  await topics.reloadAll();
+  assert.equal(topics.get("t")!.settings["retention.ms"], 1e12);
+  assert.match(errors.join(), /could not be restored/);
 });
 
 Deno.test("A topic that has lost its dot files keeps its records, also at later starts", async () => {

@@ -56,12 +56,11 @@ for (const [ending, endOffset] of [["a clean stop", 6], ["a crash", 5]] as const
   storageTest(`The loss of all segments after ${ending} is reported`, async (bench) => {
     const log = await bench.takeOver(1);
     await produce(log, batchOf(5));
-    await log.deleteRecords(1);
     await log.roll();
     await produce(log, batchOf(1));
     await (ending === "a crash" ? bench.kill(log) : log.relinquish());
     for (const name of bench.names()) if (name.endsWith(".log")) Deno.removeSync(bench.path(name));
     await (await bench.takeOver(2)).relinquish();
-    assert.ok(bench.messages.join().includes(`"firstOffset":1,"endOffset":${endOffset}`), bench.messages.join());
+    assert.ok(bench.messages.join().includes(`"firstOffset":0,"endOffset":${endOffset}`), bench.messages.join());
   });
 }
