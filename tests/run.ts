@@ -7,24 +7,19 @@
  *     deno task test tests/unit         what is under the given paths
  *     deno task test --filter WORD …    flags go to `deno test`
  *
- * The suites that need one core and no cluster come first, in two processes. Each of the others runs alone, since brokers
- * with short sessions must not wait for a core. The simulations need much CPU and no real time, so they run all the while
- * at the lowest priority.
+ * Suites run in stages, with up to two lanes side by side. Those with many brokers and short sessions run alone, since
+ * they must not wait for a core. The simulations need much CPU and no real time, so they run all the while at the lowest
+ * priority.
  */
 
 import { type Outcome, outcomeOf } from "./support/processes/test_output.ts";
 
-const units = ["tests/unit", "tests/conformance"];
-const besideUnits = ["tests/broker", "tests/binary", "tests/package"];
-const alone = [
-  "tests/cluster",
-  "tests/metrics",
-  "tests/kubernetes",
-  "tests/authentication",
-  "tests/console",
-  "tests/fuzz",
-  "tests/oracle",
-  "tests/clients",
+/** The folders of each lane of each stage. */
+const stages = [
+  [["tests/unit", "tests/conformance"], ["tests/broker", "tests/binary", "tests/package", "tests/fuzz"]],
+  [["tests/cluster"]],
+  [["tests/kubernetes", "tests/metrics"], ["tests/authentication", "tests/console", "tests/oracle"]],
+  [["tests/clients"]],
 ];
 const background = ["tests/simulation"];
 
@@ -42,13 +37,11 @@ async function main(args: readonly string[]): Promise<number> {
 }
 
 async function runAll(flags: readonly string[]): Promise<Outcome> {
-  const empty = [...units, ...besideUnits, ...alone, ...background].filter((folder) => !hasTests(folder));
-  const running = runTests(units, flags);
-  const foreground = Promise.all([running, runTests(besideUnits, flags, { shownAfter: running })])
-    .then(async (first) => [...first, ...await Array.fromAsync(alone, (folder) => runTests([folder], flags))]);
+  const empty = [...stages.flat(2), ...background].filter((folder) => !hasTests(folder));
+  const foreground = Array.fromAsync(stages, (lanes) => runStage(lanes, flags));
   const outcomes = [
     await runTests(background, flags, { shownAfter: foreground, yields: true }),
-    ...await foreground,
+    ...(await foreground).flat(),
     ...empty.map((folder) => failure(`${folder} has no tests`)),
   ];
   const sum = (kind: "passed" | "failed" | "skipped") => outcomes.reduce((total, one) => total + one[kind], 0);
@@ -56,20 +49,30 @@ async function runAll(flags: readonly string[]): Promise<Outcome> {
   return { passed: sum("passed"), failed: sum("failed"), skipped: sum("skipped"), failures };
 }
 
+/** Runs lanes side by side, and shows their output one after the other. */
+function runStage(lanes: readonly string[][], flags: readonly string[]): Promise<Outcome[]> {
+  const running: Promise<Outcome>[] = [];
+  for (const [lane, paths] of lanes.entries()) {
+    running.push(runTests(paths, flags, { lane, shownAfter: running.at(-1) }));
+  }
+  return Promise.all(running);
+}
+
 /**
  * Runs `deno test`, shows its output, and counts by its closing line. A run without one counts as failed.
  * Its output is held back until `shownAfter` resolves. If it `yields`, other work gets the CPU first.
+ * Each `lane` has its own range of ports.
  */
 async function runTests(
   paths: readonly string[],
   flags: readonly string[],
-  { shownAfter, yields = false }: { shownAfter?: Promise<unknown>; yields?: boolean } = {},
+  { lane = 0, shownAfter, yields = false }: { lane?: number; shownAfter?: Promise<unknown>; yields?: boolean } = {},
 ): Promise<Outcome> {
   const priority = yields && Deno.build.os !== "windows" ? ["nice", "-n", "19"] : [];
   const [program, ...args] = [...priority, Deno.execPath(), "test", "--no-prompt", ...rights, ...flags, ...paths];
   const child = new Deno.Command(program, {
     args,
-    env: { NO_COLOR: "1" },
+    env: { NO_COLOR: "1", KAAS_TEST_LANE: String(lane) },
     stdin: "null",
     stdout: "piped",
     stderr: "inherit",
