@@ -4,6 +4,7 @@
  *
  * Invariants:
  * - When a task is reported as finished, the thread has none of its files open.
+ * - The thread serves only the latest pass. An earlier one, left behind while its partition hung, is interrupted.
  * - A cancellation takes effect within a few ms, unless the machine is too busy to run low-priority threads.
  */
 
@@ -83,16 +84,20 @@ export class CleanerThread implements CleaningExecutor {
     this.#thread = new Thread({ name: "cleaner", module: options.module, errorOf });
   }
 
-  /** Starts a pass. Only one may run at a time. */
+  /** Starts a pass, and interrupts the one before. */
   begin(order: CleaningOrder, { goOn }: CleaningParts): CleaningTask {
-    this.#conditions = new CleanerThrottle();
+    this.#conditions.isEnding = true;
+    const conditions = this.#conditions = new CleanerThrottle();
     this.#updateConditions();
-    this.#thread.send({ kind: "begin", order, conditions: this.#conditions.memory });
+    this.#thread.send({ kind: "begin", order, conditions: conditions.memory });
+    // With the keys of another pass, this one would drop the latest values of its own.
+    const ifCurrent = <T>(call: () => Promise<T>) =>
+      conditions.isEnding ? Promise.reject(new CleaningInterrupted("the cleaner has moved on")) : call();
     return {
-      gather: (...parameters) => this.#watched("gather", parameters, goOn),
-      write: (...parameters) => this.#watched("write", parameters, goOn),
+      gather: (...parameters) => ifCurrent(() => this.#watched("gather", parameters, goOn)),
+      write: (...parameters) => ifCurrent(() => this.#watched("write", parameters, goOn)),
       finish: (...parameters) => this.#call("finish", parameters),
-      findings: () => this.#call("findings", []),
+      findings: () => ifCurrent(() => this.#call("findings", [])),
     };
   }
 
@@ -101,6 +106,7 @@ export class CleanerThread implements CleaningExecutor {
   }
 
   close(): void {
+    this.#conditions.isEnding = true;
     this.#thread.end();
   }
 
@@ -131,6 +137,7 @@ export class CleanerThread implements CleaningExecutor {
     goOn: () => void,
   ): Promise<Awaited<ReturnType<CleaningTask[M]>>> {
     const { clock } = this.#options;
+    const conditions = this.#conditions;
     let reason: unknown = null;
     const look = () => {
       timer = clock.schedule(LOOK_MS, look);
@@ -140,7 +147,7 @@ export class CleanerThread implements CleaningExecutor {
         goOn();
       } catch (error) {
         reason = error;
-        this.#conditions.isEnding = true;
+        conditions.isEnding = true;
       }
     };
     let timer = clock.schedule(LOOK_MS, look);

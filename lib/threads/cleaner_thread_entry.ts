@@ -1,6 +1,7 @@
 /** The cleaner thread: executes the calls of `cleaner_thread.ts` on the real disk. */
 
 import { systemClock } from "../clock.ts";
+import type { FileHandle } from "../disk/disk.ts";
 import { makeThreadGiveWay, napThread } from "../disk/machine.ts";
 import { realDisk } from "../disk/real_disk.ts";
 import { CleaningInterrupted } from "../storage/compaction/cleaner_pace.ts";
@@ -30,6 +31,8 @@ export function serveAsCleaner(): void {
   makeThreadGiveWay();
   // Kept until the next pass: V8 discards optimized code for an object shape once no such object is left.
   let work: CleaningTask | null = null;
+  // An interrupted pass may still have a file to finish.
+  const unfinished = new Map<string, FileHandle>();
   self.onmessage = ({ data }) => {
     if (data.kind === "begin") {
       const conditions = new CleanerThrottle(data.conditions);
@@ -42,7 +45,7 @@ export function serveAsCleaner(): void {
         runMs: () => conditions.isServing ? RUN_MS.whileServing : RUN_MS.otherwise,
         giveWay: (owedMs) => napThread(Math.max(owedMs, conditions.isServing ? REST_MS : 0)),
       });
-      work = new InlineCleaningTask(data.order, { disk: realDisk, goOn, pace });
+      work = new InlineCleaningTask(data.order, { disk: realDisk, goOn, pace }, unfinished);
     } else {
       const { id, method, parameters } = data;
       const run = work![method] as (...parameters: unknown[]) => Promise<unknown>;

@@ -12,7 +12,7 @@ import { BatchCleaner, type LastOfProducer } from "./batch_cleaner.ts";
 import { BufferPool } from "../segment/buffer_pool.ts";
 import { type CleanedGroup, type SealedSegment, writeCleaned } from "./cleaned_segment.ts";
 import { KeyGatherer } from "./cleaner_keys.ts";
-import type { Pace } from "./cleaner_pace.ts";
+import { CleaningInterrupted, type Pace } from "./cleaner_pace.ts";
 import { readBatches } from "./cleaner_reader.ts";
 import { CleanedTransactions } from "./cleaner_transactions.ts";
 import { KeyOffsets } from "./key_offsets.ts";
@@ -98,10 +98,16 @@ export class InlineCleaningTask implements CleaningTask {
   readonly #last: LastRecords;
   readonly #gatherer: KeyGatherer;
   #cleaner: BatchCleaner | null = null;
-  readonly #unfinished = new Map<string, FileHandle>();
+  readonly #unfinished: Map<string, FileHandle>;
   readonly #buffers: BufferPool;
 
-  constructor(order: CleaningOrder, parts: CleaningParts & { readonly pace: Pace }) {
+  /** @param unfinished the open files that await {@link finish}, by path */
+  constructor(
+    order: CleaningOrder,
+    parts: CleaningParts & { readonly pace: Pace },
+    unfinished = new Map<string, FileHandle>(),
+  ) {
+    this.#unfinished = unfinished;
     this.#order = order;
     this.#parts = parts;
     const { dedupeBytes: maxBytes, loadFactor, secret, cleanedUpTo, aborted } = order;
@@ -134,11 +140,13 @@ export class InlineCleaningTask implements CleaningTask {
 
   async finish(path: string): Promise<void> {
     const file = this.#unfinished.get(path);
+    // The thread that wrote it has ended, so nothing vouches for its content.
+    if (file === undefined) throw new CleaningInterrupted("the cleaned file is no longer open");
     this.#unfinished.delete(path);
     try {
-      await file?.sync();
+      await file.sync();
     } finally {
-      await file?.close();
+      await file.close();
     }
   }
 

@@ -8,7 +8,7 @@ import { buildEndTransactionMarker } from "../../../lib/records/control.ts";
 import { buildBatch } from "../../../lib/records/record.ts";
 import type { CleaningOutcome } from "../../../lib/storage/compaction/cleaner.ts";
 import type { PartitionLog } from "../../../lib/storage/partition_log.ts";
-import { type Bench, offsetsOf, produce, storageTest } from "../storage/support.ts";
+import { Bench, offsetsOf, produce, storageTest } from "../storage/support.ts";
 
 const MODULE = new URL("../../support/processes/thread.ts", import.meta.url).href;
 const compacting = { deletes: false, compacts: true, segmentBytes: 700, indexIntervalBytes: 1 };
@@ -150,4 +150,27 @@ storageTest("A thread that breaks fails the pass, not the process", async (bench
     for (let i = 0; i < 2; i++) await assert.rejects(clean(log), /the cleaner thread failed: .*broken/);
     await log.relinquish();
   }, { module });
+});
+
+storageTest("A pass that wakes up from a hang does not compact with the keys of a later one", async (bench) => {
+  Deno.mkdirSync(bench.path("other"));
+  await withThread(async (clean) => {
+    const [log, other] = [
+      await bench.takeOver(1, compacting),
+      await new Bench(bench.path("other")).takeOver(1, compacting),
+    ];
+    await put(log, "aabcdefghijk");
+    await put(other, "zzzzzzzzzzzz");
+    const [hangs, wakes] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    bench.hooked.hook = (operation, path) =>
+      operation === "rename" && path.endsWith(".log") ? (hangs.resolve(), wakes.promise) : undefined;
+    const outcome = clean(log);
+    await hangs.promise;
+    assert.equal((await clean(other)).kind, "cleaned");
+    wakes.resolve();
+    const { kind } = await outcome;
+    assert.deepEqual((await offsetsOf(log)).filter((offset) => offset > 0), [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11]);
+    assert.deepEqual([kind, temporaryFiles(bench), (await clean(log)).kind], ["interrupted", [], "cleaned"]);
+    for (const one of [log, other]) await one.relinquish();
+  });
 });
