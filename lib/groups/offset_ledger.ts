@@ -42,6 +42,11 @@ export class OffsetLedger {
     return this.#writing.isEmpty && this.#pending.size === 0;
   }
 
+  /** Whether a commit is being written. */
+  get isWriting(): boolean {
+    return !this.#writing.isEmpty;
+  }
+
   /** Whether the partition's offset may change when a transaction ends. */
   isUnstable(topic: string, partition: number): boolean {
     for (const offsets of this.#pending.values()) if (offsets.get(topic, partition) !== undefined) return true;
