@@ -66,6 +66,11 @@ export class AclStore {
     return store;
   }
 
+  /** Rereads the file. @throws {DiskError} */
+  reload(): Promise<void> {
+    return this.#file.load();
+  }
+
   /** The ACLs now in effect. */
   get acls(): readonly Acl[] {
     return this.#acls;

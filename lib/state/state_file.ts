@@ -3,7 +3,7 @@
  * Changes hold the {@link ChangeLock}, and the file has a copy ({@link MirroredFile}).
  *
  * If both are damaged, a running process keeps its values, and a starting one uses the format's fallback. The next
- * change rewrites the file.
+ * change rewrites the file, unless no person has asked for it and it would store the fallback.
  */
 
 import { type Clock, onBeats, type Timer } from "../clock.ts";
@@ -22,6 +22,7 @@ const POLL_INTERVAL_MS = 500;
 const REPAIR_INTERVAL_MS = 5000;
 /** Clients must not grow a file until reading it stalls every broker. */
 const MAX_CHARACTERS = 8 << 20;
+const DAMAGED = "state file and its copy are damaged; alter its settings to rewrite it";
 
 /** What all state files of a process share. */
 export interface StateOptions {
@@ -31,6 +32,8 @@ export interface StateOptions {
   readonly lock: ChangeLock;
   /** Its `__cluster` folder must exist and be durable. */
   readonly dataFolder: string;
+  /** Whether changes are automatic. They do not replace lost content, which running brokers may still have. */
+  readonly isUnattended?: boolean;
 }
 
 /** Describes one file. `T` is its JSON content. */
@@ -116,7 +119,11 @@ export class StateFile<T extends object> {
     return lock.run(path, (fence) =>
       this.#access.run(path, async () => {
         if (typeof this.#current?.text !== "string") await this.#forgetMissing();
-        const value = alter(await this.#read());
+        const present = await this.#read();
+        if (this.options.isUnattended && this.#problem === DAMAGED && this.#current?.text === null) {
+          return refuse(ErrorCode.KAFKA_STORAGE_ERROR, `${this.format.name} is damaged; change it through a broker`);
+        }
+        const value = alter(present);
         if (isRefusal(value)) return value;
         const text = `${JSON.stringify(value, null, 2)}\n`;
         if (text.length > Math.max(MAX_CHARACTERS, this.#current?.text?.length ?? 0)) {
@@ -160,7 +167,7 @@ export class StateFile<T extends object> {
   async #read(): Promise<T> {
     const content = await this.#file.read();
     if (content === "damaged") {
-      this.#report("state file and its copy are damaged; alter its settings to rewrite it");
+      this.#report(DAMAGED);
       return this.#current?.value ?? this.#use(this.format.fallback, null);
     }
     // kaas never removes the file, so its disappearance does not mean that the defaults are wanted.

@@ -37,6 +37,8 @@ const NO_CLAIMS = { version: 1 as const, users: [] };
 
 type Claim = z.infer<typeof claimSchema>;
 
+type Stores = { readonly acls: AclStore; readonly quotas: QuotaStore; readonly users: UserStore };
+
 /** What a resource asks for. An absent part is not managed. */
 export interface WantedUser {
   readonly username: string;
@@ -50,7 +52,9 @@ export interface WantedUser {
 export class ManagedUsers {
   readonly #file: StateFile<z.infer<typeof fileSchema>>;
   #claims = new Map<string, Claim>();
-  #stores: { acls: AclStore; quotas: QuotaStore; users: UserStore } | null = null;
+  /** They are kept, so that they remember the content of a file that is lost. */
+  #stores: Stores | null = null;
+  #areStale = false;
 
   constructor(private readonly options: StateOptions) {
     this.#file = new StateFile<z.infer<typeof fileSchema>>(options, {
@@ -64,7 +68,7 @@ export class ManagedUsers {
 
   /** Rereads the volume, which clients may have changed. Returns the names of the resources that manage something. */
   async refresh(): Promise<string[]> {
-    this.#stores = null;
+    this.#areStale = true;
     await this.#file.load();
     return [...this.#claims.keys()];
   }
@@ -109,13 +113,13 @@ export class ManagedUsers {
   async #release({ username, parts }: Claim, kept: Claim["parts"]): Promise<void> {
     for (const part of parts.filter((part) => !kept.includes(part)).reverse()) {
       // No resync follows a removal, so it must see the latest state.
-      this.#stores = null;
+      this.#areStale = true;
       await this.#put(part, { username });
     }
   }
 
   async #put(part: typeof parts[number], wanted: WantedUser): Promise<void> {
-    const { acls, quotas, users } = this.#stores ??= await this.#load();
+    const { acls, quotas, users } = await this.#currentStores();
     const change = part === "acls"
       ? aclChange(acls, wanted)
       : part === "quotas"
@@ -130,14 +134,18 @@ export class ManagedUsers {
     });
   }
 
-  async #load() {
-    const users = new UserStore(this.options);
+  async #currentStores(): Promise<Stores> {
+    if (this.#stores === null) this.#stores = await this.#load();
+    else if (this.#areStale) await Promise.all(Object.values(this.#stores).map((store) => store.reload()));
+    this.#areStale = false;
+    return this.#stores;
+  }
+
+  async #load(): Promise<Stores> {
+    const options = { ...this.options, isUnattended: true };
+    const users = new UserStore(options);
     await users.reload();
-    return {
-      users,
-      acls: await AclStore.load(this.options),
-      quotas: await QuotaStore.load(this.options, users.quotas()),
-    };
+    return { users, acls: await AclStore.load(options), quotas: await QuotaStore.load(options, users.quotas()) };
   }
 }
 
