@@ -42,6 +42,7 @@ export async function openVolume(
     ...{ disk, logger, paths, clusterId },
     isCordoned: (path) => isCordoned(config, path),
     isFull: (path) => disk.spaceAt(path).refusal !== null,
+    hasHang: (path) => disk.threadsAt(path).hungCount > 0,
   });
   return { dataFolder, clusterId, folders };
 }

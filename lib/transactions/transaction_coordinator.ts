@@ -82,7 +82,7 @@ interface TransactionEntry {
   changedAtMs: number;
 }
 
-/** How long EndTxn waits for the markers. It then succeeds anyway, because the outcome is final. */
+/** How long EndTxn and a stop wait for the markers. They then succeed anyway, because the outcome is final. */
 const END_TIMEOUT_MS = 1000;
 /** Initial and maximum backoff for retrying marker writes. */
 const RETRY_MS = 50;
@@ -132,7 +132,9 @@ export class TransactionCoordinator {
     this.#stopping.abort();
     this.#timeoutTimer?.cancel();
     this.#expiryTimer?.cancel();
-    await Promise.all(Array.from(this.#kept.values(), ({ finishing }) => finishing));
+    // A marker may wait for a hung partition. The next owner sends it again, under a higher epoch.
+    const finishing = Promise.all(Array.from(this.#kept.values(), ({ finishing }) => finishing));
+    await finishesWithin(this.#options.clock, END_TIMEOUT_MS, finishing);
     await this.#journal?.close();
   }
 

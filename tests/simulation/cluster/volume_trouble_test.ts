@@ -218,3 +218,42 @@ simulation("Emptied control files come back, and no epoch falls", {}, async (wor
   await world.startAll();
   assert.ok(world.epochs().every((epoch, at) => epoch > epochs[at]), `${world.epochs()} after ${epochs}`);
 });
+
+simulation("A topic whose deletion hangs and then fails never leaves the assignment", {}, async (world) => {
+  await world.create("kept", 2);
+  const { topics, assignment } = world.processes.get(0)!.node!;
+  world.trouble.hangs = /\/\.deleted$/;
+  const deleting = topics.delete(topics.get("kept")!);
+  for (let second = 0; second < 6; second++) {
+    await world.pass(1000);
+    assert.ok(assignment.entryOf("kept", 1));
+  }
+  world.trouble.end();
+  world.trouble.fails = /\/\.deleted$/;
+  await world.pass(100);
+  assert.notEqual(await deleting, null);
+  world.trouble.end();
+  await world.until("the topic", async () => await world.write("kept", 2) === 2);
+});
+
+simulation("A topic folder that can be read but not changed does not stop the controller", {}, async (world) => {
+  await world.create("sick", 1);
+  const { topics, membership } = world.processes.get(0)!.node!;
+  await Promise.all([topics.reload("sick"), world.pass(500)]);
+  world.trouble.hangs = /\/sick\/\.look/;
+  void membership.topicChanged("sick");
+  await world.pass(500);
+  await world.create("new", 3);
+  world.trouble.end();
+});
+
+simulation("A data folder that takes no new partitions holds up only the topic that met it", {
+  otherFolders: ["/other"],
+}, async (world) => {
+  world.trouble.hangs = /^\/other\/[0-9a-f-]{36}/;
+  world.createTopic(world.processes.get(0)!, "first", 2);
+  await world.pass(2 * SESSION_MS);
+  for (let count = 0; count < 64; count++) world.createTopic(world.processes.get(0)!, `t${count}`, 2);
+  await world.until("the topics", () => world.processes.get(0)!.node!.topics.size === 65);
+  world.trouble.end();
+});

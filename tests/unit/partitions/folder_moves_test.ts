@@ -35,15 +35,16 @@ async function brokerOn(root: string, volume: Disk, names = ["base", "other"]) {
     roomBytes: Infinity,
     admit: (bytes: number): string | null => (space.roomBytes -= bytes) < 0 ? "full" : null,
   };
+  const hung = new Set<string>();
   const moves = new FolderMoves({
     ...base,
-    guard: { spaceAt: () => space },
+    guard: { spaceAt: () => space, isHung: (place) => hung.has(place) },
     ...{ config, folders, partitions, session },
     isPresent: () => Promise.resolve(true),
     onLedOn: (topic, index) => void ledOn.push(`${topic}/${index}`),
   });
   return {
-    ...{ root, disk, partitions, moves, ledOn, folders, config, doubt, space },
+    ...{ root, disk, partitions, moves, ledOn, folders, config, doubt, space, hung },
     placeOf: async (index: number) => (await folders.locate(`${root}/base/t/${index}`, ID)).place,
     /** Leads partition 0. */
     lead: (epoch: number) => partitions.lead("t", 0, `${root}/base/t/0`, epoch, ID),
@@ -356,3 +357,30 @@ Deno.test("A partition that is being handed over to another broker stays in its 
     assert.deepEqual([await placeOf(0), ledOn], [`${root}/base/t/0`, []]);
   });
 });
+
+for (
+  const [step, operation, hangs, place] of [
+    ["its last copy", "syncFolder", `other/${ID}/0`, "base/t/0"],
+    ["the removal of the old copy", "makeFolder", "base/t/0", `other/${ID}/0`],
+  ] as const
+) {
+  Deno.test(`A move that hangs in ${step} lets the partition go on, and does no harm when it wakes up`, async () => {
+    await world(async ({ root, disk, hung, lead, moveTo, placeOf, partitions }) => {
+      await appendTo(lead(1));
+      const wakes = Promise.withResolvers<void>();
+      disk.hook = (name, path) => {
+        if (name !== operation || !path.startsWith(`${root}/${hangs}`) || hung.size > 0) return;
+        hung.add(`${root}/${hangs}`);
+        return wakes.promise;
+      };
+      try {
+        await appendTo(await moveTo("other"));
+      } finally {
+        wakes.resolve();
+      }
+      await disk.settled();
+      await partitions.relinquishAll();
+      assert.deepEqual([await placeOf(0), (await logOf(lead(2))).logEndOffset], [`${root}/${place}`, 2]);
+    });
+  });
+}

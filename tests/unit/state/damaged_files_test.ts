@@ -176,3 +176,13 @@ Deno.test("Assigned partitions whose folders are gone at the start are neither d
   assert.equal(topics.get("t")!.partitionCount, 4);
   assert.deepEqual((await disk.list("data/t")).filter(({ isFolder }) => isFolder).map(({ name }) => name), ["0", "2"]);
 });
+
+Deno.test("A topic that has lost its id files is not taken for deleted if its records are in other data folders", async () => {
+  const { disk, write, running: { topics } } = await volume();
+  const before = topics.get("t")!;
+  await assign(disk, before, 1);
+  await write(["t/0/.location.json"], '{"folder":"other"}');
+  for (const file of withCopies(["t/.topic-id.json"])) await disk.remove(`data/${file}`);
+  await topics.reloadAll();
+  assert.equal(topics.get("t")?.topicId, before.topicId);
+});
