@@ -146,8 +146,8 @@ export const realDisk: Disk = {
   async list(path: string): Promise<Entry[]> {
     const entries: Entry[] = [];
     try {
-      for await (const { name, isFile, isDirectory, isSymlink } of Deno.readDir(path)) {
-        entries.push(isSymlink ? await behindLink(path, name) : { name, isFile, isFolder: isDirectory });
+      for await (const { name, isFile, isDirectory } of Deno.readDir(path)) {
+        entries.push(isFile || isDirectory ? { name, isFile, isFolder: isDirectory } : await entryByStat(path, name));
       }
     } catch (error) {
       throw asDiskError("list", path, error);
@@ -238,8 +238,11 @@ async function renameWhenClosed(from: string, to: string): Promise<void> {
   }
 }
 
-/** Resolves a symbolic link. A dangling link is neither file nor folder. */
-async function behindLink(folder: string, name: string): Promise<Entry> {
+/**
+ * Finds the type of a symbolic link, or of an entry whose type the listing lacks: Deno hides a failure to look it up. A
+ * dangling link is neither file nor folder.
+ */
+async function entryByStat(folder: string, name: string): Promise<Entry> {
   try {
     const { isFile, isDirectory } = await Deno.stat(`${folder}/${name}`);
     return { name, isFile, isFolder: isDirectory };

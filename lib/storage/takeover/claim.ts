@@ -7,7 +7,7 @@
  */
 
 import { temporaryPath } from "../../disk/atomic_replace.ts";
-import { type Disk, type Entry, ignoreDiskError } from "../../disk/disk.ts";
+import { type Disk, DiskError, type Entry, ignoreDiskError } from "../../disk/disk.ts";
 import { fenceTemporaries } from "../../disk/fence.ts";
 import { listUncached } from "../../disk/list_uncached.ts";
 import { ErrorCode, KafkaError } from "../../errors.ts";
@@ -37,6 +37,8 @@ export async function withClaim<T>(
     // This also invalidates a cached listing.
     await (await disk.open(path, "create")).close();
     for (let listed = await disk.list(folder);; listed = await listUncached(disk, folder)) {
+      // Deno 2.6 reports a folder that cannot be read as empty. The log would seem to have lost its segments.
+      if (listed.length === 0) throw new DiskError("io", "list", folder);
       const entries = listed.filter(({ name }) => !path.endsWith(`/${name}`));
       const others = entries.filter(({ name }) => CLAIM_NAME.test(name) && isTemporaryName(name));
       if (others.length === 0) return await work({ path, entries });

@@ -53,3 +53,17 @@ storageTest("A snapshot from before the first segment does not reopen a transact
   assert.equal(next.lastStableOffset, 3);
   await next.relinquish();
 });
+
+storageTest("A listing that lacks even the claim is an error, not an empty log", async (bench) => {
+  const log = await bench.takeOver(1);
+  await produce(log, batchOf(2));
+  await log.relinquish();
+  const blind = new Bench(bench.folder);
+  blind.hooked.list = () => Promise.resolve([]);
+  for (const options of [{}, { handover: { syncedOffset: 2 } }]) {
+    await assert.rejects(blind.takeOver(2, {}, options), { name: "DiskError" });
+  }
+  const again = await bench.takeOver(3);
+  assert.deepEqual(await offsetsOf(again), [0, 1]);
+  await again.relinquish();
+});
