@@ -66,6 +66,11 @@ export class UserStore {
     return this.#file.load();
   }
 
+  /** See {@link StateFile.isLost}. */
+  get isLost(): boolean {
+    return this.#file.isLost;
+  }
+
   /** Returns the names of the users that have a SCRAM credential. */
   names(): string[] {
     return this.#users.values().filter(hasCredential).map(({ username }) => username).toArray();

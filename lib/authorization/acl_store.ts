@@ -71,6 +71,11 @@ export class AclStore {
     return this.#file.load();
   }
 
+  /** See {@link StateFile.isLost}. */
+  get isLost(): boolean {
+    return this.#file.isLost;
+  }
+
   /** The ACLs now in effect. */
   get acls(): readonly Acl[] {
     return this.#acls;

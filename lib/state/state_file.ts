@@ -3,7 +3,7 @@
  * Changes hold the {@link ChangeLock}, and the file has a copy ({@link MirroredFile}).
  *
  * If both are damaged, a running process keeps its values, and a starting one uses the format's fallback. The next
- * change rewrites the file, unless no person has asked for it and it would store the fallback.
+ * change rewrites the file.
  */
 
 import { type Clock, onBeats, type Timer } from "../clock.ts";
@@ -22,7 +22,6 @@ const POLL_INTERVAL_MS = 500;
 const REPAIR_INTERVAL_MS = 5000;
 /** Clients must not grow a file until reading it stalls every broker. */
 const MAX_CHARACTERS = 8 << 20;
-const DAMAGED = "state file and its copy are damaged; alter its settings to rewrite it";
 
 /** What all state files of a process share. */
 export interface StateOptions {
@@ -32,8 +31,6 @@ export interface StateOptions {
   readonly lock: ChangeLock;
   /** Its `__cluster` folder must exist and be durable. */
   readonly dataFolder: string;
-  /** Whether changes are automatic. They do not replace lost content, which running brokers may still have. */
-  readonly isUnattended?: boolean;
 }
 
 /** Describes one file. `T` is its JSON content. */
@@ -59,6 +56,7 @@ export class StateFile<T extends object> {
   readonly #access = new KeyedQueue();
   /** `text` is null unless the value is from the file. */
   #current: { readonly value: T; readonly text: string | null } | null = null;
+  #isLost = false;
   #problem = "";
   #timers: Timer[] = [];
 
@@ -73,6 +71,11 @@ export class StateFile<T extends object> {
       format.isPrivate,
       options.clock,
     );
+  }
+
+  /** Whether the last read found the file and its copy damaged or removed. Other processes may have later content. */
+  get isLost(): boolean {
+    return this.#isLost;
   }
 
   /** Reads the file and puts it into effect. @throws {DiskError} */
@@ -119,11 +122,7 @@ export class StateFile<T extends object> {
     return lock.run(path, (fence) =>
       this.#access.run(path, async () => {
         if (typeof this.#current?.text !== "string") await this.#forgetMissing();
-        const present = await this.#read();
-        if (this.options.isUnattended && this.#problem === DAMAGED && this.#current?.text === null) {
-          return refuse(ErrorCode.KAFKA_STORAGE_ERROR, `${this.format.name} is damaged; change it through a broker`);
-        }
-        const value = alter(present);
+        const value = alter(await this.#read());
         if (isRefusal(value)) return value;
         const text = `${JSON.stringify(value, null, 2)}\n`;
         if (text.length > Math.max(MAX_CHARACTERS, this.#current?.text?.length ?? 0)) {
@@ -134,6 +133,7 @@ export class StateFile<T extends object> {
         }
         await makeDurableFolder(disk, this.#folder);
         await this.#file.write(fence, text);
+        this.#isLost = false;
         this.#use(value, text);
         return null;
       })).catch(refusalOfChange);
@@ -166,12 +166,13 @@ export class StateFile<T extends object> {
 
   async #read(): Promise<T> {
     const content = await this.#file.read();
+    this.#isLost = content === "damaged" || (content === "missing" && typeof this.#current?.text === "string");
     if (content === "damaged") {
-      this.#report(DAMAGED);
+      this.#report("state file and its copy are damaged; alter its settings to rewrite it");
       return this.#current?.value ?? this.#use(this.format.fallback, null);
     }
     // kaas never removes the file, so its disappearance does not mean that the defaults are wanted.
-    if (content === "missing" && typeof this.#current?.text === "string") {
+    if (this.#isLost) {
       this.#report("state file and its copy are gone; alter its settings to rewrite it before a broker starts");
     } else this.#problem = "";
     if (content === "missing") return this.#current?.value ?? this.#use(this.format.initial, null);

@@ -13,7 +13,14 @@
 import type { KubeObject } from "../../api.ts";
 import { suspensionOf } from "../shared/cluster_resources.ts";
 import { type ConditionStatus, notReady, statusOf } from "../shared/conditions.ts";
-import { type KafkaTopicSpec, MANAGED_BY_LABEL, parseTopic, settingTexts, type TopicPolicy } from "../shared/kinds.ts";
+import {
+  type KafkaTopicSpec,
+  MANAGED_BY_LABEL,
+  MIRRORED_ANNOTATION,
+  parseTopic,
+  settingTexts,
+  type TopicPolicy,
+} from "../shared/kinds.ts";
 import type { ManagedTopic, Settings, TopicRefusal } from "./topic_admin.ts";
 import { isInternalTopic } from "../../../topics/topic_name.ts";
 
@@ -102,7 +109,9 @@ export function planTopicResource(input: TopicPlanInput): TopicChanges {
   }
   const wanted = texts === null ? null : input.canonical(texts);
   const isRefused = wanted !== null && "reason" in wanted;
-  const isEdited = statusOf(resource).observedGeneration !== resource.metadata.generation;
+  const { generation, annotations } = resource.metadata;
+  const isEdited = statusOf(resource).observedGeneration !== generation &&
+    annotations?.[MIRRORED_ANNOTATION] !== `${generation}`;
   if (followsTopic && !isEdited) {
     const followed = { ...spec, partitions: topic.partitionCount, config: Object.fromEntries(topic.config) };
     const isSame = spec.partitions === topic.partitionCount && wanted !== null && !isRefused &&
@@ -152,13 +161,24 @@ export function resourceForTopic(topic: ManagedTopic, labels: Readonly<Record<st
   return {
     apiVersion: "kaas.dev/v1alpha1",
     kind: "KafkaTopic",
-    metadata: { name, labels: { ...labels, [MANAGED_BY_LABEL]: "clients" } },
+    metadata: {
+      name,
+      labels: { ...labels, [MANAGED_BY_LABEL]: "clients" },
+      annotations: { [MIRRORED_ANNOTATION]: "1" },
+    },
     spec: {
       ...(name === topic.name ? {} : { topicName: topic.name }),
       partitions: topic.partitionCount,
       config: Object.fromEntries(topic.config),
     },
   };
+}
+
+/** Returns the resource with a spec that was copied from its topic. */
+export function mirroring(resource: KubeObject, spec: KafkaTopicSpec): KubeObject {
+  const { metadata } = resource;
+  const annotations = { ...metadata.annotations, [MIRRORED_ANNOTATION]: `${(metadata.generation ?? 0) + 1}` };
+  return { ...resource, metadata: { ...metadata, annotations }, spec };
 }
 
 /** Returns the topic name if it is a valid resource name (RFC 1123 subdomain), else a sanitized name plus a hash. */

@@ -10,7 +10,7 @@ import * as z from "zod";
 import { type CredentialChange, UserStore } from "../../../authentication/user_store.ts";
 import { type Acl, aclKey } from "../../../authorization/acl.ts";
 import { AclStore } from "../../../authorization/acl_store.ts";
-import { KafkaError, type Refusal } from "../../../errors.ts";
+import { ErrorCode, KafkaError, type Refusal } from "../../../errors.ts";
 import { userPrincipal } from "../../../principal.ts";
 import { QuotaStore } from "../../../quotas/quota_store.ts";
 import { quotaKinds, type QuotaValues } from "../../../quotas/quota_table.ts";
@@ -52,7 +52,7 @@ export interface WantedUser {
 export class ManagedUsers {
   readonly #file: StateFile<z.infer<typeof fileSchema>>;
   #claims = new Map<string, Claim>();
-  /** They are kept, so that they remember the content of a file that is lost. */
+  /** They are kept, so that they notice when a file is removed. */
   #stores: Stores | null = null;
   #areStale = false;
 
@@ -120,12 +120,16 @@ export class ManagedUsers {
 
   async #put(part: typeof parts[number], wanted: WantedUser): Promise<void> {
     const { acls, quotas, users } = await this.#currentStores();
+    const store = { acls, quotas, login: users }[part];
+    assertNotLost(store, part);
     const change = part === "acls"
       ? aclChange(acls, wanted)
       : part === "quotas"
       ? quotaChange(quotas, wanted)
       : await loginChange(users, wanted);
     if (change === null) return;
+    await store.reload();
+    assertNotLost(store, part);
     throwIf(await change());
     this.options.logger.unfiltered().info("user changed by a KafkaUser", {
       audit: "change",
@@ -142,7 +146,7 @@ export class ManagedUsers {
   }
 
   async #load(): Promise<Stores> {
-    const options = { ...this.options, isUnattended: true };
+    const { options } = this;
     const users = new UserStore(options);
     await users.reload();
     return { users, acls: await AclStore.load(options), quotas: await QuotaStore.load(options, users.quotas()) };
@@ -182,6 +186,13 @@ async function loginChange(store: UserStore, { username: name, login }: WantedUs
     }
   }
   return changes.length === 0 ? null : () => store.alter(() => changes);
+}
+
+/** Running brokers still have the content of a lost file. Rewriting it from here would replace that. */
+function assertNotLost({ isLost }: Stores[keyof Stores], part: typeof parts[number]): void {
+  if (!isLost) return;
+  const file = part === "login" ? "credentials.json" : `${part}.json`;
+  throw new KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, `${file} is damaged or gone; change it through a broker first`);
 }
 
 function throwIf(refusal: Refusal | null): void {
