@@ -66,6 +66,7 @@ export class LeaseWatch<Record extends LeaseRecord> {
     const { disk, clock, folder, parse } = this.options;
     const entries = await (bypassesCache ? listUncached : listIfExists)(disk, folder);
     const listed = entries.filter(({ name }) => /^[^.].*\.json$/.test(name));
+    const before = new Map(Array.from(this.#seen, ([path, { record }]) => [path, record]));
     const records = new Map(
       await Promise.all(listed.map(async ({ name }) => {
         const path = `${folder}/${name}`;
@@ -78,6 +79,8 @@ export class LeaseWatch<Record extends LeaseRecord> {
     this.#observedAtMs = nowMs;
     for (const [path, { file, record }] of records) {
       const seen = this.#seen.get(path);
+      // A poll that overlapped this one may have seen a later state, such as a new session after a released one.
+      if (record && seen?.record && seen.record !== before.get(path) && isEarlier(record, seen.record)) continue;
       if (seen === undefined || (record !== null && isRenewal(record, seen.record))) {
         this.#seen.set(path, { path, file, record, changedAtMs: nowMs, gone: false });
       } else seen.record = record ?? seen.record;
@@ -130,6 +133,10 @@ export class LeaseWatch<Record extends LeaseRecord> {
 
 function mayBeHeld({ record, gone }: Seen<LeaseRecord>): boolean {
   return !gone && record?.released !== true;
+}
+
+function isEarlier(one: LeaseRecord, other: LeaseRecord): boolean {
+  return (one.epoch - other.epoch || one.renewals - other.renewals) < 0;
 }
 
 function isRenewal(now: LeaseRecord, before: LeaseRecord | null): boolean {

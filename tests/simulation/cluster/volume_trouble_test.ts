@@ -4,6 +4,7 @@
  */
 
 import assert from "node:assert/strict";
+import { sleep } from "../../../lib/clock.ts";
 import { DiskError } from "../../../lib/disk/disk.ts";
 import { ClusterWorld, type WorldOptions } from "./cluster_world.ts";
 
@@ -256,4 +257,18 @@ simulation("A data folder that takes no new partitions holds up only the topic t
   for (let count = 0; count < 64; count++) world.createTopic(world.processes.get(0)!, `t${count}`, 2);
   await world.until("the topics", () => world.processes.get(0)!.node!.topics.size === 65);
   world.trouble.end();
+});
+
+simulation("A topic that cannot be reread stays in doubt through all retries", {}, async (world) => {
+  await world.create("sick", 1);
+  const { topics } = world.processes.get(0)!.node!;
+  const { reload } = topics;
+  topics.reload = () => sleep(world.clock, 500).then(() => Promise.reject(new DiskError("hung", "read", "sick")));
+  await Promise.all([topics.reloadEach(["sick"]), world.pass(600)]);
+  for (let step = 0; step < 40; step++) {
+    await world.pass(100);
+    assert.ok(topics.isInDoubt("sick"));
+  }
+  topics.reload = reload;
+  await world.until("the reread", () => !topics.isInDoubt("sick"));
 });

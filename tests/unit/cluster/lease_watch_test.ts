@@ -128,3 +128,20 @@ Deno.test("The view is incomplete until a lease that was never readable has expi
   await world.look(LOOK_MS);
   assert.equal(world.watch.isComplete, true);
 });
+
+Deno.test("A slow poll does not bring back the end of a session that has a successor", async () => {
+  const world = await World.make();
+  await world.renew("a", 9, { released: true });
+  await world.renew("b", 1);
+  const [readFile, slowRead] = [world.disk.readFile.bind(world.disk), Promise.withResolvers<void>()];
+  world.disk.readFile = (path) =>
+    path.endsWith("b.json") ? slowRead.promise.then(() => readFile(path)) : readFile(path);
+  const slow = world.watch.observe();
+  await world.disk.settle();
+  world.disk.readFile = readFile;
+  await world.renew("a", 0, { epoch: 2 });
+  await world.watch.observe();
+  slowRead.resolve();
+  await slow;
+  assert.deepEqual(world.alive(), ["a", "b"]);
+});

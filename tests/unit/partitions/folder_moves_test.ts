@@ -26,7 +26,6 @@ async function brokerOn(root: string, volume: Disk, names = ["base", "other"]) {
   const base = { disk, clock: systemClock, logger: silentLogger };
   const paths = names.map((name) => `${root}/${name}`);
   const folders = await DataFolders.open({ ...base, paths, clusterId: "c" });
-  const partitions = new Partitions({ ...base, folders, logConfigOf: () => defaultLogConfig });
   const config = BrokerConfig.of({ "log.dirs": paths });
   const ledOn: string[] = [];
   const doubt = { isPending: false };
@@ -36,9 +35,16 @@ async function brokerOn(root: string, volume: Disk, names = ["base", "other"]) {
     admit: (bytes: number): string | null => (space.roomBytes -= bytes) < 0 ? "full" : null,
   };
   const hung = new Set<string>();
+  const guard = { spaceAt: () => space, isHung: (place: string) => hung.has(place) };
+  const partitions = new Partitions({
+    ...base,
+    folders,
+    guard: { ...guard, spaceAt: () => undefined as never },
+    logConfigOf: () => defaultLogConfig,
+  });
   const moves = new FolderMoves({
     ...base,
-    guard: { spaceAt: () => space, isHung: (place) => hung.has(place) },
+    guard,
     ...{ config, folders, partitions, session },
     isPresent: () => Promise.resolve(true),
     onLedOn: (topic, index) => void ledOn.push(`${topic}/${index}`),
@@ -359,28 +365,27 @@ Deno.test("A partition that is being handed over to another broker stays in its 
 });
 
 for (
-  const [step, operation, hangs, place] of [
-    ["its last copy", "syncFolder", `other/${ID}/0`, "base/t/0"],
-    ["the removal of the old copy", "makeFolder", "base/t/0", `other/${ID}/0`],
-  ] as const
+  const [step, operation, target] of [["its last copy", "syncFolder", "other"], [
+    "the removal of the old copy",
+    "makeFolder",
+    "base",
+  ]]
 ) {
   Deno.test(`A move that hangs in ${step} lets the partition go on, and does no harm when it wakes up`, async () => {
     await world(async ({ root, disk, hung, lead, moveTo, placeOf, partitions }) => {
       await appendTo(lead(1));
-      const wakes = Promise.withResolvers<void>();
-      disk.hook = (name, path) => {
-        if (name !== operation || !path.startsWith(`${root}/${hangs}`) || hung.size > 0) return;
-        hung.add(`${root}/${hangs}`);
-        return wakes.promise;
-      };
+      if (target === "base") await logOf(await moveTo("other"));
+      const [sick, wakes] = [`${root}/other/${ID}/0`, Promise.withResolvers<void>()];
+      disk.hook = (name, path) =>
+        name === operation && path.startsWith(sick) ? (hung.add(sick), wakes.promise) : undefined;
       try {
-        await appendTo(await moveTo("other"));
+        await appendTo(await moveTo(target));
       } finally {
         wakes.resolve();
       }
       await disk.settled();
       await partitions.relinquishAll();
-      assert.deepEqual([await placeOf(0), (await logOf(lead(2))).logEndOffset], [`${root}/${place}`, 2]);
+      assert.deepEqual([await placeOf(0), (await logOf(lead(2))).logEndOffset], [`${root}/base/t/0`, 2]);
     });
   });
 }
