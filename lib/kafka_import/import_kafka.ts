@@ -63,10 +63,8 @@ export interface ImportReport {
  * @throws {DiskError}
  */
 export async function importKafka(options: ImportOptions): Promise<ImportReport> {
-  const { disk, dataFolder, sources } = options;
-  if ((await listIfExists(disk, dataFolder)).some(({ name }) => name !== "lost+found")) {
-    throw new ImportError(`${dataFolder} is not empty; an import makes a new data folder`);
-  }
+  const { disk, sources } = options;
+  await assertEmpty(options);
   const folders = await Array.fromAsync(sources, (path) => readLogFolder(disk, path));
   const clusterIds = [...new Set(folders.flatMap(({ clusterId }) => clusterId ?? []))];
   if (clusterIds.length > 1) throw new ImportError(`the folders belong to several clusters: ${clusterIds.join(", ")}`);
@@ -75,6 +73,12 @@ export async function importKafka(options: ImportOptions): Promise<ImportReport>
     throw new ImportError(`the broker of ${unclean.path} is running or has crashed: stop it, or use --unclean`);
   }
   return await new Import(options, folders).run(clusterIds.at(0));
+}
+
+async function assertEmpty({ disk, dataFolder }: ImportOptions, marker?: string): Promise<void> {
+  if ((await listIfExists(disk, dataFolder)).some(({ name }) => name !== "lost+found" && name !== marker)) {
+    throw new ImportError(`${dataFolder} is not empty; an import makes a new data folder`);
+  }
 }
 
 class Import {
@@ -111,6 +115,11 @@ class Import {
     const marker = `${dataFolder}/${UNFINISHED_IMPORT}`;
     await makeDurableFolder(disk, dataFolder);
     if (!await createMarker(disk, marker)) throw new ImportError(`another import writes to ${dataFolder}`);
+    // Reading takes long, and only now do brokers refuse the folder.
+    await assertEmpty(this.options, UNFINISHED_IMPORT).catch(async (error) => {
+      await disk.remove(marker);
+      throw error;
+    });
     await makeDurableFolder(disk, `${dataFolder}/__cluster`);
     if (clusterId !== undefined) await proposeClusterId(disk, `${dataFolder}/__cluster`, clusterId);
     const copied = topics.filter(({ name }) => logs.has(name) && !isInternalTopic(name));

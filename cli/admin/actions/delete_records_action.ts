@@ -1,6 +1,7 @@
 /** Implements `kaas admin delete-records`. */
 
 import { keysOf, type PartitionKey } from "../../../lib/client/leaders.ts";
+import { LATEST, offsetsAt } from "../../../lib/client/offsets.ts";
 import { ErrorCode, isRetriable } from "../../../lib/errors.ts";
 import { deleteRecordsRequest, deleteRecordsResponse } from "../../../lib/protocol/messages/delete_records.ts";
 import { Refused } from "../../client/cluster_client.ts";
@@ -10,7 +11,7 @@ import { CommandFailure, UsageError } from "../../exit.ts";
 import { type ConnectedOptions, counted, say, table, withCluster } from "../connected.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
 
-type Cut = PartitionKey & { readonly offset: number };
+type Cut = PartitionKey & { offset: number };
 
 export interface DeleteRecordsOptions extends ConnectedOptions {
   readonly topic?: string | undefined;
@@ -41,7 +42,11 @@ export async function deleteRecords(context: CommandContext, options: DeleteReco
     }
     const starts = new Map<Cut, number>();
     const codes = new Map<Cut, number>(cuts.map((cut) => [cut, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]));
-    const failure = await client.leaders().ask(await existingPartitions(client, cuts), async (nodeId, led) => {
+    const existing = await existingPartitions(client, cuts);
+    // A retry with END would also delete what has been produced since the first attempt.
+    const toEnd = existing.filter(({ offset }) => offset === END);
+    (await offsetsAt(client.leaders(), toEnd, LATEST)).forEach((offset, at) => toEnd[at].offset = offset);
+    const failure = await client.leaders().ask(existing, async (nodeId, led) => {
       const { topics } = await client.node(nodeId, deleteRecordsRequest, deleteRecordsResponse, {
         topics: led.map(({ name, keys }) => ({
           name,

@@ -4,9 +4,16 @@
  */
 
 import type { PartitionKey } from "../../../lib/client/leaders.ts";
-import type { ClusterClient } from "../../client/cluster_client.ts";
+import { keepAlive, sleep, systemClock } from "../../../lib/clock.ts";
+import { ErrorCode } from "../../../lib/errors.ts";
+import { type ClusterClient, Refused } from "../../client/cluster_client.ts";
 import { partitionsOf } from "../../client/partitions.ts";
-import { activeProducers, describeTransaction, listTransactions } from "../../client/transactions.ts";
+import {
+  type ActiveProducer,
+  activeProducers,
+  describeTransaction,
+  listTransactions,
+} from "../../client/transactions.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { CommandFailure } from "../../exit.ts";
 import { type ConnectedOptions, counted, say, table, withCluster } from "../connected.ts";
@@ -14,6 +21,7 @@ import { topicsAndPartitions } from "../topic_arguments.ts";
 
 /** Longest transaction that brokers allow by default (transaction.max.timeout.ms). */
 const DEFAULT_AGE_S = 900;
+const SECOND_LOOK_MS = 2000;
 
 export async function findHanging(
   context: CommandContext,
@@ -46,6 +54,30 @@ export async function hangingIn(client: ClusterClient, keys: readonly PartitionK
   const before = Date.now() - olderThanMs;
   const open = (await activeProducers(client, keys))
     .filter(({ transactionStart, lastTimestamp }) => transactionStart >= 0 && lastTimestamp <= before);
+  let hanging = await unknownAmong(client, open);
+  if (hanging.length > 0) {
+    await assertSeesAll(client);
+    // A shard that is moving is listed by neither of its brokers.
+    await keepAlive(sleep(systemClock, SECOND_LOOK_MS));
+    hanging = await unknownAmong(client, hanging);
+  }
+  return hanging.map(({ topic, partition, transactionStart, producerId, producerEpoch, lastTimestamp }) => ({
+    ...{ topic, partition, startOffset: transactionStart, producerId, producerEpoch },
+    lastRecordAt: new Date(Number(lastTimestamp)).toJSON() ?? String(lastTimestamp),
+  }));
+}
+
+/** Listings hide the ids that the user may not describe, so their transactions would seem to hang. */
+async function assertSeesAll(client: ClusterClient): Promise<void> {
+  await describeTransaction(client, crypto.randomUUID()).catch((error) => {
+    if (!(error instanceof Refused)) throw error;
+    if (error.errorCode === ErrorCode.TRANSACTIONAL_ID_NOT_FOUND) return;
+    throw new Refused("all transactional ids", error.errorCode);
+  });
+}
+
+/** Returns the producers whose open transaction no coordinator lists. */
+async function unknownAmong(client: ClusterClient, open: readonly ActiveProducer[]): Promise<ActiveProducer[]> {
   const hanging = [];
   for (const producer of open) {
     const { producerId, topic, partition } = producer;
@@ -58,8 +90,5 @@ export async function hangingIn(client: ClusterClient, keys: readonly PartitionK
     );
     if (!isKnown) hanging.push(producer);
   }
-  return hanging.map(({ topic, partition, transactionStart, producerId, producerEpoch, lastTimestamp }) => ({
-    ...{ topic, partition, startOffset: transactionStart, producerId, producerEpoch },
-    lastRecordAt: new Date(Number(lastTimestamp)).toJSON() ?? String(lastTimestamp),
-  }));
+  return hanging;
 }

@@ -11,6 +11,7 @@ import { baseOffset, nextOffset, recordsCount } from "../../../lib/records/batch
 import { concatenate } from "../../../lib/records/concatenate.ts";
 import { type BatchInput, buildBatch } from "../../../lib/records/record.ts";
 import { WireBroker } from "../../support/brokers/wire_broker.ts";
+import { HookedDisk } from "../storage/support.ts";
 import { type Ran, run } from "./support.ts";
 
 /** For each broker, by partition and base offset, the pieces of its segments. */
@@ -156,5 +157,16 @@ Deno.test("No broker starts on an import that was interrupted", async () => {
   await assert.rejects(importKafka({ ...options, dataFolder: folder, onStart }), /interrupted/);
   const config = BrokerConfig.of({ "log.dir": folder, listeners: "A://127.0.0.1:0" });
   await assert.rejects(startBroker(config, silentLogger), /has not finished/);
+  await Deno.remove(folder, { recursive: true });
+});
+
+Deno.test("An import leaves the folder to a broker that has started on it meanwhile", async () => {
+  const folder = await Deno.makeTempDir({ prefix: "kaas-import-" });
+  const disk = new HookedDisk();
+  disk.hook = (operation) =>
+    operation === "makeFolder" ? Deno.mkdir(`${folder}/__cluster`, { recursive: true }) : undefined;
+  const options = { disk, clock: systemClock, random: systemRandom, sources: [], allowsUnclean: false };
+  await assert.rejects(importKafka({ ...options, dataFolder: folder, onStart: () => () => {} }), /is not empty/);
+  assert.deepEqual([...Deno.readDirSync(folder)].map(({ name }) => name), ["__cluster"]);
   await Deno.remove(folder, { recursive: true });
 });
