@@ -47,6 +47,8 @@ export class ClusterResources {
   readonly watch: ResourceWatch;
   /** The last state of each deleted resource, and the monotonic time of its deletion. Oldest first. */
   readonly #deleted = new Map<KubeObject, number>();
+  /** Whether each recently deleted resource was suspended then, by name. Oldest first. */
+  readonly #wasSuspended = new Map<string, { readonly isSuspended: boolean; readonly atMs: number }>();
   #listener: ((name: string) => void) | null = null;
 
   constructor(
@@ -59,8 +61,15 @@ export class ClusterResources {
       onChange: (name) => this.#listener?.(name),
       onDeleted: (resource) => {
         if (this.#listener === null) this.#expire();
-        const isManaged = clusterOf(resource) === cluster && suspensionOf(resource) === null;
-        if (isManaged) this.#deleted.set(resource, clock.monotonicMs());
+        if (clusterOf(resource) !== cluster) return;
+        const [isSuspended, atMs] = [suspensionOf(resource) !== null, clock.monotonicMs()];
+        if (!isSuspended) this.#deleted.set(resource, atMs);
+        for (const [name, one] of this.#wasSuspended) {
+          if (atMs - one.atMs < REMEMBER_MS) break;
+          this.#wasSuspended.delete(name);
+        }
+        this.#wasSuspended.delete(resource.metadata.name);
+        this.#wasSuspended.set(resource.metadata.name, { isSuspended, atMs });
       },
       onProblem: (problem, error) => logger.warn(problem, { error: String(error) }),
     });
@@ -92,6 +101,13 @@ export class ClusterResources {
   /** Returns the deleted resources that this process has not dealt with. Another controller may have. */
   deleted(): KubeObject[] {
     return [...this.#deleted.keys()];
+  }
+
+  /** Returns whether a resource that is gone was suspended in the end; undefined if the watch cannot tell. */
+  wasSuspended(name: string): boolean | undefined {
+    const lagging = this.watch.get(name);
+    if (lagging === undefined) return this.#wasSuspended.get(name)?.isSuspended;
+    return suspensionOf(lagging) === null ? undefined : true;
   }
 
   /** Marks a deletion as dealt with. */

@@ -56,7 +56,7 @@ export class ManagedUsers {
   #stores: Stores | null = null;
   #areStale = false;
 
-  constructor(private readonly options: StateOptions) {
+  constructor(private readonly options: StateOptions, private readonly isActive = () => true) {
     this.#file = new StateFile<z.infer<typeof fileSchema>>(options, {
       name: "kafka_users.json",
       initial: NO_CLAIMS,
@@ -92,10 +92,10 @@ export class ManagedUsers {
     await this.#record(resource, claim && { ...claim, isSuspended: true });
   }
 
-  /** Removes what a resource has managed. */
-  async remove(resource: string): Promise<void> {
+  /** Removes what a resource has managed, unless it was suspended. By default, that is as it was last recorded. */
+  async remove(resource: string, wasSuspended?: boolean): Promise<void> {
     const claim = await this.#claimOf(resource);
-    if (claim?.isSuspended === false) await this.#release(claim, []);
+    if (claim !== undefined && !(wasSuspended ?? claim.isSuspended)) await this.#release(claim, []);
     await this.#record(resource, undefined);
   }
 
@@ -130,6 +130,8 @@ export class ManagedUsers {
     if (change === null) return;
     await store.reload();
     assertNotLost(store, part);
+    // After a long wait, a successor may have removed this user.
+    if (!this.isActive()) throw new KafkaError(ErrorCode.NOT_CONTROLLER, "this controller is no longer active");
     throwIf(await change());
     this.options.logger.unfiltered().info("user changed by a KafkaUser", {
       audit: "change",

@@ -244,3 +244,17 @@ Deno.test("Each worker has its ports and its address, until the last pod with th
   assert.match(JSON.stringify(await world.status()), /spec.workers: use it instead of num.workers/);
   await world.operator.stop();
 });
+
+Deno.test("No certificate is issued while the addresses of load balancers cannot be listed", async () => {
+  const world = new World();
+  const { list } = world.operatorsApi;
+  world.operatorsApi.list = (kind, options) =>
+    kind === services ? Promise.reject(new KubeError(429, "TooManyRequests", "busy")) : list(kind, options);
+  await world.make({
+    ...spec,
+    listeners: [{ name: "plain", port: 9092 }, { name: "outside", port: 9094, type: "loadbalancer", tls: true }],
+  });
+  assert.equal(await world.reason("Ready"), "CannotWatch");
+  assert.ok(!world.kube.requests.includes("create secrets"));
+  await world.operator.stop();
+});
