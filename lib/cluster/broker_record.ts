@@ -11,6 +11,8 @@ const partitionAt = z.object({
   topic: z.string(),
   partition: z.int(),
   epoch: z.int(),
+  /** The epochs of a topic that is created anew start again. Absent for shards, and from earlier versions. */
+  topicId: z.string().nullish(),
   /** When it stopped being served, in wall-clock ms. Only for metrics. */
   endedMs: z.number().optional(),
   /** The offset below which its leader has synced the log. */
@@ -88,4 +90,9 @@ export function brokerIdByName(name: string): number {
 /** Returns the listener at which other brokers reach a broker. */
 export function listenerForBrokers(record: BrokerFacts | undefined): BrokerFacts["listeners"][number] | null {
   return record?.listeners.find(({ interBroker }) => interBroker) ?? record?.listeners[0] ?? null;
+}
+
+/** Returns whether a release is about an earlier topic than `assigned`, which has its name now. */
+export function isOfOtherTopic({ topicId }: PartitionAt, assigned: { readonly topicId: string } | undefined): boolean {
+  return topicId != null && assigned !== undefined && assigned.topicId !== topicId;
 }

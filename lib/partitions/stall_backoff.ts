@@ -20,7 +20,7 @@ export class StallBackoff {
 
   /** Releases a partition: at once the first time, otherwise after the backoff, if it is still led and stalled. */
   stalled(partition: Partition, isStillLed: () => boolean): void {
-    const { topic, index, leaderEpoch } = partition;
+    const { topic, topicId, index, leaderEpoch } = partition;
     const nowMs = this.clock.monotonicMs();
     for (const [key, { atMs }] of this.#stalls) {
       if (nowMs - atMs <= RESET_AFTER_MS) break;
@@ -35,7 +35,7 @@ export class StallBackoff {
     const endedMs = this.clock.wallMs();
     const release = () => {
       partition.isReleased = true;
-      void this.requests.release([{ topic, partition: index, epoch: leaderEpoch, endedMs }], why);
+      void this.requests.release([{ topic, topicId, partition: index, epoch: leaderEpoch, endedMs }], why);
     };
     if (count === 0) return release();
     this.clock.schedule(Math.min(MAX_BACKOFF_MS, MIN_BACKOFF_MS * 2 ** count), () => {

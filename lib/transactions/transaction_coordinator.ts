@@ -355,6 +355,8 @@ export class TransactionCoordinator {
         if (transaction !== null) this.#keep(transaction);
       }
       this.#journal = journal;
+      // If the session has ended meanwhile, a successor may have read another state, and no marker must be sent.
+      await journal.append([]);
       this.#refusal = ErrorCode.NONE;
       for (const kept of this.#kept.values()) this.#resume(kept);
       this.#scheduleLook();

@@ -389,3 +389,26 @@ for (
     });
   });
 }
+
+for (const flaw of ["an empty listing", "coarse times"]) {
+  Deno.test(`The last copy of a move is complete in spite of ${flaw}`, async () => {
+    await world(async ({ root, disk, lead, moveTo, partitions }) => {
+      const before = lead(1);
+      for (let count = 0; count < 3; count++) await appendTo(before);
+      await (await logOf(before)).deleteRecords(1);
+      if (flaw === "an empty listing") await partitions.relinquishAll().then(() => lead(2));
+      const [list, stat] = [disk.list.bind(disk), disk.stat.bind(disk)];
+      let [isCopied, wasEmpty] = [false, flaw === "coarse times"];
+      disk.stat = async (path) => ({ ...await stat(path), modifiedMs: 0 });
+      disk.list = (path) =>
+        isCopied && !wasEmpty && path === `${root}/base/t/0` ? (wasEmpty = true, Promise.resolve([])) : list(path);
+      disk.hook = async (operation, path) => {
+        if (operation !== "rename" || path !== `${root}/other/${ID}/0/manifest.json` || isCopied) return;
+        isCopied = true;
+        if (flaw === "coarse times") await before.openLog!.deleteRecords(2);
+      };
+      const log = await logOf(await moveTo("other"));
+      assert.deepEqual([log.logStartOffset, log.logEndOffset], [flaw === "coarse times" ? 2 : 1, 3]);
+    });
+  });
+}
