@@ -78,8 +78,12 @@ export class Gateway {
     if (name === "login") return this.#limited(`logins ${clientHost}`, () => this.#logIn(request, clientHost));
     if (name === "logout") return jsonReply(this.#sessions.close(token));
     const principal = this.#principalOf(token);
-    if (principal === null) return jsonReply({ error: "log in first", schemes: this.#schemes }, 401);
-    return this.#limited(`operations ${principal.id}`, () => this.#operate(name, request, principal, clientHost));
+    if (principal === null) return this.#logInFirst();
+    return this.#limited(`operations ${principal.id}`, () => this.#operate(name, request, token, clientHost));
+  }
+
+  #logInFirst(): Reply {
+    return jsonReply({ error: "log in first", schemes: this.#schemes }, 401);
   }
 
   #principalOf(token: string): Principal | null {
@@ -107,16 +111,20 @@ export class Gateway {
     return jsonReply(this.#sessions.open(proof));
   }
 
-  async #operate(name: string, request: Request, principal: Principal, clientHost: string): Promise<Reply> {
+  async #operate(name: string, request: Request, token: string, clientHost: string): Promise<Reply> {
     const { authentication, authorizer } = this.broker;
+    const body = await bodyOf(request);
+    if (body === null) return jsonReply({ error: "the request is too large or too slow" }, 413);
+    const home = await this.#home();
+    // A client can hold its body back until its session or its rights have been revoked.
+    const principal = this.#principalOf(token);
+    if (principal === null) return this.#logInFirst();
     const access = authorizer.accessOf({ principal, clientHost }, "console");
     if (onVolume.has(name) && !access.allows("Alter", "cluster")) {
       return jsonReply({ error: "you may not alter the cluster" }, 403);
     }
-    const body = await bodyOf(request);
-    if (body === null) return jsonReply({ error: "the request is too large or too slow" }, 413);
     const who = { user: authentication.isSecured ? principal.name : null, clientHost };
-    const reply = await this.#call({ kind: "operation", name, body, who, home: await this.#home() });
+    const reply = await this.#call({ kind: "operation", name, body, who, home });
     const change = onVolume.get(name);
     if (change && reply.status === 200) access.changed(change, { request: reply.input ?? "" });
     return reply;

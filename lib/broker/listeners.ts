@@ -3,6 +3,7 @@
  */
 
 import { type BrokerFacts, type BrokerRecord, listenerForBrokers } from "../cluster/broker_record.ts";
+import type { Assignment } from "../cluster/assignment.ts";
 import type { LeaseWatch } from "../cluster/lease_watch.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
 import { interBrokerListener, listenerSecurities } from "../config/listener_security.ts";
@@ -82,9 +83,17 @@ export function addressOfBroker(
 }
 
 /** Returns whether a live broker of a version without the secret calls the others at this listener. */
-export function hasOldBrokers(brokers: LeaseWatch<BrokerRecord>, name: string): boolean {
+export function hasOldBrokers(
+  brokers: Pick<LeaseWatch<BrokerRecord>, "sightings">,
+  assignment: Assignment | null,
+  name: string,
+): boolean {
   return brokers.sightings().some(({ record, alive }) => {
     const listener = listenerForBrokers(record);
-    return alive && listener?.name === name && !listener.interBroker;
+    if (!alive || listener?.name !== name || listener.interBroker) return false;
+    // To a process that has just started, the lease that a crash left behind long ago seems alive.
+    return !assignment?.brokers.some(({ id, health, tenure }) =>
+      id === record.holder && health === "dead" && (tenure ?? record.epoch) === record.epoch
+    );
   });
 }

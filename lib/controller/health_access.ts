@@ -56,7 +56,8 @@ export function controllerAccess(
     if (authorizer.mode !== "off") acls = await AclStore.load(state, (all) => authorizer.use(all));
     acls?.start();
   };
-  const needsLogin = () => healthNeedsLogin(config) || brokers.latestRecords().some((one) => one.healthNeedsLogin);
+  const needsLogin = () =>
+    healthNeedsLogin(config) || !brokers.isComplete || brokers.latestRecords().some((one) => one.healthNeedsLogin);
   return {
     ...inOrder(audit, authentication, { start: followAcls, stop: () => acls?.stop() }),
     access: healthAccess({
