@@ -179,10 +179,10 @@ export class JsonFile<T> {
   }
 
   /** Durably replaces the content by compact JSON. Reading that back returns `value` itself. @throws {DiskError} */
-  async write(value: T): Promise<void> {
+  async write(value: T, renamer?: Pick<Disk, "rename">): Promise<void> {
     const bytes = encodeChecked(`${this.toText(value)}\n`);
     this.#writing = { bytes, value };
-    await replaceFile(this.disk, this.path, bytes).finally(() => this.#writing = null);
+    await replaceFiles(this.disk, [{ path: this.path, bytes }], undefined, renamer).finally(() => this.#writing = null);
     this.#last = { bytes, value };
   }
 
