@@ -26,7 +26,7 @@ export type SegmentSuffix = (typeof SEGMENT_SUFFIXES)[number];
 export const CLEANER_CHECKPOINT_NAME = "cleaner-checkpoint.json";
 
 /** Names of the small state files beside the segments. */
-const SIDE_FILES = [
+export const SIDE_FILES = [
   "manifest.json",
   "producer-state.snapshot",
   "recovery-checkpoint.json",

@@ -1,5 +1,6 @@
 /** Asks leaders for the start of a log, its end, or the offset at a time. */
 
+import { ErrorCode } from "../errors.ts";
 import { listOffsetsRequest, listOffsetsResponse } from "../protocol/messages/list_offsets.ts";
 import { keysOf, type Leaders, nameOf, type PartitionKey } from "./leaders.ts";
 
@@ -17,8 +18,20 @@ export async function offsetsAt(
   timestamp: number,
   isolationLevel = 0,
 ): Promise<number[]> {
-  const { brokers } = leaders;
   const offsets = new Map<string, number>();
+  await findOffsets(leaders, keys, timestamp, (key, offset) => offsets.set(nameOf(key), offset), isolationLevel);
+  return keys.map((key) => offsets.get(nameOf(key))!);
+}
+
+/** Like {@link offsetsAt}, but reports each offset as it is found, also if other partitions fail. */
+export async function findOffsets<Key extends PartitionKey>(
+  leaders: Leaders,
+  keys: readonly Key[],
+  timestamp: number,
+  onFound: (key: Key, offset: number) => void,
+  isolationLevel = 0,
+): Promise<void> {
+  const { brokers } = leaders;
   await leaders.ask(keys, async (nodeId, led) => {
     const { topics } = await brokers.node(nodeId, listOffsetsRequest, listOffsetsResponse, {
       replicaId: -1,
@@ -31,10 +44,9 @@ export async function offsetsAt(
     return topics.flatMap(({ name, partitions }) =>
       partitions.map(({ partitionIndex, errorCode, offset }) => {
         const key = keysOf(led, name).get(partitionIndex)!;
-        offsets.set(nameOf(key), offset);
+        if (errorCode === ErrorCode.NONE) onFound(key, offset);
         return { key, errorCode };
       })
     );
   });
-  return keys.map((key) => offsets.get(nameOf(key))!);
 }

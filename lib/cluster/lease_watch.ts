@@ -136,7 +136,8 @@ function mayBeHeld({ record, gone }: Seen<LeaseRecord>): boolean {
 }
 
 function isEarlier(one: LeaseRecord, other: LeaseRecord): boolean {
-  return (one.epoch - other.epoch || one.renewals - other.renewals) < 0;
+  return (one.epoch - other.epoch || one.renewals - other.renewals || Number(one.released) - Number(other.released)) <
+    0;
 }
 
 function isRenewal(now: LeaseRecord, before: LeaseRecord | null): boolean {

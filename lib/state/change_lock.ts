@@ -169,7 +169,10 @@ export class ChangeLock {
       try {
         // This also invalidates a cached listing.
         await disk.makeFolder(path);
-        others = await this.#withoutExpired(claimsOf(await disk.list(this.#folder)).filter((other) => other !== name));
+        const claims = claimsOf(await disk.list(this.#folder));
+        // Deno 2.6 reports a folder that cannot be read as empty.
+        if (claims.length === 0) throw new DiskError("io", "list", this.#folder);
+        others = await this.#withoutExpired(claims.filter((other) => other !== name));
         isHeld = others.length === 0;
         if (isHeld) return path;
         if (isFirst(others)) await pause();

@@ -1,7 +1,7 @@
 /** Implements `kaas admin delete-records`. */
 
 import { keysOf, type PartitionKey } from "../../../lib/client/leaders.ts";
-import { LATEST, offsetsAt } from "../../../lib/client/offsets.ts";
+import { findOffsets, LATEST } from "../../../lib/client/offsets.ts";
 import { ErrorCode, isRetriable } from "../../../lib/errors.ts";
 import { deleteRecordsRequest, deleteRecordsResponse } from "../../../lib/protocol/messages/delete_records.ts";
 import { Refused } from "../../client/cluster_client.ts";
@@ -45,8 +45,9 @@ export async function deleteRecords(context: CommandContext, options: DeleteReco
     const existing = await existingPartitions(client, cuts);
     // A retry with END would also delete what has been produced since the first attempt.
     const toEnd = existing.filter(({ offset }) => offset === END);
-    (await offsetsAt(client.leaders(), toEnd, LATEST)).forEach((offset, at) => toEnd[at].offset = offset);
-    const failure = await client.leaders().ask(existing, async (nodeId, led) => {
+    const endFailure = await findOffsets(client.leaders(), toEnd, LATEST, (cut, offset) => cut.offset = offset)
+      .catch((error: Error) => error);
+    const failure = await client.leaders().ask(existing.filter(({ offset }) => offset !== END), async (nodeId, led) => {
       const { topics } = await client.node(nodeId, deleteRecordsRequest, deleteRecordsResponse, {
         topics: led.map(({ name, keys }) => ({
           name,
@@ -71,7 +72,7 @@ export async function deleteRecords(context: CommandContext, options: DeleteReco
         ["TOPIC", "#PARTITION", "#LOG START"],
         done.map((one) => [one.topic, one.partition, one.logStartOffset]),
       ));
-    if (failure) throw failure;
+    if (endFailure || failure) throw endFailure || failure;
     const failed = [...codes].filter(([, code]) => code !== ErrorCode.NONE)
       .map(([{ topic, partition }, code]) => new Refused(`${topic}/${partition}`, code).message);
     if (failed.length > 0) throw new CommandFailure(failed.join("; "));

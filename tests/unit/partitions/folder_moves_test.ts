@@ -374,7 +374,7 @@ for (
   Deno.test(`A move that hangs in ${step} lets the partition go on, and does no harm when it wakes up`, async () => {
     await world(async ({ root, disk, hung, lead, moveTo, placeOf, partitions }) => {
       await appendTo(lead(1));
-      if (target === "base") await logOf(await moveTo("other"));
+      if (target === "base") await moveTo("other");
       const [sick, wakes] = [`${root}/other/${ID}/0`, Promise.withResolvers<void>()];
       disk.hook = (name, path) =>
         name === operation && path.startsWith(sick) ? (hung.add(sick), wakes.promise) : undefined;

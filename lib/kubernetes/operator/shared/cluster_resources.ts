@@ -58,7 +58,10 @@ export class ClusterResources {
     const { api, clock, random, logger, cluster } = context;
     this.watch = new ResourceWatch({
       ...{ api, kind, clock, random },
-      onChange: (name) => this.#listener?.(name),
+      onChange: (name) => {
+        if (this.watch.get(name) !== undefined) this.#wasSuspended.delete(name);
+        this.#listener?.(name);
+      },
       onDeleted: (resource) => {
         if (this.#listener === null) this.#expire();
         if (clusterOf(resource) !== cluster) return;
@@ -105,9 +108,7 @@ export class ClusterResources {
 
   /** Returns whether a resource that is gone was suspended in the end; undefined if the watch cannot tell. */
   wasSuspended(name: string): boolean | undefined {
-    const lagging = this.watch.get(name);
-    if (lagging === undefined) return this.#wasSuspended.get(name)?.isSuspended;
-    return suspensionOf(lagging) === null ? undefined : true;
+    return this.#wasSuspended.get(name)?.isSuspended;
   }
 
   /** Marks a deletion as dealt with. */

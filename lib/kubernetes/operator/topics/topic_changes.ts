@@ -111,7 +111,7 @@ export function planTopicResource(input: TopicPlanInput): TopicChanges {
   const isRefused = wanted !== null && "reason" in wanted;
   const { generation, annotations } = resource.metadata;
   const isEdited = statusOf(resource).observedGeneration !== generation &&
-    annotations?.[MIRRORED_ANNOTATION] !== `${generation}`;
+    annotations?.[MIRRORED_ANNOTATION] !== mirrorMark(generation, spec);
   if (followsTopic && !isEdited) {
     const followed = { ...spec, partitions: topic.partitionCount, config: Object.fromEntries(topic.config) };
     const isSame = spec.partitions === topic.partitionCount && wanted !== null && !isRefused &&
@@ -158,27 +158,39 @@ function sameSettings(a: Settings, b: Settings): boolean {
 /** Builds a resource for a topic that a client created. */
 export function resourceForTopic(topic: ManagedTopic, labels: Readonly<Record<string, string>>): KubeObject {
   const name = resourceNameFor(topic.name);
+  const spec = {
+    ...(name === topic.name ? {} : { topicName: topic.name }),
+    partitions: topic.partitionCount,
+    config: Object.fromEntries(topic.config),
+  };
   return {
     apiVersion: "kaas.dev/v1alpha1",
     kind: "KafkaTopic",
     metadata: {
       name,
       labels: { ...labels, [MANAGED_BY_LABEL]: "clients" },
-      annotations: { [MIRRORED_ANNOTATION]: "1" },
+      annotations: { [MIRRORED_ANNOTATION]: mirrorMark(1, spec) },
     },
-    spec: {
-      ...(name === topic.name ? {} : { topicName: topic.name }),
-      partitions: topic.partitionCount,
-      config: Object.fromEntries(topic.config),
-    },
+    spec,
   };
 }
 
 /** Returns the resource with a spec that was copied from its topic. */
 export function mirroring(resource: KubeObject, spec: KafkaTopicSpec): KubeObject {
   const { metadata } = resource;
-  const annotations = { ...metadata.annotations, [MIRRORED_ANNOTATION]: `${(metadata.generation ?? 0) + 1}` };
+  const annotations = {
+    ...metadata.annotations,
+    [MIRRORED_ANNOTATION]: mirrorMark((metadata.generation ?? 0) + 1, spec),
+  };
   return { ...resource, metadata: { ...metadata, annotations }, spec };
+}
+
+/** A user may go back to an earlier spec, and a restored resource counts its generations anew. So both must match. */
+function mirrorMark(
+  generation: number | undefined,
+  { partitions, config = {} }: Pick<KafkaTopicSpec, "partitions" | "config">,
+): string {
+  return `${generation}-${hashOf(JSON.stringify([partitions, Object.entries(config).sort()]))}`;
 }
 
 /** Returns the topic name if it is a valid resource name (RFC 1123 subdomain), else a sanitized name plus a hash. */
