@@ -188,6 +188,12 @@ export class HeldLease {
     await this.#startRenewal();
   }
 
+  /** Returns whether the volume shows a successor. One that has won an election does not wait for expiry. @throws {DiskError} */
+  async isTaken(): Promise<boolean> {
+    const found = await readLease(this.options);
+    return isRecord(found) && found.epoch > this.epoch;
+  }
+
   /** Releases the lease, so that the next process need not wait. @throws {DiskError} */
   async release(): Promise<void> {
     const wasHeld = !this.#ended;

@@ -81,6 +81,8 @@ export class LeaseWatch<Record extends LeaseRecord> {
       const seen = this.#seen.get(path);
       // A poll that overlapped this one may have seen a later state, such as a new session after a released one.
       if (record && seen?.record && seen.record !== before.get(path) && isEarlier(record, seen.record)) continue;
+      // A paused predecessor has written late. That says nothing about the holder.
+      if (record && seen?.record && mayBeHeld(seen) && record.epoch < seen.record.epoch) continue;
       if (seen === undefined || (record !== null && isRenewal(record, seen.record))) {
         this.#seen.set(path, { path, file, record, changedAtMs: nowMs, gone: false });
       } else seen.record = record ?? seen.record;
@@ -127,7 +129,7 @@ export class LeaseWatch<Record extends LeaseRecord> {
     const marks = new LeaseMarks(this.options.disk, seen.path);
     await marks.markExpired(seen.record?.epoch ?? await marks.highestEpoch());
     const now = await seen.file.read().catch(nullIfDamaged);
-    if (now === null || !isRenewal(now, seen.record)) seen.gone = true;
+    if (now === null || now.epoch < (seen.record?.epoch ?? 0) || !isRenewal(now, seen.record)) seen.gone = true;
   }
 }
 

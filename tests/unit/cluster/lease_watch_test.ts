@@ -145,3 +145,14 @@ Deno.test("A slow poll does not bring back the end of a session that has a succe
   await slow;
   assert.deepEqual(world.alive(), ["a", "b"]);
 });
+
+Deno.test("The late release of a predecessor does not end a session, which then expires as usual", async () => {
+  const world = await World.make();
+  await world.renew("a", 1, { epoch: 2 });
+  await world.look(LOOK_MS);
+  await world.renew("a", 9, { released: true });
+  await world.look(DURATION_MS - LOOK_MS);
+  assert.deepEqual(world.alive(), ["a"]);
+  await world.look(3 * LOOK_MS);
+  assert.deepEqual(world.alive(), []);
+});

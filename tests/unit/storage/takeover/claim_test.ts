@@ -3,7 +3,10 @@
 import assert from "node:assert/strict";
 import { segmentStem } from "../../../../lib/partition_state.ts";
 import { buildEndTransactionMarker } from "../../../../lib/records/control.ts";
-import { batchOf, Bench, offsetsOf, produce, storageTest } from "../support.ts";
+import type { PartitionLog } from "../../../../lib/storage/partition_log.ts";
+import { AbortedTransactions } from "../../../../lib/storage/segment/aborted_transactions.ts";
+import { SHORT_SCAN_BYTES } from "../../../../lib/storage/side_files/recovery_checkpoint.ts";
+import { batchOf, batchOfBytes, Bench, offsetsOf, produce, storageTest } from "../support.ts";
 
 storageTest("A takeover that is paused at any call hides no record that its successor has found", async (bench) => {
   const segment = bench.path(`${segmentStem(1, 0)}.log`);
@@ -66,4 +69,30 @@ storageTest("A listing that lacks even the claim is an error, not an empty log",
   const again = await bench.takeOver(3);
   assert.deepEqual(await offsetsOf(again), [0, 1]);
   await again.relinquish();
+});
+
+storageTest("The list of aborts that a deposed leader writes late does not replace its successor's", async (bench) => {
+  const abort = async (log: PartitionLog, producerId: number) => {
+    await produce(log, batchOf(1, { producerId, producerEpoch: 0, baseSequence: 0, isTransactional: true }));
+    await produce(
+      log,
+      buildEndTransactionMarker({ result: "abort", producerId, producerEpoch: 0, coordinatorEpoch: 0 }, 1000),
+    );
+  };
+  const slow = new Bench(bench.folder);
+  const deposed = await slow.takeOver(1);
+  await abort(deposed, 7);
+  await produce(deposed, batchOfBytes(SHORT_SCAN_BYTES));
+  const [paused, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  slow.hooked.hook = (operation, path) =>
+    operation === "open-create" && path.includes(".txnindex.") ? (paused.resolve(), resumed.promise) : undefined;
+  const checkpoint = deposed.prepareHandover();
+  await paused.promise;
+  await abort(deposed, 8);
+  await (await bench.takeOver(2)).relinquish();
+  resumed.resolve();
+  await checkpoint.catch(() => {});
+  await deposed.abandon();
+  const saved = AbortedTransactions.decode(Deno.readFileSync(bench.path(`${segmentStem(1, 0)}.txnindex`)))!;
+  assert.deepEqual(Array.from(saved.entries(), ({ producerId }) => producerId), [7, 8]);
 });
