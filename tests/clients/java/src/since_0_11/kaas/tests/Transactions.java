@@ -65,8 +65,13 @@ final class Transactions {
     try (KafkaConsumer<byte[], byte[]> consumer =
         new KafkaConsumer<>(consumerProperties(), new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
       consumer.subscribe(java.util.Collections.singletonList(request.text("topic", "")));
+      boolean isInPlace = true;
       while (!isStopped()) {
         ConsumerRecords<byte[], byte[]> records = Compat.poll(consumer, 100);
+        if (!isInPlace) {
+          isInPlace = rewind(consumer);
+          continue;
+        }
         if (records.isEmpty()) continue;
         try {
           producer.beginTransaction();
@@ -81,7 +86,7 @@ final class Transactions {
             producer.flush();
             producer.abortTransaction();
             events.emit("aborted");
-            rewind(consumer);
+            isInPlace = rewind(consumer);
             continue;
           }
           patiently(producer::commitTransaction);
@@ -100,7 +105,7 @@ final class Transactions {
             Compat.closeAtOnce(producer);
             producer = producer();
           }
-          rewind(consumer);
+          isInPlace = rewind(consumer);
         }
       }
     } finally {
@@ -121,10 +126,17 @@ final class Transactions {
     }
   }
 
-  private static void rewind(KafkaConsumer<byte[], byte[]> consumer) {
-    for (TopicPartition partition : consumer.assignment()) {
-      OffsetAndMetadata committed = Compat.committed(consumer, partition);
-      consumer.seek(partition, committed == null ? 0 : committed.offset());
+  private boolean rewind(KafkaConsumer<byte[], byte[]> consumer) {
+    try {
+      for (TopicPartition partition : consumer.assignment()) {
+        OffsetAndMetadata committed = Compat.committed(consumer, partition);
+        consumer.seek(partition, committed == null ? 0 : committed.offset());
+      }
+      return true;
+    } catch (KafkaException | IllegalStateException expired) {
+      // A member whose session has expired has to poll, and so join again, first.
+      events.emit("warning", "message", String.valueOf(expired));
+      return false;
     }
   }
 
