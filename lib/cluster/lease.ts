@@ -188,7 +188,10 @@ export class HeldLease {
     await this.#startRenewal();
   }
 
-  /** Returns whether the volume shows a successor. One that has won an election does not wait for expiry. @throws {DiskError} */
+  /**
+   * Returns whether the volume shows a successor. One that has won an election does not wait for expiry.
+   * @throws {DiskError}
+   */
   async isTaken(): Promise<boolean> {
     const found = await readLease(this.options);
     return isRecord(found) && found.epoch > this.epoch;
