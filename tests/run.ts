@@ -7,9 +7,9 @@
  *     deno task test tests/unit         what is under the given paths
  *     deno task test --filter WORD …    flags go to `deno test`
  *
- * Suites run in stages, with up to two lanes side by side. Those with many brokers and short sessions run alone, since
- * they must not wait for a core. The simulations need much CPU and no real time, so they run all the while at the lowest
- * priority.
+ * Suites run in stages, with up to two lanes side by side. The cluster and client suites run alone, since their short
+ * sessions must not wait for a core. The simulations need much CPU and no real time, so they run all the while at the
+ * lowest priority.
  */
 
 import { type Outcome, outcomeOf } from "./support/processes/test_output.ts";

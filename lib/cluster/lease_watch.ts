@@ -138,8 +138,9 @@ function mayBeHeld({ record, gone }: Seen<LeaseRecord>): boolean {
 }
 
 function isEarlier(one: LeaseRecord, other: LeaseRecord): boolean {
-  return (one.epoch - other.epoch || one.renewals - other.renewals || Number(one.released) - Number(other.released)) <
-    0;
+  if (one.epoch !== other.epoch) return one.epoch < other.epoch;
+  if (one.renewals !== other.renewals) return one.renewals < other.renewals;
+  return other.released && !one.released;
 }
 
 function isRenewal(now: LeaseRecord, before: LeaseRecord | null): boolean {

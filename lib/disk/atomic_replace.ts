@@ -43,8 +43,13 @@ export interface Replacement {
 }
 
 /** Replaces or creates a file durably. See {@link replaceFiles}. @throws {DiskError} */
-export function replaceFile(disk: Disk, path: string, bytes: Uint8Array): Promise<void> {
-  return replaceFiles(disk, [{ path, bytes }]);
+export function replaceFile(
+  disk: Disk,
+  path: string,
+  bytes: Uint8Array,
+  renamer?: Pick<Disk, "rename">,
+): Promise<void> {
+  return replaceFiles(disk, [{ path, bytes }], undefined, renamer);
 }
 
 /**
@@ -182,7 +187,7 @@ export class JsonFile<T> {
   async write(value: T, renamer?: Pick<Disk, "rename">): Promise<void> {
     const bytes = encodeChecked(`${this.toText(value)}\n`);
     this.#writing = { bytes, value };
-    await replaceFiles(this.disk, [{ path: this.path, bytes }], undefined, renamer).finally(() => this.#writing = null);
+    await replaceFile(this.disk, this.path, bytes, renamer).finally(() => this.#writing = null);
     this.#last = { bytes, value };
   }
 
