@@ -1,7 +1,7 @@
 /**
  * The tools that the benchmarks stand on but that are no part of this repository: `compare` and its load generator
- * `kload`, and a launcher of Apache Kafka. They lie in a folder named by `KAAS_SHARED`, or in `../shared` beside the
- * checkout. What is missing is said all at once, with what brings it.
+ * `kload`, and a launcher of Apache Kafka. They lie in a folder named by `KAAS_TEST_SHARED`, or in `../shared`
+ * beside the checkout. What is missing is said all at once, with what brings it.
  */
 
 const repository = new URL("../../", import.meta.url).pathname;
@@ -34,11 +34,13 @@ export async function runBenchmark(main: () => Promise<void>, { exitCode = 2 } =
 
 /** Finds everything, and builds the load generator. @throws {MissingTools} */
 export async function findTools(): Promise<Tools> {
-  const shared = (Deno.env.get("KAAS_SHARED") ?? `${repository}../shared`).replace(/\/$/, "");
+  const shared = (Deno.env.get("KAAS_TEST_SHARED") ?? `${repository}../shared`).replace(/\/$/, "");
   const bench = `${shared}/bench`;
   const missing: string[] = [];
   for (const path of ["compare", "peers/kafka", "kload/main.go"]) {
-    if (!isFile(`${bench}/${path}`)) missing.push(`${bench}/${path} (KAAS_SHARED names the folder that holds bench/)`);
+    if (!isFile(`${bench}/${path}`)) {
+      missing.push(`${bench}/${path} (KAAS_TEST_SHARED names the folder that holds bench/)`);
+    }
   }
   for (const [command, probe, why] of COMMANDS) {
     if (!await works(command, probe)) missing.push(`${command}, ${why}`);

@@ -13,8 +13,8 @@ import { requestFrame } from "../support/clients/raw_client.ts";
 import { getsIn, isServed, loggedIn, scram } from "../support/security/sasl_steps.ts";
 import { PASSWORD, SecuredBroker, securityTest } from "../support/security/secured_broker.ts";
 
-const seed = Number(Deno.env.get("KAAS_FUZZ_SEED") ?? 1);
-const seconds = Number(Deno.env.get("KAAS_FUZZ_SECONDS") ?? 3);
+const seed = Number(Deno.env.get("KAAS_TEST_SEED") ?? 1);
+const seconds = Number(Deno.env.get("KAAS_TEST_FUZZ_SECONDS") ?? 3);
 /** No mutation turns it into the right one. */
 const WRONG = `not-${PASSWORD}-at-all`;
 const scramMessages = ["n,a=alice,n=alice,r=abc,tokenauth=false", `c=biws,r=abc,p=${btoa(WRONG)}`];

@@ -1,6 +1,6 @@
 /**
- * Many schedules of `cluster_schedule.ts`, on all cores. `KAAS_CLUSTER_SEEDS` sets how many seeds run, `KAAS_CLUSTER_SEED` runs
- * one alone and prints its log.
+ * Many schedules of `cluster_schedule.ts`, on all cores. `KAAS_TEST_CLUSTER_SEEDS` sets how many seeds run,
+ * `KAAS_TEST_SEED` runs one alone and prints its log.
  */
 
 import assert from "node:assert/strict";
@@ -8,8 +8,8 @@ import { runSchedule } from "./cluster_schedule.ts";
 import type { SeedOutcome } from "./cluster_worker.ts";
 import type { Flaws } from "./cluster_world.ts";
 
-const SEEDS = Number(Deno.env.get("KAAS_CLUSTER_SEEDS") ?? 10_000);
-const ONE_SEED = Deno.env.get("KAAS_CLUSTER_SEED");
+const SEEDS = Number(Deno.env.get("KAAS_TEST_CLUSTER_SEEDS") ?? 10_000);
+const ONE_SEED = Deno.env.get("KAAS_TEST_SEED");
 
 if (ONE_SEED !== undefined) {
   Deno.test("A seed alone", async () => {
@@ -26,7 +26,7 @@ if (ONE_SEED !== undefined) {
     const failures = outcomes.filter(({ failure }) => failure !== null).sort((a, b) => a.seed - b.seed);
     console.log(`${outcomes.length} seeds in ${seconds.toFixed(0)} s, ${acknowledged} records acknowledged`);
     for (const { seed, failure } of failures.slice(0, 3)) {
-      console.error(`${failure}\n\nreproduce with KAAS_CLUSTER_SEED=${seed}\n`);
+      console.error(`${failure}\n\nreproduce with KAAS_TEST_SEED=${seed}\n`);
     }
     assert.deepEqual(failures.map(({ seed }) => seed), [], "seeds that failed");
     assert.ok(acknowledged > 5 * outcomes.length, `only ${acknowledged} records were acknowledged`);

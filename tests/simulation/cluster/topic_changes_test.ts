@@ -12,8 +12,8 @@ import { ClusterWorld } from "./cluster_world.ts";
 
 const SESSION_MS = 1000;
 const NODES = [0, 1, 2];
-const only = Deno.env.get("KAAS_SEED");
-const seeds = only === undefined ? Array(Number(Deno.env.get("KAAS_SEEDS") ?? 12)).keys() : [Number(only)];
+const only = Deno.env.get("KAAS_TEST_SEED");
+const seeds = only === undefined ? Array(Number(Deno.env.get("KAAS_TEST_SEEDS") ?? 12)).keys() : [Number(only)];
 
 const counterOf = ({ overrides }: Topic) => Number(overrides.get("flush.ms") ?? 0);
 
@@ -105,7 +105,7 @@ Deno.test("Brokers that die or pause while they change topics lose no answered c
       answered += await play(world);
     } catch (cause) {
       if (only !== undefined) console.log(world.log.join("\n"));
-      throw new Error(`KAAS_SEED=${seed}: ${cause}`, { cause });
+      throw new Error(`KAAS_TEST_SEED=${seed}: ${cause}`, { cause });
     }
   }
   assert.ok(answered > 0);

@@ -1,6 +1,6 @@
 /**
  * Brokers on a volume with lasting trouble. The swarm checks that nothing is lost; these schedules also check that what is
- * not hit goes on, and that the rest comes back by itself. `KAAS_CLUSTER_SEED` runs one seed and prints its log.
+ * not hit goes on, and that the rest comes back by itself. `KAAS_TEST_SEED` runs one seed and prints its log.
  */
 
 import assert from "node:assert/strict";
@@ -9,7 +9,7 @@ import { DiskError } from "../../../lib/disk/disk.ts";
 import { ClusterWorld, type WorldOptions } from "./cluster_world.ts";
 
 const SESSION_MS = 3000;
-const ONE_SEED = Deno.env.get("KAAS_CLUSTER_SEED");
+const ONE_SEED = Deno.env.get("KAAS_TEST_SEED");
 
 /** Brokers with the topic `healthy`. Their number follows from the seed. */
 class World extends ClusterWorld {
@@ -86,7 +86,7 @@ function simulation(name: string, options: WorldOptions, run: (world: World) => 
         await world.until("writes", async () => await world.write("healthy", 1) > 0);
         await world.verifyAfterRestart();
       } catch (cause) {
-        throw new Error(`KAAS_CLUSTER_SEED=${seed}: ${cause}`, { cause });
+        throw new Error(`KAAS_TEST_SEED=${seed}: ${cause}`, { cause });
       } finally {
         if (ONE_SEED !== undefined) console.log(world.log.join("\n"));
       }

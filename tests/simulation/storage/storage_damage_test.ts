@@ -2,7 +2,7 @@
  * Logs that the volume damages between two leaders: flipped bits, swapped and truncated side files, and batch headers
  * with wrong timestamps, as older versions stored them. A list of the acknowledged records is the model.
  *
- * `KAAS_SEEDS` sets how many seeds run, and `KAAS_SEED` runs one alone.
+ * `KAAS_TEST_SEEDS` sets how many seeds run, and `KAAS_TEST_SEED` runs one alone.
  */
 import assert from "node:assert/strict";
 import { replaceFile } from "../../../lib/disk/atomic_replace.ts";
@@ -133,10 +133,10 @@ class DamagedLog {
 
 function seeded(name: string, run: (world: DamagedLog) => Promise<void>): void {
   Deno.test(name, async () => {
-    const one = Deno.env.get("KAAS_SEED");
-    for (const seed of one ? [Number(one)] : Array(Number(Deno.env.get("KAAS_SEEDS") ?? 400)).keys()) {
+    const one = Deno.env.get("KAAS_TEST_SEED");
+    for (const seed of one ? [Number(one)] : Array(Number(Deno.env.get("KAAS_TEST_SEEDS") ?? 400)).keys()) {
       await run(new DamagedLog(new SeededRandom(seed))).catch((cause) => {
-        throw new Error(`${cause.message}; reproduce with KAAS_SEED=${seed}`, { cause });
+        throw new Error(`${cause.message}; reproduce with KAAS_TEST_SEED=${seed}`, { cause });
       });
     }
   });

@@ -1,8 +1,8 @@
 /**
  * Holds every declared message against the facts of Apache Kafka 4.3, version by version and field by field.
  *
- * The facts are not part of this repository: they are looked for at `KAAS_SHARED`, or else beside the repository. The
- * versions below those that Kafka 4.3 knows are held by bytes instead, in `golden_test.ts`.
+ * The facts are not part of this repository: they are looked for at `KAAS_TEST_SHARED`, or else beside the
+ * repository. The versions below those that Kafka 4.3 knows are held by bytes instead, in `golden_test.ts`.
  */
 
 import assert from "node:assert/strict";
@@ -64,7 +64,7 @@ const OLDER_THAN_FACTS: Record<string, number> = {
   WriteTxnMarkers: 0,
 };
 
-const shared = Deno.env.get("KAAS_SHARED") ?? new URL("../../../../shared", import.meta.url).pathname;
+const shared = Deno.env.get("KAAS_TEST_SHARED") ?? new URL("../../../../shared", import.meta.url).pathname;
 const path = `${shared}/protocol/messages.json`;
 const facts = readFacts();
 
