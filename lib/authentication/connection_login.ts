@@ -211,7 +211,8 @@ export class ConnectionLogin implements Login {
   }
 
   close(): void {
-    this.#closed.abort();
+    // The default reason captures a stack trace.
+    this.#closed.abort("closed");
     this.#leavePending();
     this.shared.revocable.delete(this);
   }

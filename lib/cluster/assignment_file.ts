@@ -10,19 +10,26 @@
  * That is plain JSON. A file with any other layout is parsed as a whole.
  */
 
+import { Buffer } from "node:buffer";
 import type { Clock } from "../clock.ts";
 import { JsonFile, nullIfDamaged } from "../disk/atomic_replace.ts";
+import { checkedContent, joinChecked } from "../disk/checked_text.ts";
 import type { Disk } from "../disk/disk.ts";
 import { type Assignment, parseAssignment, parsePartitions, type PartitionAssignment } from "./assignment.ts";
+import { indexOf, type PartitionIndex } from "./partition_index.ts";
 
-const HEAD = '{"partitions":[\n';
-const SEPARATOR = ",\n";
-const TAIL = "\n]";
+const encoder = new TextEncoder();
+const decoder = new TextDecoder("utf-8", { fatal: true });
+
+const HEAD = encoder.encode('{"partitions":[\n');
+const SEPARATOR = encoder.encode(",\n");
+const [COMMA, NEWLINE] = SEPARATOR;
 /** A line starts with each topic, and after this many of its partitions. A new topic then changes no other line. */
 const PARTITIONS_PER_LINE = 64;
 
 interface Line {
-  readonly text: string;
+  /** Without the separator. */
+  readonly bytes: Uint8Array;
   readonly entries: readonly PartitionAssignment[];
 }
 
@@ -30,39 +37,66 @@ interface Line {
 export class AssignmentFile extends JsonFile<Assignment> {
   /** The lines that were last read or written. */
   #lines: readonly Line[] = [];
+  /** The index of those lines. Each version passes through here, so this is where the next one is derived. */
+  #index: PartitionIndex | undefined;
 
   constructor(disk: Disk, folder: string, clock?: Clock) {
     super(disk, `${folder}/assignment.json`, parseAssignment, clock);
   }
 
-  protected override fromText(text: string): Assignment {
+  protected override decode(bytes: Uint8Array): Assignment {
     try {
-      if (text.startsWith(HEAD)) return this.#fromLines(text);
+      if (hasAt(bytes, 0, HEAD)) return this.#fromLines(checkedContent(bytes));
     } catch {
       // It may have been edited by hand. If it is damaged, parsing the whole fails too.
     }
-    return super.fromText(text);
+    return super.decode(bytes);
   }
 
-  protected override toText({ partitions, ...rest }: Assignment): string {
-    if (partitions.length === 0) return super.toText({ partitions, ...rest });
+  protected override encode({ partitions, ...rest }: Assignment): Uint8Array {
+    if (partitions.length === 0) return super.encode({ partitions, ...rest });
     const known = new Map(this.#lines.map((line) => [line.entries[0], line]));
-    this.#lines = inLines(partitions).map((entries) => {
-      const line = known.get(entries[0]);
-      const isSame = line?.entries.length === entries.length && entries.every((one, at) => one === line.entries[at]);
-      return isSame ? line : { text: JSON.stringify(entries).slice(1, -1), entries };
-    });
-    return `${HEAD}${this.#lines.map(({ text }) => text).join(SEPARATOR)}${TAIL},${JSON.stringify(rest).slice(1)}`;
+    const lines: Line[] = [];
+    for (let at = 0; at < partitions.length; at += lines[lines.length - 1].entries.length) {
+      const line = known.get(partitions[at]);
+      const isSame = line?.entries.every((entry, offset) => entry === partitions[at + offset]) &&
+        startsLine(partitions[at + line.entries.length]);
+      lines.push(isSame ? line! : encodeLine(partitions, at));
+    }
+    this.#remember(lines, partitions);
+    const body = lines.flatMap(({ bytes }) => [SEPARATOR, bytes]).slice(1);
+    return joinChecked([HEAD, ...body, encoder.encode(`\n],${JSON.stringify(rest).slice(1)}\n`)]);
   }
 
-  #fromLines(whole: string): Assignment {
-    const end = whole.indexOf(TAIL);
-    const rest = parseAssignment(JSON.parse(HEAD + whole.slice(end)));
-    const known = new Map(this.#lines.map(({ text, entries }) => [text, entries]));
-    this.#lines = whole.slice(HEAD.length, end).split(SEPARATOR)
-      .map((text) => ({ text, entries: known.get(text) ?? parsePartitions(JSON.parse(`[${text}]`)) }));
-    for (const { entries } of this.#lines) for (const entry of entries) rest.partitions.push(entry);
-    return rest;
+  #fromLines(content: Uint8Array): Assignment {
+    const firsts = this.#lines.map(({ entries }) => entries[0]);
+    const lines: Line[] = [];
+    let end = HEAD.length - SEPARATOR.length;
+    // Comparing with the line that is likely to come next is much faster than searching for the end of the line.
+    let expected = 0;
+    do {
+      const start = end + SEPARATOR.length;
+      let line = knownLine(content, start, this.#lines[expected]);
+      if (line !== null) expected++;
+      else {
+        line = decodeLine(content, start);
+        const { topic, partition } = line.entries[0];
+        const replaced = this.#index?.get(topic, partition);
+        if (replaced) expected = firsts.indexOf(replaced, expected) + 1;
+      }
+      lines.push(line);
+      end = start + line.bytes.length;
+    } while (content[end] === COMMA);
+    const assignment = parseAssignment(JSON.parse(decoder.decode(HEAD) + decoder.decode(content.subarray(end))));
+    if (assignment.partitions.length > 0) throw new Error("partitions follow the last line");
+    const partitions = entriesOf(lines);
+    this.#remember(lines, partitions);
+    return { ...assignment, partitions };
+  }
+
+  #remember(lines: readonly Line[], partitions: readonly PartitionAssignment[]): void {
+    this.#lines = lines;
+    this.#index = indexOf(partitions, this.#index);
   }
 }
 
@@ -71,11 +105,40 @@ export function lastAssignment(disk: Disk, dataFolder: string): Promise<Assignme
   return new AssignmentFile(disk, `${dataFolder}/__cluster`).read().catch(nullIfDamaged);
 }
 
-function inLines(partitions: readonly PartitionAssignment[]): PartitionAssignment[][] {
-  const lines: PartitionAssignment[][] = [];
-  for (const entry of partitions) {
-    if (lines.length === 0 || entry.partition % PARTITIONS_PER_LINE === 0) lines.push([]);
-    lines[lines.length - 1].push(entry);
-  }
-  return lines;
+/** Returns whether a line ends before `entry`, which is undefined after the last. */
+function startsLine(entry: PartitionAssignment | undefined): boolean {
+  return entry === undefined || entry.partition % PARTITIONS_PER_LINE === 0;
+}
+
+/** Like `flatMap`, which takes ten times as long. */
+function entriesOf(lines: readonly Line[]): PartitionAssignment[] {
+  const all = new Array<PartitionAssignment>(lines.reduce((count, { entries }) => count + entries.length, 0));
+  let at = 0;
+  for (const { entries } of lines) for (const entry of entries) all[at++] = entry;
+  return all;
+}
+
+function encodeLine(partitions: readonly PartitionAssignment[], start: number): Line {
+  let end = start + 1;
+  while (!startsLine(partitions[end])) end++;
+  const entries = partitions.slice(start, end);
+  return { bytes: encoder.encode(JSON.stringify(entries).slice(1, -1)), entries };
+}
+
+function decodeLine(content: Uint8Array, start: number): Line {
+  const end = content.indexOf(NEWLINE, start);
+  const bytes = content.subarray(start, content[end - 1] === COMMA ? end - 1 : end);
+  return { bytes, entries: parsePartitions(JSON.parse(`[${decoder.decode(bytes)}]`)) };
+}
+
+/** Returns the line at `start` if it equals `line`. The result does not keep the earlier file in memory. */
+function knownLine(content: Uint8Array, start: number, line: Line | undefined): Line | null {
+  if (line === undefined || !hasAt(content, start, line.bytes)) return null;
+  const end = start + line.bytes.length;
+  const endsThere = content[content[end] === COMMA ? end + 1 : end] === NEWLINE;
+  return endsThere ? { bytes: content.subarray(start, end), entries: line.entries } : null;
+}
+
+function hasAt(content: Uint8Array, start: number, wanted: Uint8Array): boolean {
+  return Buffer.compare(content.subarray(start, start + wanted.length), wanted) === 0;
 }

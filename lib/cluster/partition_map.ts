@@ -1,4 +1,4 @@
-/** A map by topic and partition. Each assignment looks up all partitions, so building string keys would cost the most. */
+/** A map by topic and partition. Planning looks up all partitions, so building string keys would cost the most. */
 
 interface Place {
   readonly topic: string;
@@ -40,15 +40,4 @@ export class PartitionMap<T extends Place> {
     }
     return entries;
   }
-}
-
-/** A map that must not be modified. */
-export type PartitionIndex<T extends Place> = Pick<PartitionMap<T>, "get" | "values">;
-
-const indexes = new WeakMap<readonly Place[], PartitionIndex<Place>>();
-
-/** Returns the map of a list that never changes. It is built once: the controller and the broker both need it. */
-export function indexOf<T extends Place>(entries: readonly T[]): PartitionIndex<T> {
-  if (!indexes.has(entries)) indexes.set(entries, new PartitionMap(entries));
-  return indexes.get(entries) as PartitionIndex<T>;
 }

@@ -135,6 +135,8 @@ interface Parsed<T> {
 const LARGE_FILE_BYTES = 256 * 1024;
 /** Two writes that are further apart than this have different modification times on any file system. */
 const SETTLED_MS = 3000;
+/** For this long after a change, the next one is expected. */
+const BURST_MS = 500;
 /** After this long the file is read instead. Unlike an open, a read fails if the volume hangs. */
 const MARK_TIMEOUT_MS = 1000;
 
@@ -143,6 +145,7 @@ export class JsonFile<T> {
   #last: Parsed<T> | null = null;
   /** A read can find this content before its write has returned. */
   #writing: Parsed<T> | null = null;
+  #changedAtMs = -Infinity;
 
   /** With a `clock`, a large file that has stopped changing is only opened, and not read again. */
   constructor(
@@ -157,6 +160,8 @@ export class JsonFile<T> {
     const { clock } = this;
     const last = this.#last;
     if (clock === undefined || last === null || last.bytes.length < LARGE_FILE_BYTES) return await this.#read();
+    // Changes come in bursts, and checking the attributes would delay each of them.
+    if (clock.monotonicMs() - this.#changedAtMs < BURST_MS) return await this.#read();
     const marking = freshMarkOf(this.disk, this.path).catch(ignoreDiskError);
     const mark = await finishesWithin(clock, MARK_TIMEOUT_MS, marking) ? await marking : undefined;
     const nowMs = clock.monotonicMs();
@@ -176,8 +181,7 @@ export class JsonFile<T> {
     const known = [this.#last, this.#writing].find((one) => one !== null && Buffer.compare(one.bytes, bytes) === 0);
     if (known) return known.value;
     try {
-      this.#last = { bytes, value: this.fromText(decodeChecked(bytes)) };
-      return this.#last.value;
+      return this.#changedTo({ bytes, value: this.decode(bytes) });
     } catch (error) {
       throw new DamagedFileError(this.path, { cause: error });
     }
@@ -185,19 +189,26 @@ export class JsonFile<T> {
 
   /** Durably replaces the content by compact JSON. Reading that back returns `value` itself. @throws {DiskError} */
   async write(value: T, renamer?: Pick<Disk, "rename">): Promise<void> {
-    const bytes = encodeChecked(`${this.toText(value)}\n`);
+    const bytes = this.encode(value);
     this.#writing = { bytes, value };
     await replaceFile(this.disk, this.path, bytes, renamer).finally(() => this.#writing = null);
-    this.#last = { bytes, value };
+    this.#changedTo({ bytes, value });
   }
 
-  /** Parses the content. Throws if it is invalid. */
-  protected fromText(text: string): T {
+  #changedTo(parsed: Parsed<T>): T {
+    this.#last = parsed;
+    this.#changedAtMs = this.clock?.monotonicMs() ?? -Infinity;
+    return parsed.value;
+  }
+
+  /** Parses the file. Throws if it is invalid. */
+  protected decode(bytes: Uint8Array): T {
+    const text = decodeChecked(bytes);
     return this.parse(JSON.parse(text), text);
   }
 
-  protected toText(value: T): string {
-    return JSON.stringify(value);
+  protected encode(value: T): Uint8Array {
+    return encodeChecked(`${JSON.stringify(value)}\n`);
   }
 }
 

@@ -21,20 +21,35 @@ export class WrongChecksum extends Error {
 
 /** Encodes a text that ends with a newline as UTF-8, followed by its checksum. */
 export function encodeChecked(text: string): Uint8Array {
-  const bytes = encoder.encode(`${text}${" ".repeat(BITS)}\n`);
-  const end = bytes.length - BITS - 1;
+  return joinChecked([encoder.encode(text)]);
+}
+
+/** Like {@link encodeChecked}, for a text that is already encoded, in pieces. */
+export function joinChecked(pieces: readonly Uint8Array[]): Uint8Array {
+  const bytes = new Uint8Array(pieces.reduce((sum, { length }) => sum + length, BITS + 1));
+  let end = 0;
+  for (const piece of pieces) {
+    bytes.set(piece, end);
+    end += piece.length;
+  }
   const crc = crc32(bytes.subarray(0, end));
-  for (let bit = 0; bit < BITS; bit++) if (crc << bit < 0) bytes[end + bit] = TAB;
+  for (let bit = 0; bit < BITS; bit++) bytes[end + bit] = crc << bit < 0 ? TAB : SPACE;
+  bytes[end + BITS] = NEWLINE;
   return bytes;
 }
 
 /** Returns the text of a file, without its checksum. @throws {WrongChecksum} @throws {TypeError} unless it is UTF-8 */
 export function decodeChecked(bytes: Uint8Array): string {
+  return decoder.decode(checkedContent(bytes));
+}
+
+/** Returns the bytes of a file, without its checksum. @throws {WrongChecksum} */
+export function checkedContent(bytes: Uint8Array): Uint8Array {
   const end = bytes.length - BITS - 1;
   const line = bytes.subarray(end, -1);
   const isChecked = bytes[end - 1] === NEWLINE && line.every((byte) => byte === SPACE || byte === TAB);
-  if (!isChecked) return decoder.decode(bytes);
+  if (!isChecked) return bytes;
   const crc = line.reduce((bits, byte) => bits * 2 + Number(byte === TAB), 0);
   if (crc !== crc32(bytes.subarray(0, end))) throw new WrongChecksum("the file was damaged or edited");
-  return decoder.decode(bytes.subarray(0, end));
+  return bytes.subarray(0, end);
 }

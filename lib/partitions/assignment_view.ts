@@ -2,7 +2,7 @@
 
 import { type AssignedTopic, type Assignment, avoids, type PartitionAssignment } from "../cluster/assignment.ts";
 import { nodeIdOf } from "../cluster/broker_record.ts";
-import { indexOf, type PartitionIndex } from "../cluster/partition_map.ts";
+import { indexOf, type PartitionIndex } from "../cluster/partition_index.ts";
 import { GROUP_SHARDS } from "../cluster/shard_layout.ts";
 import { OFFSETS_TOPIC } from "../topics/topic_name.ts";
 
@@ -31,8 +31,8 @@ export function reassignedTo({ replicas, nodeId, movesTo }: PartitionPlace): num
 /** An assignment, indexed by partition and shard. Only `Leadership` updates it. */
 export class AssignmentView {
   #assignment: Assignment | null = null;
-  #entries = indexOf<PartitionAssignment>([]);
-  #shards = indexOf<PartitionAssignment>([]);
+  #entries = indexOf([]);
+  #shards = indexOf([]);
   /** By name in lower case. */
   #topics = new Map<string, AssignedTopic[]>();
   #change = Promise.withResolvers<void>();
@@ -46,8 +46,8 @@ export class AssignmentView {
     return this.#assignment;
   }
 
-  /** The entries of all partitions. An update replaces the map. */
-  get partitions(): PartitionIndex<PartitionAssignment> {
+  /** The entries of all partitions. An update replaces the index. */
+  get partitions(): PartitionIndex {
     return this.#entries;
   }
 
@@ -110,7 +110,7 @@ export class AssignmentView {
 
   /** Returns the partitions and shards assigned to this broker. */
   duties(): PartitionAssignment[] {
-    return [...this.#entries.values(), ...this.#shards.values()].filter(({ broker }) => broker === this.broker);
+    return [...this.#entries.entries, ...this.#shards.entries].filter(({ broker }) => broker === this.broker);
   }
 
   /** Resolves when the next assignment has been applied, the session is lost, or the broker stops. */

@@ -1,7 +1,8 @@
 /** Implements `kaas admin rebalance`: plans the moves, writes the policy, and waits until it is applied. */
 
 import { systemClock } from "../../../lib/clock.ts";
-import { type Assignment, movesOf, type PartitionAssignment, partitionKey } from "../../../lib/cluster/assignment.ts";
+import { type Assignment, type PartitionAssignment, partitionKey } from "../../../lib/cluster/assignment.ts";
+import { movesOf } from "../../../lib/cluster/partition_index.ts";
 import type { ReportedBroker } from "../../../lib/cluster/cluster_report.ts";
 import { planAssignment, type PlanInput } from "../../../lib/controller/assignment_plan.ts";
 import { type BalancePolicy, readBalancePolicy, writeBalancePolicy } from "../../../lib/cluster/balance_policy.ts";
