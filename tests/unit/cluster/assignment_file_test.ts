@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
 import type { Assignment, PartitionAssignment } from "../../../lib/cluster/assignment.ts";
 import { AssignmentFile } from "../../../lib/cluster/assignment_file.ts";
+import { indexOf } from "../../../lib/cluster/partition_index.ts";
 import { DamagedFileError } from "../../../lib/disk/atomic_replace.ts";
+import { SeededRandom } from "../../simulation/machine/seeded_random.ts";
 import { numbers, storageTest } from "../storage/support.ts";
 
 const NAME = "assignment.json";
@@ -36,6 +38,48 @@ storageTest("Only the partitions near a change are encoded and parsed again", as
   await writer.write(assignmentOf([...topic("a", 3), ...all.with(500, moved)]));
   const parsed = (await reader.read())!.partitions.filter((entry) => !before.has(entry)).length;
   assert.deepEqual([encoded, parsed], [63, 3 + 64]);
+});
+
+storageTest("After a deleted topic, only one line is parsed again", async (bench) => {
+  const [writer, reader] = [0, 1].map(() => new AssignmentFile(bench.disk, bench.folder));
+  await writer.write(assignmentOf([...topic("a", 200), ...topic("b", 1000)]));
+  const before = new Set((await reader.read())!.partitions);
+  await writer.write(assignmentOf(topic("b", 1000)));
+  assert.equal((await reader.read())!.partitions.filter((entry) => !before.has(entry)).length, 64);
+});
+
+storageTest("Whatever changes and is skipped, each version and its index are as if read afresh", async (bench) => {
+  const [writer, reader] = [0, 1].map(() => new AssignmentFile(bench.disk, bench.folder));
+  const random = new SeededRandom(1);
+  const topics: PartitionAssignment[][] = [[], [], [], []];
+  let earlier = indexOf([]);
+  for (let step = 0; step < 300; step++) {
+    const at = random.below(topics.length);
+    const entries = topics[at];
+    if (entries.length === 0 || random.chance(0.3)) {
+      topics[at] = topic(`t${at}`, random.pick([0, 1, 2, 64, 65, 130])).map((one) => entries[one.partition] ?? one);
+    } else {
+      const { moveTo, ...entry } = random.pick(entries);
+      entries[entry.partition] = moveTo ? { ...entry, epoch: entry.epoch + 1 } : { ...entry, moveTo: "kaas-1" };
+    }
+    const written = assignmentOf(topics.flat());
+    await writer.write(written);
+    if (random.chance(0.3)) continue;
+    const read = (await reader.read())!;
+    assert.deepEqual(read, written);
+    for (const { partitions } of [written, read]) {
+      const index = indexOf(partitions);
+      assert.ok(partitions.every((entry) => index.get(entry.topic, entry.partition) === entry));
+      assert.ok(topics.every(({ length }, at) => index.get(`t${at}`, length) === undefined));
+      assert.deepEqual(index.moving(), partitions.filter(({ moveTo }) => moveTo));
+    }
+    const index = indexOf(read.partitions);
+    const changed = read.partitions.filter((entry) => earlier.get(entry.topic, entry.partition) !== entry);
+    const isAlike = earlier.entries.length === index.entries.length &&
+      changed.every((entry) => earlier.get(entry.topic, entry.partition));
+    assert.deepEqual(index.changesSince(earlier), isAlike ? changed : null);
+    earlier = index;
+  }
 });
 
 storageTest("A file in another layout is read, and a damaged line is noticed", async (bench) => {
