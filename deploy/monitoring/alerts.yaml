@@ -13,6 +13,12 @@ spec:
           labels: { severity: warning }
           annotations:
             summary: "{{ $labels.instance }} cannot be scraped."
+        - alert: KaasWorkerDown
+          expr: kaas_worker_up == 0
+          for: 5m
+          labels: { severity: warning }
+          annotations:
+            summary: "Worker {{ $labels.worker }} of {{ $labels.instance }} cannot be scraped."
         - alert: KaasNoActiveController
           expr: sum by (namespace, strimzi_io_cluster) (kafka_controller_kafkacontroller_activecontrollercount{job="kaas"}) == 0
           for: 1m

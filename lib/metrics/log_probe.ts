@@ -46,6 +46,7 @@ export class LogProbe {
   /** A partition's files do not change until it is opened. */
   readonly #closed = new WeakMap<Partition, ClosedExtent>();
   readonly #timestamps = new WeakMap<Partition, Map<number, number>>();
+  #lookups = 0;
 
   constructor(private readonly options: LogProbeOptions) {}
 
@@ -67,36 +68,57 @@ export class LogProbe {
   async lagsOf(positions: readonly LogPosition[]): Promise<Lag[]> {
     const { clock, partitions } = this.options;
     const led = positions.map(({ topic, partition }) => partitions.get(topic, partition));
-    const ages = positions.map(() => -1);
-    let next = 0;
+    const ages = led.map((partition, at) => partition?.isHung ? -1 : this.#knownAge(partition, positions[at].offset));
+    const unknown = [...ages.keys()].filter((at) => ages[at] === undefined);
+    // If time runs out, it must not always be for the same positions.
+    const waiting = unknown.splice(this.#lookups % unknown.length).concat(unknown).reverse();
     const work = async () => {
-      for (let at; (at = next++) < positions.length;) {
-        const partition = led[at];
-        if (partition?.isHung === false) ages[at] = await this.#ageAt(partition, positions[at].offset);
+      for (let at; (at = waiting.pop()) !== undefined;) {
+        this.#lookups++;
+        // A busy or failing batch thread must not cost the other positions their lag.
+        ages[at] = await this.#ageAt(led[at]!, positions[at].offset).catch(() => -1);
       }
     };
     await finishesWithin(clock, PATIENCE_MS, Promise.all(Array.from({ length: PROBED_AT_ONCE }, work)));
-    next = positions.length;
+    waiting.length = 0;
     return led.map((partition, at) => {
       const end = partition && this.extentOf(partition)?.highWatermark;
       const { offset } = positions[at];
-      return end === undefined || offset < 0 ? UNKNOWN_LAG : { lag: Math.max(0, end - offset), lagMs: ages[at] };
+      // A group beyond the end has not caught up: it gets OFFSET_OUT_OF_RANGE.
+      const isValid = end !== undefined && offset >= 0 && offset <= end;
+      return isValid ? { lag: end - offset, lagMs: ages[at] ?? -1 } : UNKNOWN_LAG;
     });
   }
 
+  /** Returns the age of the first record from an offset on, or undefined if that takes the volume. */
+  #knownAge(partition: Partition | undefined, offset: number): number | undefined {
+    if (partition === undefined) return -1;
+    const extent = this.extentOf(partition);
+    if (extent === undefined) return undefined;
+    const first = Math.max(offset, extent.logStartOffset);
+    if (first >= extent.highWatermark) return 0;
+    const timestamp = this.#timestamps.get(partition)?.get(first);
+    return timestamp === undefined ? undefined : this.#ageOf(partition, first, timestamp);
+  }
+
   async #ageAt(partition: Partition, offset: number): Promise<number> {
+    if (partition.isHung) return -1;
     await this.survey(partition);
     const extent = this.extentOf(partition);
     if (extent === undefined) return -1;
     const first = Math.max(offset, extent.logStartOffset);
     if (first >= extent.highWatermark) return 0;
+    const timestamp = this.#timestamps.get(partition)?.get(first) ?? await this.#timestampFrom(partition, first);
+    if (timestamp === null) return 0;
+    return timestamp < 0 ? -1 : this.#ageOf(partition, first, timestamp);
+  }
+
+  /** Keeps the timestamp of an offset, and returns its age. */
+  #ageOf(partition: Partition, offset: number, timestamp: number): number {
     const known = this.#timestamps.get(partition) ?? new Map<number, number>();
     this.#timestamps.set(partition, known);
-    const timestamp = known.get(first) ?? await this.#timestampFrom(partition, first);
-    if (timestamp === null) return 0;
-    if (timestamp < 0) return -1;
-    known.delete(first);
-    known.set(first, timestamp);
+    known.delete(offset);
+    known.set(offset, timestamp);
     if (known.size > KEPT_TIMESTAMPS) known.delete(known.keys().next().value!);
     return Math.max(0, Math.round(this.options.clock.wallMs() - timestamp));
   }

@@ -36,7 +36,11 @@ export class OnDemand<T> {
 
   async #run(): Promise<void> {
     if (this.clock.monotonicMs() - this.#readAtMs < UNREAD_MS) {
-      this.#latest = await this.measure(this.#stopping.signal, this.#latest);
+      this.#latest = await this.measure(this.#stopping.signal, this.#latest).catch((error) => {
+        reportError(error);
+        // The last result would pass for a current one.
+        return null;
+      });
     } else {
       this.#timer?.cancel();
       this.#timer = this.#latest = null;

@@ -1,7 +1,7 @@
 /** Writes metrics in the text formats of Prometheus and OpenMetrics. The text is streamed, and other work goes on. */
 
 import { othersTurn } from "../clock.ts";
-import { type HistogramMetric, inPieces, Labels, type Metric, type NumberMetric } from "./metric.ts";
+import { type HistogramMetric, inPieces, Labels, type Metric, metricsBy, type NumberMetric } from "./metric.ts";
 import { HISTOGRAM_BOUNDS_MS } from "./timings.ts";
 
 const SERIES_AT_ONCE = 1000;
@@ -46,6 +46,9 @@ export async function metricTexts(
 async function* mergedChunks(metrics: Iterable<Metric>, isOpenMetrics: boolean, others: WorkerMetrics) {
   const all = (await Promise.all([metricTexts(metrics, isOpenMetrics, 0), others(isOpenMetrics)])).flat();
   const encoder = new TextEncoder();
+  const answered = metricsBy("worker", all.map((texts, worker) => [String(worker), texts !== null] as const))
+    .gauge("kaas_worker_up", "Whether this scrape has the metrics of a worker.", ([, isUp]) => Number(isUp));
+  yield encoder.encode(headOf(answered, isOpenMetrics) + linesOf(answered));
   for (const head of new Set(all.flatMap((texts) => [...texts?.keys() ?? []]))) {
     yield encoder.encode(head + all.map((texts) => texts?.get(head) ?? "").join(""));
   }

@@ -217,6 +217,8 @@ clusterTest("Dashboards and alerts have data, and each fact is reported once whi
       );
     }
   }
-  // Without its threshold, each alert has a value.
-  for (const { expr } of alerts.groups[0].rules) await prometheus.finds(expr.replace(/ (==|<|>) [\d.]+$/, ""));
+  // Without its threshold, each alert has a value. These brokers have no further workers.
+  for (const { alert, expr } of alerts.groups[0].rules) {
+    if (alert !== "KaasWorkerDown") await prometheus.finds(expr.replace(/ (==|<|>) [\d.]+$/, ""));
+  }
 });

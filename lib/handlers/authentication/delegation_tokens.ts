@@ -104,6 +104,7 @@ export function describeDelegationTokenHandler(
   return {
     request: describeDelegationTokenRequest,
     response: describeDelegationTokenResponse,
+    largeReplies: true,
     handle({ owners }, context, access) {
       const store = storeFor(broker, context);
       if (typeof store === "number") return { errorCode: store, tokens: [], throttleTimeMs: 0 };

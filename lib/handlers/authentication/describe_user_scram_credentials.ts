@@ -20,6 +20,7 @@ export function describeUserScramCredentialsHandler(
   return {
     request: describeUserScramCredentialsRequest,
     response: describeUserScramCredentialsResponse,
+    largeReplies: true,
     denied({ users }, errorCode) {
       const results = (users ?? []).map(({ name }) => ({
         user: name,

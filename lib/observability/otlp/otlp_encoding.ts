@@ -117,11 +117,14 @@ export function withAttributes(metricsData: Uint8Array, attributes: Attributes):
   // The Java client repeats its resource for each metric.
   const byResource = Map.groupBy(
     sent.filter(({ scopes }) => scopes.length > 0),
-    ({ resource, schemaUrl }) => `${schemaUrl} ${resource?.attributes.map(({ key, value }) => `${key}=${value}`)}`,
+    ({ resource, schemaUrl }) =>
+      `${schemaUrl} ${resource?.attributes.map(({ key, value }) => `${key}=${new Uint8Array(value).toBase64()}`)}`,
   );
   if (byResource.size > MAX_RESOURCES) return null;
+  // With these, a client's series could pass for the broker's.
+  const isReserved = (key: string) => Object.hasOwn(attributes, key) || /^(service|kaas)[._]/.test(key);
   const origins = Array.from(byResource.values(), (same): Origin => {
-    const own = same[0].resource?.attributes.filter(({ key }) => !Object.hasOwn(attributes, key)) ?? [];
+    const own = same[0].resource?.attributes.filter(({ key }) => !isReserved(key)) ?? [];
     return {
       resource: { attributes: own.concat(attributesOf(attributes)) },
       scopes: same.flatMap(({ scopes }) => scopes),

@@ -17,3 +17,11 @@ Deno.test("A handler's request and response belong together", () => {
     assert.deepEqual(facts[0], facts[1], request.name);
   }
 });
+
+Deno.test("A connection holds one response at most that describes or lists many things", () => {
+  const names = handlers.filter(({ largeReplies }) => !largeReplies).map(({ request }) => request.name);
+  assert.deepEqual(
+    names.filter((name) => /Describe|List|Fetch|Metadata/.test(name)),
+    ["ListOffsetsRequest", "DescribeClusterRequest", "DescribeStatusRequest", "DescribeLagRequest"],
+  );
+});

@@ -12,3 +12,8 @@ Deno.test("A large metric has one head and all its series, and other work runs w
   assert.ok(text === `# HELP rows Rows.\n# TYPE rows counter\n${lines}# EOF\n`);
   assert.ok(hasYielded);
 });
+
+Deno.test("A scrape says which worker did not answer", async () => {
+  const text = await metricsResponse([], null, () => Promise.resolve([null, new Map()])).text();
+  assert.deepEqual(text.match(/^\w.*/gm), [1, 0, 1].map((isUp, at) => `kaas_worker_up{worker="${at}"} ${isUp}`));
+});

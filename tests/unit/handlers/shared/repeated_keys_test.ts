@@ -48,6 +48,16 @@ const scenarios: Record<string, Scenario> = {
       const resources = times(count, { resourceType: 2, resourceName: "t", configurationKeys: null });
       return (await broker.call(describeConfigsRequest, describeConfigsResponse, 4, { resources })).results;
     }),
+  "DescribeConfigs with keys": (broker) =>
+    Promise.resolve(async (count) => {
+      // Keys count toward the limit of elements in a request.
+      const resources = numbers(0, Math.min(count, 60_000)).map((at) => ({
+        resourceType: 2,
+        resourceName: "t",
+        configurationKeys: ["segment.ms", `unknown.${at}`, "retention.ms"],
+      }));
+      return (await broker.call(describeConfigsRequest, describeConfigsResponse, 4, { resources })).results;
+    }),
   "DescribeConfigs of groups without settings": (broker) =>
     Promise.resolve(async (count) => {
       const resources = numbers(0, count).map((at) => ({
