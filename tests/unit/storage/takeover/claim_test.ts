@@ -96,3 +96,44 @@ storageTest("The list of aborts that a deposed leader writes late does not repla
   const saved = AbortedTransactions.decode(Deno.readFileSync(bench.path(`${segmentStem(1, 0)}.txnindex`)))!;
   assert.deepEqual(Array.from(saved.entries(), ({ producerId }) => producerId), [7, 8]);
 });
+
+/** What a leader of epoch 2 does that ends with a manifest. It calls `begin` first. */
+const manifestWriters: Record<string, (bench: Bench, begin: () => void) => Promise<unknown>> = {
+  "a takeover": (bench, begin) => (begin(), bench.takeOver(2).then((log) => log.abandon())),
+  async "a deletion of records"(bench, begin) {
+    const log = await bench.takeOver(2);
+    begin();
+    await log.deleteRecords(1).finally(() => log.abandon());
+  },
+  async "a clean stop"(bench, begin) {
+    const log = await bench.takeOver(2);
+    await produce(log, batchOf(1));
+    begin();
+    await log.relinquish();
+  },
+};
+
+for (const [what, write] of Object.entries(manifestWriters)) {
+  storageTest(`Records that a successor has deleted stay so, wherever ${what} was paused`, async (bench) => {
+    for (let call = 0, isPaused = true; isPaused; call++) {
+      for (const name of bench.names()) Deno.removeSync(bench.path(name));
+      const first = await bench.takeOver(1);
+      await produce(first, batchOf(5));
+      await first.relinquish();
+      const slow = new Bench(bench.folder);
+      const [paused, resumed] = [Promise.withResolvers<boolean>(), Promise.withResolvers<void>()];
+      let calls = 0;
+      const pause = () => calls++ >= call ? (paused.resolve(true), resumed.promise) : undefined;
+      const deposed = write(slow, () => slow.hooked.hook = pause).catch(() => {});
+      isPaused = await Promise.race([paused.promise, deposed.then(() => false)]);
+      const successor = await bench.takeOver(3);
+      assert.equal((await successor.deleteRecords(3)).lowWatermark, 3);
+      resumed.resolve();
+      await deposed;
+      await bench.kill(successor);
+      const last = await bench.takeOver(4);
+      assert.equal(last.logStartOffset, 3, `paused at call ${call}`);
+      await last.relinquish();
+    }
+  });
+}
