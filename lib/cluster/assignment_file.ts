@@ -69,7 +69,7 @@ export class AssignmentFile extends JsonFile<Assignment> {
   }
 
   #fromLines(content: Uint8Array): Assignment {
-    const firsts = this.#lines.map(({ entries }) => entries[0]);
+    const numbers = new Map(this.#lines.map(({ entries }, number) => [entries[0], number]));
     const lines: Line[] = [];
     let end = HEAD.length - SEPARATOR.length;
     // Comparing with the line that is likely to come next is much faster than searching for the end of the line.
@@ -82,7 +82,7 @@ export class AssignmentFile extends JsonFile<Assignment> {
         line = decodeLine(content, start);
         const { topic, partition } = line.entries[0];
         const replaced = this.#index?.get(topic, partition);
-        if (replaced) expected = firsts.indexOf(replaced, expected) + 1;
+        if (replaced && numbers.has(replaced)) expected = numbers.get(replaced)! + 1;
       }
       lines.push(line);
       end = start + line.bytes.length;

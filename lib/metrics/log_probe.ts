@@ -72,15 +72,21 @@ export class LogProbe {
     const unknown = [...ages.keys()].filter((at) => ages[at] === undefined);
     // If time runs out, it must not always be for the same positions.
     const waiting = unknown.splice(this.#lookups % unknown.length).concat(unknown).reverse();
+    const failures: unknown[] = [];
     const work = async () => {
       for (let at; (at = waiting.pop()) !== undefined;) {
         this.#lookups++;
-        // A busy or failing batch thread must not cost the other positions their lag.
-        ages[at] = await this.#ageAt(led[at]!, positions[at].offset).catch(() => -1);
+        try {
+          ages[at] = await this.#ageAt(led[at]!, positions[at].offset);
+        } catch (error) {
+          // A busy or failing batch thread must not cost the other positions their lag.
+          failures.push(error);
+        }
       }
     };
     await finishesWithin(clock, PATIENCE_MS, Promise.all(Array.from({ length: PROBED_AT_ONCE }, work)));
     waiting.length = 0;
+    if (failures.length > 0) reportError(failures[0]);
     return led.map((partition, at) => {
       const end = partition && this.extentOf(partition)?.highWatermark;
       const { offset } = positions[at];

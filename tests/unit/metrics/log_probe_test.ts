@@ -5,6 +5,7 @@ import { findByTime } from "../../../lib/records/time_lookup.ts";
 import { SimulatedClock } from "../../simulation/machine/simulated_clock.ts";
 import { withSimulatedBroker } from "../../support/brokers/simulated_broker.ts";
 import { TransactionalClient } from "../../support/clients/transactional_client.ts";
+import { Unhandled } from "../../support/processes/unhandled.ts";
 import { numbers } from "../storage/support.ts";
 
 type LagsAt = (offsets: number[]) => ReturnType<LogProbe["lagsOf"]>;
@@ -28,7 +29,7 @@ function probeTest(name: string, find: LogProbeOptions["findByTime"], run: (lags
     }));
 }
 
-probeTest("An offset beyond the end has no lag, rather than none left", findByTime, async (lagsAt) => {
+probeTest("An offset beyond the end has an unknown lag, not a lag of 0", findByTime, async (lagsAt) => {
   assert.deepEqual(await lagsAt([10, 11]), [{ lag: 0, lagMs: 0 }, UNKNOWN_LAG]);
 });
 
@@ -36,7 +37,9 @@ probeTest(
   "A failed lookup leaves only its own age unknown",
   () => Promise.reject(new Error("busy")),
   async (lagsAt) => {
-    assert.deepEqual(await lagsAt([3, 10]), [{ lag: 7, lagMs: -1 }, { lag: 0, lagMs: 0 }]);
+    using unhandled = new Unhandled();
+    assert.deepEqual(await lagsAt([3, 4, 10]), [{ lag: 7, lagMs: -1 }, { lag: 6, lagMs: -1 }, { lag: 0, lagMs: 0 }]);
+    assert.equal(unhandled.errors.length, 1);
   },
 );
 
