@@ -77,7 +77,7 @@ Deno.test("Lag in time is the age of the next record, also within a batch and be
   await wire.createTopic("t");
   const records = [5, 3, 2].map((hours) => ({ value: "x", timestamp: Date.now() - hours * HOUR_MS }));
   await wire.append("t", { records, compression: Compression.gzip });
-  assert.deepEqual(await lagAt(wire, 0, 1, 2, 3, 9, -1), [[3, 5], [2, 3], [1, 2], [0, 0], [0, 0], [-1, -1]]);
+  assert.deepEqual(await lagAt(wire, 0, 1, 2, 3, 9, -1), [[3, 5], [2, 3], [1, 2], [0, 0], [-1, -1], [-1, -1]]);
   await wire.deleteRecords("t", 1);
   assert.deepEqual(await lagAt(wire, 0), [[3, 3]]);
 
