@@ -112,9 +112,10 @@ export class LogProbe {
     await this.survey(partition);
     const extent = this.extentOf(partition);
     if (extent === undefined) return -1;
+    const known = this.#knownAge(partition, offset);
+    if (known !== undefined) return known;
     const first = Math.max(offset, extent.logStartOffset);
-    if (first >= extent.highWatermark) return 0;
-    const timestamp = this.#timestamps.get(partition)?.get(first) ?? await this.#timestampFrom(partition, first);
+    const timestamp = await this.#timestampFrom(partition, first);
     if (timestamp === null) return 0;
     return timestamp < 0 ? -1 : this.#ageOf(partition, first, timestamp);
   }
