@@ -1,0 +1,38 @@
+/** Lets concurrent tasks go on together, so that they share the cost of their next step, such as taking a lock. */
+
+import { type Clock, finishesWithin } from "../clock.ts";
+
+/** How long a task waits for the others at most. */
+const PATIENCE_MS = 200;
+
+/** A point at which tasks wait for the others that are on their way. */
+export class Gathering {
+  #group = newGroup();
+
+  constructor(private readonly clock: Clock) {}
+
+  /** Runs `approach`, and resolves with its result when no other is running. A failure is passed on at once. */
+  async after<T>(approach: () => Promise<T>): Promise<T> {
+    const group = this.#group;
+    group.expected++;
+    const result = await approach().finally(() => {
+      if (--group.expected === 0) this.#release(group);
+    });
+    if (group !== this.#group) return result;
+    await finishesWithin(this.clock, PATIENCE_MS, group.released.promise);
+    this.#release(group);
+    return result;
+  }
+
+  /** Later tasks form a new group, so a task that hangs delays the others only once. */
+  #release(group: Group): void {
+    group.released.resolve();
+    if (group === this.#group) this.#group = newGroup();
+  }
+}
+
+type Group = ReturnType<typeof newGroup>;
+
+function newGroup() {
+  return { expected: 0, released: Promise.withResolvers<void>() };
+}
