@@ -243,11 +243,12 @@ Deno.test("A move ends when its partition's epoch is released, and leaves the ne
   });
 });
 
-Deno.test("A partition is led on if its move ends because the session was in doubt for a moment", async () => {
-  await world(async ({ disk, doubt, lead, moveTo }) => {
+Deno.test("A move goes on if the session is in doubt for a moment", async () => {
+  await world(async ({ root, disk, doubt, lead, moveTo, placeOf }) => {
     await appendTo(lead(1));
     disk.hook = once("syncFolder", /other\/.*\/0$/, () => Promise.resolve(doubt.isPending = true));
     assert.equal((await logOf(await moveTo("other"))).logEndOffset, 1);
+    assert.equal(await placeOf(0), `${root}/other/${ID}/0`);
   });
 });
 

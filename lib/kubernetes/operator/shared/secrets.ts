@@ -119,7 +119,9 @@ export class Secrets {
     const held = { cert: secretText(present, `${prefix}.crt`), key: secretText(present, `${prefix}.key`) };
     const nowMs = clock.wallMs();
     const fits = present?.metadata.annotations?.[ISSUED_FOR] === issuedFor;
-    if (fits && keyPairProblem(held, nowMs + RENEWAL_MS) === null) return { ...held, ...facts };
+    // One that was issued while the clock was ahead is not valid yet.
+    const isValid = [nowMs, nowMs + RENEWAL_MS].every((atMs) => keyPairProblem(held, atMs) === null);
+    if (fits && isValid) return { ...held, ...facts };
     const issuer = { cert: authority, key: await this.require(`${cluster}-${role}-ca`, "ca.key") };
     const unusable = (why: string) => new SecretError(`the Secret ${cluster}-${role}-ca cannot sign: ${why}`);
     const problem = keyPairProblem(issuer, nowMs);
