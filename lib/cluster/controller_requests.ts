@@ -34,6 +34,11 @@ export class ControllerRequests {
     return this.#send(this.membership.wish(leaders));
   }
 
+  /** The number of requested leaders that no assignment has yet. */
+  get pendingChoices(): number {
+    return this.membership.pendingWishes;
+  }
+
   /** Reports that a topic was created, altered or deleted on the volume. */
   topicChanged(name: string): Promise<void> {
     return this.#send(this.membership.topicChanged(name));

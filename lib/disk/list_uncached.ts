@@ -28,6 +28,7 @@ export async function listUncached(disk: Disk, folder: string): Promise<Entry[]>
   throw new DiskError("io", "list", folder);
 }
 
-function isLook({ name }: Entry): boolean {
-  return name.startsWith(`.${LOOK}.`) && isTemporaryName(name);
+/** A folder with such a name is a topic. */
+function isLook({ name, isFolder }: Entry): boolean {
+  return !isFolder && name.startsWith(`.${LOOK}.`) && isTemporaryName(name);
 }

@@ -72,6 +72,7 @@ export function renumberBatch(batch: Uint8Array, maxUnpackedBytes: number): Uint
     length = writeWithDeltas(cursor, cursor.timestampDelta, index, records, length);
   }
   const codec = compressionOf(batch) as Compression;
+  if (codec !== Compression.none && length > maxUnpackedBytes) return tooLarge(maxUnpackedBytes);
   const renumbered = withPayload(batch, 0, compress(codec, records.subarray(0, length)), codec);
   sealCrc(renumbered);
   return renumbered;
@@ -87,7 +88,7 @@ export interface FilterOptions {
 
 /**
  * Returns the batch at `start` with only the records for which `keep` is true. The offset range is preserved even if no
- * record remains. `keep` must not move the cursor.
+ * record remains. `keep` must not move the cursor. Returns a fault if the result could not be read again.
  */
 export function filterBatch(
   bytes: Uint8Array,
@@ -124,6 +125,7 @@ export function filterBatch(
   if (cursor.fault !== null) return cursor.fault;
   kept.set(cursor.bytes.subarray(from, to), length);
   const payload = kept.subarray(0, length + to - from);
+  if (payload.length > MAX_UNPACKED_BYTES) return tooLarge(MAX_UNPACKED_BYTES);
   const found = compressionOf(bytes, start);
   const compression = isKnownCompression(found) && payload.length > 0 ? found : Compression.none;
   const packed = compress(compression, payload, { scratch });

@@ -228,6 +228,14 @@ for (const name of kinds) {
   });
 }
 
+Deno.test("Records are refused if renumbering would take them over the limit for decompression", () => {
+  const records = Array.from({ length: 100 }, () => ({ value: "x", timestamp: nowMs, offsetDelta: 0 }));
+  const unpackedBytes = buildBatch({ records, lastOffsetDelta: 99 }).length - HEADER_BYTES;
+  const kindWithin = (limit: number) =>
+    validateProduced(buildBatch({ records, compression: 1, lastOffsetDelta: 99 }), rules, limit).kind;
+  assert.deepEqual([kindWithin(unpackedBytes), kindWithin(unpackedBytes + 36)], ["refused", "valid"]);
+});
+
 Deno.test("A producer id that cannot be represented exactly is invalid", () => {
   assertRefused(
     buildBatch({ records: at(0), producerId: 2 ** 53, producerEpoch: 0, baseSequence: 0 }),
