@@ -1,9 +1,9 @@
 /**
- * Keeps a leader that hung, or was paused, from changing the files of the next topic with the same name. That topic has
- * the same paths, and its epochs start again at 0, so they fence nothing.
+ * Keeps a leader that hung, or was paused, from changing or serving the files of the next topic with the same name. That
+ * topic has the same paths, and its epochs start again at 0, so they fence nothing.
  *
- * The topic id is checked before each rename and removal, and around each open for writing. A late rename of a temporary
- * file cannot succeed: the file is gone with its folder if it was made before the check.
+ * The topic id is checked before each rename and removal, after each open, and before each open for writing. A late
+ * rename of a temporary file cannot succeed: the file is gone with its folder if it was made before the check.
  */
 
 import { basename } from "node:path";
@@ -14,7 +14,7 @@ import { isTemporaryName } from "../partition_state.ts";
 /** A check holds this long. A deletion waits longer for a broker that does not respond. */
 const CHECK_HOLDS_MS = 250;
 
-/** The volume as one partition's log sees it. Once its topic is gone, changes fail with `"not-found"`. */
+/** The volume as one partition's log sees it. Once its topic is gone, changes and opens fail with `"not-found"`. */
 export class TopicDisk implements Disk {
   /** Whether an open was so slow, since the last check, that its file may be in the next topic. */
   #isInDoubt = false;
@@ -35,7 +35,7 @@ export class TopicDisk implements Disk {
   }
 
   async open(path: string, mode: OpenMode): Promise<FileHandle> {
-    if (mode === "read") return await this.disk.open(path, mode);
+    if (mode === "read") return await this.#openToRead(path);
     const isTemporary = isTemporaryName(basename(path));
     if (!isTemporary) await this.#assertPresent(path);
     const beganMs = this.clock.monotonicMs();
@@ -47,6 +47,17 @@ export class TopicDisk implements Disk {
       return handle;
     } catch (error) {
       if (mode !== "write") await this.#takeBack(handle).catch(ignoreDiskError);
+      await handle.close();
+      throw error;
+    }
+  }
+
+  async #openToRead(path: string): Promise<FileHandle> {
+    const handle = await this.disk.open(path, "read");
+    try {
+      await this.#assertPresent(path);
+      return handle;
+    } catch (error) {
       await handle.close();
       throw error;
     }

@@ -147,7 +147,15 @@ export class ConsumerGroupState {
         for (const index of indexes) before.add(index);
       }
     }
-    if (this.epoch === this.targetEpoch && !this.#coversAll(wanted)) this.raiseEpoch();
+    if (this.epoch !== this.targetEpoch) return;
+    if (!this.#coversAll(wanted) || this.members.values().some((one) => this.#hasLostTopic(one))) this.raiseEpoch();
+  }
+
+  /** Returns whether a member's target has a topic that its regex no longer gives it, as after a change of ACLs. */
+  #hasLostTopic({ facts, topics, target }: ConsumerMember): boolean {
+    if (facts.regex === null) return false;
+    const subscribed = new Set(topics.map((name) => this.topics.byName(name)?.topicId));
+    return target.keys().some((topicId) => !subscribed.has(topicId));
   }
 
   /** Finishes an upgrade. The members' assignments remain the target if they are final and cover all partitions. */

@@ -329,11 +329,16 @@ Deno.test("What is not led here yet is moved when it is; unknown and unusable fo
 });
 
 Deno.test("Nothing is moved to a cordoned folder", async () => {
-  await world(async ({ root, moves, config }) => {
-    config.replaceAltered("dynamic-default", new Map([["cordoned.log.dirs", [`${root}/other`]]]));
+  await world(async ({ root, moves, config, lead, placeOf }) => {
+    const cordon = () => config.replaceAltered("dynamic-default", new Map([["cordoned.log.dirs", [`${root}/other`]]]));
+    cordon();
     assert.equal(await moves.wish("t", 0, `${root}/other`), ErrorCode.INVALID_REPLICA_ASSIGNMENT);
     config.replaceAltered("dynamic-default", new Map());
     assert.equal(await moves.wish("t", 0, `${root}/other`), ErrorCode.NONE);
+    cordon();
+    lead(1);
+    await until(() => [...moves.to(`${root}/other`)].length === 0, "the end of the queued move");
+    assert.equal(await placeOf(0), `${root}/base/t/0`);
   });
 });
 

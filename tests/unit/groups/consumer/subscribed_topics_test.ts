@@ -30,3 +30,10 @@ Deno.test("All slow regexes of a group are resolved in the end", () => {
   for (let renewals = 0; subscribed.renew(); resolve()) assert.ok(++renewals < 10);
   assert.deepEqual(resolve().flat().join(""), "ababab");
 });
+
+Deno.test("A topic name with a line break is not taken for two names", () => {
+  const subscribed = new SubscribedTopics(new ToyTopics());
+  for (const topicNames of [["a\nb"], ["a", "b"]]) {
+    assert.deepEqual(subscribed.of({ topicNames, regex: null, clientHost: "" }), topicNames);
+  }
+});

@@ -1,0 +1,27 @@
+import assert from "node:assert/strict";
+import { offsetFetchHandler } from "../../../../lib/handlers/groups/offset_fetch.ts";
+import { offsetFetchRequest, offsetFetchResponse } from "../../../../lib/protocol/messages/offset_fetch.ts";
+import { ask } from "../../../support/brokers/admin_broker.ts";
+import { withGroupBroker } from "../../../support/groups/group_broker.ts";
+
+const messages = { request: offsetFetchRequest, response: offsetFetchResponse };
+
+Deno.test("An offset of a former topic is not returned for the present one of that name", () =>
+  withGroupBroker(async (broker) => {
+    const { topicId } = broker.topics.get("t")!;
+    const ids = [crypto.randomUUID(), topicId, undefined];
+    const offsets = ids.map((topicId, partition) => ({
+      topic: "t",
+      topicId,
+      partition,
+      offset: 5,
+      leaderEpoch: 0,
+      metadata: "",
+    }));
+    const committer = { groupId: "g", memberId: "", instanceId: null, generationId: -1, retentionMs: -1 };
+    await broker.groups.of("g").commit({ ...committer, offsets });
+    for (const topics of [null, [{ name: "t", topicId, partitionIndexes: [0, 1, 2] }]]) {
+      const { groups } = await ask(offsetFetchHandler(broker), messages, 8, { groups: [{ groupId: "g", topics }] });
+      assert.deepEqual(groups[0].topics[0].partitions.map(({ committedOffset }) => committedOffset), [-1, 5, 5]);
+    }
+  }));
