@@ -32,6 +32,7 @@ export interface ReadablePartition {
   readonly index: number;
   readonly leaderEpoch: number;
   readonly state: PartitionState;
+  readonly mayBeBehind?: boolean;
   readonly appendedBytes: number;
   readonly readableBytes: number;
   fetchedBytes: number;

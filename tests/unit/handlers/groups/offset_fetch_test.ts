@@ -20,8 +20,12 @@ Deno.test("An offset of a former topic is not returned for the present one of th
     }));
     const committer = { groupId: "g", memberId: "", instanceId: null, generationId: -1, retentionMs: -1 };
     await broker.groups.of("g").commit({ ...committer, offsets });
-    for (const topics of [null, [{ name: "t", topicId, partitionIndexes: [0, 1, 2] }]]) {
+    const fetched = async (topics: { name: string; topicId: string; partitionIndexes: number[] }[] | null) => {
       const { groups } = await ask(offsetFetchHandler(broker), messages, 8, { groups: [{ groupId: "g", topics }] });
-      assert.deepEqual(groups[0].topics[0].partitions.map(({ committedOffset }) => committedOffset), [-1, 5, 5]);
-    }
+      return groups[0].topics[0].partitions.map(({ committedOffset }) => committedOffset);
+    };
+    assert.deepEqual(await fetched(null), [-1, 5, 5]);
+    assert.deepEqual(await fetched([{ name: "t", topicId, partitionIndexes: [0, 1, 2] }]), [-1, 5, 5]);
+    broker.topics.isInDoubt = () => true;
+    assert.deepEqual(await fetched(null), [5, 5, 5], "this broker may be the one that has the former topic");
   }));
