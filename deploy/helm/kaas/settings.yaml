@@ -402,8 +402,9 @@ log.retention.minutes:
   least: -1
 log.retention.ms:
   type: "long"
-  wanted: "at least -1"
-  least: -1
+  wanted: "-1 or at least 1"
+  least: 1
+  words: ["-1"]
 log.roll.hours:
   type: "int"
   wanted: "at least 1"

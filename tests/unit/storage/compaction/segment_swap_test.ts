@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../lib/errors.ts";
+import { segmentStem } from "../../../../lib/partition_state.ts";
 import { buildEndTransactionMarker } from "../../../../lib/records/control.ts";
 import { buildBatch } from "../../../../lib/records/record.ts";
 import type { PartitionLog } from "../../../../lib/storage/partition_log.ts";
@@ -115,4 +116,37 @@ storageTest("An aborted record that its index has lost does not replace the comm
   await clean(repaired);
   assert.deepEqual(await offsetsOf(repaired), [0, 2]);
   await repaired.relinquish();
+});
+
+storageTest("A takeover does not cut a segment that a late swap has made longer", async (bench) => {
+  const config = { ...compacting, segmentBytes: 2000 };
+  const first = await bench.takeOver(1, config);
+  for (const key of "abc") await produce(first, batchOf(key, { value: null }));
+  await first.relinquish();
+  const elsewhere = new Bench(bench.folder);
+  const deposed = await elsewhere.takeOver(2, config);
+  const [isSwapping, maySwap] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  elsewhere.hooked.hook = (operation, path) => {
+    if (operation !== "rename" || !path.endsWith(".log")) return;
+    isSwapping.resolve();
+    return maySwap.promise;
+  };
+  const cleaning = deposed.clean(options);
+  await isSwapping.promise;
+  // The first open reads the size, and the second the records.
+  let opens = 0;
+  bench.hooked.hook = async (operation, path) => {
+    if (operation !== "open-read" || !path.endsWith(`${segmentStem(1, 0)}.log`) || ++opens !== 2) return;
+    maySwap.resolve();
+    await cleaning;
+  };
+  const next = await bench.takeOver(3, config).catch((error) => {
+    assert.equal(error.kind, "stale");
+    return bench.takeOver(4, config);
+  });
+  maySwap.resolve();
+  await cleaning;
+  await deposed.abandon();
+  assert.deepEqual(await offsetsOf(next), [0, 1, 2]);
+  await next.relinquish();
 });
