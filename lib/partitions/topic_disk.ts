@@ -8,13 +8,22 @@
 
 import { basename } from "node:path";
 import type { Clock } from "../clock.ts";
-import { type Disk, DiskError, type FileHandle, ignoreDiskError, type OpenMode } from "../disk/disk.ts";
+import {
+  type Disk,
+  DiskError,
+  type DiskErrorKind,
+  type FileHandle,
+  ignoreDiskError,
+  type OpenMode,
+} from "../disk/disk.ts";
 import { isTemporaryName } from "../partition_state.ts";
 
 /** A check holds this long. A deletion waits longer for a broker that does not respond. */
 const CHECK_HOLDS_MS = 250;
 
-/** The volume as one partition's log sees it. Once its topic is gone, changes and opens fail with `"not-found"`. */
+/**
+ * The volume as one log sees it. Once its topic is gone, changes fail with `"not-found"`, and opens to read with `"stale"`.
+ */
 export class TopicDisk implements Disk {
   /** Whether an open was so slow, since the last check, that its file may be in the next topic. */
   #isInDoubt = false;
@@ -55,7 +64,8 @@ export class TopicDisk implements Disk {
   async #openToRead(path: string): Promise<FileHandle> {
     const handle = await this.disk.open(path, "read");
     try {
-      await this.#assertPresent(path);
+      // Readers take a file that is not found for removed, and go on without it.
+      await this.#assertPresent(path, "stale");
       return handle;
     } catch (error) {
       await handle.close();
@@ -107,12 +117,12 @@ export class TopicDisk implements Disk {
     return this.disk.space(path);
   }
 
-  async #assertPresent(path: string): Promise<void> {
+  async #assertPresent(path: string, otherwise: DiskErrorKind = "not-found"): Promise<void> {
     const nowMs = this.clock.monotonicMs();
     if (nowMs - this.checkedMs < CHECK_HOLDS_MS) return;
     // Without such a doubt, an id file that cannot be read must not stop all partitions of its topic.
     const isPresent = await (this.#isInDoubt ? this.isPresent() : this.isPresent().catch(ignoreDiskError));
-    if (isPresent === false) throw new DiskError("not-found", "find the topic of", path);
+    if (isPresent === false) throw new DiskError(otherwise, "find the topic of", path);
     if (isPresent) [this.checkedMs, this.#isInDoubt] = [nowMs, false];
   }
 }

@@ -23,6 +23,7 @@ import {
   NOTHING_YET,
   sameFacts,
   sameSubscription,
+  sameTexts,
 } from "./consumer_member.ts";
 import { reconcile, revokeUnsubscribed } from "./reconciliation.ts";
 import { SubscribedTopics } from "./subscribed_topics.ts";
@@ -201,7 +202,10 @@ export class ConsumerGroupState {
     }
     member.facts = facts;
     this.#changes.facts.add(member);
-    if (sameSubscription(before, facts)) return;
+    // What a regex matches also depends on the ACLs of the host.
+    const isSame = sameSubscription(before, facts) &&
+      (before.clientHost === facts.clientHost || sameTexts(member.topics, this.#subscribed.of(facts)));
+    if (isSame) return;
     this.#changes.unsubscribed.push(member.topics);
     member.topics = this.#subscribed.of(facts);
     this.#lists = null;

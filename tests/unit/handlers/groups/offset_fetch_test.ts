@@ -24,7 +24,7 @@ Deno.test("An offset of a former topic is not returned for the present one of th
       const { groups } = await ask(offsetFetchHandler(broker), messages, 8, { groups: [{ groupId: "g", topics }] });
       return groups[0].topics[0].partitions.map(({ committedOffset }) => committedOffset);
     };
-    assert.deepEqual(await fetched(null), [-1, 5, 5]);
+    assert.deepEqual(await fetched(null), [5, 5]);
     assert.deepEqual(await fetched([{ name: "t", topicId, partitionIndexes: [0, 1, 2] }]), [-1, 5, 5]);
     broker.topics.isInDoubt = () => true;
     assert.deepEqual(await fetched(null), [5, 5, 5], "this broker may be the one that has the former topic");

@@ -47,6 +47,8 @@ for (
       await partition.openLog!.durable(append(partition.openLog!, batchOf(1)).ticket);
       disk.calm();
       assert.equal(partition.state, "stalled");
+      assert.deepEqual(await lookUp(broker), [NONE, NONE, NONE]);
+      partition.isReleased = true;
       assert.deepEqual(await lookUp(broker), expected);
     }));
 }

@@ -140,13 +140,9 @@ storageTest("A takeover does not cut a segment that a late swap has made longer"
     maySwap.resolve();
     await cleaning;
   };
-  const next = await bench.takeOver(3, config).catch((error) => {
-    assert.equal(error.kind, "stale");
-    return bench.takeOver(4, config);
-  });
-  maySwap.resolve();
-  await cleaning;
+  await assert.rejects(bench.takeOver(3, config), { kind: "stale" });
   await deposed.abandon();
+  const next = await bench.takeOver(4, config);
   assert.deepEqual(await offsetsOf(next), [0, 1, 2]);
   await next.relinquish();
 });
