@@ -4,6 +4,7 @@ import type { CommandContext } from "../command_context.ts";
 import type { GivenSetting } from "../config_file.ts";
 
 const SECRETS = "/etc/kafka/secrets";
+const NO_USERS = "PlainLoginModule required;";
 
 /** Returns the settings that they stand for. A variable whose file is unreadable is left out, and so is reported. */
 export async function imageSecrets(
@@ -17,17 +18,26 @@ export async function imageSecrets(
     if (kind === "FILENAME" && value !== "") add(`ssl.${store.toLowerCase()}.location`, `${SECRETS}/${value}`);
     if (kind === "CREDENTIALS") add(`ssl.${store.toLowerCase()}.password`, (await read(`${SECRETS}/${value}`)).trim());
     const jaas = where === "KAFKA_OPTS" && /-Djava\.security\.auth\.login\.config=(\S+)/.exec(value);
-    if (jaas) add("sasl.jaas.config", plainModuleOf(await read(jaas[1])));
+    if (jaas) { for (const [name, entry] of jaasSettings(await read(jaas[1]))) add(name, entry); }
   }
   return settings;
 }
 
-/** Returns the entry for PLAIN in the section KafkaServer of a JAAS file. */
-function plainModuleOf(text: string): string | undefined {
+/** Returns the settings for a JAAS file. A section LISTENER.KafkaServer replaces KafkaServer for that listener. */
+function* jaasSettings(text: string): Iterable<[name: string, entry: string | undefined]> {
   const tokens = (text.match(/"(?:\\.|[^"\\])*"|\/\/[^\n]*|\/\*.*?\*\/|[^\s{};="/]+|\S/gs) ?? [])
     .filter((token) => !/^\/[/*]/.test(token));
-  const start = tokens.findIndex((token, at) => token === "KafkaServer" && tokens[at + 1] === "{");
-  const section = start < 0 ? [] : tokens.slice(start, tokens.indexOf("}", start));
+  for (const [at, token] of tokens.entries()) {
+    const [name, listener] = /^(?:(.+)\.)?KafkaServer$/.exec(token) ?? [];
+    if (name === undefined || tokens[at + 1] !== "{") continue;
+    const entry = plainModuleOf(tokens.slice(at, tokens.indexOf("}", at)));
+    if (listener === undefined) yield ["sasl.jaas.config", entry];
+    else yield [`listener.name.${listener}.plain.sasl.jaas.config`, entry ?? NO_USERS];
+  }
+}
+
+/** Returns the entry for PLAIN among the tokens of a section. */
+function plainModuleOf(section: readonly string[]): string | undefined {
   const first = section.findIndex((token) => token.endsWith(".PlainLoginModule"));
   if (first < 0) return undefined;
   return section.slice(first, section.indexOf(";", first) + 1)

@@ -139,14 +139,14 @@ function storageResources({ batchThread, clock }: ClusterNodeOptions): FolderRes
 }
 
 function createCoordinators(
-  { disk, clock, random, logger, config, dataFolder, authorizer }: ClusterNodeOptions,
+  { disk, guard, clock, random, logger, config, dataFolder, authorizer }: ClusterNodeOptions,
   { membership: session, requests, cluster, links }: SessionPart,
   topics: Topics,
   partitions: Partitions,
 ): Coordinators {
   const { nodeId } = session;
   const shards = (kind: string) => ({
-    ...{ disk, clock, logger, config, topics, session },
+    ...{ disk, guard, clock, logger, config, topics, session },
     folderOf: (shard: number) => `${dataFolder}/${kind}/${shard}`,
     onStalled: (shard: number, epoch: number) =>
       void requests.release([{ topic: kind, partition: shard, epoch }], "stalled"),

@@ -8,6 +8,7 @@ import { gatherSettings } from "../../../cli/start_options.ts";
 import { ListenerSecurity } from "../../../lib/config/listener_security.ts";
 import { isProperties, parseProperties } from "../../../lib/kafka_import/properties.ts";
 import { planListeners } from "../../../lib/network/listener_plan.ts";
+import { jaasOptions } from "../../../lib/sasl/jaas.ts";
 
 type Texts = Readonly<Record<string, string>>;
 
@@ -155,4 +156,31 @@ Deno.test("The image finds key stores, passwords and PLAIN users where Kafka's i
   assert.equal(config.get("sasl.jaas.config"), 'a.PlainLoginModule required user_ann="a//;}";');
   assert.deepEqual(new ListenerSecurity(config, "SASL_OUT").mechanisms, ["PLAIN"]);
   assert.match((await problemsOf(inImage(environment))).join(), /KAFKA_SSL_KEYSTORE_CREDENTIALS/);
+});
+
+Deno.test("A listener's own section of a JAAS file replaces the common one", async () => {
+  const { config } = await inImage({
+    KAFKA_LISTENERS: "A://:1,B://:2,C://:3",
+    KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: "A:SASL_PLAINTEXT,B:SASL_PLAINTEXT,C:SASL_PLAINTEXT",
+    KAFKA_SASL_ENABLED_MECHANISMS: "PLAIN",
+    KAFKA_OPTS: "-Djava.security.auth.login.config=/jaas",
+  }, {
+    "/jaas": `b.KafkaServer { a.PlainLoginModule required user_ann="1"; };
+      KafkaServer { a.PlainLoginModule required user_admin="2"; };
+      c.KafkaServer { a.ScramLoginModule required; };`,
+  });
+  const usersOf = (listener: string) =>
+    jaasOptions(new ListenerSecurity(config, listener).get("sasl.jaas.config", "PLAIN")!).keys().toArray();
+  assert.deepEqual(["A", "B", "C"].map(usersOf), [["user_admin"], ["user_ann"], []]);
+});
+
+Deno.test("A variable for a key store overrides the file, but KAFKA_LOG_DIR does not override log.dirs", async () => {
+  const { config, dataFolder, kafkaVariables } = await gather(
+    { container: true, config: "f" },
+    { KAFKA_LOG_DIR: "/var/log", KAFKA_SSL_TRUSTSTORE_FILENAME: "new.jks" },
+    { f: "log.dirs=/volume\nssl.truststore.location=/old.jks" },
+  );
+  assert.deepEqual([dataFolder, config.get("ssl.truststore.location")], ["/volume", "/etc/kafka/secrets/new.jks"]);
+  assert.deepEqual(kafkaVariables.unused, ["KAFKA_LOG_DIR"]);
+  assert.equal((await fromFile("log.dir=/file", { KAFKA_LOG_DIR: "/variable" })).dataFolder, "/variable");
 });
