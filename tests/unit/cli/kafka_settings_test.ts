@@ -182,5 +182,6 @@ Deno.test("A variable for a key store overrides the file, but KAFKA_LOG_DIR does
   );
   assert.deepEqual([dataFolder, config.get("ssl.truststore.location")], ["/volume", "/etc/kafka/secrets/new.jks"]);
   assert.deepEqual(kafkaVariables.unused, ["KAFKA_LOG_DIR"]);
+  assert.equal((await fromFile("data: /volume", { KAFKA_LOG_DIR: "/var/log" })).dataFolder, "/volume");
   assert.equal((await fromFile("log.dir=/file", { KAFKA_LOG_DIR: "/variable" })).dataFolder, "/variable");
 });
