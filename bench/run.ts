@@ -10,7 +10,7 @@
 import { parseArgs } from "node:util";
 import { Brokers, type MeasuredBroker } from "./support/brokers.ts";
 import { putResults } from "./support/results.ts";
-import { findTools, output, runBenchmark, type Tools, touchMemory } from "./support/tools.ts";
+import { findTools, output, type Tools, touchMemory } from "./support/tools.ts";
 
 /** Label and load of each comparison; the loads are kload's. */
 const scenarios: readonly string[] = [
@@ -124,4 +124,4 @@ async function compare(
   return await output(compare, [...args, ...chosen.flatMap((s) => ["--scenario", s]), ...targets], { mayFail: true });
 }
 
-await runBenchmark(main);
+await main();

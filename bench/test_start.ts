@@ -11,14 +11,14 @@ import { parseArgs } from "node:util";
 import { kafkaLauncher } from "../tests/support/processes/broker_process.ts";
 import { NpmProject } from "../tests/support/processes/npm_package.ts";
 import { freePort } from "./support/brokers.ts";
+import { KAFKA_TOOLS, requireTools } from "../tests/support/processes/required_tools.ts";
 import { median } from "./support/tools.ts";
 
 const { values } = parseArgs({
   args: Deno.args,
   options: { "runs": { type: "string", default: "20" }, "kafka-runs": { type: "string", default: "3" } },
 });
-const launcher = kafkaLauncher();
-if (launcher === null) throw new Error("KAAS_TEST_KAFKA must name a launcher of Apache Kafka");
+requireTools("bench", KAFKA_TOOLS);
 
 const script = `
 const { Kafka } = require("kafkajs");
@@ -64,4 +64,4 @@ async function measure(name: string, runs: number, args = ""): Promise<void> {
 console.log("| Median | Runs | Started, ms | First record, ms |\n|---|---|---|---|");
 await measure("`startKaas`, first after installation", 1);
 await measure("`startKaas`", Number(values.runs));
-await measure("Apache Kafka, without a container", Number(values["kafka-runs"]), `"${launcher}" ${freePort()}`);
+await measure("Apache Kafka, without a container", Number(values["kafka-runs"]), `"${kafkaLauncher}" ${freePort()}`);

@@ -21,7 +21,7 @@ import { RawClient } from "../../tests/support/clients/raw_client.ts";
 import { Brokers, type ClusterMember, kaasCommand } from "../support/brokers.ts";
 import { createTopic } from "../support/create_topic.ts";
 import { leadersOf, SteadyProducer } from "../support/steady_producer.ts";
-import { cpuSeconds, findTools, output, pause, runBenchmark, type Tools } from "../support/tools.ts";
+import { cpuSeconds, findTools, output, pause, type Tools } from "../support/tools.ts";
 
 type Measurement = (members: readonly ClusterMember[], tools: Tools, moves: number) => Promise<string>;
 
@@ -174,4 +174,4 @@ async function touch({ port }: ClusterMember, name: string, led: readonly [parti
   }
 }
 
-await runBenchmark(main, { exitCode: 1 });
+await main();

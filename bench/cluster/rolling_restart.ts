@@ -9,7 +9,7 @@
 import { parseArgs } from "node:util";
 import { Brokers, type ClusterMember } from "../support/brokers.ts";
 import { createTopic } from "../support/create_topic.ts";
-import { findTools, median, output, pause, runBenchmark, type Tools } from "../support/tools.ts";
+import { findTools, median, output, pause, type Tools } from "../support/tools.ts";
 
 /** Time before the first restart, between two of them, and after the last one. */
 const PAUSE_MS = 4000;
@@ -99,4 +99,4 @@ async function restartAll({ kload }: Tools, members: readonly ClusterMember[], l
   return { p50: ack_ms.p50, p99: ack_ms.p99, max: ack_ms.max, seconds: took };
 }
 
-await runBenchmark(main, { exitCode: 1 });
+await main();

@@ -1,10 +1,9 @@
-/**
- * The tools that the benchmarks stand on but that are no part of this repository: `compare` and its load generator
- * `kload`, and a launcher of Apache Kafka. They lie in a folder named by `KAAS_TEST_SHARED`, or in `../shared`
- * beside the checkout. What is missing is said all at once, with what brings it.
- */
+/** Access to the programs in `bench/tools/`, and small helpers for measuring. */
 
-const repository = new URL("../../", import.meta.url).pathname;
+import { kafkaLauncher } from "../../tests/support/processes/broker_process.ts";
+import { KAFKA_TOOLS, requireTools } from "../../tests/support/processes/required_tools.ts";
+
+const toolsFolder = new URL("../tools/", import.meta.url).pathname;
 
 /** Commands and paths, all absolute. */
 export interface Tools {
@@ -16,65 +15,14 @@ export interface Tools {
   readonly kload: string;
 }
 
-/** Thrown where the benchmarks cannot run on this machine; the message says what to do about it. */
-export class MissingTools extends Error {
-  override readonly name = "MissingTools";
-}
-
-/** Runs a benchmark. If tools are missing, lists them and sets the exit code. */
-export async function runBenchmark(main: () => Promise<void>, { exitCode = 2 } = {}): Promise<void> {
-  try {
-    await main();
-  } catch (error) {
-    if (!(error instanceof MissingTools)) throw error;
-    console.error(error.message);
-    Deno.exitCode = exitCode;
-  }
-}
-
-/** Finds everything, and builds the load generator. @throws {MissingTools} */
+/** Builds the load generator. Exits if a program that the tools need is missing. */
 export async function findTools(): Promise<Tools> {
-  const shared = (Deno.env.get("KAAS_TEST_SHARED") ?? `${repository}../shared`).replace(/\/$/, "");
-  const bench = `${shared}/bench`;
-  const missing: string[] = [];
-  for (const path of ["compare", "peers/kafka", "kload/main.go"]) {
-    if (!isFile(`${bench}/${path}`)) {
-      missing.push(`${bench}/${path} (KAAS_TEST_SHARED names the folder that holds bench/)`);
-    }
-  }
-  for (const [command, probe, why] of COMMANDS) {
-    if (!await works(command, probe)) missing.push(`${command}, ${why}`);
-  }
-  if (missing.length > 0) throw new MissingTools(`bench: missing:\n  ${missing.join("\n  ")}`);
+  requireTools("bench", ["go", "python3", ...KAFKA_TOOLS]);
   const cache = Deno.env.get("XDG_CACHE_HOME") || `${Deno.env.get("HOME")}/.cache`;
   await Deno.mkdir(`${cache}/kaas-bench`, { recursive: true });
   const kload = `${cache}/kaas-bench/kload`;
-  await output("go", ["build", "-o", kload, "."], { cwd: `${bench}/kload` });
-  return { compare: `${bench}/compare`, kafka: `${bench}/peers/kafka`, kload };
-}
-
-const COMMANDS = [
-  ["go", ["version"], "1.26 or newer, which builds the load generator"],
-  ["python3", ["--version"], "3.10 or newer, which runs the comparison"],
-  ["java", ["-version"], "17 or newer, which runs Apache Kafka"],
-  ["mvn", ["--version"], "which fetches Apache Kafka"],
-] as const;
-
-function isFile(path: string): boolean {
-  try {
-    return Deno.statSync(path).isFile;
-  } catch {
-    return false;
-  }
-}
-
-async function works(command: string, args: readonly string[]): Promise<boolean> {
-  try {
-    const silent = { stdin: "null", stdout: "null", stderr: "null" } as const;
-    return (await new Deno.Command(command, { args: [...args], ...silent }).output()).success;
-  } catch {
-    return false;
-  }
+  await output("go", ["build", "-buildvcs=false", "-o", kload, "."], { cwd: `${toolsFolder}kload` });
+  return { compare: `${toolsFolder}compare`, kafka: kafkaLauncher, kload };
 }
 
 /** What a command writes to stdout; its stderr is passed on. @throws where it fails, unless `mayFail` */

@@ -1,4 +1,5 @@
 /** `deno task oracle [SETUP…] [SECONDS | record] [FLAG…]`: see README.md. Flags go to the Go program. */
+import { KAFKA_TOOLS, requireTools } from "../support/processes/required_tools.ts";
 import { recordingsOf, runOracle, setupNames, setups } from "./setups.ts";
 
 const firstFlag = Deno.args.findIndex((arg) => arg.startsWith("-"));
@@ -9,6 +10,7 @@ if (excess.length > 0 || !/^(\d+|record)$/.test(mode)) {
   console.error(`usage: deno task oracle [${setupNames.join(" | ")}]… [SECONDS | record] [FLAG…]`);
   Deno.exit(2);
 }
+requireTools("oracle", Deno.args.includes("-replay") ? ["go"] : ["go", ...KAFKA_TOOLS]);
 
 // Kafka runs detached, and would outlive this process.
 const interruption = new AbortController();
