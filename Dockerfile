@@ -4,7 +4,6 @@ RUN npm install --global deno@2.9.6
 WORKDIR /build
 COPY deno.json deno.lock main.ts ./
 COPY cli cli
-COPY console console
 COPY lib lib
 COPY deploy/notices.ts deploy/trim_source_maps.ts deploy/
 RUN deno task compile && mkdir data

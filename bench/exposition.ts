@@ -4,9 +4,9 @@
  *     deno run -A --no-lock bench/exposition.ts
  */
 
-import { metricsResponse } from "../lib/observability/exposition.ts";
-import { Labels, metricsOver } from "../lib/observability/metric.ts";
-import { othersTurn } from "../lib/clock.ts";
+import { metricsResponse } from "../lib/base/observability/exposition.ts";
+import { Labels, metricsOver } from "../lib/base/observability/metric.ts";
+import { othersTurn } from "../lib/base/clock.ts";
 
 // A variable keeps it out of the lock file.
 const peer = "npm:prom-client@15.1.3";

@@ -1,10 +1,10 @@
 /**
  * What checking and reading record batches costs: `deno bench -A bench/records_bench.ts`. GB/s = batch bytes per time.
  */
-import { Compression } from "../lib/records/batch.ts";
-import { crc32cByTables } from "../lib/records/crc32c.ts";
-import { buildBatch, openRecords } from "../lib/records/record.ts";
-import { type ProduceRules, validateProduced } from "../lib/records/validate.ts";
+import { Compression } from "../lib/protocol/records/batch.ts";
+import { crc32cByTables } from "../lib/protocol/records/crc32c.ts";
+import { buildBatch, openRecords } from "../lib/protocol/records/record.ts";
+import { type ProduceRules, validateProduced } from "../lib/protocol/records/validate.ts";
 
 const rules: ProduceRules = {
   apiVersion: 9,

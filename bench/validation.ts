@@ -8,8 +8,8 @@
 import { parseArgs } from "node:util";
 import { produceRequest, produceResponse } from "../lib/protocol/messages/produce.ts";
 import { ZERO_UUID } from "../lib/protocol/schema.ts";
-import { Compression } from "../lib/records/batch.ts";
-import { buildBatch } from "../lib/records/record.ts";
+import { Compression } from "../lib/protocol/records/batch.ts";
+import { buildBatch } from "../lib/protocol/records/record.ts";
 import { SeededRandom } from "../tests/simulation/machine/seeded_random.ts";
 import { WireClient } from "../tests/support/brokers/wire_broker.ts";
 import { RawClient } from "../tests/support/clients/raw_client.ts";

@@ -1,6 +1,6 @@
 /** A command's access to its process. Injected, so that tests can run commands in-process. */
 
-import { finishesWithin, systemClock } from "../lib/clock.ts";
+import { finishesWithin, systemClock } from "../lib/base/clock.ts";
 import type { ExitCode } from "./exit.ts";
 import type { Streams } from "./streams.ts";
 import type { Terminal } from "./terminal.ts";

@@ -5,7 +5,7 @@
  * Commands revoke that permission before any long-running work.
  */
 
-import { keepAlive } from "../lib/clock.ts";
+import { keepAlive } from "../lib/base/clock.ts";
 import type { CommandContext } from "./command_context.ts";
 import { exitCode, reportUnhandled, stopSignals } from "./exit.ts";
 import { runCommandLine } from "./program.ts";

@@ -3,7 +3,7 @@
  * appears in files or results.
  */
 
-import type { Clock } from "../lib/clock.ts";
+import type { Clock } from "../lib/base/clock.ts";
 import type { Terminal } from "./terminal.ts";
 
 const BAR_CELLS = 30;

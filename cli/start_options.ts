@@ -1,14 +1,14 @@
 /** Flags shared by the long-running commands. Any setting can be given as a flag, in the environment or in a file. */
 
 import { type Command, Option } from "@commander-js/extra-typings";
-import { errorText, type Logger } from "../lib/observability/logger.ts";
+import { errorText, type Logger } from "../lib/base/observability/logger.ts";
 import { resolveSettings, type StartSettings } from "./broker_settings.ts";
 import type { CommandContext } from "./command_context.ts";
 import type { GivenSettings } from "./config_file.ts";
 import { UsageError } from "./exit.ts";
 import { imageSecrets } from "./kafka/image_secrets.ts";
 import { propertiesSettings } from "./kafka/kafka_settings.ts";
-import { isProperties } from "../lib/kafka_import/properties.ts";
+import { isProperties } from "../lib/config/properties.ts";
 import { environmentName, type OwnName, ownNames } from "./setting_names.ts";
 
 /** Adds a flag for each of these short names, plus `--set` and `--config`. */

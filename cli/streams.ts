@@ -1,7 +1,7 @@
 /** Bytes that a command reads and writes. Unlike with messages on the terminal, failures matter here. */
 
 import { fstatSync } from "node:fs";
-import { errorText } from "../lib/observability/logger.ts";
+import { errorText } from "../lib/base/observability/logger.ts";
 import { CommandFailure } from "./exit.ts";
 
 /** A file or standard input. It is opened when its chunks are read. */

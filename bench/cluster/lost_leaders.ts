@@ -5,9 +5,9 @@
  */
 
 import { parseArgs } from "node:util";
-import { systemClock } from "../../lib/clock.ts";
-import { realDisk } from "../../lib/disk/real_disk.ts";
-import { buildBatch } from "../../lib/records/record.ts";
+import { systemClock } from "../../lib/base/clock.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import { buildBatch } from "../../lib/protocol/records/record.ts";
 import { PartitionLog } from "../../lib/storage/partition_log.ts";
 import { defaultLogConfig } from "../../lib/storage/log/log_config.ts";
 import { Brokers, type ClusterMember } from "../support/brokers.ts";

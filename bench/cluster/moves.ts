@@ -16,7 +16,7 @@ import {
 import { deleteRecordsRequest, deleteRecordsResponse } from "../../lib/protocol/messages/delete_records.ts";
 import { produceRequest, produceResponse } from "../../lib/protocol/messages/produce.ts";
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";
-import { buildBatch } from "../../lib/records/record.ts";
+import { buildBatch } from "../../lib/protocol/records/record.ts";
 import { RawClient } from "../../tests/support/clients/raw_client.ts";
 import { Brokers, type ClusterMember, kaasCommand } from "../support/brokers.ts";
 import { createTopic } from "../support/create_topic.ts";

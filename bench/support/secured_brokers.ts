@@ -1,8 +1,8 @@
 /** Brokers with SCRAM listeners beside their open one, and the user alice. */
 
 import assert from "node:assert/strict";
-import { scramLogIn } from "../../lib/sasl/client.ts";
-import { type SaltedPassword, saltPassword } from "../../lib/sasl/scram.ts";
+import { scramLogIn } from "../../lib/security/sasl/client.ts";
+import { type SaltedPassword, saltPassword } from "../../lib/security/sasl/scram.ts";
 import { RawClient } from "../../tests/support/clients/raw_client.ts";
 import { Pki } from "../../tests/support/security/pki.ts";
 import { handshake, step } from "../../tests/support/security/sasl_steps.ts";

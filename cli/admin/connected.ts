@@ -1,13 +1,13 @@
 /** Shared by the commands that connect to brokers: bootstrap address, timeout and output formatting. */
 
 import { type Command, InvalidArgumentError } from "@commander-js/extra-typings";
-import { KafkaError } from "../../lib/errors.ts";
-import { ClusterClient, type HostAndPort } from "../client/cluster_client.ts";
+import { KafkaError } from "../../lib/base/errors.ts";
+import { ClusterClient, type HostAndPort } from "../../lib/network/client/cluster_client.ts";
 import type { CommandContext } from "../command_context.ts";
 import { CommandFailure, UsageError } from "../exit.ts";
 import { type Column, textTable } from "../text_table.ts";
 import type { KubePlace } from "./kube_bootstrap.ts";
-import { exactJson, type Int64 } from "../../lib/int64.ts";
+import { exactJson, type Int64 } from "../../lib/base/int64.ts";
 import { addLoginOptions, type LoginOptions, securityOf } from "./login.ts";
 
 /** Options of every command that connects to brokers. */

@@ -1,6 +1,6 @@
 /** `kaas admin import-strimzi`: converts exported Strimzi resources. It contacts no cluster. */
 import { Command } from "@commander-js/extra-typings";
-import { errorText } from "../../lib/observability/logger.ts";
+import { errorText } from "../../lib/base/observability/logger.ts";
 import type { CommandContext } from "../command_context.ts";
 import { CommandFailure } from "../exit.ts";
 

@@ -2,8 +2,8 @@
 
 import { connectToKubernetes } from "../../lib/kubernetes/client.ts";
 import { KubeError } from "../../lib/kubernetes/api.ts";
-import { describeFound, findKubeCluster, reachableAddress } from "../client/kube_cluster.ts";
-import type { HostAndPort } from "../client/cluster_client.ts";
+import { describeFound, findKubeCluster, reachableAddress } from "../../lib/admin/operations/kube_cluster.ts";
+import type { HostAndPort } from "../../lib/network/client/cluster_client.ts";
 import type { CommandContext } from "../command_context.ts";
 import { CommandFailure } from "../exit.ts";
 

@@ -2,11 +2,11 @@
 
 import { pathToFileURL } from "node:url";
 import { Option } from "@commander-js/extra-typings";
-import { errorText } from "../../lib/observability/logger.ts";
-import type { ClientSecurity, ClientSettings } from "../client/security.ts";
+import { errorText } from "../../lib/base/observability/logger.ts";
+import type { ClientSecurity, ClientSettings } from "../../lib/admin/operations/security.ts";
 import type { CommandContext } from "../command_context.ts";
 import { CommandFailure, UsageError } from "../exit.ts";
-import { parseProperties } from "../../lib/kafka_import/properties.ts";
+import { parseProperties } from "../../lib/config/properties.ts";
 import { processTerminal } from "../terminal.ts";
 
 /** Flag, description and environment variable of each option. */
@@ -40,7 +40,7 @@ export async function securityOf(context: CommandContext, options: LoginOptions)
   try {
     const settings = await settingsOf(context, options);
     if (settings["security.protocol"] === "PLAINTEXT") return {};
-    const { clientSecurity } = await import("../client/security.ts");
+    const { clientSecurity } = await import("../../lib/admin/operations/security.ts");
     return await clientSecurity(settings);
   } catch (error) {
     throw new UsageError([`cannot log in: ${errorText(error, { forPeople: true })}`]);

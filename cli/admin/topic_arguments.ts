@@ -1,8 +1,8 @@
 /** Arguments that name topics, or some of their partitions: `orders`, `orders:0,2`. */
 
-import type { PartitionKey } from "../../lib/client/leaders.ts";
-import type { ClusterClient } from "../client/cluster_client.ts";
-import { existingTopics, partitionsOf } from "../client/partitions.ts";
+import type { PartitionKey } from "../../lib/network/client/leaders.ts";
+import type { ClusterClient } from "../../lib/network/client/cluster_client.ts";
+import { existingTopics, partitionsOf } from "../../lib/admin/operations/partitions.ts";
 import { CommandFailure, UsageError } from "../exit.ts";
 
 /** Resolves the arguments to partitions. A bare topic name selects all its partitions. @throws {CommandFailure} */

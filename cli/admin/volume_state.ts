@@ -1,11 +1,11 @@
 /** Lets a command change cluster state directly on the volume. This is safe while brokers run, and before their first start. */
-import { keepAlive, systemClock, systemRandom } from "../../lib/clock.ts";
+import { keepAlive, systemClock, systemRandom } from "../../lib/base/clock.ts";
 import { BrokerConfig } from "../../lib/config/broker_config.ts";
-import { DiskError } from "../../lib/disk/disk.ts";
-import { realDisk } from "../../lib/disk/real_disk.ts";
-import { createLogger } from "../../lib/observability/logger.ts";
-import { ChangeLock } from "../../lib/state/change_lock.ts";
-import type { StateOptions } from "../../lib/state/state_file.ts";
+import { DiskError } from "../../lib/volume/disk/disk.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import { createLogger } from "../../lib/base/observability/logger.ts";
+import { ChangeLock } from "../../lib/volume/state/change_lock.ts";
+import type { StateOptions } from "../../lib/volume/state/state_file.ts";
 import type { CommandContext } from "../command_context.ts";
 import { CommandFailure } from "../exit.ts";
 

@@ -1,11 +1,11 @@
 /** Implements `kaas consume`. A group's offsets are committed only after their records were written to the output. */
 
-import { type ReadRecord, RecordReader } from "../../lib/client/record_reader.ts";
-import { finishesWithin, sleep } from "../../lib/clock.ts";
-import { concatenate } from "../../lib/records/concatenate.ts";
+import { type ReadRecord, RecordReader } from "../../lib/network/client/record_reader.ts";
+import { finishesWithin, sleep } from "../../lib/base/clock.ts";
+import { concatenate } from "../../lib/protocol/records/concatenate.ts";
 import { type ConnectedOptions, counted, withCluster } from "../admin/connected.ts";
 import { topicsAndPartitions } from "../admin/topic_arguments.ts";
-import { existingTopics } from "../client/partitions.ts";
+import { existingTopics } from "../../lib/admin/operations/partitions.ts";
 import type { CommandContext } from "../command_context.ts";
 import { CommandFailure, UsageError } from "../exit.ts";
 import { ProgressBar } from "../progress_bar.ts";

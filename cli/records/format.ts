@@ -1,8 +1,8 @@
 /** The `--format` of records, such as `%k %v\n`, for output and input. Keys and values pass through as bytes. */
 
 import { Buffer } from "node:buffer";
-import type { ReadRecord } from "../../lib/client/record_reader.ts";
-import type { NewRecord } from "../../lib/client/record_writer.ts";
+import type { ReadRecord } from "../../lib/network/client/record_reader.ts";
+import type { NewRecord } from "../../lib/network/client/record_writer.ts";
 import { UsageError } from "../exit.ts";
 
 export const DEFAULT_FORMAT = "%v\\n";

@@ -1,15 +1,15 @@
 /** Makes a reader a member of a consumer group (KIP-848). Its partitions change only between polls. */
 
-import { nameOf, type PartitionKey } from "../../lib/client/leaders.ts";
-import type { Position, Range, RecordReader } from "../../lib/client/record_reader.ts";
-import { ErrorCode } from "../../lib/errors.ts";
+import { nameOf, type PartitionKey } from "../../lib/network/client/leaders.ts";
+import type { Position, Range, RecordReader } from "../../lib/network/client/record_reader.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
 import {
   consumerGroupHeartbeatRequest,
   consumerGroupHeartbeatResponse,
 } from "../../lib/protocol/messages/consumer_group_heartbeat.ts";
 import { offsetCommitRequest, offsetCommitResponse } from "../../lib/protocol/messages/offset_commit.ts";
-import { type ClusterClient, Refused, type TopicMetadata } from "../client/cluster_client.ts";
-import { committedOffsets } from "../client/groups.ts";
+import { type ClusterClient, Refused, type TopicMetadata } from "../../lib/network/client/cluster_client.ts";
+import { committedOffsets } from "../../lib/admin/operations/groups.ts";
 
 export interface GroupMemberOptions {
   readonly client: ClusterClient;

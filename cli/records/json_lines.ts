@@ -1,7 +1,7 @@
 /** Records as lines of JSON. Bytes that are not UTF-8 are written as `{"base64": "…"}`, so that nothing is lost. */
 
 import { Buffer, isUtf8 } from "node:buffer";
-import { exactJson, parseExactJson } from "../../lib/int64.ts";
+import { exactJson, parseExactJson } from "../../lib/base/int64.ts";
 import type { InputLayout, Printer } from "./format.ts";
 
 const NEWLINE = Buffer.from("\n");

@@ -1,14 +1,14 @@
 /** Implements `kaas produce`. Whatever input has arrived is written at once, and acknowledged before more is read. */
 
 import { Buffer } from "node:buffer";
-import { type NewRecord, RecordWriter } from "../../lib/client/record_writer.ts";
-import { type Clock, sleep, systemRandom } from "../../lib/clock.ts";
-import { isRetriable, KafkaError } from "../../lib/errors.ts";
+import { type NewRecord, RecordWriter } from "../../lib/network/client/record_writer.ts";
+import { type Clock, sleep, systemRandom } from "../../lib/base/clock.ts";
+import { isRetriable, KafkaError } from "../../lib/base/errors.ts";
 import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";
-import { Compression } from "../../lib/records/batch.ts";
+import { Compression } from "../../lib/protocol/records/batch.ts";
 import { type ConnectedOptions, counted, withCluster } from "../admin/connected.ts";
-import type { ClusterClient } from "../client/cluster_client.ts";
+import type { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import type { CommandContext } from "../command_context.ts";
 import { CommandFailure } from "../exit.ts";
 import { ProgressBar } from "../progress_bar.ts";

@@ -1,9 +1,9 @@
 /** A batch header as a flat object, for text and JSON output. */
 
-import type { Int64 } from "../../lib/int64.ts";
-import * as batch from "../../lib/records/batch.ts";
-import { compressionName } from "../../lib/records/compression.ts";
-import { readEndTransactionMarker } from "../../lib/records/control.ts";
+import type { Int64 } from "../../lib/base/int64.ts";
+import * as batch from "../../lib/protocol/records/batch.ts";
+import { compressionName } from "../../lib/protocol/records/compression.ts";
+import { readEndTransactionMarker } from "../../lib/protocol/records/control.ts";
 
 /** The fields of a batch header. Offsets are inclusive; timestamps are in ms since 1970. */
 export interface BatchFacts {

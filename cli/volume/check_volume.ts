@@ -4,11 +4,11 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
-import { keepAlive, systemClock } from "../../lib/clock.ts";
-import { DiskError } from "../../lib/disk/disk.ts";
-import { probeLocks } from "../../lib/disk/machine.ts";
-import { realDisk } from "../../lib/disk/real_disk.ts";
-import type { VolumeReport } from "../../lib/volume_check/run.ts";
+import { keepAlive, systemClock } from "../../lib/base/clock.ts";
+import { DiskError } from "../../lib/volume/disk/disk.ts";
+import { probeLocks } from "../../lib/volume/disk/machine.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import type { VolumeReport } from "../../lib/admin/check_volume/run.ts";
 import type { CommandContext, EndWith } from "../command_context.ts";
 import { integerFrom } from "../admin/connected.ts";
 import { CommandFailure, exitCode } from "../exit.ts";
@@ -60,7 +60,7 @@ async function check(
   const second = secondFolder === undefined
     ? null
     : { disk: realDisk, folder: secondFolder, sharesCache: await deviceOf(secondFolder) === device };
-  const { checkVolume, DEFAULT_BOUND_MS, OtherVolumeError } = await import("../../lib/volume_check/run.ts");
+  const { checkVolume, DEFAULT_BOUND_MS, OtherVolumeError } = await import("../../lib/admin/check_volume/run.ts");
   const stop = new AbortController();
   void nextStopSignal().then((signal) => {
     terminal.err(`${signal}: removing test files; a second signal exits immediately\n`);

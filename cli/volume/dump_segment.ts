@@ -5,12 +5,12 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
-import { DiskError } from "../../lib/disk/disk.ts";
-import { realDisk } from "../../lib/disk/real_disk.ts";
-import { exactJson, type Int64 } from "../../lib/int64.ts";
-import { sizeInBytes } from "../../lib/records/batch.ts";
-import { RecordsFault } from "../../lib/records/fault.ts";
-import { type BatchRecord, recordsOf } from "../../lib/records/record.ts";
+import { DiskError } from "../../lib/volume/disk/disk.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import { exactJson, type Int64 } from "../../lib/base/int64.ts";
+import { sizeInBytes } from "../../lib/protocol/records/batch.ts";
+import { RecordsFault } from "../../lib/protocol/records/fault.ts";
+import { type BatchRecord, recordsOf } from "../../lib/protocol/records/record.ts";
 import { walkSegmentFile } from "../../lib/storage/inspection/segment_walk.ts";
 import { type BatchFacts, batchFacts } from "./batch_facts.ts";
 import type { CommandContext, EndWith } from "../command_context.ts";

@@ -2,12 +2,12 @@
 
 import { Command } from "@commander-js/extra-typings";
 import { basename, dirname, join, resolve, sep } from "node:path";
-import { systemClock, systemRandom } from "../../lib/clock.ts";
-import { DiskError } from "../../lib/disk/disk.ts";
-import { realDisk } from "../../lib/disk/real_disk.ts";
-import { KafkaError } from "../../lib/errors.ts";
-import type { ImportReport } from "../../lib/kafka_import/import_kafka.ts";
-import { errorText } from "../../lib/observability/logger.ts";
+import { systemClock, systemRandom } from "../../lib/base/clock.ts";
+import { DiskError } from "../../lib/volume/disk/disk.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import { KafkaError } from "../../lib/base/errors.ts";
+import type { ImportReport } from "../../lib/admin/import_kafka/import_kafka.ts";
+import { errorText } from "../../lib/base/observability/logger.ts";
 import { counted, table } from "../admin/connected.ts";
 import type { CommandContext } from "../command_context.ts";
 import { CommandFailure, UsageError } from "../exit.ts";
@@ -24,8 +24,8 @@ export function importKafkaCommand({ terminal, environment, giveUp }: CommandCon
     .option("--json", "print the result as JSON")
     .addHelpText("after", "\nExits with 1 if records or offsets are missing.")
     .action(async (sources, { data = environment.KAAS_DATA || "data", unclean = false, json }) => {
-      const { importKafka } = await import("../../lib/kafka_import/import_kafka.ts");
-      const { ImportError } = await import("../../lib/kafka_import/log_folders.ts");
+      const { importKafka } = await import("../../lib/admin/import_kafka/import_kafka.ts");
+      const { ImportError } = await import("../../lib/admin/import_kafka/log_folders.ts");
       await giveUp("env", "net", "sys");
       const dataFolder = await realPath(data);
       for (const source of sources) {

@@ -4,12 +4,12 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
-import { systemClock } from "../../lib/clock.ts";
-import { DamagedFileError } from "../../lib/disk/atomic_replace.ts";
-import { DiskError } from "../../lib/disk/disk.ts";
-import { realDisk } from "../../lib/disk/real_disk.ts";
-import { errorText, silentLogger } from "../../lib/observability/logger.ts";
-import { DataFolders } from "../../lib/topics/data_folders.ts";
+import { systemClock } from "../../lib/base/clock.ts";
+import { DamagedFileError } from "../../lib/volume/disk/atomic_replace.ts";
+import { DiskError } from "../../lib/volume/disk/disk.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import { errorText, silentLogger } from "../../lib/base/observability/logger.ts";
+import { DataFolders } from "../../lib/cluster/topics/data_folders.ts";
 import { parsePartitionKey } from "../../lib/partition_state.ts";
 import { inspectPartition, type PartitionInspection } from "../../lib/storage/inspection/partition_inspection.ts";
 import {
@@ -17,7 +17,7 @@ import {
   type PartitionVerification,
   verifyPartition,
 } from "../../lib/storage/inspection/partition_verification.ts";
-import { idFile } from "../../lib/topics/topic_store.ts";
+import { idFile } from "../../lib/cluster/topics/topic_store.ts";
 import type { CommandContext, EndWith } from "../command_context.ts";
 import { CommandFailure, exitCode, UsageError } from "../exit.ts";
 import { ProgressBar } from "../progress_bar.ts";

@@ -4,10 +4,10 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
-import { systemRandom } from "../../lib/clock.ts";
-import { DiskError } from "../../lib/disk/disk.ts";
-import { realDisk } from "../../lib/disk/real_disk.ts";
-import { errorText } from "../../lib/observability/logger.ts";
+import { systemRandom } from "../../lib/base/clock.ts";
+import { DiskError } from "../../lib/volume/disk/disk.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import { errorText } from "../../lib/base/observability/logger.ts";
 import type { CommandContext } from "../command_context.ts";
 import { CommandFailure } from "../exit.ts";
 
@@ -20,7 +20,7 @@ export function repairCommand({ terminal, environment, giveUp, confirm }: Comman
     .option("--yes", "do not ask for confirmation")
     .addHelpText("after", "\nExits with 1 if damage remains.")
     .action(async ({ data = environment.KAAS_DATA || "data", clusterId, yes }) => {
-      const { findDamage } = await import("../../lib/repair/damage.ts");
+      const { findDamage } = await import("../../lib/admin/repair.ts");
       await giveUp("env", "net", "sys");
       try {
         const damages = await findDamage({ disk: realDisk, random: systemRandom, dataFolder: data, clusterId });

@@ -21,7 +21,7 @@ try {
   const script = [
     ...steps.map((step) => step.replace(/(?<=[ =,])dist\b/g, '"$DIST"/kaas')),
     // A bundle of its own, so that the command contains no code that injects faults.
-    'deno bundle --code-splitting --outdir "$DIST"/testing deploy/npm/test_cluster/serve.ts',
+    'deno bundle --code-splitting --outdir "$DIST"/testing cli/test_cluster/serve.ts',
   ].join(" && ").replaceAll("deno bundle ", "deno bundle --quiet ");
   const env = { ...Deno.env.toObject(), DIST: `${stage}/dist` };
   execFileSync(Deno.execPath(), ["task", "--quiet", "--eval", script], { env, stdio: "inherit" });

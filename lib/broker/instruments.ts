@@ -3,10 +3,10 @@
  * request leads here, and the code that injects faults is not in the executable.
  */
 
-import type { Clock } from "../clock.ts";
-import type { Broker } from "../handlers/shared/served_broker.ts";
-import type { Connection } from "../network/connection.ts";
-import type { AnyHandler } from "../network/handler.ts";
+import type { Clock } from "../base/clock.ts";
+import type { Broker } from "./handlers/shared/served_broker.ts";
+import type { Connection } from "../network/server/connection.ts";
+import type { AnyHandler } from "../network/server/handler.ts";
 
 /** The inside of a running broker. */
 export interface Internals {

@@ -2,16 +2,16 @@
  * Binds a broker's listeners, and finds those of the others. The code for TLS is loaded only if a listener needs it.
  */
 
-import { type BrokerFacts, type BrokerRecord, listenerForBrokers } from "../cluster/broker_record.ts";
-import type { Assignment } from "../cluster/assignment.ts";
-import type { LeaseWatch } from "../cluster/lease_watch.ts";
+import { type BrokerFacts, type BrokerRecord, listenerForBrokers } from "../cluster/membership/broker_record.ts";
+import type { Assignment } from "../cluster/membership/assignment.ts";
+import type { LeaseWatch } from "../cluster/membership/lease_watch.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
 import { interBrokerListener, listenerSecurities } from "../config/listener_security.ts";
-import type { InterBrokerAddress } from "../network/broker_connection.ts";
-import { BrokerListener, type ListenerAddress } from "../network/listener.ts";
-import { planListeners } from "../network/listener_plan.ts";
-import type { Cluster } from "../partitions/cluster_view.ts";
-import type { ListenerTls, TlsEnvironment } from "../tls/listener_tls.ts";
+import type { InterBrokerAddress } from "../network/client/broker_connection.ts";
+import { BrokerListener, type ListenerAddress } from "../network/server/listener.ts";
+import { planListeners } from "../network/server/listener_plan.ts";
+import type { Cluster } from "./partitions/cluster_view.ts";
+import type { ListenerTls, TlsEnvironment } from "../security/tls/listener_tls.ts";
 
 /** Accepts are paced. With Kafka's 50, the kernel would drop most of a burst, and clients would retry for seconds. */
 const DEFAULT_BACKLOG = 4096;
@@ -32,8 +32,8 @@ export async function bindListeners(
   if ("problems" in plan) throw new Error(plan.problems.join("; "));
   const tls: ListenerTls[] = [];
   for (const security of listenerSecurities(config).filter(({ hasTls }) => hasTls)) {
-    const { ListenerTls } = await import("../tls/listener_tls.ts");
-    const { hasFullTls } = await import("../network/listener_with_tls.ts");
+    const { ListenerTls } = await import("../security/tls/listener_tls.ts");
+    const { hasFullTls } = await import("../security/tls/listener_with_tls.ts");
     tls.push(await ListenerTls.load(security, environment, !hasFullTls));
   }
   const listeners: BrokerListener[] = [];
@@ -65,7 +65,7 @@ async function bind(config: BrokerConfig, address: ListenerAddress, tls?: Listen
   const setting = "socket.listen.backlog.size";
   const backlog = config.given()[setting] === undefined ? DEFAULT_BACKLOG : config.get(setting);
   if (tls === undefined) return BrokerListener.bind(address, backlog);
-  const { listenWithTls } = await import("../network/listener_with_tls.ts");
+  const { listenWithTls } = await import("../security/tls/listener_with_tls.ts");
   return new BrokerListener(address, ...await listenWithTls(address, backlog, tls, tls.security.isInterBroker));
 }
 

@@ -1,18 +1,18 @@
 /** The first part of a broker: its session on the volume and its view of the cluster. */
-import type { Assignment } from "../cluster/assignment.ts";
-import { AssignmentFile } from "../cluster/assignment_file.ts";
-import type { BrokerRecord } from "../cluster/broker_record.ts";
-import { ControllerRequests } from "../cluster/controller_requests.ts";
-import type { LeaseWatch } from "../cluster/lease_watch.ts";
-import { Membership } from "../cluster/membership.ts";
+import type { Assignment } from "../cluster/membership/assignment.ts";
+import { AssignmentFile } from "../cluster/membership/assignment_file.ts";
+import type { BrokerRecord } from "../cluster/membership/broker_record.ts";
+import { ControllerRequests } from "../cluster/membership/controller_requests.ts";
+import type { LeaseWatch } from "../cluster/membership/lease_watch.ts";
+import { Membership } from "../cluster/membership/membership.ts";
 import { listenerSecurities } from "../config/listener_security.ts";
-import { type VolumeView, watchBrokers } from "../controller/create_controller.ts";
-import { healthNeedsLogin } from "../controller/health_access.ts";
-import type { JsonFile } from "../disk/atomic_replace.ts";
-import type { Part } from "../lifecycle.ts";
-import type { BrokerConnections } from "../network/broker_connections.ts";
-import { AssignmentView } from "../partitions/assignment_view.ts";
-import { ClusterView } from "../partitions/cluster_view.ts";
+import { type VolumeView, watchBrokers } from "../cluster/controller/create_controller.ts";
+import { healthNeedsLogin } from "../cluster/controller/health_access.ts";
+import type { JsonFile } from "../volume/disk/atomic_replace.ts";
+import type { Part } from "../base/lifecycle.ts";
+import type { BrokerConnections } from "../network/client/broker_connections.ts";
+import { AssignmentView } from "./partitions/assignment_view.ts";
+import { ClusterView } from "./partitions/cluster_view.ts";
 import type { ClusterNodeOptions } from "./node_options.ts";
 
 /** Stopping it ends the session. */

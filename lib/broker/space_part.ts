@@ -1,7 +1,7 @@
 /** The part of a broker that watches the free space of its data folders. */
 
-import type { Part } from "../lifecycle.ts";
-import type { FolderSpace } from "../volume/folder_space.ts";
+import type { Part } from "../base/lifecycle.ts";
+import type { FolderSpace } from "../volume/isolation/folder_space.ts";
 import type { LeadingPart } from "./leading_part.ts";
 import type { ClusterNodeOptions } from "./node_options.ts";
 import type { SessionPart } from "./session_part.ts";

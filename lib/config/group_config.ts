@@ -3,7 +3,7 @@
  * They are independent of the group itself: they can be set before it exists, and outlive it. Pure.
  */
 
-import { ErrorCode, isRefusal, type Refusal, refuse } from "../errors.ts";
+import { ErrorCode, isRefusal, type Refusal, refuse } from "../base/errors.ts";
 import { type Alteration, applyAlteration, type OwnValues } from "./alteration.ts";
 import type { BrokerConfig } from "./broker_config.ts";
 import { atLeast, between, int, named, type Setting } from "./setting.ts";

@@ -17,7 +17,7 @@ import {
 } from "./api.ts";
 import type { ApiServer, ApiServerOptions } from "./api_server.ts";
 import { dryRunResult, errorOf, eventOf, listOf, objectOf, shaped } from "./responses.ts";
-import { exactJson, parseExactJson } from "../int64.ts";
+import { exactJson, parseExactJson } from "../base/int64.ts";
 
 export interface KubeClientOptions extends ApiServerOptions {
   /** The request timeout. */

@@ -16,8 +16,8 @@
  * LeaseElection.isHeld} was false in between.
  */
 import * as z from "zod";
-import { type Clock, type Random, sleep } from "../clock.ts";
-import { errorText } from "../observability/logger.ts";
+import { type Clock, type Random, sleep } from "../base/clock.ts";
+import { errorText } from "../base/observability/logger.ts";
 import { apiVersionOf, type KubeApi, KubeError, type KubeObject, leases } from "./api.ts";
 import { malformed, shaped } from "./responses.ts";
 import { Retries } from "./retries.ts";

@@ -1,5 +1,5 @@
 /** Tracks the consecutive failures of an operation that is retried without limit. */
-import type { Random } from "../clock.ts";
+import type { Random } from "../base/clock.ts";
 import { KubeError } from "./api.ts";
 
 /** Exponential backoff with jitter, so that processes do not all retry at once. */

@@ -7,8 +7,8 @@
  * - no error ends the loop: it retries with backoff up to {@link MAX_PAUSE_MS};
  * - the cache is kept while the API server is unreachable.
  */
-import { type Clock, type Random, sleep } from "../clock.ts";
-import { errorText } from "../observability/logger.ts";
+import { type Clock, type Random, sleep } from "../base/clock.ts";
+import { errorText } from "../base/observability/logger.ts";
 import { type KubeApi, KubeError, type KubeObject, type ListOptions, type ResourceKind } from "./api.ts";
 import { Retries } from "./retries.ts";
 

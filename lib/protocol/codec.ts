@@ -5,7 +5,7 @@
  * Callers must first check that the message supports a version received from a client.
  */
 
-import { assert } from "../errors.ts";
+import { assert } from "../base/errors.ts";
 import { compileDecoder, type Decoder } from "./compile_decoder.ts";
 import { compileEncoder, type Encoder } from "./compile_encoder.ts";
 import { MalformedFrame } from "./malformed_frame.ts";

@@ -14,7 +14,7 @@
 import { defaultLiteral, type FieldSpec, isPresent, type MemberSpec, type ScalarKind } from "./schema.ts";
 import { MalformedFrame } from "./malformed_frame.ts";
 import { type Cursor, MAX_STRING_BYTES, readText, readUuid, readVarintRest } from "./primitives.ts";
-import type { Int64 } from "../int64.ts";
+import type { Int64 } from "../base/int64.ts";
 
 /** Decodes one message at `cursor.position` and advances the cursor past it. */
 export type Decoder<Value> = (bytes: Uint8Array, view: DataView, cursor: Cursor) => Value;

@@ -9,7 +9,7 @@
 import { defaultLiteral, type FieldSpec, isPresent, type MemberSpec } from "./schema.ts";
 import type { DecodableMessage } from "./compile_decoder.ts";
 import type { Writer } from "./writer.ts";
-import type { Int64 } from "../int64.ts";
+import type { Int64 } from "../base/int64.ts";
 
 /** Appends one message to the writer. */
 export type Encoder<Input> = (value: Input, writer: Writer) => void;

@@ -11,7 +11,7 @@
  *   defaults. This includes nullable fields: null is a default only if declared.
  */
 
-import type { Int64 } from "../int64.ts";
+import type { Int64 } from "../base/int64.ts";
 
 /** The all-zero UUID, which means "no id" in Kafka. */
 export const ZERO_UUID = "00000000-0000-0000-0000-000000000000";

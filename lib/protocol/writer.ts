@@ -10,7 +10,7 @@
  *   method that may grow the buffer, and reload all three afterwards.
  */
 
-import { assert } from "../errors.ts";
+import { assert } from "../base/errors.ts";
 import { MAX_STRING_BYTES } from "./primitives.ts";
 
 /** Record data of at least this size is linked into the response instead of copied. */

@@ -1,15 +1,15 @@
 /** What passwords can cost before they are known to be right. */
 
 import assert from "node:assert/strict";
-import { Accounts } from "../../lib/authentication/accounts.ts";
-import { ConnectionLogin, type ListenerLogins } from "../../lib/authentication/connection_login.ts";
-import { PendingLogins } from "../../lib/authentication/pending_logins.ts";
-import { UserStore } from "../../lib/authentication/user_store.ts";
-import { othersTurn } from "../../lib/clock.ts";
+import { Accounts } from "../../lib/security/authentication/accounts.ts";
+import { ConnectionLogin, type ListenerLogins } from "../../lib/security/authentication/connection_login.ts";
+import { PendingLogins } from "../../lib/security/authentication/pending_logins.ts";
+import { UserStore } from "../../lib/security/authentication/user_store.ts";
+import { othersTurn } from "../../lib/base/clock.ts";
 import { BrokerConfig } from "../../lib/config/broker_config.ts";
-import type { Connection } from "../../lib/network/connection.ts";
-import { realDisk } from "../../lib/disk/real_disk.ts";
-import { saslPrep } from "../../lib/sasl/scram.ts";
+import type { Connection } from "../../lib/network/server/connection.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import { saslPrep } from "../../lib/security/sasl/scram.ts";
 import { SimulatedClock } from "../simulation/machine/simulated_clock.ts";
 import { stateOptions } from "../support/brokers/cluster_state.ts";
 

@@ -1,7 +1,7 @@
 /** Real clients, Kafka's tools and kaas's own client log in with every mechanism, at every kind of listener. */
 
 import assert from "node:assert/strict";
-import { Connection } from "../../cli/client/connection.ts";
+import { Connection } from "../../lib/network/client/connection.ts";
 import { saslMechanisms } from "../../lib/config/authentication_settings.ts";
 import {
   describeUserScramCredentialsRequest,

@@ -1,13 +1,13 @@
 /** Brokers among themselves. */
 
 import assert from "node:assert/strict";
-import { ClusterSecret } from "../../lib/authentication/cluster_secret.ts";
-import { keepAlive, systemClock } from "../../lib/clock.ts";
-import { Membership } from "../../lib/cluster/membership.ts";
-import { machineIdentity, machineLocks } from "../../lib/disk/machine.ts";
-import { realDisk } from "../../lib/disk/real_disk.ts";
-import { BrokerConnection } from "../../lib/network/broker_connection.ts";
-import { silentLogger } from "../../lib/observability/logger.ts";
+import { ClusterSecret } from "../../lib/security/authentication/cluster_secret.ts";
+import { keepAlive, systemClock } from "../../lib/base/clock.ts";
+import { Membership } from "../../lib/cluster/membership/membership.ts";
+import { machineIdentity, machineLocks } from "../../lib/volume/disk/machine.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import { BrokerConnection } from "../../lib/network/client/broker_connection.ts";
+import { silentLogger } from "../../lib/base/observability/logger.ts";
 import {
   createAclsRequest,
   createAclsResponse,

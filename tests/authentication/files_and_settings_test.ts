@@ -2,17 +2,17 @@
 
 import assert from "node:assert/strict";
 import { checkSettings } from "../../cli/broker_settings.ts";
-import { finishesWithin, othersTurn, systemClock } from "../../lib/clock.ts";
+import { finishesWithin, othersTurn, systemClock } from "../../lib/base/clock.ts";
 import { BrokerConfig } from "../../lib/config/broker_config.ts";
 import { listenerSecurities } from "../../lib/config/listener_security.ts";
-import { realDisk } from "../../lib/disk/real_disk.ts";
-import { listenWithTls } from "../../lib/network/listener_with_tls.ts";
-import { silentLogger } from "../../lib/observability/logger.ts";
-import { membersOf, parseDer, toDer, toPem } from "../../lib/tls/der.ts";
-import { ListenerTls } from "../../lib/tls/listener_tls.ts";
-import { revokedIds } from "../../lib/tls/certificates.ts";
-import { certificatesIn, identityIn, storeAsPem } from "../../lib/tls/key_stores.ts";
-import { principalMapper } from "../../lib/tls/principal_names.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import { listenWithTls } from "../../lib/security/tls/listener_with_tls.ts";
+import { silentLogger } from "../../lib/base/observability/logger.ts";
+import { membersOf, parseDer, toDer, toPem } from "../../lib/security/tls/der.ts";
+import { ListenerTls } from "../../lib/security/tls/listener_tls.ts";
+import { revokedIds } from "../../lib/security/tls/certificates.ts";
+import { certificatesIn, identityIn, storeAsPem } from "../../lib/security/tls/key_stores.ts";
+import { principalMapper } from "../../lib/security/tls/principal_names.ts";
 import { installedFolder } from "../support/clients/toolchain.ts";
 import { until } from "../support/processes/broker_process.ts";
 import { PASSWORD, securityTest } from "../support/security/secured_broker.ts";

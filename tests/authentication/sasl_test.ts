@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { createHash, createHmac, pbkdf2Sync } from "node:crypto";
-import { ErrorCode } from "../../lib/errors.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
 import {
   alterUserScramCredentialsRequest,
   alterUserScramCredentialsResponse,
@@ -16,8 +16,8 @@ import {
   describeClientQuotasRequest,
   describeClientQuotasResponse,
 } from "../../lib/protocol/messages/describe_client_quotas.ts";
-import { logIn, type SaslCredentials } from "../../lib/sasl/client.ts";
-import { saltPassword, scramMechanismNames } from "../../lib/sasl/scram.ts";
+import { logIn, type SaslCredentials } from "../../lib/security/sasl/client.ts";
+import { saltPassword, scramMechanismNames } from "../../lib/security/sasl/scram.ts";
 import { batchOf, WireClient } from "../support/brokers/wire_broker.ts";
 import { freePort, startBroker, until } from "../support/processes/broker_process.ts";
 import { getsIn, handshake, isServed, loggedIn, scram, step, tryLogIn } from "../support/security/sasl_steps.ts";

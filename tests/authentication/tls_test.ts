@@ -2,13 +2,13 @@
 
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
-import { finishesWithin, systemClock } from "../../lib/clock.ts";
-import { BROKER_SERVER_NAME } from "../../lib/network/login.ts";
+import { finishesWithin, systemClock } from "../../lib/base/clock.ts";
+import { BROKER_SERVER_NAME } from "../../lib/network/server/login.ts";
 import { fetchRequest, fetchResponse } from "../../lib/protocol/messages/fetch.ts";
 import { produceRequest } from "../../lib/protocol/messages/produce.ts";
 import { batchOf, fetchedValues, WireClient } from "../support/brokers/wire_broker.ts";
 import { joined, requestFrame } from "../support/clients/raw_client.ts";
-import { Certificate, isStillTrusted, trustedPart, verifiedPath } from "../../lib/tls/certificates.ts";
+import { Certificate, isStillTrusted, trustedPart, verifiedPath } from "../../lib/security/tls/certificates.ts";
 import { until } from "../support/processes/broker_process.ts";
 import { ClientProcess } from "../support/processes/client_process.ts";
 import { succeeds } from "../support/processes/programs.ts";

@@ -3,17 +3,17 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { exportJWK, generateKeyPair, type JWTPayload, SignJWT, UnsecuredJWT } from "jose";
-import { Authentication } from "../../lib/authentication/authentication.ts";
-import { ClusterSecret } from "../../lib/authentication/cluster_secret.ts";
-import { OAuthValidator } from "../../lib/authentication/oauth.ts";
-import { keepAlive, systemClock } from "../../lib/clock.ts";
+import { Authentication } from "../../lib/security/authentication/authentication.ts";
+import { ClusterSecret } from "../../lib/security/authentication/cluster_secret.ts";
+import { OAuthValidator } from "../../lib/security/authentication/oauth.ts";
+import { keepAlive, systemClock } from "../../lib/base/clock.ts";
 import { BrokerConfig } from "../../lib/config/broker_config.ts";
 import { ListenerSecurity } from "../../lib/config/listener_security.ts";
-import { realDisk } from "../../lib/disk/real_disk.ts";
-import { ErrorCode } from "../../lib/errors.ts";
-import { inOrder } from "../../lib/lifecycle.ts";
-import { Audit } from "../../lib/observability/audit.ts";
-import { silentLogger } from "../../lib/observability/logger.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
+import { inOrder } from "../../lib/base/lifecycle.ts";
+import { Audit } from "../../lib/base/observability/audit.ts";
+import { silentLogger } from "../../lib/base/observability/logger.ts";
 import {
   createDelegationTokenRequest,
   createDelegationTokenResponse,
@@ -30,8 +30,8 @@ import {
   renewDelegationTokenRequest,
   renewDelegationTokenResponse,
 } from "../../lib/protocol/messages/renew_delegation_token.ts";
-import type { SaslCredentials } from "../../lib/sasl/client.ts";
-import { credentialOf, saltPassword } from "../../lib/sasl/scram.ts";
+import type { SaslCredentials } from "../../lib/security/sasl/client.ts";
+import { credentialOf, saltPassword } from "../../lib/security/sasl/scram.ts";
 import { stateOptions } from "../support/brokers/cluster_state.ts";
 import type { RawClient } from "../support/clients/raw_client.ts";
 import { freePort, until } from "../support/processes/broker_process.ts";

@@ -1,9 +1,9 @@
 /** ApiVersions on the wire, and that every API answers in every version that it lists. */
 
 import assert from "node:assert/strict";
-import type { Broker } from "../../lib/handlers/shared/served_broker.ts";
-import { handlersOf } from "../../lib/handlers/table.ts";
-import { ErrorCode } from "../../lib/errors.ts";
+import type { Broker } from "../../lib/broker/handlers/shared/served_broker.ts";
+import { handlersOf } from "../../lib/broker/handlers/table.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
 import { responseHeaderVersion } from "../../lib/protocol/header.ts";
 import { apiVersionsRequest, apiVersionsResponse } from "../../lib/protocol/messages/api_versions.ts";
 import { type AnyMessage, defaultOf } from "../../lib/protocol/schema.ts";

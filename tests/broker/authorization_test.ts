@@ -1,13 +1,13 @@
 /** What the comparison with Kafka cannot show: effects, rights that change, the file, trial mode, audit and commands. */
 
 import assert from "node:assert/strict";
-import { GROUP_SHARDS } from "../../lib/cluster/shard_layout.ts";
-import { ErrorCode } from "../../lib/errors.ts";
+import { GROUP_SHARDS } from "../../lib/cluster/membership/shard_layout.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
 import { type Loose, LooseClient, plainUsers } from "../support/clients/loose_client.ts";
 import { until } from "../support/processes/broker_process.ts";
 import { run } from "../unit/cli/support.ts";
 import { batchOf, fetchedValues, type WireBroker, withWireBroker } from "../support/brokers/wire_broker.ts";
-import { loggedLines } from "../unit/network/toy_broker.ts";
+import { loggedLines } from "../unit/network/server/toy_broker.ts";
 
 const DENIED = ErrorCode.TOPIC_AUTHORIZATION_FAILED;
 

@@ -1,9 +1,9 @@
 /** Connections to a whole broker: what closes one, what does not, and that it is never somebody else's. */
 
 import assert from "node:assert/strict";
-import type { Broker } from "../../lib/handlers/shared/served_broker.ts";
-import { handlersOf } from "../../lib/handlers/table.ts";
-import { createLogger } from "../../lib/observability/logger.ts";
+import type { Broker } from "../../lib/broker/handlers/shared/served_broker.ts";
+import { handlersOf } from "../../lib/broker/handlers/table.ts";
+import { createLogger } from "../../lib/base/observability/logger.ts";
 import { apiVersionsRequest, apiVersionsResponse } from "../../lib/protocol/messages/api_versions.ts";
 import { fetchRequest, fetchResponse } from "../../lib/protocol/messages/fetch.ts";
 import { listOffsetsRequest, listOffsetsResponse } from "../../lib/protocol/messages/list_offsets.ts";

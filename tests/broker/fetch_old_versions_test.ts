@@ -1,11 +1,11 @@
 /** What clients before Kafka 0.11 are given, read without any of our own code. */
 
 import assert from "node:assert/strict";
-import { ErrorCode } from "../../lib/errors.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
 import { fetchRequest, fetchResponse } from "../../lib/protocol/messages/fetch.ts";
 import { writeTxnMarkersRequest, writeTxnMarkersResponse } from "../../lib/protocol/messages/write_txn_markers.ts";
-import { Compression, compressionOf } from "../../lib/records/batch.ts";
-import { buildBatch } from "../../lib/records/record.ts";
+import { Compression, compressionOf } from "../../lib/protocol/records/batch.ts";
+import { buildBatch } from "../../lib/protocol/records/record.ts";
 import { messagesIn } from "../support/clients/message_sets.ts";
 import { batchesOf, batchOf, fetchedValues, WireBroker } from "../support/brokers/wire_broker.ts";
 

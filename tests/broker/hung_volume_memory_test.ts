@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { type Clock, systemClock } from "../../lib/clock.ts";
-import { LAST_REPLIES_MS } from "../../lib/network/connection.ts";
+import { type Clock, systemClock } from "../../lib/base/clock.ts";
+import { LAST_REPLIES_MS } from "../../lib/network/server/connection.ts";
 import { produceRequest } from "../../lib/protocol/messages/produce.ts";
 import { batchOf, WireBroker } from "../support/brokers/wire_broker.ts";
 import { RawClient } from "../support/clients/raw_client.ts";

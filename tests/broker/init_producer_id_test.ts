@@ -1,7 +1,7 @@
 /** InitProducerId for producers without a transactional id. */
 
 import assert from "node:assert/strict";
-import { ErrorCode } from "../../lib/errors.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
 import { initProducerIdRequest, initProducerIdResponse } from "../../lib/protocol/messages/init_producer_id.ts";
 import type { InputOf } from "../../lib/protocol/schema.ts";
 import type { RawClient } from "../support/clients/raw_client.ts";

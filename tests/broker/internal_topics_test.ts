@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
-import { ErrorCode } from "../../lib/errors.ts";
-import { OFFSETS_TOPIC } from "../../lib/topics/topic_name.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
+import { OFFSETS_TOPIC } from "../../lib/cluster/topics/topic_name.ts";
 import { admin } from "../support/brokers/wire_admin.ts";
 import { batchOf, fetchedValues, WireBroker } from "../support/brokers/wire_broker.ts";
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";

@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { existsSync, readdirSync } from "node:fs";
 import { BrokerConfig } from "../../lib/config/broker_config.ts";
-import { realDisk } from "../../lib/disk/real_disk.ts";
-import { ErrorCode } from "../../lib/errors.ts";
-import { listenOn } from "../../lib/network/listener_sockets.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
+import { listenOn } from "../../lib/network/server/listener_sockets.ts";
 import { WireBroker, WireClient } from "../support/brokers/wire_broker.ts";
 import { RawClient } from "../support/clients/raw_client.ts";
 

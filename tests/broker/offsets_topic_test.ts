@@ -1,13 +1,13 @@
 /** `__consumer_offsets` as a log. Real readers check its record formats in `tests/clients/offsets_topic_test.ts`. */
 
 import assert from "node:assert/strict";
-import { systemClock } from "../../lib/clock.ts";
-import { groupShardOf } from "../../lib/cluster/shard_layout.ts";
-import { ErrorCode } from "../../lib/errors.ts";
-import type { Int64 } from "../../lib/int64.ts";
-import { FieldReader } from "../../lib/journal/fields.ts";
+import { systemClock } from "../../lib/base/clock.ts";
+import { groupShardOf } from "../../lib/cluster/membership/shard_layout.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
+import type { Int64 } from "../../lib/base/int64.ts";
+import { FieldReader } from "../../lib/storage/journal/fields.ts";
 import { offsetCommitRequest, offsetCommitResponse } from "../../lib/protocol/messages/offset_commit.ts";
-import { OFFSETS_TOPIC } from "../../lib/topics/topic_name.ts";
+import { OFFSETS_TOPIC } from "../../lib/cluster/topics/topic_name.ts";
 import { fetchedRecords, type FetchTerms, WireBroker } from "../support/brokers/wire_broker.ts";
 import { TransactionalClient } from "../support/clients/transactional_client.ts";
 import { commitOf } from "../support/groups/group_requests.ts";

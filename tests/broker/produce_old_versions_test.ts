@@ -1,10 +1,10 @@
 /** Message sets that clients before Kafka 0.11 produce, written without any of our own code. */
 
 import assert from "node:assert/strict";
-import { ErrorCode } from "../../lib/errors.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
 import { fetchRequest } from "../../lib/protocol/messages/fetch.ts";
 import { produceRequest, produceResponse } from "../../lib/protocol/messages/produce.ts";
-import { checkBatch, Compression, compressionOf, magic } from "../../lib/records/batch.ts";
+import { checkBatch, Compression, compressionOf, magic } from "../../lib/protocol/records/batch.ts";
 import { messageSet, messagesIn } from "../support/clients/message_sets.ts";
 import { batchesOf, batchOf, fetchedRecords, WireBroker } from "../support/brokers/wire_broker.ts";
 

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { processStreams } from "../../cli/streams.ts";
-import { sleep, systemClock } from "../../lib/clock.ts";
+import { sleep, systemClock } from "../../lib/base/clock.ts";
 import { WireBroker } from "../support/brokers/wire_broker.ts";
 import { startCommand } from "../support/clients/record_commands.ts";
 import { TransactionalClient } from "../support/clients/transactional_client.ts";

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { describeConfigsRequest, describeConfigsResponse } from "../../lib/protocol/messages/describe_configs.ts";
 import { fetchRequest, fetchResponse } from "../../lib/protocol/messages/fetch.ts";
-import { ErrorCode } from "../../lib/errors.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
 import { admin } from "../support/brokers/wire_admin.ts";
 import { batchOf, WireBroker } from "../support/brokers/wire_broker.ts";
 

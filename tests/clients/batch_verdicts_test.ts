@@ -3,10 +3,10 @@
  * give the same verdict, and store the same offsets and timestamps. `KAAS_TEST_SEED` selects other batches.
  */
 import assert from "node:assert/strict";
-import { ErrorCode } from "../../lib/errors.ts";
-import { addInt64, type Int64 } from "../../lib/int64.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
+import { addInt64, type Int64 } from "../../lib/base/int64.ts";
 import { produceRequest } from "../../lib/protocol/messages/produce.ts";
-import { checkBatch, Compression, maxTimestamp } from "../../lib/records/batch.ts";
+import { checkBatch, Compression, maxTimestamp } from "../../lib/protocol/records/batch.ts";
 import { SeededRandom } from "../simulation/machine/seeded_random.ts";
 import { batchesOf, fetchedRecords, WireClient } from "../support/brokers/wire_broker.ts";
 import { batchFlaws, generateBatch } from "../support/clients/batch_generator.ts";

@@ -1,8 +1,8 @@
 /** Real readers of `__consumer_offsets`. */
 
 import assert from "node:assert/strict";
-import { groupShardOf } from "../../lib/cluster/shard_layout.ts";
-import { OFFSETS_TOPIC } from "../../lib/topics/topic_name.ts";
+import { groupShardOf } from "../../lib/cluster/membership/shard_layout.ts";
+import { OFFSETS_TOPIC } from "../../lib/cluster/topics/topic_name.ts";
 import { clusterTest } from "../support/brokers/cluster_case.ts";
 import { batchOf, fetchedRecords, WireBroker } from "../support/brokers/wire_broker.ts";
 import { tool } from "../support/clients/kafka_tools.ts";

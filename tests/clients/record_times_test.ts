@@ -1,7 +1,7 @@
 /** Retention and lookup by time with real clients whose batches have a wrong maximum timestamp, or no timestamps. */
 
 import assert from "node:assert/strict";
-import { systemClock } from "../../lib/clock.ts";
+import { systemClock } from "../../lib/base/clock.ts";
 import { batchOf, WireBroker } from "../support/brokers/wire_broker.ts";
 import { base64 } from "../support/clients/client_records.ts";
 import { clientCommand, type Part } from "../support/clients/toolchain.ts";

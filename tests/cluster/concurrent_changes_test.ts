@@ -1,7 +1,7 @@
 /** Changes of topics, settings and quotas that reach several broker processes at the same moment. */
 
 import assert from "node:assert/strict";
-import { ErrorCode } from "../../lib/errors.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
 import {
   alterClientQuotasRequest,
   alterClientQuotasResponse,

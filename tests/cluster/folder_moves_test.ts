@@ -1,7 +1,7 @@
 /** Moves between data folders under load, while the partitions change brokers and brokers are killed. */
 
 import assert from "node:assert/strict";
-import { ErrorCode } from "../../lib/errors.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
 import {
   alterPartitionReassignmentsRequest,
   alterPartitionReassignmentsResponse,

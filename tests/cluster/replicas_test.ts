@@ -1,7 +1,7 @@
 /** Replica lists, as tools that manage topics see them. */
 
 import assert from "node:assert/strict";
-import { ErrorCode } from "../../lib/errors.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
 import {
   alterPartitionReassignmentsRequest,
   alterPartitionReassignmentsResponse,

@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect } from "node:net";
-import { readAssignment } from "../../cli/client/volume.ts";
-import { brokerIdByName, nodeIdOf } from "../../lib/cluster/broker_record.ts";
-import { brokerIdOf } from "../../lib/cluster/worker_ids.ts";
-import { ErrorCode } from "../../lib/errors.ts";
+import { readAssignment } from "../../lib/admin/operations/volume.ts";
+import { brokerIdByName, nodeIdOf } from "../../lib/cluster/membership/broker_record.ts";
+import { brokerIdOf } from "../../lib/cluster/membership/worker_ids.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
 import {
   alterClientQuotasRequest,
   alterClientQuotasResponse,

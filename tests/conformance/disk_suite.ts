@@ -4,8 +4,8 @@
  */
 
 import assert from "node:assert/strict";
-import { readJson, replaceFile, replaceJson } from "../../lib/disk/atomic_replace.ts";
-import { type Disk, DiskError, type DiskErrorKind } from "../../lib/disk/disk.ts";
+import { readJson, replaceFile, replaceJson } from "../../lib/volume/disk/atomic_replace.ts";
+import { type Disk, DiskError, type DiskErrorKind } from "../../lib/volume/disk/disk.ts";
 
 /** A disk, and an empty folder on it that is the test's own. */
 export interface DiskUnderTest {

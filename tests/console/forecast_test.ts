@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import type { Retention, TopicSummary } from "../../console/api.ts";
-import { msUntilFull } from "../../console/web/forecast.ts";
+import type { Retention, TopicSummary } from "../../lib/admin/console/api.ts";
+import { msUntilFull } from "../../lib/admin/console/web/forecast.ts";
 
 /** It has 100 bytes in two partitions, and gets a byte each ms. */
 function topic(retention: Partial<Retention>): TopicSummary {

@@ -1,7 +1,7 @@
 /** The gateway's limit on log-ins, with a broker that answers when the test says so. */
 
 import assert from "node:assert/strict";
-import { Gateway } from "../../cli/console/gateway.ts";
+import { Gateway } from "../../lib/admin/console/gateway/gateway.ts";
 import { BrokerConfig } from "../../lib/config/broker_config.ts";
 
 Deno.test("Wrong passwords from one address do not keep another from logging in", async () => {

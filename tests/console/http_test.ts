@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import http2 from "node:http2";
-import type { Message, OffsetRange, Search } from "../../console/api.ts";
-import { produceLine } from "../../console/web/kcat.ts";
+import type { Message, OffsetRange, Search } from "../../lib/admin/console/api.ts";
+import { produceLine } from "../../lib/admin/console/web/kcat.ts";
 import { until } from "../support/processes/broker_process.ts";
 import { orders, searchOf, type Served, startServed } from "./served.ts";
 
@@ -154,7 +154,7 @@ Deno.test("The console's server", async (t) => {
     assert.ok(skipped() > 0);
   });
   await t.step("changes nothing when it is read-only", async () => {
-    const contract = await Deno.readTextFile(new URL("../../console/api.ts", import.meta.url));
+    const contract = await Deno.readTextFile(new URL("../../lib/admin/console/api.ts", import.meta.url));
     for (const name of /interface Changes .*?^\}/ms.exec(contract)![0].match(/(?<=^ {2})\w+/gm)!) {
       assert.deepEqual(await broker.call(name), { status: 403, body: { error: "this console is read-only" } }, name);
     }

@@ -1,11 +1,11 @@
 /** Brokers with a console, and ways to use them without a browser. */
 
 import assert from "node:assert/strict";
-import { ClusterClient } from "../../cli/client/cluster_client.ts";
-import type { Search, SearchEvent } from "../../console/api.ts";
-import { Leaders } from "../../lib/client/leaders.ts";
-import { type NewRecord, RecordWriter } from "../../lib/client/record_writer.ts";
-import { systemClock, systemRandom } from "../../lib/clock.ts";
+import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
+import type { Search, SearchEvent } from "../../lib/admin/console/api.ts";
+import { Leaders } from "../../lib/network/client/leaders.ts";
+import { type NewRecord, RecordWriter } from "../../lib/network/client/record_writer.ts";
+import { systemClock, systemRandom } from "../../lib/base/clock.ts";
 import { type BrokerOptions, startBroker, until } from "../support/processes/broker_process.ts";
 import { run } from "../unit/cli/support.ts";
 

@@ -1,7 +1,7 @@
 /** Cases that need a broker to themselves: a transaction that hangs, and 10,000 partitions. */
 
 import assert from "node:assert/strict";
-import { systemClock } from "../../lib/clock.ts";
+import { systemClock } from "../../lib/base/clock.ts";
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { RawClient } from "../support/clients/raw_client.ts";
 import { TransactionalClient } from "../support/clients/transactional_client.ts";

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { pbkdf2Sync } from "node:crypto";
 import { BrokerConfig } from "../../lib/config/broker_config.ts";
-import { silentLogger } from "../../lib/observability/logger.ts";
+import { silentLogger } from "../../lib/base/observability/logger.ts";
 import { createAclsRequest, createAclsResponse } from "../../lib/protocol/messages/acls.ts";
 import {
   alterUserScramCredentialsRequest,
@@ -11,10 +11,10 @@ import {
 } from "../../lib/protocol/messages/alter_user_scram_credentials.ts";
 import { describeLagRequest, describeLagResponse } from "../../lib/protocol/messages/describe_lag.ts";
 import { describeStatusRequest, describeStatusResponse } from "../../lib/protocol/messages/describe_status.ts";
-import { issueCertificate } from "../../lib/tls/issuing.ts";
+import { issueCertificate } from "../../lib/security/tls/issuing.ts";
 import { batchOf, WireBroker } from "../support/brokers/wire_broker.ts";
 import { freePort, until } from "../support/processes/broker_process.ts";
-import { startController } from "../../lib/controller/start_controller.ts";
+import { startController } from "../../lib/cluster/controller/start_controller.ts";
 import { run } from "../unit/cli/support.ts";
 import { commit, scrapes, withHealth } from "./scrape.ts";
 

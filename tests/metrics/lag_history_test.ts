@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { withSample } from "../../lib/metrics/lag_history.ts";
-import { UNKNOWN_LAG } from "../../lib/metrics/log_probe.ts";
+import { withSample } from "../../lib/broker/metrics/lag_history.ts";
+import { UNKNOWN_LAG } from "../../lib/broker/metrics/log_probe.ts";
 
 Deno.test("A lag history is bounded, stays in order when the clock is set back, and has no partial sums", () => {
   const lags = [{ lag: 2, lagMs: 70 }, { lag: 3, lagMs: 10 }];

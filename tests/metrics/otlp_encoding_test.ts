@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { encodeSpans, withAttributes } from "../../lib/observability/otlp/otlp_encoding.ts";
+import { encodeSpans, withAttributes } from "../../lib/base/observability/otlp/otlp_encoding.ts";
 
 Deno.test("A client's push may have thousands of metrics, but not a megabyte of empty fields", () => {
   // An empty resource and an empty scope.

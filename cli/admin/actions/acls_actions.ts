@@ -10,11 +10,11 @@ import {
   selects,
   spelled,
   WILDCARD,
-} from "../../../lib/authorization/acl.ts";
-import { AclStore } from "../../../lib/authorization/acl_store.ts";
-import { AclTable } from "../../../lib/authorization/acl_table.ts";
-import { parseAddress, parseRange } from "../../../lib/ip_address.ts";
-import { type AclSource, servedAcls, storedAcls } from "../../client/acls.ts";
+} from "../../../lib/security/authorization/acl.ts";
+import { AclStore } from "../../../lib/security/authorization/acl_store.ts";
+import { AclTable } from "../../../lib/security/authorization/acl_table.ts";
+import { parseAddress, parseRange } from "../../../lib/base/ip_address.ts";
+import { type AclSource, servedAcls, storedAcls } from "../../../lib/admin/operations/acls.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { CommandFailure, type ExitCode, exitCode, UsageError } from "../../exit.ts";
 import { type ConnectedOptions, counted, say, table, withCluster } from "../connected.ts";

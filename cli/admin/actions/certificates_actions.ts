@@ -1,12 +1,12 @@
 /** Implements `kaas admin certificates`. */
 
 import { join } from "node:path";
-import { readIfExists } from "../../../lib/disk/atomic_replace.ts";
-import { realDisk } from "../../../lib/disk/real_disk.ts";
-import { errorText } from "../../../lib/observability/logger.ts";
-import { issueCertificate, type KeyPair } from "../../../lib/tls/issuing.ts";
-import { certificatesIn, identityIn, storeAsPem } from "../../../lib/tls/key_stores.ts";
-import { principalMapper } from "../../../lib/tls/principal_names.ts";
+import { readIfExists } from "../../../lib/volume/disk/atomic_replace.ts";
+import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
+import { errorText } from "../../../lib/base/observability/logger.ts";
+import { issueCertificate, type KeyPair } from "../../../lib/security/tls/issuing.ts";
+import { certificatesIn, identityIn, storeAsPem } from "../../../lib/security/tls/key_stores.ts";
+import { principalMapper } from "../../../lib/security/tls/principal_names.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { CommandFailure, UsageError } from "../../exit.ts";
 import { say, table } from "../connected.ts";

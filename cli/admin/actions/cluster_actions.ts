@@ -1,18 +1,18 @@
 /** Implements `kaas admin cluster|brokers|partitions`. */
 
-import { healthHeader } from "../../../lib/authentication/cluster_secret.ts";
-import { brokerIdOf } from "../../../lib/cluster/worker_ids.ts";
-import { realDisk } from "../../../lib/disk/real_disk.ts";
+import { healthHeader } from "../../../lib/security/authentication/cluster_secret.ts";
+import { brokerIdOf } from "../../../lib/cluster/membership/worker_ids.ts";
+import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import {
   type BrokerRow,
   brokerRows,
   type ClusterFacts,
   countBrokers,
   type PartitionRow,
-} from "../../client/cluster_rows.ts";
-import { partitionStates } from "../../client/health.ts";
-import { servedBrokers, servedFacts, servedPartitions } from "../../client/served_cluster.ts";
-import { readVolume } from "../../client/volume.ts";
+} from "../../../lib/admin/operations/cluster_rows.ts";
+import { partitionStates } from "../../../lib/admin/operations/health.ts";
+import { servedBrokers, servedFacts, servedPartitions } from "../../../lib/admin/operations/served_cluster.ts";
+import { readVolume } from "../../../lib/admin/operations/volume.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { CommandFailure, UsageError } from "../../exit.ts";
 import { asksKubernetes, type ConnectedOptions, counted, say, table, withCluster } from "../connected.ts";

@@ -1,6 +1,12 @@
 /** Implements `kaas admin configs`. */
 
-import { alterConfigs, describeConfigs, type Resource, resourceText, ResourceType } from "../../client/configs.ts";
+import {
+  alterConfigs,
+  describeConfigs,
+  type Resource,
+  resourceText,
+  ResourceType,
+} from "../../../lib/admin/operations/configs.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { UsageError } from "../../exit.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";

@@ -1,11 +1,11 @@
 /** Implements `kaas admin delete-records`. */
 
-import { keysOf, type PartitionKey } from "../../../lib/client/leaders.ts";
-import { findOffsets, LATEST } from "../../../lib/client/offsets.ts";
-import { ErrorCode, isRetriable } from "../../../lib/errors.ts";
+import { keysOf, type PartitionKey } from "../../../lib/network/client/leaders.ts";
+import { findOffsets, LATEST } from "../../../lib/network/client/offsets.ts";
+import { ErrorCode, isRetriable } from "../../../lib/base/errors.ts";
 import { deleteRecordsRequest, deleteRecordsResponse } from "../../../lib/protocol/messages/delete_records.ts";
-import { Refused } from "../../client/cluster_client.ts";
-import { existingPartitions } from "../../client/partitions.ts";
+import { Refused } from "../../../lib/network/client/cluster_client.ts";
+import { existingPartitions } from "../../../lib/admin/operations/partitions.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { CommandFailure, UsageError } from "../../exit.ts";
 import { type ConnectedOptions, counted, say, table, withCluster } from "../connected.ts";

@@ -1,14 +1,14 @@
 /** Implements `kaas admin drain`: writes the drain request and polls the assignment until the broker leads nothing. */
 
-import { systemClock } from "../../../lib/clock.ts";
-import { type PartitionAssignment, partitionKey } from "../../../lib/cluster/assignment.ts";
-import { brokerIdByName } from "../../../lib/cluster/broker_record.ts";
-import { brokerIdOf, workerOf } from "../../../lib/cluster/worker_ids.ts";
-import { cancelDrain, readDrainRequests, requestDrain } from "../../../lib/controller/drain_requests.ts";
-import { DiskError } from "../../../lib/disk/disk.ts";
-import { realDisk } from "../../../lib/disk/real_disk.ts";
-import { errorText } from "../../../lib/observability/logger.ts";
-import { readAssignment, readVolume, type VolumeCluster } from "../../client/volume.ts";
+import { systemClock } from "../../../lib/base/clock.ts";
+import { type PartitionAssignment, partitionKey } from "../../../lib/cluster/membership/assignment.ts";
+import { brokerIdByName } from "../../../lib/cluster/membership/broker_record.ts";
+import { brokerIdOf, workerOf } from "../../../lib/cluster/membership/worker_ids.ts";
+import { cancelDrain, readDrainRequests, requestDrain } from "../../../lib/cluster/controller/drain_requests.ts";
+import { DiskError } from "../../../lib/volume/disk/disk.ts";
+import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
+import { errorText } from "../../../lib/base/observability/logger.ts";
+import { readAssignment, readVolume, type VolumeCluster } from "../../../lib/admin/operations/volume.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { CommandFailure, UsageError } from "../../exit.ts";
 import { ProgressBar } from "../../progress_bar.ts";

@@ -3,17 +3,17 @@
  * coordinators. A transaction that no coordinator knows never ends, and blocks every read_committed consumer.
  */
 
-import type { PartitionKey } from "../../../lib/client/leaders.ts";
-import { keepAlive, sleep, systemClock } from "../../../lib/clock.ts";
-import { ErrorCode } from "../../../lib/errors.ts";
-import { type ClusterClient, Refused } from "../../client/cluster_client.ts";
-import { partitionsOf } from "../../client/partitions.ts";
+import type { PartitionKey } from "../../../lib/network/client/leaders.ts";
+import { keepAlive, sleep, systemClock } from "../../../lib/base/clock.ts";
+import { ErrorCode } from "../../../lib/base/errors.ts";
+import { type ClusterClient, Refused } from "../../../lib/network/client/cluster_client.ts";
+import { partitionsOf } from "../../../lib/admin/operations/partitions.ts";
 import {
   type ActiveProducer,
   activeProducers,
   describeTransaction,
   listTransactions,
-} from "../../client/transactions.ts";
+} from "../../../lib/admin/operations/transactions.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { CommandFailure } from "../../exit.ts";
 import { type ConnectedOptions, counted, say, table, withCluster } from "../connected.ts";

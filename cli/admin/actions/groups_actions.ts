@@ -1,18 +1,24 @@
 /** Implements `kaas admin groups list|describe|delete|delete-offsets`. */
 
-import { LATEST, offsetsAt } from "../../../lib/client/offsets.ts";
-import type { PartitionKey } from "../../../lib/client/leaders.ts";
-import { ErrorCode, errorName } from "../../../lib/errors.ts";
+import { LATEST, offsetsAt } from "../../../lib/network/client/offsets.ts";
+import type { PartitionKey } from "../../../lib/network/client/leaders.ts";
+import { ErrorCode, errorName } from "../../../lib/base/errors.ts";
 import { offsetDeleteRequest, offsetDeleteResponse } from "../../../lib/protocol/messages/offset_delete.ts";
-import { type ClusterClient, Refused } from "../../client/cluster_client.ts";
-import { committedOffsets, deleteGroup, type DescribedGroup, describeGroup, listGroups } from "../../client/groups.ts";
-import { existingPartitions } from "../../client/partitions.ts";
-import { secondsBehind } from "../../client/status.ts";
+import { type ClusterClient, Refused } from "../../../lib/network/client/cluster_client.ts";
+import {
+  committedOffsets,
+  deleteGroup,
+  type DescribedGroup,
+  describeGroup,
+  listGroups,
+} from "../../../lib/admin/operations/groups.ts";
+import { existingPartitions } from "../../../lib/admin/operations/partitions.ts";
+import { secondsBehind } from "../../../lib/admin/operations/status.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { CommandFailure, UsageError } from "../../exit.ts";
 import { type ConnectedOptions, counted, say, table, withCluster } from "../connected.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
-import type { Int64 } from "../../../lib/int64.ts";
+import type { Int64 } from "../../../lib/base/int64.ts";
 
 /** A group's committed offset and lag in one partition. Unknown values are null. */
 interface PartitionLag extends PartitionKey {

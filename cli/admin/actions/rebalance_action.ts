@@ -1,19 +1,23 @@
 /** Implements `kaas admin rebalance`: plans the moves, writes the policy, and waits until it is applied. */
 
-import { systemClock } from "../../../lib/clock.ts";
-import { type Assignment, type PartitionAssignment, partitionKey } from "../../../lib/cluster/assignment.ts";
-import { movesOf } from "../../../lib/cluster/partition_index.ts";
-import type { ReportedBroker } from "../../../lib/cluster/cluster_report.ts";
-import { planAssignment, type PlanInput } from "../../../lib/controller/assignment_plan.ts";
-import { type BalancePolicy, readBalancePolicy, writeBalancePolicy } from "../../../lib/cluster/balance_policy.ts";
-import { costOfLoad, type PartitionLoads, readLoads } from "../../../lib/cluster/broker_load.ts";
-import { brokerIdByName, brokerName } from "../../../lib/cluster/broker_record.ts";
-import { DamagedFileError } from "../../../lib/disk/atomic_replace.ts";
-import { DiskError } from "../../../lib/disk/disk.ts";
-import { realDisk } from "../../../lib/disk/real_disk.ts";
-import { errorText } from "../../../lib/observability/logger.ts";
-import { brokerRows } from "../../client/cluster_rows.ts";
-import { readAssignment, readVolume, type VolumeCluster } from "../../client/volume.ts";
+import { systemClock } from "../../../lib/base/clock.ts";
+import { type Assignment, type PartitionAssignment, partitionKey } from "../../../lib/cluster/membership/assignment.ts";
+import { movesOf } from "../../../lib/cluster/membership/partition_index.ts";
+import type { ReportedBroker } from "../../../lib/cluster/membership/cluster_report.ts";
+import { planAssignment, type PlanInput } from "../../../lib/cluster/controller/assignment_plan.ts";
+import {
+  type BalancePolicy,
+  readBalancePolicy,
+  writeBalancePolicy,
+} from "../../../lib/cluster/membership/balance_policy.ts";
+import { costOfLoad, type PartitionLoads, readLoads } from "../../../lib/cluster/membership/broker_load.ts";
+import { brokerIdByName, brokerName } from "../../../lib/cluster/membership/broker_record.ts";
+import { DamagedFileError } from "../../../lib/volume/disk/atomic_replace.ts";
+import { DiskError } from "../../../lib/volume/disk/disk.ts";
+import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
+import { errorText } from "../../../lib/base/observability/logger.ts";
+import { brokerRows } from "../../../lib/admin/operations/cluster_rows.ts";
+import { readAssignment, readVolume, type VolumeCluster } from "../../../lib/admin/operations/volume.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { CommandFailure } from "../../exit.ts";
 import { ProgressBar } from "../../progress_bar.ts";

@@ -3,17 +3,17 @@
  * Groups with members are rejected, because the members would overwrite the offsets.
  */
 
-import { EARLIEST, LATEST, offsetsAt } from "../../../lib/client/offsets.ts";
-import type { PartitionKey } from "../../../lib/client/leaders.ts";
-import { ErrorCode } from "../../../lib/errors.ts";
+import { EARLIEST, LATEST, offsetsAt } from "../../../lib/network/client/offsets.ts";
+import type { PartitionKey } from "../../../lib/network/client/leaders.ts";
+import { ErrorCode } from "../../../lib/base/errors.ts";
 import { offsetCommitRequest, offsetCommitResponse } from "../../../lib/protocol/messages/offset_commit.ts";
-import { type ClusterClient, Refused } from "../../client/cluster_client.ts";
-import { committedOffsets, describeGroup } from "../../client/groups.ts";
+import { type ClusterClient, Refused } from "../../../lib/network/client/cluster_client.ts";
+import { committedOffsets, describeGroup } from "../../../lib/admin/operations/groups.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { CommandFailure, UsageError } from "../../exit.ts";
 import { type ConnectedOptions, counted, say, table, withCluster } from "../connected.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
-import type { Int64 } from "../../../lib/int64.ts";
+import type { Int64 } from "../../../lib/base/int64.ts";
 
 export interface ResetOptions extends ConnectedOptions {
   readonly topic?: string[] | undefined;

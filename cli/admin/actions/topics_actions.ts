@@ -1,14 +1,14 @@
 /** Implements `kaas admin topics`. */
 
-import { EARLIEST, LATEST, offsetsAt } from "../../../lib/client/offsets.ts";
-import { ErrorCode } from "../../../lib/errors.ts";
+import { EARLIEST, LATEST, offsetsAt } from "../../../lib/network/client/offsets.ts";
+import { ErrorCode } from "../../../lib/base/errors.ts";
 import { createPartitionsRequest, createPartitionsResponse } from "../../../lib/protocol/messages/create_partitions.ts";
 import { createTopicsRequest, createTopicsResponse } from "../../../lib/protocol/messages/create_topics.ts";
 import { deleteTopicsRequest, deleteTopicsResponse } from "../../../lib/protocol/messages/delete_topics.ts";
 import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
-import { Refused, type TopicMetadata } from "../../client/cluster_client.ts";
-import { describeConfigs, ResourceType } from "../../client/configs.ts";
-import { existingTopics, partitionsOf } from "../../client/partitions.ts";
+import { Refused, type TopicMetadata } from "../../../lib/network/client/cluster_client.ts";
+import { describeConfigs, ResourceType } from "../../../lib/admin/operations/configs.ts";
+import { existingTopics, partitionsOf } from "../../../lib/admin/operations/partitions.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { CommandFailure, UsageError } from "../../exit.ts";
 import { type ConnectedOptions, counted, say, table, withCluster } from "../connected.ts";

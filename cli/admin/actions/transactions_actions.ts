@@ -1,15 +1,15 @@
 /** Implements `kaas admin transactions list|describe|abort`. */
 
-import { ErrorCode } from "../../../lib/errors.ts";
+import { ErrorCode } from "../../../lib/base/errors.ts";
 import { initProducerIdRequest, initProducerIdResponse } from "../../../lib/protocol/messages/init_producer_id.ts";
 import { writeTxnMarkersRequest, writeTxnMarkersResponse } from "../../../lib/protocol/messages/write_txn_markers.ts";
-import { type ClusterClient, Refused } from "../../client/cluster_client.ts";
+import { type ClusterClient, Refused } from "../../../lib/network/client/cluster_client.ts";
 import {
   activeProducers,
   type DescribedTransaction,
   describeTransaction,
   listTransactions,
-} from "../../client/transactions.ts";
+} from "../../../lib/admin/operations/transactions.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { CommandFailure, UsageError } from "../../exit.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";

@@ -1,8 +1,8 @@
 /** Implements `kaas admin users`. Passwords are hashed here, and never sent. */
 
-import { UserStore } from "../../../lib/authentication/user_store.ts";
-import { makeDurableFolder } from "../../../lib/disk/durable_folder.ts";
-import { ErrorCode } from "../../../lib/errors.ts";
+import { UserStore } from "../../../lib/security/authentication/user_store.ts";
+import { makeDurableFolder } from "../../../lib/volume/disk/durable_folder.ts";
+import { ErrorCode } from "../../../lib/base/errors.ts";
 import {
   alterUserScramCredentialsRequest,
   alterUserScramCredentialsResponse,
@@ -20,9 +20,9 @@ import {
   scramMechanismNames,
   scramMechanismOf,
   scramMechanisms,
-} from "../../../lib/sasl/scram.ts";
-import type { StateOptions } from "../../../lib/state/state_file.ts";
-import { type ClusterClient, Refused } from "../../client/cluster_client.ts";
+} from "../../../lib/security/sasl/scram.ts";
+import type { StateOptions } from "../../../lib/volume/state/state_file.ts";
+import { type ClusterClient, Refused } from "../../../lib/network/client/cluster_client.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { CommandFailure, UsageError } from "../../exit.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";

@@ -1,6 +1,6 @@
 /** Converts Strimzi's KafkaTopics and KafkaUsers. The specs are compatible; only the metadata changes. Pure. */
 import * as z from "zod";
-import { isInternalTopic } from "../../topics/topic_name.ts";
+import { isInternalTopic } from "../../cluster/topics/topic_name.ts";
 import { apiVersionOf, type KubeObject } from "../api.ts";
 import { CLUSTER_LABEL, kafkaTopics, kafkaUsers } from "./shared/kinds.ts";
 import { topicNameOf } from "./topics/topic_changes.ts";

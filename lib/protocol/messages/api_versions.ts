@@ -8,7 +8,7 @@
  * can retry.
  */
 
-import { ErrorCode } from "../../errors.ts";
+import { ErrorCode } from "../../base/errors.ts";
 import { array, bool, type InputOf, int16, int32, int64, message, string, struct } from "../schema.ts";
 
 export const apiVersionsRequest = message(

@@ -10,7 +10,7 @@
  */
 
 import { array, int16, int32, int64, int64Exact, int8, message, records, string, struct, uuid } from "../schema.ts";
-import { MAX_INT64 } from "../../int64.ts";
+import { MAX_INT64 } from "../../base/int64.ts";
 
 export const fetchRequest = message(
   { name: "FetchRequest", apiKey: 1, type: "request", versions: "0-18", flexible: "12+" },

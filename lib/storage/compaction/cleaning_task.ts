@@ -6,7 +6,7 @@
  * Segments are not removed while they are being read.
  */
 
-import type { Disk, FileHandle } from "../../disk/disk.ts";
+import type { Disk, FileHandle } from "../../volume/disk/disk.ts";
 import type { AbortedTransaction } from "../segment/aborted_transactions.ts";
 import { BatchCleaner, type LastOfProducer } from "./batch_cleaner.ts";
 import { BufferPool } from "../segment/buffer_pool.ts";

@@ -4,8 +4,8 @@
  *
  * Appends leave no gaps. Compaction does, but never in the last segment and never at the end of a segment.
  */
-import type { Int64 } from "../../int64.ts";
-import { baseOffset, lastOffsetDelta, readExactInt64 } from "../../records/batch.ts";
+import type { Int64 } from "../../base/int64.ts";
+import { baseOffset, lastOffsetDelta, readExactInt64 } from "../../protocol/records/batch.ts";
 
 /** The offsets around a batch. */
 export interface Neighbors {

@@ -5,7 +5,7 @@
  * Only bytes are kept, and written bytes never change. The read that takes them checks them like any others.
  */
 
-import { ignoreDiskError } from "../../disk/disk.ts";
+import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import type { BufferPool, Loan } from "./buffer_pool.ts";
 import type { SegmentFile } from "./segment_file.ts";
 

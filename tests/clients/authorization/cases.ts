@@ -5,7 +5,7 @@
  * its transaction. Rights are granted on the prefixes `topic`, `group` and `txn`.
  */
 
-import { filterToWire } from "../../../lib/authorization/acl_wire.ts";
+import { filterToWire } from "../../../lib/security/authorization/acl_wire.ts";
 import { batchOf } from "../../support/brokers/wire_broker.ts";
 
 export interface Case {

@@ -5,7 +5,7 @@
  */
 
 import assert from "node:assert/strict";
-import { errorName } from "../../../lib/errors.ts";
+import { errorName } from "../../../lib/base/errors.ts";
 import { type Loose, LooseClient, plainUsers, servedApis } from "../../support/clients/loose_client.ts";
 import { acls, leastOf, rightSets, users } from "./rights.ts";
 import { type Case, cases, DOOMED, DOOMED_ID, TOPIC_ID } from "./cases.ts";

@@ -1,6 +1,6 @@
 /** The sets of rights that every request is tried with, and which of them a request turns out to need. */
 
-import type { Acl, AclOperation, ResourceKind } from "../../../lib/authorization/acl.ts";
+import type { Acl, AclOperation, ResourceKind } from "../../../lib/security/authorization/acl.ts";
 
 type Right = `${AclOperation} ${ResourceKind}`;
 export type Rights = readonly Right[];

@@ -1,7 +1,7 @@
 /** Kafka's own tools against two brokers that enforce ACLs, also on the listener between them. */
 
 import assert from "node:assert/strict";
-import { ErrorCode } from "../../../lib/errors.ts";
+import { ErrorCode } from "../../../lib/base/errors.ts";
 import { runTool, tool } from "../../support/clients/kafka_tools.ts";
 import { LooseClient, plainUsers } from "../../support/clients/loose_client.ts";
 import { clientCommand } from "../../support/clients/toolchain.ts";

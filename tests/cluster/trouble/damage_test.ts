@@ -2,8 +2,8 @@
 
 import { readdirSync } from "node:fs";
 import assert from "node:assert/strict";
-import { lastAssignment } from "../../../lib/cluster/assignment_file.ts";
-import { realDisk } from "../../../lib/disk/real_disk.ts";
+import { lastAssignment } from "../../../lib/cluster/membership/assignment_file.ts";
+import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { withCluster } from "../../support/brokers/cluster_case.ts";
 import type { TestCluster } from "../../support/brokers/cluster_load.ts";
 import { until } from "../../support/processes/broker_process.ts";

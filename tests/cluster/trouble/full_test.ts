@@ -1,7 +1,7 @@
 /** Brokers on a small ext4 image that fills up. */
 
 import assert from "node:assert/strict";
-import { ErrorCode } from "../../../lib/errors.ts";
+import { ErrorCode } from "../../../lib/base/errors.ts";
 import { withCluster } from "../../support/brokers/cluster_case.ts";
 import type { TestCluster } from "../../support/brokers/cluster_load.ts";
 import { until } from "../../support/processes/broker_process.ts";

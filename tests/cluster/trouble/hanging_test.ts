@@ -1,8 +1,8 @@
 /** Brokers with more hung file operations than the runtime has threads. */
 
 import assert from "node:assert/strict";
-import { workerId } from "../../../lib/cluster/worker_ids.ts";
-import { ErrorCode } from "../../../lib/errors.ts";
+import { workerId } from "../../../lib/cluster/membership/worker_ids.ts";
+import { ErrorCode } from "../../../lib/base/errors.ts";
 import { withCluster } from "../../support/brokers/cluster_case.ts";
 import { Load } from "../../support/brokers/cluster_load.ts";
 import { until } from "../../support/processes/broker_process.ts";

@@ -1,9 +1,9 @@
 /** Brokers on a machine without locks, with few descriptors, a clock that jumps, or signals that come twice. */
 
 import assert from "node:assert/strict";
-import { lastAssignment } from "../../../lib/cluster/assignment_file.ts";
-import { replaceFile } from "../../../lib/disk/atomic_replace.ts";
-import { realDisk } from "../../../lib/disk/real_disk.ts";
+import { lastAssignment } from "../../../lib/cluster/membership/assignment_file.ts";
+import { replaceFile } from "../../../lib/volume/disk/atomic_replace.ts";
+import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { withCluster } from "../../support/brokers/cluster_case.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
 import { until } from "../../support/processes/broker_process.ts";

@@ -1,7 +1,7 @@
 /** What the tests of a troubled volume do with a cluster: mostly through kcat, which retries as real clients do. */
 
 import assert from "node:assert/strict";
-import { systemClock } from "../../../lib/clock.ts";
+import { systemClock } from "../../../lib/base/clock.ts";
 import { produceRequest, produceResponse } from "../../../lib/protocol/messages/produce.ts";
 import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
 import { SESSION_MS, type TestCluster } from "../../support/brokers/cluster_load.ts";

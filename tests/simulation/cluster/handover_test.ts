@@ -1,9 +1,9 @@
 /** What a new leader learns of a log while it moves: through the controller, and from the old leader's checkpoint. */
 
 import assert from "node:assert/strict";
-import { sleep } from "../../../lib/clock.ts";
-import { requestDrain } from "../../../lib/controller/drain_requests.ts";
-import { ErrorCode } from "../../../lib/errors.ts";
+import { sleep } from "../../../lib/base/clock.ts";
+import { requestDrain } from "../../../lib/cluster/controller/drain_requests.ts";
+import { ErrorCode } from "../../../lib/base/errors.ts";
 import { ClusterWorld } from "./cluster_world.ts";
 
 const MOVES = 4;

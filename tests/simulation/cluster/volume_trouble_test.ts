@@ -4,8 +4,8 @@
  */
 
 import assert from "node:assert/strict";
-import { sleep } from "../../../lib/clock.ts";
-import { DiskError } from "../../../lib/disk/disk.ts";
+import { sleep } from "../../../lib/base/clock.ts";
+import { DiskError } from "../../../lib/volume/disk/disk.ts";
 import { ClusterWorld, type WorldOptions } from "./cluster_world.ts";
 
 const SESSION_MS = 3000;

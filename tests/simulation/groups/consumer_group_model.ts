@@ -6,7 +6,7 @@
  */
 
 import assert from "node:assert/strict";
-import { ErrorCode } from "../../../lib/errors.ts";
+import { ErrorCode } from "../../../lib/base/errors.ts";
 import { GroupWorld } from "../../support/groups/group_world.ts";
 import { ClassicClient, ConsumerClient, GROUP, type ModelClient } from "./consumer_group_clients.ts";
 import type { SeededRandom } from "../machine/seeded_random.ts";

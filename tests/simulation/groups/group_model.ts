@@ -12,8 +12,8 @@
  */
 
 import assert from "node:assert/strict";
-import { ErrorCode, errorName } from "../../../lib/errors.ts";
-import type { JoinReply, SyncReply } from "../../../lib/groups/classic/replies.ts";
+import { ErrorCode, errorName } from "../../../lib/base/errors.ts";
+import type { JoinReply, SyncReply } from "../../../lib/coordinator/groups/classic/replies.ts";
 import { type Asked, GroupWorld, type Membership } from "../../support/groups/group_world.ts";
 import type { SeededRandom } from "../machine/seeded_random.ts";
 

@@ -4,7 +4,7 @@
  */
 
 import assert from "node:assert/strict";
-import { ErrorCode } from "../../../lib/errors.ts";
+import { ErrorCode } from "../../../lib/base/errors.ts";
 import { GroupWorld, markerOf } from "../../support/groups/group_world.ts";
 import type { SeededRandom } from "../machine/seeded_random.ts";
 import { type Model, runModel } from "./model_seeds.ts";

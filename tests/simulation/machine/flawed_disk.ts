@@ -1,6 +1,6 @@
 /** Disks that keep a promise less than they should: for proving that the simulation notices. */
 
-import type { Disk, Entry, FileHandle, FileStat, OpenMode } from "../../../lib/disk/disk.ts";
+import type { Disk, Entry, FileHandle, FileStat, OpenMode } from "../../../lib/volume/disk/disk.ts";
 import { parseSegmentFileName, segmentStem } from "../../../lib/partition_state.ts";
 
 /** Passes everything on; the base of the others. */

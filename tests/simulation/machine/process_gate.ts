@@ -6,8 +6,8 @@
  * the time that has passed meanwhile; a dead one never does.
  */
 
-import type { Clock, Timer } from "../../../lib/clock.ts";
-import type { Disk, Entry, FileHandle, FileStat, OpenMode } from "../../../lib/disk/disk.ts";
+import type { Clock, Timer } from "../../../lib/base/clock.ts";
+import type { Disk, Entry, FileHandle, FileStat, OpenMode } from "../../../lib/volume/disk/disk.ts";
 import { CachingDisk } from "./caching_disk.ts";
 
 export interface GateOptions {

@@ -3,7 +3,7 @@
  * splitmix32).
  */
 
-import type { Random } from "../../../lib/clock.ts";
+import type { Random } from "../../../lib/base/clock.ts";
 
 export class SeededRandom implements Random {
   readonly #state: Uint32Array;

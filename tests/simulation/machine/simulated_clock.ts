@@ -1,6 +1,6 @@
 /** Time that moves only when a test says so. */
 
-import type { Clock, Timer } from "../../../lib/clock.ts";
+import type { Clock, Timer } from "../../../lib/base/clock.ts";
 
 interface Pending {
   readonly dueMs: number;

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { DiskError } from "../../../lib/disk/disk.ts";
+import { DiskError } from "../../../lib/volume/disk/disk.ts";
 import { SeededRandom } from "./seeded_random.ts";
 import { SimulatedDisk } from "./simulated_disk.ts";
 import { NO_FAULTS } from "./simulated_handle.ts";

@@ -2,7 +2,7 @@
  * An open file of a simulated disk, and what both need: the rates at which operations fail, and the journal's lines.
  */
 
-import { DiskError, type FileHandle, type OpenMode } from "../../../lib/disk/disk.ts";
+import { DiskError, type FileHandle, type OpenMode } from "../../../lib/volume/disk/disk.ts";
 import type { SeededRandom } from "./seeded_random.ts";
 import type { FileNode } from "./simulated_volume.ts";
 

@@ -1,7 +1,7 @@
 /** Lasting faults of a simulated volume, as all processes see them through their pools of 32 threads. */
 
-import { type Clock, sleep } from "../../../lib/clock.ts";
-import { type Disk, DiskError } from "../../../lib/disk/disk.ts";
+import { type Clock, sleep } from "../../../lib/base/clock.ts";
+import { type Disk, DiskError } from "../../../lib/volume/disk/disk.ts";
 import { HookedDisk } from "../../unit/storage/support.ts";
 
 const THREADS = 32;

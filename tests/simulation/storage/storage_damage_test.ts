@@ -5,9 +5,9 @@
  * `KAAS_TEST_SEEDS` sets how many seeds run, and `KAAS_TEST_SEED` runs one alone.
  */
 import assert from "node:assert/strict";
-import { replaceFile } from "../../../lib/disk/atomic_replace.ts";
-import { baseOffset, checkBatch, Compression, nextOffset } from "../../../lib/records/batch.ts";
-import { buildBatch } from "../../../lib/records/record.ts";
+import { replaceFile } from "../../../lib/volume/disk/atomic_replace.ts";
+import { baseOffset, checkBatch, Compression, nextOffset } from "../../../lib/protocol/records/batch.ts";
+import { buildBatch } from "../../../lib/protocol/records/record.ts";
 import { inlineCleaner } from "../../../lib/storage/compaction/cleaning_task.ts";
 import { defaultLogConfig, type LogConfig } from "../../../lib/storage/log/log_config.ts";
 import { PartitionLog } from "../../../lib/storage/partition_log.ts";

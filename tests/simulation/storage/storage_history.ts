@@ -10,7 +10,7 @@
  * A broken rule throws {@link Violation}.
  */
 
-import { baseOffset, nextOffset, sizeInBytes } from "../../../lib/records/batch.ts";
+import { baseOffset, nextOffset, sizeInBytes } from "../../../lib/protocol/records/batch.ts";
 
 /** A rule was broken. */
 export class Violation extends Error {

@@ -1,7 +1,7 @@
 /** What a log's batches say about transactions: the oracle of last stable offset and aborted transactions. */
 
-import { baseOffset, isControl, isTransactional, producerId } from "../../../lib/records/batch.ts";
-import { readEndTransactionMarker } from "../../../lib/records/control.ts";
+import { baseOffset, isControl, isTransactional, producerId } from "../../../lib/protocol/records/batch.ts";
+import { readEndTransactionMarker } from "../../../lib/protocol/records/control.ts";
 
 /** A transaction that was aborted; `lastOffset` is that of its marker. */
 export interface Aborted {

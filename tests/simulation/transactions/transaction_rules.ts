@@ -9,7 +9,7 @@
  * - under the second protocol, only the first marker of an epoch ends anything.
  */
 
-import type { ErrorCode } from "../../../lib/errors.ts";
+import type { ErrorCode } from "../../../lib/base/errors.ts";
 import {
   baseOffset,
   isControl,
@@ -17,12 +17,12 @@ import {
   producerEpoch,
   producerId,
   sizeInBytes,
-} from "../../../lib/records/batch.ts";
-import { readEndTransactionMarker } from "../../../lib/records/control.ts";
-import { RecordsFault } from "../../../lib/records/fault.ts";
-import { recordsOf } from "../../../lib/records/record.ts";
+} from "../../../lib/protocol/records/batch.ts";
+import { readEndTransactionMarker } from "../../../lib/protocol/records/control.ts";
+import { RecordsFault } from "../../../lib/protocol/records/fault.ts";
+import { recordsOf } from "../../../lib/protocol/records/record.ts";
 import type { PartitionLog } from "../../../lib/storage/partition_log.ts";
-import type { TransactionProtocol } from "../../../lib/transactions/transaction.ts";
+import type { TransactionProtocol } from "../../../lib/coordinator/transactions/transaction.ts";
 
 /** What a client did in one transaction, and knows of. */
 export interface Attempt {

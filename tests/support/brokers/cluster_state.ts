@@ -1,21 +1,21 @@
 /** Topics, settings and quotas of one process, put together as a broker does. */
 
-import { UserStore } from "../../../lib/authentication/user_store.ts";
-import { type Clock, type Random, systemRandom } from "../../../lib/clock.ts";
+import { UserStore } from "../../../lib/security/authentication/user_store.ts";
+import { type Clock, type Random, systemRandom } from "../../../lib/base/clock.ts";
 import { BrokerConfig } from "../../../lib/config/broker_config.ts";
-import { ConfigStore } from "../../../lib/config/broker_config_store.ts";
-import type { Disk } from "../../../lib/disk/disk.ts";
-import { type Logger, silentLogger } from "../../../lib/observability/logger.ts";
-import { QuotaStore } from "../../../lib/quotas/quota_store.ts";
-import { ChangeLock, type Fence } from "../../../lib/state/change_lock.ts";
-import type { DataFolders } from "../../../lib/topics/data_folders.ts";
-import { Topics } from "../../../lib/topics/topic_registry.ts";
+import { ConfigStore } from "../../../lib/cluster/broker_config_store.ts";
+import type { Disk } from "../../../lib/volume/disk/disk.ts";
+import { type Logger, silentLogger } from "../../../lib/base/observability/logger.ts";
+import { QuotaStore } from "../../../lib/security/quotas/quota_store.ts";
+import { ChangeLock, type Fence } from "../../../lib/volume/state/change_lock.ts";
+import type { DataFolders } from "../../../lib/cluster/topics/data_folders.ts";
+import { Topics } from "../../../lib/cluster/topics/topic_registry.ts";
 import {
   FolderTopicStore,
   type StoredConfig,
   type StoredTopic,
   type TopicIdentity,
-} from "../../../lib/topics/topic_store.ts";
+} from "../../../lib/cluster/topics/topic_store.ts";
 
 /** The process and its volume. */
 export interface StatePlace {

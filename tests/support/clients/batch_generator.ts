@@ -1,10 +1,16 @@
 /** Generates random record batches that are valid, or wrong in exactly one place. */
-import { addInt64, type Int64 } from "../../../lib/int64.ts";
-import { type Compression, HEADER_BYTES, LOG_OVERHEAD_BYTES, sealCrc, writeInt32 } from "../../../lib/records/batch.ts";
-import { compress } from "../../../lib/records/compression.ts";
-import { concatenate } from "../../../lib/records/concatenate.ts";
-import { buildBatch } from "../../../lib/records/record.ts";
-import { writeVarint } from "../../../lib/records/varint.ts";
+import { addInt64, type Int64 } from "../../../lib/base/int64.ts";
+import {
+  type Compression,
+  HEADER_BYTES,
+  LOG_OVERHEAD_BYTES,
+  sealCrc,
+  writeInt32,
+} from "../../../lib/protocol/records/batch.ts";
+import { compress } from "../../../lib/protocol/records/compression.ts";
+import { concatenate } from "../../../lib/protocol/records/concatenate.ts";
+import { buildBatch } from "../../../lib/protocol/records/record.ts";
+import { writeVarint } from "../../../lib/protocol/records/varint.ts";
 import type { SeededRandom } from "../../simulation/machine/seeded_random.ts";
 
 /** A record's fields, as written: lengths and counts need not match the content. */

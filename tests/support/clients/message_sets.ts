@@ -1,5 +1,5 @@
 /**
- * Message sets of magic 0 and 1, written and read the way clients before Kafka 0.11 do, without a line of lib/records:
+ * Message sets of magic 0 and 1, written and read the way clients before Kafka 0.11 do, without a line of lib/protocol/records:
  * what they find wrong, such a client finds wrong.
  *
  *     offset int64, size int32, CRC-32 uint32, magic int8, attributes int8, [timestamp int64], key, value

@@ -3,7 +3,7 @@
  * what it is about, and gives the code of the answer.
  */
 
-import { ErrorCode } from "../../../lib/errors.ts";
+import { ErrorCode } from "../../../lib/base/errors.ts";
 import { addOffsetsToTxnRequest, addOffsetsToTxnResponse } from "../../../lib/protocol/messages/add_offsets_to_txn.ts";
 import {
   addPartitionsToTxnRequest,
@@ -13,11 +13,15 @@ import { endTxnRequest, endTxnResponse } from "../../../lib/protocol/messages/en
 import { initProducerIdRequest, initProducerIdResponse } from "../../../lib/protocol/messages/init_producer_id.ts";
 import { produceRequest, produceResponse } from "../../../lib/protocol/messages/produce.ts";
 import { txnOffsetCommitRequest, txnOffsetCommitResponse } from "../../../lib/protocol/messages/txn_offset_commit.ts";
-import { buildBatch } from "../../../lib/records/record.ts";
-import { NO_PRODUCER, type ProducerIdentity, type TransactionProtocol } from "../../../lib/transactions/transaction.ts";
-import { groupPlaceOf, TRANSACTION_SHARDS, transactionShardOf } from "../../../lib/cluster/shard_layout.ts";
-import type { Clock } from "../../../lib/clock.ts";
-import type { TopicPartition } from "../../../lib/transactions/transaction.ts";
+import { buildBatch } from "../../../lib/protocol/records/record.ts";
+import {
+  NO_PRODUCER,
+  type ProducerIdentity,
+  type TransactionProtocol,
+} from "../../../lib/coordinator/transactions/transaction.ts";
+import { groupPlaceOf, TRANSACTION_SHARDS, transactionShardOf } from "../../../lib/cluster/membership/shard_layout.ts";
+import type { Clock } from "../../../lib/base/clock.ts";
+import type { TopicPartition } from "../../../lib/coordinator/transactions/transaction.ts";
 import type { SimulatedBroker } from "../brokers/simulated_broker.ts";
 
 /** The versions of requests that clients of a protocol use. */

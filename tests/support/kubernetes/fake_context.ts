@@ -1,10 +1,10 @@
 /** The dependencies of the operator, for tests on a fake API server. */
 import { checkSettings } from "../../../cli/broker_settings.ts";
-import type { Clock } from "../../../lib/clock.ts";
+import type { Clock } from "../../../lib/base/clock.ts";
 import type { KubeApi } from "../../../lib/kubernetes/api.ts";
 import type { TopicPolicy } from "../../../lib/kubernetes/operator/shared/kinds.ts";
 import type { OperatorContext } from "../../../lib/kubernetes/operator/shared/operator_context.ts";
-import { silentLogger } from "../../../lib/observability/logger.ts";
+import { silentLogger } from "../../../lib/base/observability/logger.ts";
 import { SeededRandom } from "../../simulation/machine/seeded_random.ts";
 
 /** The policy of a KafkaCluster that sets none. */

@@ -1,12 +1,12 @@
 /** SASL step by step, on a raw client. */
 
 import assert from "node:assert/strict";
-import { ErrorCode } from "../../../lib/errors.ts";
+import { ErrorCode } from "../../../lib/base/errors.ts";
 import { brokerHeartbeatRequest, brokerHeartbeatResponse } from "../../../lib/protocol/messages/broker_heartbeat.ts";
 import { metadataRequest, metadataResponse } from "../../../lib/protocol/messages/metadata.ts";
 import { saslAuthenticateRequest, saslAuthenticateResponse } from "../../../lib/protocol/messages/sasl_authenticate.ts";
 import { saslHandshakeRequest, saslHandshakeResponse } from "../../../lib/protocol/messages/sasl_handshake.ts";
-import { logIn, type SaslCredentials } from "../../../lib/sasl/client.ts";
+import { logIn, type SaslCredentials } from "../../../lib/security/sasl/client.ts";
 import type { RawClient } from "../clients/raw_client.ts";
 import { assertNoSecret, PASSWORD } from "./secured_broker.ts";
 

@@ -1,11 +1,11 @@
 /** The tables in docs/ that are generated from the code. `deno task docs` writes them, and a test checks them. */
 
-import type { Broker } from "../../../lib/handlers/shared/served_broker.ts";
+import type { Broker } from "../../../lib/broker/handlers/shared/served_broker.ts";
 import { brokerSettings } from "../../../lib/config/settings.ts";
 import { topicSettings } from "../../../lib/config/topic_settings.ts";
 import { formatSetting, type Setting } from "../../../lib/config/setting.ts";
 import { missingFeatures } from "../../../lib/config/unused_settings.ts";
-import { handlersOf } from "../../../lib/handlers/table.ts";
+import { handlersOf } from "../../../lib/broker/handlers/table.ts";
 import { readSource } from "./source_files.ts";
 
 /** The tables of each document, by the name in their markers. */

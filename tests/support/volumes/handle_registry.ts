@@ -6,8 +6,8 @@
  * `close` has resolved, since the descriptor exists until then. A rename updates the open paths below it.
  */
 
-import { assert } from "../../../lib/errors.ts";
-import type { Disk, Entry, FileHandle, FileStat, OpenMode } from "../../../lib/disk/disk.ts";
+import { assert } from "../../../lib/base/errors.ts";
+import type { Disk, Entry, FileHandle, FileStat, OpenMode } from "../../../lib/volume/disk/disk.ts";
 
 /** A path that was unlinked while a handle was open at or below it. */
 export interface OpenAtUnlink {

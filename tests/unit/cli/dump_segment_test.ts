@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { Compression } from "../../../lib/records/batch.ts";
-import { buildEndTransactionMarker } from "../../../lib/records/control.ts";
-import { buildBatch } from "../../../lib/records/record.ts";
+import { Compression } from "../../../lib/protocol/records/batch.ts";
+import { buildEndTransactionMarker } from "../../../lib/protocol/records/control.ts";
+import { buildBatch } from "../../../lib/protocol/records/record.ts";
 import { run } from "./support.ts";
 
 const time = Date.UTC(2024, 1, 29, 12);

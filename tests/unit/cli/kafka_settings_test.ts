@@ -6,9 +6,9 @@ import type { CommandContext } from "../../../cli/command_context.ts";
 import { UsageError } from "../../../cli/exit.ts";
 import { gatherSettings } from "../../../cli/start_options.ts";
 import { ListenerSecurity } from "../../../lib/config/listener_security.ts";
-import { isProperties, parseProperties } from "../../../lib/kafka_import/properties.ts";
-import { planListeners } from "../../../lib/network/listener_plan.ts";
-import { jaasOptions } from "../../../lib/sasl/jaas.ts";
+import { isProperties, parseProperties } from "../../../lib/config/properties.ts";
+import { planListeners } from "../../../lib/network/server/listener_plan.ts";
+import { jaasOptions } from "../../../lib/security/sasl/jaas.ts";
 
 type Texts = Readonly<Record<string, string>>;
 

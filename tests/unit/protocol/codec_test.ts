@@ -14,7 +14,7 @@ import { forEachVersion } from "./support/all_messages.ts";
 import { interpretDecode, interpretEncode, type UnknownTag } from "./support/interpreter.ts";
 import { randomMessage } from "./support/random_message.ts";
 import { Seeded } from "./support/seeded.ts";
-import { toInt64 } from "../../../lib/int64.ts";
+import { toInt64 } from "../../../lib/base/int64.ts";
 
 const VALUES_PER_VERSION = 8;
 

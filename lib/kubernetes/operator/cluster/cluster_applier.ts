@@ -6,7 +6,7 @@
  * - otherwise, an object that is refused does not hold up the others;
  * - the pod spec is the operator's alone. Pod metadata is shared, because `kubectl rollout restart` sets it.
  */
-import { exactJson } from "../../../int64.ts";
+import { exactJson } from "../../../base/int64.ts";
 import { type FieldChange, KubeError, type KubeObject, type ResourceKind } from "../../api.ts";
 import { type ConditionStatus, invalidSpec } from "../shared/conditions.ts";
 import { claims, disruptionBudgets, OPERATOR, services, statefulSets } from "../shared/kinds.ts";

@@ -7,9 +7,9 @@
 
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
-import { errorText } from "../../../observability/logger.ts";
-import { type CertificateRequest, issueCertificate, type KeyPair } from "../../../tls/issuing.ts";
-import { identityIn } from "../../../tls/key_stores.ts";
+import { errorText } from "../../../base/observability/logger.ts";
+import { type CertificateRequest, issueCertificate, type KeyPair } from "../../../security/tls/issuing.ts";
+import { identityIn } from "../../../security/tls/key_stores.ts";
 import { KubeError, type KubeObject } from "../../api.ts";
 import { CLUSTER_LABEL, secrets } from "./kinds.ts";
 import type { OperatorContext } from "./operator_context.ts";

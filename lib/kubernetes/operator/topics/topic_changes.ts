@@ -22,7 +22,7 @@ import {
   type TopicPolicy,
 } from "../shared/kinds.ts";
 import type { ManagedTopic, Settings, TopicRefusal } from "./topic_admin.ts";
-import { isInternalTopic } from "../../../topics/topic_name.ts";
+import { isInternalTopic } from "../../../cluster/topics/topic_name.ts";
 
 /** The next reconciliation step. */
 export type TopicAction =

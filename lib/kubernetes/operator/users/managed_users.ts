@@ -7,21 +7,21 @@
  */
 
 import * as z from "zod";
-import { type CredentialChange, UserStore } from "../../../authentication/user_store.ts";
-import { type Acl, aclKey } from "../../../authorization/acl.ts";
-import { AclStore } from "../../../authorization/acl_store.ts";
-import { ErrorCode, KafkaError, type Refusal } from "../../../errors.ts";
-import { userPrincipal } from "../../../principal.ts";
-import { QuotaStore } from "../../../quotas/quota_store.ts";
-import { quotaKinds, type QuotaValues } from "../../../quotas/quota_table.ts";
+import { type CredentialChange, UserStore } from "../../../security/authentication/user_store.ts";
+import { type Acl, aclKey } from "../../../security/authorization/acl.ts";
+import { AclStore } from "../../../security/authorization/acl_store.ts";
+import { ErrorCode, KafkaError, type Refusal } from "../../../base/errors.ts";
+import { userPrincipal } from "../../../base/principal.ts";
+import { QuotaStore } from "../../../security/quotas/quota_store.ts";
+import { quotaKinds, type QuotaValues } from "../../../security/quotas/quota_table.ts";
 import {
   credentialOf,
   isPasswordOf,
   saltPassword,
   type ScramMechanism,
   scramMechanismNames,
-} from "../../../sasl/scram.ts";
-import { StateFile, type StateOptions } from "../../../state/state_file.ts";
+} from "../../../security/sasl/scram.ts";
+import { StateFile, type StateOptions } from "../../../volume/state/state_file.ts";
 
 /** In the order in which they are set: a user can log in only after its limits are in place. */
 const parts = ["acls", "quotas", "login"] as const;

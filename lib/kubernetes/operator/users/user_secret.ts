@@ -3,8 +3,8 @@
  * `ca.crt`, `user.crt`, `user.key`, `user.p12` and `user.password`. A Secret of somebody else is never changed.
  */
 
-import { randomText } from "../../../sasl/scram.ts";
-import { type KeyPair, toPkcs12 } from "../../../tls/issuing.ts";
+import { randomText } from "../../../security/sasl/scram.ts";
+import { type KeyPair, toPkcs12 } from "../../../security/tls/issuing.ts";
 import type { KubeObject } from "../../api.ts";
 import { secrets, type UserSpec } from "../shared/kinds.ts";
 import type { OperatorContext } from "../shared/operator_context.ts";

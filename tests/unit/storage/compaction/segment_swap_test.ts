@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { ErrorCode } from "../../../../lib/errors.ts";
+import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { segmentStem } from "../../../../lib/partition_state.ts";
-import { buildEndTransactionMarker } from "../../../../lib/records/control.ts";
-import { buildBatch } from "../../../../lib/records/record.ts";
+import { buildEndTransactionMarker } from "../../../../lib/protocol/records/control.ts";
+import { buildBatch } from "../../../../lib/protocol/records/record.ts";
 import type { PartitionLog } from "../../../../lib/storage/partition_log.ts";
 import { Bench, failing, offsetsOf, produce, rangesOf, read, storageTest } from "../support.ts";
 import { batchOf, clean, compacting, options, put, value } from "./support.ts";

@@ -1,7 +1,7 @@
 /** What the tests of compaction share. */
 
 import assert from "node:assert/strict";
-import { buildBatch, type RecordInput } from "../../../../lib/records/record.ts";
+import { buildBatch, type RecordInput } from "../../../../lib/protocol/records/record.ts";
 import type { CleaningOptions } from "../../../../lib/storage/compaction/cleaner.ts";
 import { inlineCleaner } from "../../../../lib/storage/compaction/cleaning_task.ts";
 import { defaultLogConfig, type LogConfig } from "../../../../lib/storage/log/log_config.ts";

@@ -1,8 +1,8 @@
 /** Transaction indexes that are damaged, or very long. */
 
 import assert from "node:assert/strict";
-import { buildEndTransactionMarker } from "../../../../lib/records/control.ts";
-import { buildBatch } from "../../../../lib/records/record.ts";
+import { buildEndTransactionMarker } from "../../../../lib/protocol/records/control.ts";
+import { buildBatch } from "../../../../lib/protocol/records/record.ts";
 import type { PartitionLog } from "../../../../lib/storage/partition_log.ts";
 import { clean, compacting, options } from "../compaction/support.ts";
 import { append, type Bench, produce, read, storageTest } from "../support.ts";

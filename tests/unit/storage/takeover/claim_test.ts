@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { segmentStem } from "../../../../lib/partition_state.ts";
-import { buildEndTransactionMarker } from "../../../../lib/records/control.ts";
+import { buildEndTransactionMarker } from "../../../../lib/protocol/records/control.ts";
 import type { PartitionLog } from "../../../../lib/storage/partition_log.ts";
 import { AbortedTransactions } from "../../../../lib/storage/segment/aborted_transactions.ts";
 import { SHORT_SCAN_BYTES } from "../../../../lib/storage/side_files/recovery_checkpoint.ts";

@@ -1,0 +1,161 @@
+/**
+ * Measures the latency of the operations that kaas waits for, as percentiles in ms. High latency is a warning, never a
+ * failure, because kaas still works.
+ */
+
+import { DiskError } from "../../volume/disk/disk.ts";
+import { type CheckVerdict, outcomeOf, type Trial, type View, writeNew } from "./check.ts";
+
+const LEAST_SAMPLES = 20;
+const MAX_SAMPLES = 20_000;
+const LISTED_NAMES = 1000;
+const NAMES_AT_ONCE = 16;
+
+/** Latency of one operation; the times are null if it failed. Part of the JSON output. */
+export interface Latency {
+  readonly name: string;
+  readonly what: string;
+  readonly samples: number;
+  readonly p50Ms: number | null;
+  readonly p99Ms: number | null;
+  readonly maxMs: number | null;
+  readonly verdict: CheckVerdict;
+  readonly finding: string;
+}
+
+/** One kind of operation. */
+export interface Measurement {
+  readonly name: string;
+  readonly what: string;
+  /** Fraction of the time budget. */
+  readonly share: number;
+  /** Warning threshold for the 99th percentile, in ms. */
+  readonly comfortableMs: number;
+  readonly whenSlow: string;
+  /** Sets up the measurement. `once` is timed, `between` runs untimed between samples, `end` closes handles. */
+  prepare(trial: Trial): Promise<{ once(): Promise<void>; between?(): Promise<void>; end?(): Promise<void> }>;
+}
+
+export const measurements: readonly Measurement[] = [
+  {
+    name: "write-sync",
+    what: "write of 16 KiB and fdatasync",
+    share: 0.1,
+    comfortableMs: 50,
+    whenSlow: "slow, but works: a producer with acks=all waits that long; give it larger batches",
+    async prepare({ own }) {
+      const handle = await own.disk.open(`${own.folder}/log`, "create");
+      const block = new Uint8Array(16 * 1024).fill(0x6b);
+      let writes = 0;
+      return {
+        async once() {
+          // Wrap around after 64 MiB, so that a long run does not fill the volume.
+          await handle.write((writes++ % 4096) * block.byteLength, block);
+          await handle.sync();
+        },
+        end: () => handle.close(),
+      };
+    },
+  },
+  {
+    name: "rename-sync",
+    what: "rename and fsync of the folder",
+    share: 0.08,
+    comfortableMs: 100,
+    whenSlow: "slow, but works: topic changes, moves and state commits take that much longer",
+    async prepare({ own }) {
+      const between = () => replaceTemporary(own);
+      await between();
+      return {
+        async once() {
+          await own.disk.rename(`${own.folder}/temporary`, `${own.folder}/state`);
+          await own.disk.syncFolder(own.folder);
+        },
+        between,
+      };
+    },
+  },
+  {
+    name: "open-close",
+    what: "open and close of a file",
+    share: 0.04,
+    comfortableMs: 20,
+    whenSlow: "slow, but works: a takeover opens some files for each partition",
+    async prepare({ own }) {
+      await writeNew(own.disk, `${own.folder}/opened`, new Uint8Array(100));
+      return { once: async () => await (await own.disk.open(`${own.folder}/opened`, "read")).close() };
+    },
+  },
+  {
+    name: "list",
+    what: "listing of a folder with 1,000 names",
+    share: 0.08,
+    comfortableMs: 200,
+    whenSlow: "slow, but works: folders are listed at startup and on takeover",
+    async prepare(trial) {
+      const { disk, folder } = trial.own;
+      let made = 0;
+      const maker = async () => {
+        while (made < LISTED_NAMES && !trial.signal.aborted) {
+          await writeNew(disk, `${folder}/name-${made++}`, new Uint8Array());
+        }
+      };
+      // Wait for all before rethrowing, so that nothing is in flight when the folder is removed.
+      const ends = await Promise.allSettled(Array.from({ length: NAMES_AT_ONCE }, maker));
+      for (const end of ends) if (end.status === "rejected") throw end.reason;
+      trial.signal.throwIfAborted();
+      return { once: async () => void await disk.list(folder) };
+    },
+  },
+];
+
+async function replaceTemporary({ disk, folder }: View): Promise<void> {
+  await writeNew(disk, `${folder}/temporary`, new Uint8Array(512));
+}
+
+/** Measures until the trial's time is over. @throws the abort signal's reason */
+export async function measure(measurement: Measurement, trial: Trial): Promise<Latency> {
+  const { name, what, comfortableMs, whenSlow } = measurement;
+  const times: number[] = [];
+  try {
+    const work = await measurement.prepare(trial);
+    try {
+      while (trial.hasRound(times.length, LEAST_SAMPLES) && times.length < MAX_SAMPLES) {
+        if (times.length > 0) await work.between?.();
+        const startMs = trial.clock.monotonicMs();
+        await work.once();
+        times.push(trial.clock.monotonicMs() - startMs);
+      }
+    } finally {
+      await work.end?.();
+    }
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    return failedLatency(measurement, times.length, error);
+  }
+  times.sort((a, b) => a - b);
+  const p99Ms = percentile(times, 0.99);
+  const isSlow = p99Ms > comfortableMs;
+  return {
+    name,
+    what,
+    samples: times.length,
+    p50Ms: percentile(times, 0.5),
+    p99Ms,
+    maxMs: percentile(times, 1),
+    verdict: isSlow ? "warn" : "pass",
+    finding: isSlow ? whenSlow : "good",
+  };
+}
+
+/** Returns the result for a failed measurement. */
+export function failedLatency({ name, what }: Measurement, samples: number, error: DiskError): Latency {
+  const none = { p50Ms: null, p99Ms: null, maxMs: null };
+  return { name, what, samples, ...none, ...outcomeOf(error) };
+}
+
+/** Returns the nearest-rank percentile (`part` is 0 to 1), rounded to three decimals. */
+export function percentile(sorted: readonly number[], part: number): number {
+  const at = Math.max(0, Math.ceil(sorted.length * part) - 1);
+  return Math.round(sorted[at] * 1000) / 1000;
+}

@@ -1,0 +1,212 @@
+/**
+ * Runs all checks on a volume in a temporary folder, which is removed even after a failure or an abort. Its name is not
+ * a valid topic name, so running brokers ignore it.
+ */
+
+import { type Clock, sleep } from "../../base/clock.ts";
+import { type Disk, DiskError } from "../../volume/disk/disk.ts";
+import type { LockFinding } from "../../volume/disk/machine.ts";
+import { type Check, type CheckResult, delayUntil, outcomeOf, runCheck, type Trial, type View } from "./check.ts";
+import { exclusiveCheck } from "./exclusive_check.ts";
+import { appendCheck, namesCheck, syncCheck } from "./file_checks.ts";
+import { failedLatency, type Latency, measure, type Measurement, measurements } from "./latency.ts";
+import { deletionCheck, lockCheck, replacementCheck, roomCheck } from "./machine_checks.ts";
+import { renameCheck } from "./rename_check.ts";
+import { closeToOpenCheck, listingCheck, renamedCheck } from "./visibility_checks.ts";
+
+/** Half the default session timeout. kaas does not tolerate longer visibility delays. */
+export const DEFAULT_BOUND_MS = 5000;
+
+export interface VolumeCheckOptions {
+  readonly disk: Disk;
+  readonly folder: string;
+  /** The same folder through another mount. `sharesCache` is true if the mounts are not independent. */
+  readonly second: { readonly disk: Disk; readonly folder: string; readonly sharesCache: boolean } | null;
+  readonly clock: Clock;
+  /** Approximate total run time, in ms. Each check does a minimum amount of work regardless. */
+  readonly budgetMs: number;
+  /** How long to wait for a change to become visible, in ms. */
+  readonly boundMs: number;
+  readonly signal: AbortSignal;
+  readonly probeLocks: (path: string, otherPath: string) => Promise<LockFinding>;
+  /** Called with the name of each check or measurement as it starts. */
+  readonly onBegin: (name: string) => void;
+}
+
+/** The output of `check-volume --json`. Existing keys are stable; new ones may be added. */
+export interface VolumeReport {
+  readonly folder: string;
+  readonly secondMount: string | null;
+  /** Whether two mounts, each with a cache of its own, were tested. */
+  readonly twoMounts: boolean;
+  readonly usable: boolean;
+  readonly verdict: string;
+  readonly checks: readonly CheckResult[];
+  readonly latencies: readonly Latency[];
+  /** The folder of the checks, when it could not be removed. */
+  readonly leftover: string | null;
+}
+
+/** A folder created through the first mount is not visible through the second. */
+export class OtherVolumeError extends Error {
+  override readonly name = "OtherVolumeError";
+}
+
+const writable = {
+  name: "writable",
+  meaning: "A broker cannot start: it must write to its data folder.",
+};
+
+/**
+ * Checks the volume that contains `folder`, which must exist.
+ * @throws {OtherVolumeError}
+ * @throws the abort signal's reason, after cleaning up
+ */
+export async function checkVolume(options: VolumeCheckOptions): Promise<VolumeReport> {
+  const { disk, folder, second, signal } = options;
+  const base = `.kaas-check-volume~${disk.writerId}`;
+  const own: View = { disk, folder: `${folder}/${base}` };
+  const other: View = second === null ? own : { disk: second.disk, folder: `${second.folder}/${base}` };
+  const checks = [
+    ...[renameCheck, exclusiveCheck, syncCheck, closeToOpenCheck, renamedCheck, listingCheck],
+    ...[appendCheck, deletionCheck, replacementCheck, namesCheck, lockCheck(options.probeLocks), roomCheck],
+  ];
+  signal.throwIfAborted();
+  try {
+    await disk.makeFolder(own.folder);
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    return report(options, unwritable(error, checks), [], null);
+  }
+  const results: CheckResult[] = [
+    { ...writable, verdict: "pass", finding: "a folder can be created and removed", counts: {} },
+  ];
+  const latencies: Latency[] = [];
+  let leftover: string | null = own.folder;
+  try {
+    if (second !== null) await meet(options, own, other);
+    for (const check of checks) results.push(await runOne(options, own, other, check));
+    for (const measurement of measurements) latencies.push(await measureOne(options, own, other, measurement));
+  } finally {
+    leftover = await removeFolder(options, own.folder);
+  }
+  return report(options, results, latencies, leftover);
+}
+
+async function runOne(options: VolumeCheckOptions, own: View, other: View, check: Check): Promise<CheckResult> {
+  options.onBegin(check.name);
+  try {
+    const trial = await trialOf(options, own, other, check);
+    const result = await runCheck(check, trial);
+    await removeFolder(options, trial.own.folder);
+    return result;
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    return { name: check.name, meaning: check.meaning, ...outcomeOf(error), counts: {} };
+  }
+}
+
+async function measureOne(options: VolumeCheckOptions, own: View, other: View, which: Measurement): Promise<Latency> {
+  options.onBegin(which.name);
+  try {
+    const trial = await trialOf(options, own, other, which);
+    const latency = await measure(which, trial);
+    await removeFolder(options, trial.own.folder);
+    return latency;
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    return failedLatency(which, 0, error);
+  }
+}
+
+/** Creates the folder for a check, waits until both views see it, and starts the check's time budget. */
+async function trialOf(
+  { clock, signal, second, budgetMs, boundMs }: VolumeCheckOptions,
+  own: View,
+  other: View,
+  { name, share }: { readonly name: string; readonly share: number },
+): Promise<Trial> {
+  const at = (view: View): View => ({ disk: view.disk, folder: `${view.folder}/${name}` });
+  const views = { own: at(own), other: at(other) };
+  await own.disk.makeFolder(views.own.folder);
+  await delayUntil({ clock, signal, boundMs }, () => isFolder(views.other));
+  const endMs = clock.monotonicMs() + budgetMs * share;
+  return {
+    ...views,
+    areTwoMounts: second !== null && !second.sharesCache,
+    clock,
+    signal,
+    boundMs,
+    hasRound(done, least) {
+      signal.throwIfAborted();
+      return done < least || clock.monotonicMs() < endMs;
+    },
+  };
+}
+
+/** Waits until the second mount shows the folder of the checks. @throws {OtherVolumeError} */
+async function meet(options: VolumeCheckOptions, own: View, other: View): Promise<void> {
+  if (await delayUntil(options, () => isFolder(other)) !== null) return;
+  throw new OtherVolumeError(
+    `${other.folder} does not show up within ${options.boundMs} ms after ${own.folder} was created: ` +
+      "these are not two mounts of one folder",
+  );
+}
+
+async function isFolder({ disk, folder }: View): Promise<boolean> {
+  try {
+    return (await disk.stat(folder)).isFolder;
+  } catch (error) {
+    if (error instanceof DiskError && (error.kind === "not-found" || error.kind === "stale")) return false;
+    throw error;
+  }
+}
+
+/** Removes a folder recursively, retrying for up to `boundMs`. Returns its path on failure. Never rejects. */
+async function removeFolder({ disk, clock, boundMs }: VolumeCheckOptions, folder: string): Promise<string | null> {
+  const endMs = clock.monotonicMs() + boundMs;
+  for (;;) {
+    try {
+      await disk.remove(folder, { recursive: true });
+      return null;
+    } catch (error) {
+      if (error instanceof DiskError && error.kind === "not-found") return null;
+      if (clock.monotonicMs() >= endMs) return folder;
+    }
+    await sleep(clock, 50);
+  }
+}
+
+function unwritable(error: DiskError, checks: readonly Check[]): CheckResult[] {
+  return [
+    { ...writable, ...outcomeOf(error), counts: {} },
+    ...checks.map(({ name, meaning }) => ({
+      name,
+      verdict: "not-tested" as const,
+      finding: "nothing can be written",
+      meaning,
+      counts: {},
+    })),
+  ];
+}
+
+function report(
+  { folder, second }: VolumeCheckOptions,
+  checks: readonly CheckResult[],
+  latencies: readonly Latency[],
+  leftover: string | null,
+): VolumeReport {
+  const twoMounts = second !== null && !second.sharesCache;
+  const failed = [...checks, ...latencies].filter((one) => one.verdict === "fail").map((one) => one.name);
+  const warned = [...checks, ...latencies].filter((one) => one.verdict === "warn").map((one) => one.name);
+  let verdict = "this volume can be used";
+  if (failed.length > 0) verdict = `this volume must not be used: ${failed.join(", ")}`;
+  else {
+    if (warned.length > 0) verdict += `; see the warnings for ${warned.join(", ")}`;
+    if (!twoMounts) {
+      verdict += "; sharing it between machines was not tested (--second-mount)";
+    }
+  }
+  const usable = failed.length === 0;
+  return { folder, secondMount: second?.folder ?? null, twoMounts, usable, verdict, checks, latencies, leftover };
+}

@@ -1,0 +1,275 @@
+/**
+ * The contract between the console's server and its pages. An operation is `POST api/NAME` with a JSON body, and fails
+ * with `{ error }`. Times are in ms since 1970, and rates are per second. Null means unknown, or not permitted.
+ */
+
+import type { Acl, AclOperation } from "../../security/authorization/acl.ts";
+
+/** Operations that change nothing. */
+export interface Queries {
+  account(input: Nothing): Account;
+  cluster(input: Nothing): Cluster;
+  planRebalance(input: RebalanceOrder): RebalancePlan;
+  volume(input: Nothing): Volume;
+  topics(input: Nothing): TopicSummary[];
+  topic(input: { topic: string }): Topic;
+  offsets(input: { topic: string; partitions: number[] }): OffsetRange[];
+  settings(input: SettingsOwner): readonly Setting[];
+  message(input: Place & { offset: number }): Message;
+  groups(input: Nothing): GroupSummary[];
+  group(input: { group: string }): Group;
+  /** What the coordinator has measured lately, oldest first. */
+  lagHistory(input: { group: string }): { atMs: number; lag: number; lagSeconds: number | null }[];
+  planReset(input: { group: string; topics: string[]; to: ResetTarget; value: number }): Reset[];
+  transactions(input: Nothing): Transaction[];
+  hangingTransactions(input: { olderThanMs: number }): HangingTransaction[];
+  users(input: Nothing): User[];
+  /** Null if the brokers have no authorizer. */
+  acls(input: Nothing): Acl[] | null;
+  checkAccess(input: AccessQuestion): { isAllowed: boolean; reason: string };
+}
+
+/** The inputs of operations that change something. A read-only console refuses them. */
+export interface Changes {
+  drain: { nodeId: number };
+  cancelDrain: { nodeId: number };
+  rebalance: RebalanceOrder;
+  createTopic: { topic: string; partitions: number; settings: Record<string, string> };
+  addPartitions: { topic: string; partitions: number };
+  deleteTopic: { topic: string };
+  alterSetting: SettingsOwner & { setting: string; value: string | null };
+  produce: {
+    topic: string;
+    partition?: number;
+    key: string | null;
+    value: string | null;
+    headers: [name: string, value: string][];
+  };
+  resetOffsets: { group: string; offsets: (Place & { newOffset: number })[] };
+  deleteGroup: { group: string };
+  abortTransaction: { transactionalId: string };
+  abortHanging: Place & { startOffset: number };
+  setPassword: { user: string; password: string };
+  deleteUser: { user: string };
+  createAcl: Acl;
+  deleteAcl: Acl;
+}
+
+export type Input<Name extends keyof Queries> = Parameters<Queries[Name]>[0];
+export type Output<Name extends keyof Queries> = ReturnType<Queries[Name]>;
+type Nothing = Record<string, never>;
+
+export interface Place {
+  topic: string;
+  partition: number;
+}
+
+/** What a user may do with a resource. A read-only console grants no changes. */
+export type Right = AclOperation;
+
+export interface Account {
+  /** Null if the brokers ask for no login. */
+  user: string | null;
+  version: string;
+  clusterId: string;
+  isReadOnly: boolean;
+  /** On the cluster. */
+  rights: Right[];
+  /** The arguments with which kcat connects, without the password. */
+  kcat: string[];
+}
+
+export interface Rates {
+  bytesIn: number;
+  bytesOut: number;
+  messagesIn: number;
+}
+
+export interface Broker {
+  nodeId: number;
+  address: string;
+  state: "up" | "stopped" | "down";
+  isDraining: boolean;
+  isController: boolean;
+  /** How many of its workers are up. */
+  workers: number;
+  rates: Rates | null;
+}
+
+export interface Move extends Place {
+  from: number;
+  to: number;
+  atMs: number;
+  /** Such as `handover` or `failover`. */
+  cause: string;
+  unavailableMs: number | null;
+}
+
+export interface Cluster {
+  brokers: Broker[];
+  /** `leaders` has the node id for each partition, or -1. */
+  topics: { name: string; leaders: number[] }[];
+  /** Recent ones, the latest first. */
+  moves: Move[];
+}
+
+export interface RebalanceOrder {
+  /** By default, the policy stays. */
+  by?: "count" | "load";
+  /** Whether to forget manually chosen leaders. */
+  release: boolean;
+}
+
+export interface RebalancePlan {
+  moves: readonly { partition: string; from: number; to: number }[];
+  /** The pairs are before and after. */
+  shares: readonly { broker: number; partitions: readonly number[]; bytesPerSecond: readonly number[] }[];
+}
+
+export interface Folder {
+  path: string;
+  totalBytes: number | null;
+  freeBytes: number | null;
+  brokers: {
+    nodeId: number;
+    state: "healthy" | "full" | "hung";
+    unwrittenBytes: number;
+    syncMedianMs: number | null;
+    syncP99Ms: number | null;
+  }[];
+}
+
+export interface Volume {
+  folders: Folder[];
+}
+
+/** A limit of -1 means none. `bytes` is per partition. */
+export interface Retention {
+  policy: string;
+  ms: number;
+  bytes: number;
+  segmentMs: number;
+  segmentBytes: number;
+}
+
+export interface TopicSummary {
+  name: string;
+  isInternal: boolean;
+  partitionCount: number;
+  bytes: number | null;
+  rates: Rates | null;
+  retention: Retention | null;
+}
+
+export interface Topic extends TopicSummary {
+  rights: Right[];
+  partitions: { partition: number; leader: number; epoch: number; bytes: number | null }[];
+}
+
+export interface SettingsOwner {
+  kind: "topic" | "broker";
+  name: string;
+}
+
+export interface Setting {
+  name: string;
+  value: string | null;
+  source: string;
+  readOnly: boolean;
+  documentation: string | null;
+}
+
+/** A key, a value or a header's value. */
+export interface Payload {
+  size: number;
+  format: "text" | "JSON" | "binary" | "Avro" | "Protobuf" | "JSON Schema";
+  /** JSON for data with a schema, and hex for binary data. */
+  text: string;
+  base64: string;
+  /** Why the data could not be decoded with its schema. */
+  problem?: string;
+}
+
+export interface Message {
+  partition: number;
+  offset: number;
+  timestamp: number;
+  key: Payload | null;
+  value: Payload | null;
+  headers: [name: string, value: Payload | null][];
+  /** Whether anything was shortened. The operation `message` returns all of it. */
+  isCut: boolean;
+}
+
+/** The offsets of a partition from `start` up to, but without, `end`. */
+export interface OffsetRange {
+  partition: number;
+  start: number;
+  end: number;
+}
+
+/** The body of `api/search`, which responds with server-sent {@link SearchEvent}s. */
+export interface Search {
+  topic: string;
+  partition: number | null;
+  from: "newest" | "oldest" | "offset" | "time" | "live";
+  /** The offset or the time. */
+  at: number;
+  filterIn: "anywhere" | "key" | "value" | "header" | "expression";
+  filter: string;
+  /** Continues an earlier search. */
+  rest?: OffsetRange[] | undefined;
+}
+
+export interface SearchEvent {
+  messages: Message[];
+  /** Records read so far. */
+  scanned: number;
+  /** Matches so far that a live search left out, because they came too fast to show. */
+  skipped?: number;
+  /** In the last event: what has not been searched. */
+  rest?: OffsetRange[];
+}
+
+export interface GroupSummary {
+  name: string;
+  type: string;
+  state: string;
+  topics: string[];
+  lag: number | null;
+  lagSeconds: number | null;
+}
+
+export interface Group extends GroupSummary {
+  members: readonly { memberId: string; clientId: string; host: string; partitions: readonly Place[] }[];
+  offsets: (Place & { offset: string | null; end: number | null; lag: number | null; lagSeconds: number | null })[];
+}
+
+export type ResetTarget = "earliest" | "latest" | "time" | "offset" | "shift";
+
+export interface Reset extends Place {
+  currentOffset: number | null;
+  newOffset: number;
+}
+
+export interface Transaction {
+  transactionalId: string;
+  state: string;
+  producerId: number;
+  /** Null unless it is open. */
+  openMs: number | null;
+  partitions: readonly Place[];
+}
+
+export interface HangingTransaction extends Place {
+  startOffset: number;
+  producerId: number;
+  lastRecordAt: string;
+}
+
+export interface User {
+  name: string;
+  mechanisms: string[];
+}
+
+export type AccessQuestion = Omit<Acl, "patternType" | "permission">;

@@ -1,0 +1,49 @@
+/** What the broker's main thread asks of the console's thread, `lib/admin/console/server/thread.ts`. */
+
+import type { HostAndPort } from "../../../network/client/cluster_client.ts";
+
+/** The broker that serves the console. */
+export interface Home {
+  readonly dataFolder: string;
+  readonly isReadOnly: boolean;
+  readonly registryUrl: string | null;
+  /** Its listener for other brokers. */
+  readonly listener: { readonly bound: HostAndPort; readonly advertised: HostAndPort; readonly hasTls: boolean };
+  /** The key with which brokers log in. Null if they do not care who is asking. */
+  readonly brokersKey: Uint8Array | null;
+  /** Who may have issued the certificates of other brokers, in PEM. */
+  readonly authorities: readonly string[];
+  /** The arguments with which kcat connects, without the user. */
+  readonly kcat: readonly string[];
+}
+
+/** Who is asking. The user is null if the brokers ask for no login. */
+export interface Identity {
+  readonly user: string | null;
+  readonly clientHost: string;
+}
+
+export type Task =
+  | { readonly kind: "file"; readonly path: string }
+  | {
+    readonly kind: "operation";
+    readonly name: string;
+    readonly body: string;
+    readonly who: Identity;
+    readonly home: Home;
+  }
+  | { readonly kind: "next" | "cancel"; readonly stream: number };
+
+/** A response, or a part of one. With `stream`, the task `next` returns more. */
+export interface Reply {
+  readonly status: number;
+  readonly type: string;
+  readonly body: string | Uint8Array<ArrayBuffer>;
+  readonly stream?: number;
+  /** For the audit trail: the input of a change, as JSON without anything that was ignored. */
+  readonly input?: string;
+}
+
+export function jsonReply(value: unknown, status = 200): Reply & { readonly body: string } {
+  return { status, type: "application/json", body: JSON.stringify(value ?? null) };
+}

@@ -1,0 +1,193 @@
+/**
+ * Decides who may use the console, and passes their requests to its thread. Searches and large answers thus never occupy
+ * the broker's event loop. The thread ends when it is idle.
+ */
+
+import { Buffer } from "node:buffer";
+import type { RunningBroker } from "../../../broker/start_broker.ts";
+import { interBrokerListener, type ListenerSecurity } from "../../../config/listener_security.ts";
+import { DiskError } from "../../../volume/disk/disk.ts";
+import { ANONYMOUS_PRINCIPAL, type Principal } from "../../../base/principal.ts";
+import { Thread } from "../../../base/async/thread.ts";
+import type { StartSettings } from "../../../../cli/broker_settings.ts";
+import { foreignRequest, protectiveHeaders } from "./browser_guard.ts";
+import { type Home, jsonReply, type Reply, type Task } from "./calls.ts";
+import { Sessions } from "./sessions.ts";
+import type { ConsoleSettings } from "./settings.ts";
+
+const IDLE_MS = 300_000;
+const MAX_BODY_BYTES = 4 << 20;
+const BODY_MS = 30_000;
+const MAX_AT_ONCE = 64;
+
+/** Operations that work on the volume, where no request handler checks rights. With their entries in the audit trail. */
+const onVolume = new Map([
+  ["drain", "drain requested"],
+  ["cancelDrain", "drain cancelled"],
+  ["rebalance", "rebalance requested"],
+  ["planRebalance", null],
+]);
+
+export class Gateway {
+  readonly #sessions = new Sessions();
+  readonly #thread = new Thread<Task & { id: number }, string>({
+    name: "console",
+    module: Deno.mainModule,
+    errorOf: (text) => new Error(text),
+  });
+  /** The operations of each user and the log-ins of each address, so that nobody crowds out another. */
+  readonly #running = new Map<string, number>();
+  readonly #hosts: readonly string[];
+  /** The HTTP authentication schemes that stand for the listeners' mechanisms. */
+  readonly #schemes: readonly string[];
+  #idle: ReturnType<typeof setTimeout> | undefined;
+
+  /** @param entrances the listeners whose ways of logging in the console accepts */
+  constructor(
+    private readonly broker: RunningBroker,
+    private readonly settings: StartSettings & ConsoleSettings,
+    private readonly entrances: readonly ListenerSecurity[],
+  ) {
+    const own = broker.advertised.map(({ host }) => host);
+    this.#hosts = [...settings.hosts, ...own, settings.address?.hostname ?? "localhost"].map((name) =>
+      name.toLowerCase()
+    );
+    const mechanisms = entrances.flatMap(({ mechanisms }) => mechanisms);
+    this.#schemes = [...new Set(mechanisms.map((name) => name === "OAUTHBEARER" ? "Bearer" : "Basic"))];
+  }
+
+  async answer(request: Request, clientHost: string): Promise<Response> {
+    const token = request.headers.get("kaas-token") ?? "";
+    const error = foreignRequest(request, this.#hosts);
+    const { status, type, body, stream } = error === null
+      ? await this.#reply(request, token, clientHost)
+      : jsonReply({ error }, 403);
+    const headers = { ...protectiveHeaders, "content-type": `${type}; charset=utf-8` };
+    return new Response(stream === undefined ? body : this.#pieces(stream, token), { status, headers });
+  }
+
+  close(): void {
+    clearTimeout(this.#idle);
+    this.#thread.end();
+  }
+
+  #reply(request: Request, token: string, clientHost: string): Promise<Reply> | Reply {
+    const path = new URL(request.url).pathname;
+    if (request.method === "GET") return this.#call({ kind: "file", path });
+    const name = path.replace(/^\/api\//, "");
+    if (name === "login") return this.#limited(`logins ${clientHost}`, () => this.#logIn(request, clientHost));
+    if (name === "logout") return jsonReply(this.#sessions.close(token));
+    const principal = this.#principalOf(token);
+    if (principal === null) return this.#logInFirst();
+    return this.#limited(`operations ${principal.id}`, () => this.#operate(name, request, token, clientHost));
+  }
+
+  #logInFirst(): Reply {
+    return jsonReply({ error: "log in first", schemes: this.#schemes }, 401);
+  }
+
+  #principalOf(token: string): Principal | null {
+    return this.broker.authentication.isSecured ? this.#sessions.principalOf(token) : ANONYMOUS_PRINCIPAL;
+  }
+
+  async #limited(kind: string, run: () => Promise<Reply>): Promise<Reply> {
+    const count = this.#running.get(kind) ?? 0;
+    if (count >= MAX_AT_ONCE) return jsonReply({ error: "the console is busy; try again" }, 503);
+    this.#running.set(kind, count + 1);
+    return await run().finally(() => {
+      const left = this.#running.get(kind)! - 1;
+      if (left > 0) this.#running.set(kind, left);
+      else this.#running.delete(kind);
+    });
+  }
+
+  async #logIn({ headers }: Request, clientHost: string): Promise<Reply> {
+    const { authentication, authorizer } = this.broker;
+    const authorization = headers.get("authorization") ?? "";
+    const isOffered = this.#schemes.includes(authorization.split(" ")[0]);
+    const proof = isOffered ? await authentication.httpLogin(authorization, clientHost, this.entrances) : null;
+    if (proof === null) return jsonReply({ error: "these credentials are not valid" }, 401);
+    authorizer.audit.loggedIn({ principal: proof.principal, clientHost }, { mechanism: "console" });
+    return jsonReply(this.#sessions.open(proof));
+  }
+
+  async #operate(name: string, request: Request, token: string, clientHost: string): Promise<Reply> {
+    const { authentication, authorizer } = this.broker;
+    const body = await bodyOf(request);
+    if (body === null) return jsonReply({ error: "the request is too large or too slow" }, 413);
+    const home = await this.#home();
+    // A client can hold its body back until its session or its rights have been revoked.
+    const principal = this.#principalOf(token);
+    if (principal === null) return this.#logInFirst();
+    const access = authorizer.accessOf({ principal, clientHost }, "console");
+    if (onVolume.has(name) && !access.allows("Alter", "cluster")) {
+      return jsonReply({ error: "you may not alter the cluster" }, 403);
+    }
+    const who = { user: authentication.isSecured ? principal.name : null, clientHost };
+    const reply = await this.#call({ kind: "operation", name, body, who, home });
+    const change = onVolume.get(name);
+    if (change && reply.status === 200) access.changed(change, { request: reply.input ?? "" });
+    return reply;
+  }
+
+  async #home(): Promise<Home> {
+    const { listeners, advertised, authentication, authorizer, secret } = this.broker;
+    const { config, dataFolder, isReadOnly, registryUrl } = this.settings;
+    const { name, hasTls } = interBrokerListener(config)!;
+    const at = listeners.findIndex((one) => one.name === name);
+    const isOpen = !authentication.isSecured && authorizer.mode === "off" && !hasTls;
+    const [entrance] = this.entrances;
+    const { host, port } = advertised.find((one) => one.name === entrance.name)!;
+    return {
+      ...{ dataFolder, isReadOnly, registryUrl },
+      listener: { bound: listeners[at], advertised: advertised[at], hasTls },
+      authorities: authentication.tlsOf(name)?.knownIssuers ?? [],
+      brokersKey: isOpen ? null : await secret.derive("brokers"),
+      kcat: [
+        ...["-b", `${host.includes(":") ? `[${host}]` : host}:${port}`],
+        ...entrance.protocol === "PLAINTEXT" ? [] : ["-X", `security.protocol=${entrance.protocol}`],
+        ...entrance.hasSasl ? ["-X", `sasl.mechanism=${entrance.mechanisms[0]}`] : [],
+      ],
+    };
+  }
+
+  /** Fetches pieces as fast as the browser takes them, and only while the session lasts. */
+  #pieces(stream: number, token: string): ReadableStream<Uint8Array> {
+    const ask = (kind: "next" | "cancel") => this.#call({ kind, stream }).catch(() => null);
+    return new ReadableStream({
+      pull: async (controller) => {
+        const reply = await ask(this.#principalOf(token) === null ? "cancel" : "next");
+        if (reply?.body) controller.enqueue(Buffer.from(reply.body));
+        if (reply?.stream === undefined) controller.close();
+      },
+      cancel: () => void (this.#thread.isRunning && ask("cancel")),
+    });
+  }
+
+  async #call(task: Task): Promise<Reply> {
+    clearTimeout(this.#idle);
+    this.#idle = setTimeout(() => this.close(), IDLE_MS);
+    return await this.#thread.call((id) => ({ ...task, id })).catch((error) => {
+      if (!(error instanceof DiskError)) throw error;
+      return jsonReply({ error: "the broker has too many open files" }, 503);
+    }) as Reply;
+  }
+}
+
+async function bodyOf(request: Request): Promise<string | null> {
+  const chunks: Uint8Array[] = [];
+  let size = 0;
+  const sink = new WritableStream<Uint8Array>({
+    write(chunk) {
+      size += chunk.length;
+      if (size > MAX_BODY_BYTES) throw new RangeError();
+      chunks.push(chunk);
+    },
+  });
+  try {
+    await request.body?.pipeTo(sink, { signal: AbortSignal.timeout(BODY_MS) });
+    return Buffer.concat(chunks).toString();
+  } catch {
+    return null;
+  }
+}

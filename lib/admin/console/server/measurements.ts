@@ -1,0 +1,68 @@
+/** What each broker has measured. A slow or dead broker must not hold up a page, least of all during its failover. */
+
+import type { ClusterClient } from "../../../network/client/cluster_client.ts";
+import { type BrokerStatus, brokerStatus } from "../../operations/status.ts";
+import { partitionKey } from "../../../cluster/membership/assignment.ts";
+import { finishesWithin, systemClock } from "../../../base/clock.ts";
+import type { Move, Rates } from "../api.ts";
+
+const PATIENCE_MS = 300;
+const KEPT_MOVES = 1000;
+
+/** A broker's latest answer to one question. */
+interface Latest {
+  status: BrokerStatus | null;
+  asking: Promise<void> | null;
+}
+
+type Wanted = Parameters<typeof brokerStatus>[2];
+
+/** Turns the protocol's -1 for "unknown" into null. */
+export function known(value: number): number | null {
+  return value < 0 ? null : value;
+}
+
+export function totalRates(topics: BrokerStatus["topics"]): Rates {
+  return topics.reduce((sum, one) => ({
+    bytesIn: sum.bytesIn + one.bytesInPerSecond,
+    bytesOut: sum.bytesOut + one.bytesOutPerSecond,
+    messagesIn: sum.messagesIn + one.recordsInPerSecond,
+  }), { bytesIn: 0, bytesOut: 0, messagesIn: 0 });
+}
+
+export class Measurements {
+  /** The latest first. Kept here, since a broker forgets its moves when it restarts. */
+  moves: Move[] = [];
+  readonly #latest = new Map<string, Latest>();
+  readonly #lastMoveMs = new Map<number, number>();
+
+  constructor(private readonly use: <T>(run: (client: ClusterClient) => Promise<T>) => Promise<T>) {}
+
+  /** Returns the status of the brokers that answer, by node id, and updates {@link moves}. */
+  async statuses(nodeIds: readonly number[], wanted: Wanted = {}): Promise<Map<number, BrokerStatus>> {
+    const statuses = new Map<number, BrokerStatus>();
+    await Promise.all(nodeIds.map(async (nodeId) => {
+      const key = JSON.stringify([nodeId, wanted]);
+      const latest = this.#latest.get(key) ?? { status: null, asking: null };
+      this.#latest.set(key, latest);
+      latest.asking ??= this.#ask(nodeId, wanted).then((status) =>
+        void Object.assign(latest, { status, asking: null })
+      );
+      await finishesWithin(systemClock, PATIENCE_MS, latest.asking);
+      if (latest.status !== null) statuses.set(nodeId, latest.status);
+    }));
+    return statuses;
+  }
+
+  async #ask(to: number, wanted: Wanted): Promise<BrokerStatus | null> {
+    const movesSinceMs = this.#lastMoveMs.get(to) ?? 0;
+    const status = await this.use((client) => brokerStatus(client, to, { ...wanted, movesSinceMs })).catch(() => null);
+    const moves = (status?.moves ?? []).map(({ topic, partition, fromNodeId: from, cause, atMs, unavailableMs }) => (
+      { topic, partition, from, to, cause, atMs, unavailableMs: known(unavailableMs) }
+    ));
+    if (moves.length > 0) this.#lastMoveMs.set(to, moves.at(-1)!.atMs);
+    const distinct = new Map([...this.moves, ...moves].map((one) => [`${partitionKey(one)} ${one.atMs}`, one]));
+    this.moves = [...distinct.values()].sort((a, b) => b.atMs - a.atMs).slice(0, KEPT_MOVES);
+    return status;
+  }
+}

@@ -1,0 +1,93 @@
+/** Makes records readable: recognizes text, JSON, and data with a registered schema. */
+
+import { Buffer, isUtf8 } from "node:buffer";
+import type { ReadRecord } from "../../../../network/client/record_reader.ts";
+import { parseExactJson } from "../../../../base/int64.ts";
+import { errorText } from "../../../../base/observability/logger.ts";
+import type { Message, Payload } from "../../api.ts";
+import type { SchemaRegistry } from "./schema_registry.ts";
+
+/** Larger data is not parsed, since the result can take many times its size. */
+const MAX_PARSED_BYTES = 4 << 20;
+const LISTED = { length: 1024, headers: 16, headerLength: 128 };
+const WHOLE = { length: Infinity, headers: Infinity, headerLength: Infinity };
+
+/** A key or a value. */
+export class Content {
+  readonly bytes: Buffer;
+  #json: { value: unknown } | null | undefined;
+
+  constructor(bytes: Uint8Array, private readonly decoded: Partial<Pick<Payload, "format" | "text" | "problem">> = {}) {
+    this.bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  }
+
+  /** What a search looks at. It also finds text within binary data. */
+  get text(): string {
+    return this.decoded.text ??= this.bytes.toString();
+  }
+
+  /** Null unless the text is JSON. */
+  get json(): { value: unknown } | null {
+    if (this.#json !== undefined) return this.#json;
+    try {
+      const isCandidate = this.bytes.length <= MAX_PARSED_BYTES && /^\s*[[{]/.test(this.text);
+      return this.#json = isCandidate || this.decoded.format ? { value: parseExactJson(this.text) } : null;
+    } catch {
+      return this.#json = null;
+    }
+  }
+
+  /** Returns at most `length` bytes and characters. */
+  payload(length: number): Payload {
+    const start = this.bytes.subarray(0, length);
+    // A character takes up to three bytes for each of its code units.
+    const head = (this.decoded.text ?? this.bytes.subarray(0, 3 * length).toString()).slice(0, length);
+    const isText = isUtf8(this.bytes) && !/[^\P{Cc}\t\n\r]/u.test(head);
+    const format = this.decoded.format ?? (!isText ? "binary" : this.json ? "JSON" : "text");
+    // A slice alone would keep the whole text in memory.
+    const text = format === "binary" ? start.toString("hex") : Buffer.from(head).toString();
+    return { ...this.decoded, size: this.bytes.length, format, text, base64: start.toString("base64") };
+  }
+}
+
+export interface DecodedRecord extends Pick<Message, "partition" | "offset" | "timestamp"> {
+  readonly key: Content | null;
+  readonly value: Content | null;
+  readonly headers: readonly (readonly [string, Content | null])[];
+}
+
+async function contentOf(bytes: Uint8Array, registry: SchemaRegistry | null): Promise<Content> {
+  try {
+    return new Content(bytes, bytes.length > MAX_PARSED_BYTES ? {} : await registry?.decode(bytes));
+  } catch (error) {
+    return new Content(bytes, { problem: errorText(error).slice(0, LISTED.length) });
+  }
+}
+
+export async function decodeRecord(record: ReadRecord, registry: SchemaRegistry | null): Promise<DecodedRecord> {
+  const { partition, offset, timestamp, key, value, headers } = record;
+  return {
+    ...{ partition, offset, timestamp: Number(timestamp) },
+    key: key && await contentOf(key, registry),
+    value: value && await contentOf(value, registry),
+    headers: headers.map(({ key, value }) => [key, value && new Content(value)]),
+  };
+}
+
+/** Returns a record for the browser. For a list, it is shortened. */
+export function messageOf({ key, value, headers, ...place }: DecodedRecord, form: "listed" | "whole"): Message {
+  const limits = form === "listed" ? LISTED : WHOLE;
+  const kept = headers.slice(0, limits.headers).filter(([name]) => name.length <= limits.headerLength);
+  let isCut = kept.length < headers.length;
+  const shown = (content: Content | null, length: number) => {
+    isCut ||= content !== null && (content.bytes.length > length || content.text.length > length);
+    return content && content.payload(length);
+  };
+  return {
+    ...place,
+    key: shown(key, limits.length),
+    value: shown(value, limits.length),
+    headers: kept.map(([name, content]) => [name, shown(content, limits.headerLength)]),
+    isCut,
+  };
+}

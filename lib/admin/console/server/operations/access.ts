@@ -1,0 +1,67 @@
+/** Users and ACLs. */
+
+import * as z from "zod";
+import { servedUsers, storePassword } from "../../../../../cli/admin/actions/users_actions.ts";
+import { servedAcls } from "../../../operations/acls.ts";
+import { Refused } from "../../../../network/client/cluster_client.ts";
+import {
+  operationCodes,
+  patternCodes,
+  permissionCodes,
+  resourceCodes,
+} from "../../../../security/authorization/acl.ts";
+import { AclTable } from "../../../../security/authorization/acl_table.ts";
+import { ErrorCode } from "../../../../base/errors.ts";
+import { byName, change, query, text } from "./operation.ts";
+
+function nameIn<Name extends string>(codes: Record<Name, number>) {
+  return z.literal(Object.keys(codes) as Name[]);
+}
+
+const question = {
+  principal: text,
+  host: text,
+  operation: nameIn(operationCodes),
+  type: nameIn(resourceCodes),
+  name: text,
+};
+const acl = { ...question, patternType: nameIn(patternCodes), permission: nameIn(permissionCodes) };
+
+export const access = {
+  users: query(
+    {},
+    async (_, client) =>
+      Array.from((await servedUsers(client)).mechanisms, ([name, all]) => ({ name, mechanisms: [...all] })).sort(
+        byName,
+      ),
+  ),
+  setPassword: change(
+    { user: text, password: text },
+    async ({ user, password }, client) => await storePassword(await servedUsers(client), user, password),
+  ),
+  deleteUser: change({ user: text }, async ({ user }, client) => {
+    const users = await servedUsers(client);
+    for (const mechanism of users.mechanisms.get(user) ?? []) await users.alter(user, mechanism, null);
+  }),
+  acls: query({}, async (_, client) => {
+    try {
+      return (await servedAcls(client).list()).toSorted((a, b) => a.principal.localeCompare(b.principal));
+    } catch (error) {
+      if (error instanceof Refused && error.errorCode === ErrorCode.SECURITY_DISABLED) return null;
+      throw error;
+    }
+  }),
+  createAcl: change(acl, (one, client) => servedAcls(client).create([one])),
+  deleteAcl: change(acl, (one, client) => servedAcls(client).remove([one])),
+  checkAccess: query(question, async ({ operation, type, name, ...subject }, client) => {
+    const [acls, policy] = [await servedAcls(client).list(), await servedAcls(client).policy()];
+    const table = new AclTable(acls, policy ?? { superUsers: [], allowsWithoutAcl: false });
+    const { isAllowed, rule } = table.explain(subject, operation, type, name);
+    const note = policy === null
+      ? " (by the ACLs alone: you may not see the brokers' settings, such as super.users)"
+      : policy.isTrial
+      ? " (in trial mode, the brokers allow what the ACLs deny)"
+      : "";
+    return { isAllowed, reason: rule + note };
+  }),
+};

@@ -1,0 +1,54 @@
+/** Reading and writing messages. */
+
+import * as z from "zod";
+import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
+import { Leaders } from "../../../../network/client/leaders.ts";
+import { RecordWriter } from "../../../../network/client/record_writer.ts";
+import { systemClock, systemRandom } from "../../../../base/clock.ts";
+import type { SearchEvent } from "../../api.ts";
+import { SchemaRegistry } from "../messages/schema_registry.ts";
+import { readMessage, searchEvents, type Source } from "../messages/search.ts";
+import type { Visitor } from "../visitor.ts";
+import { change, index, list, offset, place, query, text } from "./operation.ts";
+
+const searchSchema = z.object({
+  topic: text,
+  partition: index.nullable(),
+  from: z.enum(["newest", "oldest", "offset", "time", "live"]),
+  at: z.int(),
+  filterIn: z.enum(["anywhere", "key", "value", "header", "expression"]),
+  filter: z.string().max(1000),
+  rest: list(z.object({ partition: index, start: offset, end: offset }))
+    .refine((all) => new Set(all.map(({ partition }) => partition)).size === all.length).optional(),
+});
+const record = {
+  topic: text,
+  partition: index.optional(),
+  key: z.string().nullable(),
+  value: z.string().nullable(),
+  headers: list(z.tuple([text, z.string()])),
+};
+let registry: SchemaRegistry | null = null;
+
+function sourceOf(client: ClusterClient, { home }: Visitor): Source {
+  if (home.registryUrl !== null) registry ??= new SchemaRegistry(home.registryUrl);
+  return { leaders: new Leaders(client, systemClock), registry };
+}
+
+/** Runs a search on connections of its own. */
+export async function* search(visitor: Visitor, input: unknown): AsyncGenerator<SearchEvent> {
+  const client = visitor.newClient();
+  try {
+    yield* searchEvents(sourceOf(client, visitor), searchSchema.parse(input));
+  } finally {
+    client.close();
+  }
+}
+
+export const messages = {
+  message: query({ ...place, offset }, (input, client, visitor) => readMessage(sourceOf(client, visitor), input)),
+  produce: change(record, ({ topic, headers, ...content }, client) => {
+    const writer = new RecordWriter(new Leaders(client, systemClock), systemRandom, topic);
+    return writer.write([{ ...content, headers: headers.map(([key, value]) => ({ key, value })) }]);
+  }),
+};

@@ -1,0 +1,70 @@
+/** How the operations of `api.ts` are defined. */
+
+import * as z from "zod";
+import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
+import { operationBits } from "../../../../security/authorization/acl.ts";
+import { describeClusterRequest, describeClusterResponse } from "../../../../protocol/messages/describe_cluster.ts";
+import type { Changes, Input, Output, Queries, Right } from "../../api.ts";
+import type { Visitor } from "../visitor.ts";
+
+export interface Operation<In, Out, IsChange = boolean> {
+  readonly isChange: IsChange;
+  readonly input: z.ZodType;
+  readonly run: (input: In, client: ClusterClient, visitor: Visitor) => Promise<Out>;
+}
+
+export type Operations =
+  & { [Name in keyof Queries]: Operation<Input<Name>, Output<Name>, false> }
+  & { [Name in keyof Changes]: Operation<Changes[Name], unknown, true> };
+
+function definer<IsChange extends boolean>(isChange: IsChange) {
+  return <Shape extends z.ZodRawShape, Out>(shape: Shape, run: Operation<z.infer<z.ZodObject<Shape>>, Out>["run"]) => (
+    { isChange, input: z.object(shape), run }
+  );
+}
+
+export const query = definer(false);
+export const change = definer(true);
+
+/** Fits a string of Kafka's protocol. */
+export const text = z.string().max(8000);
+export const index = z.int32().nonnegative();
+export const offset = z.int().nonnegative();
+export const place = { topic: text, partition: index };
+
+/** An array that fails at its first invalid item. Zod would describe them all, in a thousand times their size. */
+export function list<T>(item: z.ZodType<T>) {
+  return z.unknown().array().transform((all, context) => {
+    const items: T[] = [];
+    for (const one of all) {
+      const { data, error } = item.safeParse(one);
+      if (error) {
+        const [{ message, path }] = error.issues;
+        context.addIssue({ code: "custom", message, path: [items.length, ...path] });
+        return z.NEVER;
+      }
+      items.push(data);
+    }
+    return items;
+  });
+}
+
+/** Names and their values; see {@link list}. */
+export const textsByName = z.record(z.string(), z.unknown()).transform((all): unknown[] => Object.entries(all))
+  .pipe(list(z.tuple([text, text]))).transform((pairs) => Object.fromEntries(pairs));
+
+/** Decodes a set of authorized operations (KIP-430). */
+export function rightsOf(bits: number, { home }: Visitor): Right[] {
+  const changing: Right[] = home.isReadOnly ? [] : ["Write", "Delete", "Alter", "AlterConfigs"];
+  return (["Read", "Describe", "DescribeConfigs", ...changing] as const).filter((right) => bits & operationBits(right));
+}
+
+export async function describeCluster(client: ClusterClient, visitor: Visitor) {
+  const request = { includeClusterAuthorizedOperations: true, includeFencedBrokers: false };
+  const reply = await client.any(describeClusterRequest, describeClusterResponse, request);
+  return { clusterId: reply.clusterId, rights: rightsOf(reply.clusterAuthorizedOperations, visitor) };
+}
+
+export function byName(a: { readonly name: string }, b: { readonly name: string }): number {
+  return a.name < b.name ? -1 : 1;
+}

@@ -1,0 +1,120 @@
+/** Topics and settings. Nothing is asked that the user may not know, since each refusal goes to the audit trail. */
+
+import { EARLIEST, LATEST, offsetsAt } from "../../../../network/client/offsets.ts";
+import * as z from "zod";
+import { type ClusterClient, Refused } from "../../../../network/client/cluster_client.ts";
+import { alterConfigs, describeConfigs, ResourceType } from "../../../operations/configs.ts";
+import { createPartitionsRequest, createPartitionsResponse } from "../../../../protocol/messages/create_partitions.ts";
+import { createTopicsRequest, createTopicsResponse } from "../../../../protocol/messages/create_topics.ts";
+import { deleteTopicsRequest, deleteTopicsResponse } from "../../../../protocol/messages/delete_topics.ts";
+import { describeConfigsRequest, describeConfigsResponse } from "../../../../protocol/messages/describe_configs.ts";
+import { metadataRequest, metadataResponse } from "../../../../protocol/messages/metadata.ts";
+import { ZERO_UUID } from "../../../../protocol/schema.ts";
+import type { Retention, Topic } from "../../api.ts";
+import { known, totalRates } from "../measurements.ts";
+import type { Visitor } from "../visitor.ts";
+import { byName, change, index, list, query, rightsOf, text, textsByName } from "./operation.ts";
+
+const owner = { kind: z.enum(["topic", "broker"]), name: text };
+
+function check([first]: readonly { name: string | null; errorCode: number; errorMessage?: string | null }[]): void {
+  if (first.errorCode !== 0) throw new Refused(`topic ${first.name}`, first.errorCode, first.errorMessage);
+}
+
+async function retentionsOf(client: ClusterClient, names: readonly string[]): Promise<Map<string, Retention>> {
+  const configurationKeys = ["cleanup.policy", "retention.ms", "retention.bytes", "segment.ms", "segment.bytes"];
+  const { results } = await client.any(describeConfigsRequest, describeConfigsResponse, {
+    resources: names.map((resourceName) => ({ resourceType: ResourceType.topic, resourceName, configurationKeys })),
+  });
+  return new Map(
+    results.filter(({ errorCode }) => errorCode === 0).map(({ resourceName, configs }) => {
+      const [policy, ...limits] = configurationKeys.map((key) => configs.find(({ name }) => name === key)?.value ?? "");
+      const [ms, bytes, segmentMs, segmentBytes] = limits.map(Number);
+      return [resourceName, { policy, ms, bytes, segmentMs, segmentBytes }];
+    }),
+  );
+}
+
+/** Describes one topic, or all. */
+async function describe(name: string | null, client: ClusterClient, visitor: Visitor): Promise<Topic[]> {
+  const metadata = await client.any(metadataRequest, metadataResponse, {
+    topics: name === null ? null : [{ name, topicId: ZERO_UUID }],
+    allowAutoTopicCreation: false,
+    includeTopicAuthorizedOperations: true,
+  });
+  if (name !== null) check(metadata.topics);
+  const topics = metadata.topics.map((one) => ({
+    ...one,
+    name: one.name!,
+    rights: rightsOf(one.topicAuthorizedOperations, visitor),
+  }));
+  const [statuses, retentions] = await Promise.all([
+    visitor.measurements.statuses(await client.nodeIds(), { includeSizes: true }),
+    retentionsOf(client, topics.filter(({ rights }) => rights.includes("DescribeConfigs")).map(({ name }) => name)),
+  ]);
+  const sizes = new Map(
+    statuses.values().flatMap(({ sizes }) => sizes).map((one) => [`${one.topic}/${one.partition}`, known(one.bytes)]),
+  );
+  const traffic = Map.groupBy(statuses.values().flatMap(({ topics }) => topics), ({ topic }) => topic);
+  return topics.sort(byName).map(({ name, isInternal, rights, ...topic }) => {
+    const partitions = topic.partitions.map(({ partitionIndex: partition, leaderId: leader, leaderEpoch: epoch }) => (
+      { partition, leader, epoch, bytes: sizes.get(`${name}/${partition}`) ?? null }
+    ));
+    return {
+      ...{ name, isInternal, rights, partitions, partitionCount: partitions.length },
+      bytes: partitions.some(({ bytes }) => bytes === null)
+        ? null
+        : partitions.reduce((sum, one) => sum + one.bytes!, 0),
+      rates: statuses.size === 0 ? null : totalRates(traffic.get(name) ?? []),
+      retention: retentions.get(name) ?? null,
+    };
+  });
+}
+
+export const topics = {
+  topics: query(
+    {},
+    async (_, client, visitor) =>
+      (await describe(null, client, visitor)).map(({ partitions: _, rights: __, ...summary }) => summary),
+  ),
+  topic: query({ topic: text }, async ({ topic }, client, visitor) => (await describe(topic, client, visitor))[0]),
+  offsets: query(
+    { topic: text, partitions: list(index).refine(({ length }) => length <= 100) },
+    async ({ topic, partitions }, client) => {
+      const keys = partitions.map((partition) => ({ topic, partition }));
+      const at = (timestamp: number) => offsetsAt(client.leaders(), keys, timestamp);
+      const [starts, ends] = [await at(EARLIEST), await at(LATEST)];
+      return partitions.map((partition, at) => ({ partition, start: starts[at], end: ends[at] }));
+    },
+  ),
+  createTopic: change({ topic: text, partitions: z.int32(), settings: textsByName }, async (input, client) => {
+    const configs = Object.entries(input.settings).map(([name, value]) => ({ name, value }));
+    const topics = [{
+      name: input.topic,
+      numPartitions: input.partitions,
+      replicationFactor: -1,
+      assignments: [],
+      configs,
+    }];
+    check(
+      (await client.any(createTopicsRequest, createTopicsResponse, { topics, timeoutMs: client.timeoutMs })).topics,
+    );
+  }),
+  addPartitions: change({ topic: text, partitions: index }, async ({ topic: name, partitions: count }, client) => {
+    const request = { topics: [{ name, count, assignments: null }], timeoutMs: client.timeoutMs, validateOnly: false };
+    check((await client.any(createPartitionsRequest, createPartitionsResponse, request)).results);
+  }),
+  deleteTopic: change({ topic: text }, async ({ topic: name }, client) => {
+    const request = { topics: [{ name, topicId: ZERO_UUID }], topicNames: [name], timeoutMs: client.timeoutMs };
+    check((await client.any(deleteTopicsRequest, deleteTopicsResponse, request)).responses);
+  }),
+  settings: query(
+    owner,
+    async ({ kind, name }, client) => (await describeConfigs(client, [{ type: ResourceType[kind], name }]))[0].configs,
+  ),
+  alterSetting: change(
+    { ...owner, setting: text, value: text.nullable() },
+    ({ kind, name, setting, value }, client) =>
+      alterConfigs(client, { type: ResourceType[kind], name }, new Map([[setting, value]]), false),
+  ),
+};

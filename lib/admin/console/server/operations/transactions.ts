@@ -1,0 +1,31 @@
+/** Open and hanging transactions. */
+
+import { hangingIn } from "../../../../../cli/admin/actions/find_hanging.ts";
+import { abortHanging, fence } from "../../../../../cli/admin/actions/transactions_actions.ts";
+import { partitionsOf } from "../../../operations/partitions.ts";
+import { describeTransaction, listTransactions } from "../../../operations/transactions.ts";
+import type { Transaction } from "../../api.ts";
+import { change, offset, place, query, text } from "./operation.ts";
+
+export const transactions = {
+  transactions: query({}, async (_, client) => {
+    const all: Transaction[] = [];
+    const isOpen = ({ state }: { state: string }) => /^(Ongoing|Prepare)/.test(state);
+    for (const listed of await listTransactions(client, {})) {
+      const one = isOpen(listed) ? await describeTransaction(client, listed.transactionalId) : null;
+      const openMs = one?.startedAtMs && isOpen(one) ? Math.max(0, Date.now() - one.startedAtMs) : null;
+      all.push({ ...listed, partitions: [], ...one, openMs });
+    }
+    return all.sort((a, b) => (b.openMs ?? -1) - (a.openMs ?? -1));
+  }),
+  hangingTransactions: query(
+    { olderThanMs: offset },
+    async ({ olderThanMs }, client) =>
+      await hangingIn(client, partitionsOf((await client.metadata(null)).topics), olderThanMs),
+  ),
+  abortTransaction: change({ transactionalId: text }, ({ transactionalId }, client) => fence(client, transactionalId)),
+  abortHanging: change(
+    { ...place, startOffset: offset },
+    ({ topic, partition, startOffset }, client) => abortHanging(client, `${topic}:${partition}`, startOffset),
+  ),
+};

@@ -1,0 +1,92 @@
+/** The console's thread. `lib/admin/console/gateway/gateway.ts` has already found out who is asking. */
+
+import * as z from "zod";
+import { jsonReply, type Reply, type Task } from "../gateway/calls.ts";
+import { CommandFailure, UsageError } from "../../../../cli/exit.ts";
+import { DiskError } from "../../../volume/disk/disk.ts";
+import { KafkaError } from "../../../base/errors.ts";
+import { type FromThread, textOfFailure } from "../../../base/async/thread.ts";
+import { webFile } from "./files.ts";
+import { access } from "./operations/access.ts";
+import { cluster } from "./operations/cluster.ts";
+import { groups } from "./operations/groups.ts";
+import { messages, search } from "./operations/messages.ts";
+import type { Operation, Operations } from "./operations/operation.ts";
+import { topics } from "./operations/topics.ts";
+import { transactions } from "./operations/transactions.ts";
+import { Streams } from "./streams.ts";
+import { Visitor } from "./visitor.ts";
+
+declare const self: {
+  onmessage(event: MessageEvent<Task & { id: number }>): void;
+  postMessage(message: FromThread<string>): void;
+};
+
+const operations = new Map<string, Operation<never, unknown>>(
+  Object.entries({ ...cluster, ...topics, ...messages, ...groups, ...transactions, ...access } satisfies Operations),
+);
+const streams = new Streams();
+
+/** Returns the message of an expected failure, and null for any other. */
+function explain(error: unknown): string | null {
+  if (error instanceof z.ZodError) return z.prettifyError(error);
+  if (![CommandFailure, UsageError, KafkaError, DiskError, SyntaxError].some((kind) => error instanceof kind)) {
+    return null;
+  }
+  return (error as Error).message.replace(
+    /\b[A-Z_]+_AUTHORIZATION_FAILED\b/,
+    "you do not have the right to do this ($&)",
+  );
+}
+
+/** Yields server-sent events. The status has been sent by then, so any failure is the last event. */
+async function* searchStream(visitor: Visitor, input: unknown): AsyncGenerator<string, void> {
+  const text = (event: unknown) => `data: ${JSON.stringify(event)}\n\n`;
+  try {
+    for await (const event of search(visitor, input)) yield text(event);
+  } catch (error) {
+    yield text({ error: explain(error) ?? `the search failed: ${error}` });
+  }
+}
+
+async function operate({ name, body, who, home }: Task & { kind: "operation" }, id: number): Promise<Reply> {
+  const visitor = Visitor.of(who, home);
+  if (name === "search") {
+    return streams.start(id, who.user, "text/event-stream", searchStream(visitor, JSON.parse(body)));
+  }
+  const operation = operations.get(name);
+  if (operation === undefined) return jsonReply({ error: "there is no such operation" }, 404);
+  if (operation.isChange && home.isReadOnly) return jsonReply({ error: "this console is read-only" }, 403);
+  const input = operation.input.parse(JSON.parse(body)) as never;
+  const reply = await streams.json(id, who.user, await visitor.use((client) => operation.run(input, client, visitor)));
+  return operation.isChange ? { ...reply, input: JSON.stringify(input) } : reply;
+}
+
+async function answer(task: Task & { id: number }): Promise<Reply> {
+  switch (task.kind) {
+    case "file": {
+      const file = await webFile(task.path);
+      return file === null ? jsonReply({ error: "not found" }, 404) : { status: 200, ...file };
+    }
+    case "operation":
+      return await operate(task, task.id).catch((error) => {
+        const text = explain(error);
+        if (text === null) throw error;
+        return jsonReply({ error: text }, 400);
+      });
+    case "next":
+      return await streams.next(task.stream);
+    case "cancel":
+      return streams.cancel(task.stream);
+  }
+}
+
+/** Serves the main thread until it ends this one. */
+export function serveConsole(): void {
+  self.onmessage = ({ data: task }) =>
+    void answer(task).then(
+      (value) => self.postMessage({ id: task.id, value }),
+      (error) => self.postMessage({ id: task.id, failure: textOfFailure(error) }),
+    );
+  self.postMessage("ready");
+}

@@ -1,0 +1,80 @@
+/**
+ * A user at an address, and their connections to the brokers. The brokers authorize, throttle and audit these like any
+ * client's. Nothing that was read for one visitor is shown to another.
+ */
+
+import { ClusterClient } from "../../../network/client/cluster_client.ts";
+import type { ClientSecurity } from "../../operations/security.ts";
+import type { Home, Identity } from "../gateway/calls.ts";
+import { credentialsOnBehalf } from "../../../security/authentication/cluster_secret.ts";
+import { ANONYMOUS_PRINCIPAL } from "../../../base/principal.ts";
+import { Measurements } from "./measurements.ts";
+
+const TIMEOUT_MS = 30_000;
+const IDLE_MS = 120_000;
+const MAX_IDLE_CLIENTS = 8;
+const loopbackOf: Record<string, string> = { "": "127.0.0.1", "0.0.0.0": "127.0.0.1", "::": "::1" };
+
+export class Visitor {
+  static readonly #all = new Map<string, Visitor>();
+  readonly measurements: Measurements = new Measurements((run) => this.use(run));
+  /** A client serves one caller at a time. */
+  readonly #idle: ClusterClient[] = [];
+  #expiry: ReturnType<typeof setTimeout> | undefined;
+  #isGone = false;
+
+  private constructor(readonly who: Identity, public home: Home) {}
+
+  static of(who: Identity, home: Home): Visitor {
+    const key = JSON.stringify(who);
+    const visitor = Visitor.#all.get(key) ?? new Visitor(who, home);
+    Visitor.#all.set(key, visitor);
+    visitor.home = home;
+    clearTimeout(visitor.#expiry);
+    visitor.#expiry = setTimeout(() => {
+      Visitor.#all.delete(key);
+      visitor.#isGone = true;
+      for (const client of visitor.#idle.splice(0)) client.close();
+    }, IDLE_MS);
+    return visitor;
+  }
+
+  /** Lends `run` a client that knows the current brokers. */
+  async use<T>(run: (client: ClusterClient) => Promise<T>): Promise<T> {
+    const client = this.#idle.pop() ?? this.newClient();
+    try {
+      await client.metadata([]);
+      return await run(client);
+    } finally {
+      if (this.#isGone || this.#idle.length >= MAX_IDLE_CLIENTS) client.close();
+      else this.#idle.push(client);
+    }
+  }
+
+  /** Returns a client that the caller must close. */
+  newClient(): ClusterClient {
+    const security = { clientId: "kaas-console", connect: this.#connect };
+    return new ClusterClient({ bootstrap: [this.home.listener.advertised], timeoutMs: TIMEOUT_MS, security });
+  }
+
+  readonly #connect: ClientSecurity["connect"] = async (host, port) => {
+    const { brokersKey, listener: { bound, advertised, hasTls } } = this.home;
+    // Inside a container, the broker's advertised address may lead nowhere.
+    const isOwn = host === advertised.host && port === advertised.port;
+    if (isOwn) [host, port] = [loopbackOf[bound.host] ?? bound.host, bound.port];
+    const { socket, serverCertificate } = hasTls
+      ? await (await import("../../../network/client/connection_to_broker.ts")).connectToBroker(
+        host,
+        port,
+        isOwn ? null : this.home.authorities,
+        AbortSignal.timeout(TIMEOUT_MS),
+      )
+      : { socket: await Deno.connect({ hostname: host, port }), serverCertificate: null };
+    if (brokersKey === null) return { socket };
+    const user = this.who.user ?? ANONYMOUS_PRINCIPAL.name;
+    return {
+      socket,
+      sasl: () => Promise.resolve(credentialsOnBehalf(user, this.who.clientHost, brokersKey, serverCertificate)),
+    };
+  };
+}

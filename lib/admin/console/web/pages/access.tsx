@@ -1,0 +1,208 @@
+/** Users and ACLs, and the question "may alice write to orders?". */
+
+import { useState } from "preact/hooks";
+import type { Acl } from "../../../../security/authorization/acl.ts";
+import type { AccessQuestion, Output, User } from "../../api.ts";
+import { useAccount } from "../navigation.ts";
+import { Action, Choice, Field, Form } from "../parts/forms.tsx";
+import { Badge, Loaded, Page, Section } from "../parts/layout.tsx";
+import { Table } from "../parts/table.tsx";
+import { change, query, useQuery } from "../server.ts";
+
+const operations = [
+  "Read",
+  "Write",
+  "Create",
+  "Delete",
+  "Alter",
+  "Describe",
+  "DescribeConfigs",
+  "AlterConfigs",
+  "ClusterAction",
+  "IdempotentWrite",
+];
+
+function spoken(name: string): string {
+  return name.replace(/\B[A-Z]/g, " $&").toLowerCase();
+}
+
+function choices(names: string[]): Record<string, string> {
+  return Object.fromEntries(names.map((name) => [name, spoken(name)]));
+}
+
+function questionOf({ user, host, operation, type, name = "kafka-cluster" }: Record<string, string>): AccessQuestion {
+  return { principal: user.startsWith("User:") ? user : `User:${user}`, host, operation, type, name } as AccessQuestion;
+}
+
+function QuestionFields({ isRule }: { isRule?: boolean }) {
+  const [type, setType] = useState("topic");
+  return (
+    <>
+      <Field label="User" name="user" placeholder="alice" required />
+      <Choice label="Operation" name="operation" options={choices(isRule ? [...operations, "All"] : operations)} />
+      <Choice
+        label="Resource"
+        name="type"
+        options={choices(["topic", "group", "transactionalId", "cluster"])}
+        value={type}
+        set={setType}
+      />
+      {type !== "cluster" && <Field label="Name" name="name" placeholder="orders" required />}
+      {type !== "cluster" && isRule && (
+        <Choice
+          label="Pattern"
+          name="patternType"
+          options={{ literal: "This name, or * for all", prefix: "All names with this prefix" }}
+        />
+      )}
+      <Field label="From host" name="host" defaultValue={isRule ? "*" : "127.0.0.1"} required />
+    </>
+  );
+}
+
+export function AccessPage() {
+  const mayAlter = useAccount().rights.includes("Alter");
+  return (
+    <Page title="Access">
+      <Loaded answer={useQuery("acls", {})}>
+        {(acls) =>
+          acls === null ? <p class="card">The brokers have no authorizer, so every client may do everything.</p> : (
+            <>
+              <Question />
+              <Acls acls={acls} mayAlter={mayAlter} />
+            </>
+          )}
+      </Loaded>
+      <Users mayAlter={mayAlter} />
+    </Page>
+  );
+}
+
+function Question() {
+  const [answer, setAnswer] = useState<Output<"checkAccess"> | null>(null);
+  return (
+    <div class="card stack" onInput={() => setAnswer(null)}>
+      <h2>May a user do this?</h2>
+      <Form submit="Check" isInline run={async (values) => setAnswer(await query("checkAccess", questionOf(values)))}>
+        <QuestionFields />
+      </Form>
+      {answer && (
+        <p role="status">
+          <Badge tone={answer.isAllowed ? "good" : "bad"}>{answer.isAllowed ? "Allowed" : "Denied"}</Badge>{" "}
+          {answer.reason}
+        </p>
+      )}
+    </div>
+  );
+}
+
+function Acls({ acls, mayAlter }: { acls: Acl[]; mayAlter: boolean }) {
+  const resource = (acl: Acl) => `${spoken(acl.type)} ${acl.patternType === "prefix" ? "with prefix " : ""}${acl.name}`;
+  const create = ({ permission, patternType = "literal", ...values }: Record<string, string>) =>
+    change("createAcl", { ...questionOf(values), permission, patternType } as Acl);
+  const remove = (acl: Acl) =>
+    mayAlter && (
+      <Action label="Delete" subject="ACL" isDangerous run={() => change("deleteAcl", acl)}>
+        <p>
+          No longer {spoken(acl.permission)} {acl.principal} the operation “{spoken(acl.operation)}” on {resource(acl)}.
+        </p>
+      </Action>
+    );
+  const add = mayAlter && (
+    <Action label="Add ACL" run={create}>
+      <Choice label="Permission" name="permission" options={choices(["Allow", "Deny"])} />
+      <QuestionFields isRule />
+    </Action>
+  );
+  return (
+    <Section title="ACLs" actions={add}>
+      <Table
+        name="ACLs"
+        hasFilter
+        rows={acls}
+        pageSize={15}
+        keyOf={(one) => JSON.stringify(one)}
+        columns={[
+          { title: "Principal", value: (one) => one.principal },
+          {
+            title: "Rule",
+            value: (one) => spoken(`${one.permission} ${one.operation}`),
+            show: (one) => (
+              <>
+                <Badge tone={one.permission === "Allow" ? "good" : "bad"}>{spoken(one.permission)}</Badge>{" "}
+                {spoken(one.operation)}
+              </>
+            ),
+          },
+          {
+            title: "Resource",
+            value: resource,
+            show: (one) => <>{resource(one)}{one.host !== "*" && <small class="narrow">from {one.host}</small>}</>,
+          },
+          { title: "Host", value: (one) => one.host, class: "wide" },
+          { title: "Actions", show: remove, class: "actions" },
+        ]}
+      />
+    </Section>
+  );
+}
+
+function Users({ mayAlter }: { mayAlter: boolean }) {
+  const password = () => (
+    <Field
+      label="Password"
+      name="password"
+      type="password"
+      autocomplete="new-password"
+      required
+    />
+  );
+  const answer = useQuery("users", {});
+  const create = ({ user, password }: Record<string, string>) => {
+    if (answer.data?.some(({ name }) => name === user)) throw new Error(`${user} already exists.`);
+    return change("setPassword", { user, password });
+  };
+  const actions = ({ name: user }: User) =>
+    mayAlter && (
+      <>
+        <Action
+          label="Set password"
+          subject={`of ${user}`}
+          run={({ password }) => change("setPassword", { user, password })}
+        >
+          {password()}
+        </Action>{" "}
+        <Action label="Delete" subject={user} isDangerous run={() => change("deleteUser", { user })}>
+          <p>The user can no longer log in. Their ACLs stay.</p>
+        </Action>
+      </>
+    );
+  return (
+    <Section
+      title="Users"
+      actions={mayAlter && (
+        <Action label="Create user" run={create}>
+          <Field label="Name" name="user" required />
+          {password()}
+        </Action>
+      )}
+    >
+      <Loaded answer={answer}>
+        {(users) => (
+          <Table
+            name="users"
+            hasFilter={users.length > 15}
+            rows={users}
+            pageSize={15}
+            keyOf={(one) => one.name}
+            columns={[
+              { title: "User", value: (one) => one.name },
+              { title: "Mechanisms", value: (one) => one.mechanisms.join(", "), class: "wide" },
+              { title: "Actions", show: actions, class: "actions" },
+            ]}
+          />
+        )}
+      </Loaded>
+    </Section>
+  );
+}

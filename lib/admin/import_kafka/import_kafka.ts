@@ -1,0 +1,326 @@
+/**
+ * Makes a new data folder from the log folders of a stopped Kafka cluster.
+ *
+ * Invariants:
+ * - Kafka's folders are only read.
+ * - A topic is imported with all its partitions or not at all, and the report names what is missing.
+ * - No broker starts on the data folder before everything in it is durable.
+ */
+
+import type { Clock, Random } from "../../base/clock.ts";
+import { proposeClusterId, uuidText } from "../../cluster/membership/cluster_id.ts";
+import { BrokerConfig } from "../../config/broker_config.ts";
+import { logConfigOf } from "../../storage/log_config_of_topic.ts";
+import { brokerSetting } from "../../config/settings.ts";
+import {
+  effectiveSettings,
+  KEEP_RECORDS,
+  overridesToJson,
+  parseOverrides,
+  type TopicOverrides,
+} from "../../config/topic_config.ts";
+import { brokerSynonyms } from "../../config/topic_settings.ts";
+import { UNFINISHED_IMPORT } from "../../cluster/controller/startup_checks.ts";
+import type { Disk } from "../../volume/disk/disk.ts";
+import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
+import { listIfExists } from "../../volume/disk/list_if_exists.ts";
+import { createMarker } from "../../volume/disk/marker_file.ts";
+import { isRefusal } from "../../base/errors.ts";
+import { isInternalTopic, OFFSETS_TOPIC, topicNameProblem } from "../../cluster/topics/topic_name.ts";
+import { writeTopicFiles } from "../../cluster/topics/topic_store.ts";
+import { type Commit, committingProducers, readCommits, writeCommits } from "./coordinator_state.ts";
+import { endOf, newest, type Reading, type ReplicaEnd } from "./kafka_log.ts";
+import { type KafkaTopic, KraftMetadata } from "./kraft_metadata.ts";
+import { ImportError, type LogFolder, METADATA_TOPIC, readLogFolder, type Replica } from "./log_folders.ts";
+import { copyPartition } from "./partition_copy.ts";
+
+export interface ImportOptions {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly sources: readonly string[];
+  /** Must be empty or missing. */
+  readonly dataFolder: string;
+  /** Whether to read the folders of brokers that did not shut down cleanly. */
+  readonly allowsUnclean: boolean;
+  /** Called once with the bytes to copy. Returns what is called as they are copied. */
+  onStart(totalBytes: number): (bytes: number, topic: string) => void;
+}
+
+/** The outcome of an import. */
+export interface ImportReport {
+  readonly topics: { readonly topic: string; readonly partitions: number; readonly bytes: number }[];
+  groups: number;
+  /** Records or offsets that are, or may be, missing. */
+  readonly missing: string[];
+  /** What else differs from the Kafka cluster. */
+  readonly notes: string[];
+}
+
+/**
+ * Runs the import; durable when it resolves.
+ * @throws {ImportError} if the folders are not fit for it; nothing has been written then
+ * @throws {DiskError}
+ */
+export async function importKafka(options: ImportOptions): Promise<ImportReport> {
+  const { disk, sources } = options;
+  await assertEmpty(options);
+  const folders = await Array.fromAsync(sources, (path) => readLogFolder(disk, path));
+  const clusterIds = [...new Set(folders.flatMap(({ clusterId }) => clusterId ?? []))];
+  if (clusterIds.length > 1) throw new ImportError(`the folders belong to several clusters: ${clusterIds.join(", ")}`);
+  const unclean = folders.find(({ isClean }) => !isClean);
+  if (unclean !== undefined && !options.allowsUnclean) {
+    throw new ImportError(`the broker of ${unclean.path} is running or has crashed: stop it, or use --unclean`);
+  }
+  return await new Import(options, folders).run(clusterIds.at(0));
+}
+
+async function assertEmpty({ disk, dataFolder }: ImportOptions, marker?: string): Promise<void> {
+  if ((await listIfExists(disk, dataFolder)).some(({ name }) => name !== "lost+found" && name !== marker)) {
+    throw new ImportError(`${dataFolder} is not empty; an import makes a new data folder`);
+  }
+}
+
+class Import {
+  readonly #report: ImportReport = { topics: [], groups: 0, missing: [], notes: [] };
+  readonly #reading: Reading;
+  /** By topic. */
+  readonly #replicas: Map<string, Replica[]>;
+  /** For each replica that was chosen, the others of its partition. */
+  readonly #spares = new Map<Replica, Replica[]>();
+  /** Null for a cluster with ZooKeeper. */
+  #metadata: KraftMetadata | null = null;
+  #committing: ReadonlySet<number> = new Set();
+
+  constructor(private readonly options: ImportOptions, private readonly folders: readonly LogFolder[]) {
+    this.#reading = { disk: options.disk, note: (text) => this.#report.notes.push(text) };
+    this.#replicas = Map.groupBy(folders.flatMap(({ replicas }) => replicas), ({ topic }) => topic);
+  }
+
+  async run(clusterId: string | undefined): Promise<ImportReport> {
+    const { disk, dataFolder } = this.options;
+    const topics = await this.#findTopics();
+    const logs = new Map<string, Replica[]>();
+    for (const topic of topics) {
+      await this.#attempt(topic.name, async () => logs.set(topic.name, await this.#logsOf(topic)));
+    }
+    for (const log of logs.get("__transaction_state") ?? []) {
+      await this.#attempt(`__transaction_state-${log.partition}`, async () => {
+        const found = await this.#withSpares(log, (replica) => committingProducers(this.#reading, replica));
+        this.#committing = found.union(this.#committing);
+      });
+    }
+    if (logs.has("__share_group_state")) this.#reading.note("Not imported: share groups.");
+
+    const marker = `${dataFolder}/${UNFINISHED_IMPORT}`;
+    await makeDurableFolder(disk, dataFolder);
+    if (!await createMarker(disk, marker)) throw new ImportError(`another import writes to ${dataFolder}`);
+    // Reading takes long, and only now do brokers refuse the folder.
+    await assertEmpty(this.options, UNFINISHED_IMPORT).catch(async (error) => {
+      await disk.remove(marker);
+      throw error;
+    });
+    await makeDurableFolder(disk, `${dataFolder}/__cluster`);
+    if (clusterId !== undefined) await proposeClusterId(disk, `${dataFolder}/__cluster`, clusterId);
+    const copied = topics.filter(({ name }) => logs.has(name) && !isInternalTopic(name));
+    const advance = this.options.onStart(bytesOf(copied.flatMap(({ name }) => logs.get(name)!)));
+    for (const topic of copied) {
+      await this.#attempt(
+        topic.name,
+        () => this.#copy(topic, logs.get(topic.name)!, (bytes) => advance(bytes, topic.name)),
+      );
+    }
+    await this.#copyOffsets(logs.get(OFFSETS_TOPIC) ?? []);
+    await disk.syncFolder(dataFolder);
+    await disk.remove(marker);
+    await disk.syncFolder(dataFolder);
+    return this.#report;
+  }
+
+  async #attempt(what: string, work: () => Promise<unknown>): Promise<void> {
+    try {
+      await work();
+    } catch (error) {
+      if (!(error instanceof ImportError)) throw error;
+      this.#report.missing.push(`${what} was not imported: ${error.message}.`);
+    }
+  }
+
+  async #findTopics(): Promise<KafkaTopic[]> {
+    const { note } = this.#reading;
+    const log = this.#replicas.get(METADATA_TOPIC);
+    if (log === undefined) {
+      if (this.folders.some(({ isKraft }) => isKraft)) {
+        this.#report.missing.push("Topics and partitions may be missing: add the folder that metadata.log.dir names.");
+      }
+      note(
+        "The folders have no metadata log, as with ZooKeeper or metadata.log.dir. The settings of topics, ACLs, users " +
+          "and quotas are unknown, and partitions are counted as found. Topics keep all records until you alter them.",
+      );
+      return Array.from(this.#replicas, ([name, replicas]) => {
+        const replicationFactor = replicas.filter(({ partition }) => partition === 0).length;
+        const length = replicas.reduce((count, { partition }) => Math.max(count, partition + 1), 0);
+        const partitions = Array.from({ length }, () => ({ replicationFactor, leaderEpoch: 0, lastLeader: -1 }));
+        return { name, topicId: this.options.random.uuid(), partitions };
+      });
+    }
+    const metadata = this.#metadata = await this.#withSpares(
+      await this.#choose(log),
+      (replica) => KraftMetadata.read(this.#reading, replica),
+    );
+    if (metadata.others.size > 0) note(`Not imported: ${[...metadata.others].join(", ")}.`);
+    const defaults = [...metadata.defaults.keys()].filter((name) => brokerSetting(name)?.effect !== "accepted");
+    if (defaults.length > 0) {
+      note(`Set these cluster-wide settings again; imported topics have them as their own: ${defaults.join(", ")}.`);
+    }
+    this.#reportStrays(metadata);
+    return [...metadata.topics.values()].sort((a, b) => a.name < b.name ? -1 : 1);
+  }
+
+  /** Names the replicas that the metadata log does not account for. It may be older than they are. */
+  #reportStrays({ topics, deleted }: KraftMetadata): void {
+    const byName = new Map(topics.values().map((topic) => [topic.name, topic]));
+    const deletedIds = new Set<string | undefined>(deleted.map(uuidText));
+    for (const replica of this.folders.flatMap(({ replicas }) => replicas)) {
+      const { topic, partition, topicId, path } = replica;
+      const known = byName.get(topic);
+      if (topic === METADATA_TOPIC || (known?.partitions[partition] && hasIdOf(replica, known))) continue;
+      if (deletedIds.has(topicId)) this.#reading.note(`Not imported: ${path}, of a deleted topic.`);
+      else {this.#report.missing.push(
+          `${path} was not imported: its topic was deleted, or the metadata log is too old.`,
+        );}
+    }
+  }
+
+  /** Returns the replica to copy, and reports any sign that it lacks records. */
+  async #choose(replicas: readonly Replica[], leader?: number): Promise<Replica> {
+    const ends: ReplicaEnd[] = [];
+    const damages: ImportError[] = [];
+    for (const replica of replicas) {
+      try {
+        ends.push(await endOf(this.options.disk, replica));
+      } catch (error) {
+        if (!(error instanceof ImportError)) throw error;
+        damages.push(error);
+      }
+    }
+    if (ends.length === 0) throw damages[0];
+    const { replica, offset } = newest(ends, leader);
+    for (const damage of damages) this.#reportReplaced(replica, damage);
+    const acknowledged = Math.max(...replicas.map(({ highWatermark }) => highWatermark));
+    if (offset < acknowledged) {
+      this.#report.missing.push(`${replica.path} ends at offset ${offset}, but Kafka had reached ${acknowledged}.`);
+    }
+    this.#spares.set(replica, ends.map((end) => end.replica).filter((one) => one !== replica));
+    return replica;
+  }
+
+  #reportReplaced({ topic, partition }: Replica, { message }: ImportError): void {
+    this.#report.missing.push(`${topic}-${partition} is from another replica, and may lack records: ${message}.`);
+  }
+
+  /** Calls `read` with a replica, and with the next best while it meets damage. */
+  async #withSpares<T>(replica: Replica, read: (replica: Replica) => Promise<T>): Promise<T> {
+    try {
+      return await read(replica);
+    } catch (error) {
+      const spares = this.#spares.get(replica)!;
+      if (!(error instanceof ImportError) || spares.length === 0) throw error;
+      this.#reportReplaced(replica, error);
+      return await this.#withSpares(await this.#choose(spares), read);
+    }
+  }
+
+  /** Returns the replica to copy for each partition. */
+  async #logsOf(topic: KafkaTopic): Promise<Replica[]> {
+    const { name, partitions } = topic;
+    // A broker that was down may still have an earlier topic of this name.
+    const own = this.#replicas.get(name)?.filter((one) => this.#metadata === null || hasIdOf(one, topic)) ?? [];
+    if (new Set(own.flatMap(({ topicId }) => topicId ?? [])).size > 1) {
+      throw new ImportError("its folders have different topic IDs; leave out the broker that missed its deletion");
+    }
+    const byPartition = Map.groupBy(own, ({ partition }) => partition);
+    return await Array.fromAsync(partitions, ({ lastLeader }, index) => {
+      const replicas = byPartition.get(index);
+      if (replicas === undefined) throw new ImportError(`partition ${index} is in none of the folders`);
+      if (lastLeader >= 0 && !replicas.some(({ nodeId }) => nodeId === lastLeader)) {
+        this.#report.missing.push(
+          `${name}-${index} may lack records: add the folders of broker ${lastLeader}, its leader.`,
+        );
+      }
+      return this.#choose(replicas, lastLeader);
+    });
+  }
+
+  async #copy({ name, topicId, partitions }: KafkaTopic, logs: readonly Replica[], onCopied: (bytes: number) => void) {
+    const { disk, clock, dataFolder } = this.options;
+    const folder = `${dataFolder}/${name}`;
+    const problem = topicNameProblem(name);
+    if (problem !== null) throw new ImportError(problem);
+    if ((await listIfExists(disk, folder)).length > 0) {
+      throw new ImportError("its name differs only in case from another, and the volume ignores case");
+    }
+    const overrides = this.#metadata === null ? KEEP_RECORDS : this.#overridesOf(name, this.#metadata);
+    const config = logConfigOf(effectiveSettings(overrides, BrokerConfig.of()), BrokerConfig.of());
+    const copying = { ...this.#reading, clock, config, committing: this.#committing, onCopied };
+    try {
+      for (const [index, log] of logs.entries()) {
+        await this.#withSpares(log, async (replica) => {
+          if (replica !== log) await disk.remove(`${folder}/${index}`, { recursive: true });
+          await copyPartition(
+            { ...copying, leaderEpoch: partitions[index].leaderEpoch },
+            replica,
+            `${folder}/${index}`,
+          );
+        });
+      }
+    } catch (error) {
+      if (error instanceof ImportError) await disk.remove(folder, { recursive: true });
+      throw error;
+    }
+    const { replicationFactor } = partitions[0];
+    await writeTopicFiles(disk, folder, { topicId, replicationFactor, config: overridesToJson(overrides) });
+    this.#report.topics.push({ topic: name, partitions: logs.length, bytes: bytesOf(logs) });
+  }
+
+  #overridesOf(topic: string, metadata: KraftMetadata): TopicOverrides {
+    const texts = new Map(metadata.settingsOf(topic));
+    // Without the cluster's defaults, retention could delete what Kafka kept. Dynamic ones have the topic's units.
+    for (const [name, [synonym]] of Object.entries(brokerSynonyms)) {
+      const text = metadata.defaults.get(synonym.name);
+      if (text !== undefined && !texts.has(name) && brokerSetting(synonym.name)?.effect === "applied") {
+        texts.set(name, text);
+      }
+    }
+    if (texts.get("remote.storage.enable")?.toLowerCase() === "true") {
+      this.#report.missing.push(`${topic} lacks the records that are only in tiered storage.`);
+    }
+    return new Map([...texts].flatMap((entry) => {
+      const parsed = parseOverrides([entry]);
+      if (!isRefusal(parsed)) return [...parsed];
+      this.#reading.note(`Not imported: the setting ${entry[0]} of ${topic}.`);
+      return [];
+    }));
+  }
+
+  async #copyOffsets(logs: readonly Replica[]): Promise<void> {
+    const { disk, clock, dataFolder } = this.options;
+    const found: Commit[][] = [];
+    for (const log of logs) {
+      const read = async (replica: Replica) => found.push(await readCommits(this.#reading, replica, this.#committing));
+      await this.#attempt(`${OFFSETS_TOPIC}-${log.partition}`, () => this.#withSpares(log, read));
+    }
+    const imported = new Set(this.#report.topics.map(({ topic }) => topic));
+    const commits = found.flat().filter(({ topic }) => imported.has(topic));
+    await writeCommits(disk, dataFolder, commits, clock.wallMs());
+    this.#report.groups = new Set(commits.map(({ groupId }) => groupId)).size;
+  }
+}
+
+function hasIdOf({ topicId }: Replica, topic: KafkaTopic): boolean {
+  return topicId === undefined || topicId === uuidText(topic.topicId);
+}
+
+function bytesOf(logs: readonly Replica[]): number {
+  return logs.flatMap(({ segments }) => segments).reduce((sum, { bytes }) => sum + bytes, 0);
+}

@@ -1,0 +1,91 @@
+/** Reads and changes ACLs, through a broker or on the volume. */
+
+import { type Acl, type AclFilter, selects } from "../../security/authorization/acl.ts";
+import type { AclStore } from "../../security/authorization/acl_store.ts";
+import { type AclPolicy, superUsersOf } from "../../security/authorization/acl_table.ts";
+import { aclFromWire, aclToWire, filterToWire } from "../../security/authorization/acl_wire.ts";
+import { ErrorCode } from "../../base/errors.ts";
+import {
+  createAclsRequest,
+  createAclsResponse,
+  deleteAclsRequest,
+  deleteAclsResponse,
+  describeAclsRequest,
+  describeAclsResponse,
+} from "../../protocol/messages/acls.ts";
+import { type ClusterClient, Refused } from "../../network/client/cluster_client.ts";
+import { describeConfigs, ResourceType } from "./configs.ts";
+
+/** Changes are durable when they resolve. Every method throws {@link Refused}. */
+export interface AclSource {
+  list(): Promise<readonly Acl[]>;
+  create(acls: readonly Acl[]): Promise<void>;
+  /** Returns what it has removed. */
+  remove(filters: readonly AclFilter[]): Promise<readonly Acl[]>;
+  /** Returns the brokers' settings, or null if they cannot be read. */
+  policy(): Promise<(AclPolicy & { readonly isTrial: boolean }) | null>;
+}
+
+/** The ACLs of a running cluster. */
+export function servedAcls(client: ClusterClient): AclSource {
+  return {
+    async list() {
+      const { resources } = accepted(await client.any(describeAclsRequest, describeAclsResponse, filterToWire({})));
+      return resources.flatMap((resource) =>
+        resource.acls.flatMap((acl) => aclFromWire({ ...resource, ...acl }) ?? [])
+      );
+    },
+    async create(acls) {
+      const creations = acls.map(aclToWire).map((acl) => ({ ...acl, resourcePatternType: acl.patternType }));
+      (await client.any(createAclsRequest, createAclsResponse, { creations })).results.forEach(accepted);
+    },
+    async remove(filters) {
+      const reply = await client.any(deleteAclsRequest, deleteAclsResponse, { filters: filters.map(filterToWire) });
+      return reply.filterResults.flatMap((result) => accepted(result).matchingAcls).flatMap((acl) =>
+        aclFromWire(acl) ?? []
+      );
+    },
+    async policy() {
+      const [nodeId] = await client.nodeIds();
+      try {
+        const [{ configs }] = await describeConfigs(client, [{ type: ResourceType.broker, name: String(nodeId) }]);
+        const valueOf = (setting: string) => configs.find(({ name }) => name === setting)?.value ?? null;
+        return {
+          superUsers: superUsersOf(valueOf("super.users")),
+          allowsWithoutAcl: valueOf("allow.everyone.if.no.acl.found") === "true",
+          isTrial: valueOf("authorizer.trial.enable") === "true",
+        };
+      } catch (error) {
+        if (error instanceof Refused) return null;
+        throw error;
+      }
+    },
+  };
+}
+
+/** The ACLs on a volume. */
+export function storedAcls(store: AclStore): AclSource {
+  const alter = async (change: (present: readonly Acl[]) => Acl[]) => {
+    const refusal = await store.alter(change);
+    if (refusal !== null) throw new Refused("ACLs", refusal.errorCode, refusal.message);
+  };
+  return {
+    list: () => Promise.resolve(store.acls),
+    create: (acls) => alter((present) => [...present, ...acls]),
+    async remove(filters) {
+      const isSelected = (acl: Acl) => filters.some((filter) => selects(filter, acl));
+      let removed: Acl[] = [];
+      await alter((present) => {
+        removed = present.filter(isSelected);
+        return present.filter((acl) => !isSelected(acl));
+      });
+      return removed;
+    },
+    policy: () => Promise.resolve(null),
+  };
+}
+
+function accepted<T extends { readonly errorCode: number; readonly errorMessage: string | null }>(result: T): T {
+  if (result.errorCode !== ErrorCode.NONE) throw new Refused("ACLs", result.errorCode, result.errorMessage);
+  return result;
+}

@@ -1,0 +1,37 @@
+/** Finds out which topics and partitions exist. */
+
+import { nameOf, type PartitionKey } from "../../network/client/leaders.ts";
+import { ErrorCode } from "../../base/errors.ts";
+import { CommandFailure } from "../../../cli/exit.ts";
+import { type ClusterClient, Refused, type TopicMetadata } from "../../network/client/cluster_client.ts";
+
+/** Returns those of the partitions that exist. */
+export async function existingPartitions<Key extends PartitionKey>(
+  client: ClusterClient,
+  keys: readonly Key[],
+): Promise<Key[]> {
+  const { topics } = await client.metadata([...new Set(keys.map(({ topic }) => topic))]);
+  const present = new Set(partitionsOf(topics).map(nameOf));
+  return keys.filter((key) => present.has(nameOf(key)));
+}
+
+/** Returns the metadata of these topics. @throws {CommandFailure} naming the topics that do not exist */
+export async function existingTopics(client: ClusterClient, names: readonly string[]): Promise<TopicMetadata[]> {
+  if (names.length === 0) return [];
+  const { topics } = await client.metadata(names);
+  const missing = topics.filter(({ errorCode }) => errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
+  if (missing.length > 0) throw new CommandFailure(`there is no topic ${missing.map(({ name }) => name).join(", ")}`);
+  for (const { name, errorCode } of topics) {
+    if (errorCode !== ErrorCode.NONE) throw new Refused(`topic ${name}`, errorCode);
+  }
+  return topics;
+}
+
+/** Returns all partitions of the topics, in order. */
+export function partitionsOf(topics: readonly TopicMetadata[]): PartitionKey[] {
+  return topics.flatMap(({ name, partitions }) =>
+    partitions.map(({ partitionIndex }) => ({ topic: name ?? "", partition: partitionIndex })).sort((a, b) =>
+      a.partition - b.partition
+    )
+  );
+}

@@ -1,0 +1,80 @@
+/** Reads cluster information from the data folder, without contacting a broker. */
+
+import { systemClock } from "../../base/clock.ts";
+import { type Assignment, parseAssignment } from "../../cluster/membership/assignment.ts";
+import { type BrokerRecord, parseBrokerRecord } from "../../cluster/membership/broker_record.ts";
+import { reportBroker, type ReportedBroker } from "../../cluster/membership/cluster_report.ts";
+import { brokerIdOf, retiredWorkers } from "../../cluster/membership/worker_ids.ts";
+import { readDrainRequests } from "../../cluster/controller/drain_requests.ts";
+import { type LeaseRecord, parseLease } from "../../cluster/membership/lease.ts";
+import { DamagedFileError, readJson } from "../../volume/disk/atomic_replace.ts";
+import { DiskError } from "../../volume/disk/disk.ts";
+import { realDisk } from "../../volume/disk/real_disk.ts";
+import { errorText } from "../../base/observability/logger.ts";
+import { CommandFailure } from "../../../cli/exit.ts";
+
+/** The cluster state recorded on the volume. */
+export interface VolumeCluster {
+  readonly controller: LeaseRecord | null;
+  readonly assignment: Assignment | null;
+  readonly brokers: readonly ReportedBroker[];
+}
+
+const LOOK_INTERVAL_MS = 100;
+
+/** Reads `DATA/__cluster`. With `watch`, polls until it is clear which brokers are alive. @throws {CommandFailure} */
+export async function readVolume(dataFolder: string, { watch }: { readonly watch: boolean }): Promise<VolumeCluster> {
+  try {
+    const first = await brokerRecords(dataFolder);
+    const renewed = watch ? await watchRenewals(dataFolder, first) : new Set<number>();
+    const [controller, assignment, drains] = await Promise.all([
+      readJson(realDisk, `${dataFolder}/__cluster/controller.lease`, parseLease),
+      readAssignment(dataFolder),
+      readDrainRequests(realDisk, dataFolder),
+    ]);
+    const brokers = first.map((record) =>
+      reportBroker(record, assignment, {
+        alive: renewed.has(record.nodeId),
+        draining: drains.has(brokerIdOf(record.nodeId)),
+      })
+    );
+    return { controller, assignment, brokers };
+  } catch (error) {
+    if (!(error instanceof DiskError || error instanceof DamagedFileError)) throw error;
+    throw new CommandFailure(`cannot read the cluster of ${dataFolder}: ${errorText(error)}`);
+  }
+}
+
+/** Reads only the assignment. @throws {DiskError} */
+export function readAssignment(dataFolder: string): Promise<Assignment | null> {
+  return readJson(realDisk, `${dataFolder}/__cluster/assignment.json`, parseAssignment);
+}
+
+async function brokerRecords(dataFolder: string): Promise<BrokerRecord[]> {
+  const folder = `${dataFolder}/__cluster/brokers`;
+  const records: BrokerRecord[] = [];
+  for (const { name } of await realDisk.list(folder)) {
+    if (!/^\d+\.json$/.test(name)) continue;
+    const record = await readJson(realDisk, `${folder}/${name}`, parseBrokerRecord);
+    if (record !== null) records.push(record);
+  }
+  const retired = retiredWorkers(records);
+  return records.filter(({ nodeId }) => !retired.has(nodeId)).sort((a, b) => a.nodeId - b.nodeId);
+}
+
+/** Returns the node ids of the brokers that renew their session in time. */
+async function watchRenewals(dataFolder: string, first: readonly BrokerRecord[]): Promise<Set<number>> {
+  const renewed = new Set<number>();
+  const waited = first.filter(({ released }) => !released);
+  // A broker is alive until its session has gone unrenewed for its whole duration.
+  const deadline = systemClock.monotonicMs() + Math.max(0, ...waited.map(({ durationMs }) => durationMs));
+  while (renewed.size < waited.length && systemClock.monotonicMs() < deadline) {
+    await new Promise((resolve) => setTimeout(resolve, LOOK_INTERVAL_MS));
+    for (const record of await brokerRecords(dataFolder)) {
+      const before = first.find(({ nodeId }) => nodeId === record.nodeId);
+      const isRenewed = before === undefined || record.renewals !== before.renewals || record.epoch !== before.epoch;
+      if (isRenewed) renewed.add(record.nodeId);
+    }
+  }
+  return renewed;
+}

@@ -1,0 +1,106 @@
+/**
+ * A helper thread that serves calls. It starts with the first message, and starts again with the next one after it was
+ * terminated. Messages are queued until it is ready. It runs `thread_entry.ts`.
+ */
+
+import { requireDescriptors } from "../../volume/disk/machine.ts";
+
+/** Deno aborts the process if a thread that starts gets no descriptor. This allows for the opens in flight. */
+const START_DESCRIPTORS = 48;
+
+/** The kinds of helper thread; see `thread_entry.ts`. */
+export type ThreadName = "cleaner" | "batches" | "disk";
+
+/** Messages from a thread: first "ready", then the results of calls. */
+export type FromThread<Failure> =
+  | "ready"
+  | { readonly id: number; readonly value: unknown }
+  | { readonly id: number; readonly failure: Failure };
+
+/** Returns an error's stack or message, for the main thread to log. */
+export function textOfFailure(error: unknown): string {
+  return error instanceof Error ? error.stack ?? error.message : String(error);
+}
+
+interface Call {
+  resolve(value: unknown): void;
+  reject(error: Error): void;
+}
+
+export interface ThreadOptions<Failure> {
+  /** The console and workers start outside lib/; see `main.ts`. */
+  readonly name: ThreadName | "console" | "worker";
+  /** The program's main module. When evaluated in a thread, it runs that thread. */
+  readonly module: string;
+  /** Rebuilds an error, since error classes are lost between threads. */
+  errorOf(failure: Failure): Error;
+}
+
+/** The main thread's handle on a thread. `Message` is the type sent to it; a call is a message with an `id`. */
+export class Thread<Message, Failure> {
+  readonly #options: ThreadOptions<Failure>;
+  #worker: Worker | null = null;
+  /** Messages queued until the thread is ready; null once it is. */
+  #queued: Message[] | null = null;
+  readonly #calls = new Map<number, Call>();
+  #lastId = 0;
+
+  constructor(options: ThreadOptions<Failure>) {
+    this.#options = options;
+  }
+
+  get isRunning(): boolean {
+    return this.#worker !== null;
+  }
+
+  /** Sends a message that has no response. @throws {DiskError} if too few descriptors are free to start the thread */
+  send(message: Message): void {
+    this.#worker ??= this.#start();
+    if (this.#queued === null) this.#worker.postMessage(message);
+    else this.#queued.push(message);
+  }
+
+  /**
+   * Sends the message that `withId` builds for a new id, and resolves to the result.
+   * @throws {Error} if the call fails or the thread ends first
+   */
+  call(withId: (id: number) => Message): Promise<unknown> {
+    const id = ++this.#lastId;
+    return new Promise((resolve, reject) => {
+      this.send(withId(id));
+      this.#calls.set(id, { resolve, reject });
+    });
+  }
+
+  /** Terminates the thread immediately and rejects all calls in flight. */
+  end(reason = `the ${this.#options.name} thread was terminated`): void {
+    this.#worker?.terminate();
+    this.#worker = null;
+    for (const call of this.#calls.values()) call.reject(new Error(reason));
+    this.#calls.clear();
+  }
+
+  #start(): Worker {
+    const { name, module, errorOf } = this.#options;
+    requireDescriptors(START_DESCRIPTORS);
+    const worker = new Worker(module, { type: "module", name });
+    this.#queued = [];
+    worker.onmessage = ({ data }: MessageEvent<FromThread<Failure>>) => {
+      if (worker !== this.#worker) return;
+      if (data === "ready") {
+        for (const message of this.#queued ?? []) worker.postMessage(message);
+        this.#queued = null;
+        return;
+      }
+      const call = this.#calls.get(data.id);
+      this.#calls.delete(data.id);
+      if ("failure" in data) call?.reject(errorOf(data.failure));
+      else call?.resolve(data.value);
+    };
+    worker.onerror = (event) => {
+      event.preventDefault();
+      if (worker === this.#worker) this.end(`the ${name} thread failed: ${event.message}`);
+    };
+    return worker;
+  }
+}

@@ -1,0 +1,62 @@
+/** ApiVersions (KIP-35, KIP-511, KIP-584): the supported APIs, versions and features, from the handler table. */
+
+import { ErrorCode } from "../../base/errors.ts";
+import { apiVersionsRequest, apiVersionsResponse } from "../../protocol/messages/api_versions.ts";
+import type { InputOf, ValueOf } from "../../protocol/schema.ts";
+import type { AnyHandler, Handler, RequestContext } from "../../network/server/handler.ts";
+
+type ApiVersionsRequest = ValueOf<typeof apiVersionsRequest>;
+type ApiVersionsResponse = InputOf<typeof apiVersionsResponse>;
+
+/** A feature level that all brokers of the cluster have agreed on. */
+export interface FinalizedFeature {
+  readonly name: string;
+  readonly minVersion: number;
+  readonly maxVersion: number;
+}
+
+/** Valid client software names and versions (KIP-511). */
+const SOFTWARE = /^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$/;
+
+/**
+ * Serves ApiVersions, listing itself and the client-facing APIs in `others`. Each of `features` is supported in its
+ * version range and finalized at its maximum.
+ */
+export function apiVersionsHandler(
+  others: readonly Pick<AnyHandler, "request" | "betweenBrokers" | "isListedFor">[],
+  features: readonly FinalizedFeature[],
+): Handler<ApiVersionsRequest, ApiVersionsResponse> {
+  const served = others.filter(({ betweenBrokers }) => betweenBrokers !== true);
+  const apiKeysFor = (context: RequestContext) =>
+    [...served.filter((one) => one.isListedFor?.(context) ?? true).map(({ request }) => request), apiVersionsRequest]
+      .map(({ apiKey, minVersion, maxVersion }) => ({ apiKey, minVersion, maxVersion }))
+      .sort((a, b) => a.apiKey - b.apiKey);
+  const refusal: ApiVersionsResponse = { errorCode: ErrorCode.INVALID_REQUEST, apiKeys: [], throttleTimeMs: 0 };
+  const answerWith = (supportedFeatures: readonly FinalizedFeature[]) => ({
+    errorCode: ErrorCode.NONE,
+    throttleTimeMs: 0,
+    supportedFeatures,
+    finalizedFeaturesEpoch: features.length === 0 ? -1 : 0,
+    finalizedFeatures: features.map(({ name, maxVersion }) => ({
+      name,
+      maxVersionLevel: maxVersion,
+      minVersionLevel: maxVersion,
+    })),
+  });
+  const answer = answerWith(features);
+  // Version 3 clients reject a feature whose minimum version is 0 (KIP-1022).
+  const answerToV3 = answerWith(features.filter(({ minVersion }) => minVersion > 0));
+  return {
+    request: apiVersionsRequest,
+    response: apiVersionsResponse,
+    handle({ clientSoftwareName, clientSoftwareVersion }, context) {
+      const { apiVersion, connectionState } = context;
+      const apiKeys = apiKeysFor(context);
+      if (apiVersion < 3) return { ...answerToV3, apiKeys };
+      if (!SOFTWARE.test(clientSoftwareName) || !SOFTWARE.test(clientSoftwareVersion)) return refusal;
+      connectionState.softwareName = clientSoftwareName;
+      connectionState.softwareVersion = clientSoftwareVersion;
+      return { ...apiVersion === 3 ? answerToV3 : answer, apiKeys };
+    },
+  };
+}

@@ -1,0 +1,24 @@
+/** BrokerHeartbeat (0–2): another broker reports a change on the volume. See `broker_heartbeats.ts`. */
+
+import { brokerHeartbeatRequest, brokerHeartbeatResponse } from "../../../protocol/messages/broker_heartbeat.ts";
+import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import type { Broker } from "../shared/served_broker.ts";
+import type { Handler } from "../../../network/server/handler.ts";
+
+/** Serves BrokerHeartbeat. */
+export function brokerHeartbeatHandler(
+  broker: Pick<Broker, "heartbeats" | "session">,
+): Handler<ValueOf<typeof brokerHeartbeatRequest>, InputOf<typeof brokerHeartbeatResponse>> {
+  return {
+    request: brokerHeartbeatRequest,
+    response: brokerHeartbeatResponse,
+    betweenBrokers: true,
+    handle: (request) => ({
+      throttleTimeMs: 0,
+      errorCode: 0,
+      isCaughtUp: broker.heartbeats.heard(request),
+      isFenced: !broker.session.isValid(),
+      shouldShutDown: false,
+    }),
+  };
+}

@@ -1,0 +1,155 @@
+/**
+ * OffsetFetch (0–10): a group's committed offsets, for the requested partitions or for all. A partition that has no
+ * offset or does not exist gets offset −1 and no error. With `requireStable` (KIP-447), a partition with a pending
+ * transactional offset gets UNSTABLE_OFFSET_COMMIT. A consumer-protocol member must send its current epoch (KIP-848).
+ *
+ * Commits in flight are awaited. A client may send this request right behind one, and would resume at an older offset.
+ */
+
+import type { Access } from "../../../security/authorization/authorizer.ts";
+import { finishesWithin } from "../../../base/clock.ts";
+import { ErrorCode } from "../../../base/errors.ts";
+import type { CommittedOffset } from "../../../coordinator/groups/offsets.ts";
+import { offsetFetchRequest, offsetFetchResponse } from "../../../protocol/messages/offset_fetch.ts";
+import { type InputOf, type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
+import type { CheckingHandler } from "../shared/guard.ts";
+import { RepeatedAnswers } from "../shared/repeated_keys.ts";
+import type { Broker } from "../shared/served_broker.ts";
+
+type Request = ValueOf<typeof offsetFetchRequest>;
+type Response = InputOf<typeof offsetFetchResponse>;
+/** The requested partitions; null for all that have offsets. */
+type Wanted =
+  | readonly { readonly name: string; readonly topicId: string; readonly partitionIndexes: number[] }[]
+  | null;
+
+/** What the groups of one request have in common. */
+interface Terms {
+  readonly access: Access;
+  readonly apiVersion: number;
+  readonly requireStable: boolean;
+  readonly answers: RepeatedAnswers;
+}
+
+/** First version that takes several groups. */
+const SEVERAL_SINCE = 8;
+/** First version that identifies topics by id. */
+const TOPIC_IDS_SINCE = 10;
+/** First version with a group-level error code. */
+const GROUP_ERROR_SINCE = 2;
+
+/** Versions before 9 have no member id or epoch. */
+const NO_MEMBER = { memberId: null, memberEpoch: -1 };
+
+/** Serves OffsetFetch. */
+export function offsetFetchHandler(
+  broker: Pick<Broker, "clock" | "config" | "groups" | "topics">,
+): CheckingHandler<Request, Response> {
+  return {
+    request: offsetFetchRequest,
+    response: offsetFetchResponse,
+    largeReplies: true,
+    handle(request, { apiVersion }, access) {
+      const { clock, config, groups } = broker;
+      const answer = () => responseTo(broker, request, apiVersion, access);
+      const groupIds = new Set(
+        (apiVersion >= SEVERAL_SINCE ? request.groups : [request]).map(({ groupId }) => groupId),
+      );
+      const commits = [...groupIds].flatMap((groupId) => groups.of(groupId).commitsOf(groupId) ?? []);
+      if (commits.length === 0) return answer();
+      // After that time the commits have been answered with an error.
+      return finishesWithin(clock, config.get("offsets.commit.timeout.ms"), Promise.all(commits)).then(answer);
+    },
+  };
+}
+
+function responseTo(
+  broker: Pick<Broker, "groups" | "topics">,
+  request: Request,
+  apiVersion: number,
+  access: Access,
+): Response {
+  const { requireStable } = request;
+  const terms = { access, apiVersion, requireStable, answers: new RepeatedAnswers() };
+  if (apiVersion >= SEVERAL_SINCE) {
+    const groups = request.groups.map(({ groupId, memberId, memberEpoch, topics }) => ({
+      groupId,
+      ...fetchOffsets(broker, terms, groupId, topics, { memberId, memberEpoch }),
+    }));
+    return { throttleTimeMs: 0, topics: [], errorCode: ErrorCode.NONE, groups };
+  }
+  const wanted = request.topics?.map((topic) => ({ ...topic, topicId: ZERO_UUID })) ?? null;
+  const fetched = fetchOffsets(broker, terms, request.groupId, wanted);
+  return { throttleTimeMs: 0, ...fetched, groups: [] };
+}
+
+function fetchOffsets(
+  { groups, topics }: Pick<Broker, "groups" | "topics">,
+  { access, apiVersion, requireStable, answers }: Terms,
+  groupId: string,
+  wanted: Wanted,
+  { memberId, memberEpoch }: { readonly memberId: string | null; readonly memberEpoch: number } = NO_MEMBER,
+) {
+  const errorCode = access.check("Describe", "group", groupId) || groups.of(groupId).availability ||
+    groups.of(groupId).fetchProblem(groupId, memberId, memberEpoch);
+  if (errorCode !== ErrorCode.NONE) {
+    const refused = apiVersion >= GROUP_ERROR_SINCE
+      ? []
+      : (wanted ?? []).map(({ name, topicId, partitionIndexes }) => ({
+        name,
+        topicId,
+        partitions: partitionIndexes.map((index) => resultOf(index, undefined, errorCode)),
+      }));
+    return { topics: refused, errorCode };
+  }
+  const offsets = groups.of(groupId).offsetsOf(groupId);
+  const committedIn = (topic: string, index: number) => {
+    const stored = offsets?.get(topic, index);
+    // The coordinator may have missed the deletion of a former topic of that name. Its offset would skip records.
+    const topicId = topics.isInDoubt(topic) ? undefined : topics.readable.get(topic)?.topicId;
+    return topicId === undefined || (stored?.topicId ?? topicId) === topicId ? stored : undefined;
+  };
+  const resultIn = (topic: string, index: number) => {
+    if (requireStable && groups.of(groupId).isUnstable(groupId, topic, index)) {
+      return resultOf(index, undefined, ErrorCode.UNSTABLE_OFFSET_COMMIT);
+    }
+    const committed = committedIn(topic, index);
+    const result = () => resultOf(index, committed, ErrorCode.NONE);
+    return committed?.metadata ? answers.of(committed, result) : result();
+  };
+  const hasIds = apiVersion >= TOPIC_IDS_SINCE;
+  if (wanted === null) {
+    return answers.of(groupId, () => {
+      const all = Array.from(offsets?.topics() ?? [], ([name, partitions]) => ({
+        name,
+        topicId: topics.readable.get(name)?.topicId ?? ZERO_UUID,
+        partitions: [...partitions.keys()].filter((index) => committedIn(name, index)).map((index) =>
+          resultIn(name, index)
+        ),
+      })).filter(({ name, partitions }) => partitions.length > 0 && access.sees("topic", name));
+      return { topics: hasIds ? all.filter(({ topicId }) => topicId !== ZERO_UUID) : all, errorCode };
+    });
+  }
+  const found = wanted.map(({ name, topicId, partitionIndexes }) => {
+    const topic = hasIds ? topics.readable.getById(topicId)?.name : name;
+    const refusal = topic === undefined ? ErrorCode.UNKNOWN_TOPIC_ID : access.check("Describe", "topic", topic);
+    return {
+      name,
+      topicId,
+      partitions: partitionIndexes.map((index) =>
+        topic === undefined || refusal ? resultOf(index, undefined, refusal) : resultIn(topic, index)
+      ),
+    };
+  });
+  return { topics: found, errorCode };
+}
+
+function resultOf(partitionIndex: number, committed: CommittedOffset | undefined, errorCode: ErrorCode) {
+  return {
+    partitionIndex,
+    committedOffset: committed?.offset ?? -1,
+    committedLeaderEpoch: committed?.leaderEpoch ?? -1,
+    metadata: committed?.metadata ?? "",
+    errorCode,
+  };
+}

@@ -1,0 +1,55 @@
+/** DescribeStatus and DescribeLag: what the console and `kaas admin` show beyond Kafka's APIs. */
+
+import type { RequestContext } from "../../../network/server/handler.ts";
+import { describeLagRequest, describeLagResponse, MAX_LAG_POSITIONS } from "../../../protocol/messages/describe_lag.ts";
+import { describeStatusRequest, describeStatusResponse } from "../../../protocol/messages/describe_status.ts";
+import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import type { CheckingHandler } from "../shared/guard.ts";
+import type { Broker } from "../shared/served_broker.ts";
+
+/** Other clients are not told of APIs that Kafka does not have. */
+function isOwnTool({ clientId }: RequestContext): boolean {
+  return clientId === "kaas-admin" || clientId === "kaas-console";
+}
+
+/** Serves DescribeStatus. It leaves out what the caller may not describe. */
+export function describeStatusHandler(
+  broker: Broker,
+): CheckingHandler<ValueOf<typeof describeStatusRequest>, InputOf<typeof describeStatusResponse>> {
+  return {
+    request: describeStatusRequest,
+    response: describeStatusResponse,
+    isListedFor: isOwnTool,
+    handle({ movesSinceMs, includeGroups, includeSizes, historyOf }, _context, access) {
+      const { traffic, measurements } = broker;
+      const isVisible = ({ topic }: { readonly topic: string }) => access.sees("topic", topic);
+      const groups = includeGroups ? measurements.groups().filter(({ groupId }) => access.sees("group", groupId)) : [];
+      const charted = historyOf !== null && access.sees("group", historyOf) &&
+        measurements.groups().find(({ groupId }) => groupId === historyOf);
+      return {
+        lagHistory: charted && charted.partitions.every(isVisible) ? charted.history : [],
+        topics: traffic.rates().filter(isVisible),
+        moves: measurements.moves.filter((move) => move.atMs >= movesSinceMs && isVisible(move)),
+        sizes: includeSizes && access.sees("cluster") ? measurements.sizes().filter(isVisible) : [],
+        folders: access.sees("cluster") ? measurements.folders() : [],
+        groups: groups.map(({ groupId, partitions }) => ({ groupId, partitions: partitions.filter(isVisible) })),
+      };
+    },
+  };
+}
+
+/** Serves DescribeLag. A topic that the caller may not describe looks like one that does not exist. */
+export function describeLagHandler(
+  broker: Broker,
+): CheckingHandler<ValueOf<typeof describeLagRequest>, InputOf<typeof describeLagResponse>> {
+  return {
+    request: describeLagRequest,
+    response: describeLagResponse,
+    isListedFor: isOwnTool,
+    async handle({ positions }, _context, access) {
+      const asked = positions.slice(0, MAX_LAG_POSITIONS)
+        .map((one) => access.allows("Describe", "topic", one.topic) ? one : { ...one, topic: "" });
+      return { results: await broker.measurements.probe.lagsOf(asked) };
+    },
+  };
+}

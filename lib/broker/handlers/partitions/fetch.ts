@@ -1,0 +1,269 @@
+/**
+ * Fetch (0–18): reads batches from several partitions, waiting for them if asked to.
+ *
+ * Versions: 0–3 get message sets of magic 0 and 1; 3 has a limit over all partitions; 4 isolation levels; 7 sessions
+ * (KIP-227); 9 leader epochs; 10 zstd; 12 diverging epochs; 13 topic ids; 16 addresses of current leaders.
+ *
+ * kaas has no followers: a request that names a replica is served like a consumer's, but needs ClusterAction.
+ */
+import type { Access } from "../../../security/authorization/authorizer.ts";
+import { ErrorCode } from "../../../base/errors.ts";
+import { fetchRequest, fetchResponse } from "../../../protocol/messages/fetch.ts";
+import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import type { CheckingHandler } from "../shared/guard.ts";
+import type { Broker } from "../shared/served_broker.ts";
+import {
+  type FetchPartition,
+  type FetchSession,
+  sessionKey,
+  type SessionOutcome,
+} from "../../partitions/fetch_sessions.ts";
+import {
+  type FetchReading,
+  type FetchTerms,
+  noLeader,
+  type PartitionRead,
+  readPartitions,
+  TOPIC_IDS_SINCE,
+  topicOf,
+} from "./fetch_reading.ts";
+import { type WaitedFor, waitForBytes } from "./fetch_wait.ts";
+import {
+  CONNECTION_ENDS,
+  later,
+  type Reply,
+  type RequestContext,
+  withRelease,
+} from "../../../network/server/handler.ts";
+import { nodeEndpoints, withoutStorageError } from "../shared/leader_hint.ts";
+
+type FetchRequest = ValueOf<typeof fetchRequest>;
+type FetchResponse = InputOf<typeof fetchResponse>;
+type TopicReply = FetchResponse["responses"][number];
+type PartitionReply = TopicReply["partitions"][number];
+type Session = Exclude<SessionOutcome, { kind: "refused" }>;
+
+const READ_COMMITTED = 1;
+/** Earlier versions have the field too, but not the address of the leader (KIP-951). */
+const LEADER_HINTS_SINCE = 16;
+/** First version whose clients know KAFKA_STORAGE_ERROR. */
+const STORAGE_ERROR_SINCE = 6;
+
+/** Serves Fetch. */
+export function fetchHandler(broker: Broker): CheckingHandler<FetchRequest, FetchResponse> {
+  return {
+    request: fetchRequest,
+    response: fetchResponse,
+    largeReplies: true,
+    handle(request, context, access) {
+      const { sessionId, sessionEpoch } = request;
+      const wanted = wantedOf(request);
+      const outcome = broker.fetchSessions.open(
+        sessionId,
+        sessionEpoch,
+        wanted,
+        forgottenOf(request),
+        broker.clock.monotonicMs(),
+        context.apiVersion >= TOPIC_IDS_SINCE,
+        context.principal.id,
+      );
+      if (outcome.kind === "refused") return replyOf(outcome.errorCode, 0, []);
+      const fetching = new Fetching(broker, request, context, outcome, wanted, access);
+      const reading = fetching.read();
+      if (reading instanceof Promise) return later(reading.then((settled) => fetching.finish(settled)));
+      return fetching.isEnough(reading) ? fetching.reply(reading) : later(fetching.finish(reading));
+    },
+  };
+}
+
+/** One Fetch request. */
+class Fetching {
+  readonly #deadlineMs: number;
+  readonly #terms: FetchTerms;
+  /** Bytes to wait for, capped at the maximum response size. */
+  readonly #minBytes: number;
+  readonly #wanted: readonly FetchPartition[];
+
+  constructor(
+    private readonly broker: Broker,
+    request: FetchRequest,
+    private readonly context: RequestContext,
+    private readonly session: Session,
+    requested: readonly FetchPartition[],
+    access: Access,
+  ) {
+    const isReplica = request.replicaId >= 0 || request.replicaState.replicaId >= 0;
+    this.#deadlineMs = broker.clock.monotonicMs() + request.maxWaitMs;
+    this.#terms = {
+      apiVersion: context.apiVersion,
+      maxBytes: Math.min(
+        request.maxBytes,
+        broker.config.get("fetch.max.bytes"),
+        broker.quotas.maxFetchBytes(context),
+      ),
+      isolation: request.isolationLevel === READ_COMMITTED ? "readCommitted" : "readUncommitted",
+      signal: context.signal,
+      mayRead: (topic) => isReplica ? access.allows("ClusterAction", "cluster") : access.allows("Read", "topic", topic),
+    };
+    this.#minBytes = Math.min(request.minBytes, this.#terms.maxBytes);
+    this.#wanted = session.session === null ? distinct(requested) : [...session.session.partitions.values()];
+  }
+
+  read(): FetchReading | Promise<FetchReading> {
+    const reading = readPartitions(this.broker, this.#terms, this.#wanted);
+    return reading instanceof Promise ? reading.then((read) => this.#settled(read)) : this.#settled(reading);
+  }
+
+  /** Returns `reading`. If it is empty and partitions are in a handover, waits for their new leaders and rereads. */
+  #settled(reading: FetchReading): FetchReading | Promise<FetchReading> {
+    if (!reading.urgent || reading.bytes > 0) return reading;
+    const moving: Promise<void>[] = [];
+    for (const { wanted, errorCode } of reading.parts) {
+      if (errorCode !== ErrorCode.NOT_LEADER_OR_FOLLOWER) continue;
+      const topic = topicOf(this.broker, this.#terms.apiVersion, wanted);
+      const settled = topic && this.broker.handovers.settled(topic.name, wanted.partition);
+      if (settled) moving.push(settled);
+    }
+    if (moving.length === 0) return reading;
+    reading.release();
+    return Promise.all(moving).then(() => readPartitions(this.broker, this.#terms, this.#wanted));
+  }
+
+  /** As in Kafka, unknown partitions end the wait only if there are no others. */
+  isEnough(reading: FetchReading): boolean {
+    return reading.urgent || reading.bytes >= this.#minBytes || reading.unknown === this.#wanted.length ||
+      this.broker.clock.monotonicMs() >= this.#deadlineMs;
+  }
+
+  /** Waits and rereads until there are enough bytes or the wait ends. */
+  async finish(first: FetchReading): Promise<Reply<FetchResponse>> {
+    let reading = first;
+    while (!this.isEnough(reading)) {
+      const watched: WaitedFor[] = [];
+      for (const { partition, highWatermark } of reading.parts) {
+        if (partition !== null) watched.push({ partition, highWatermark });
+      }
+      const missingBytes = this.#minBytes - reading.bytes;
+      reading.release();
+      const end = await waitForBytes(watched, {
+        missingBytes,
+        patienceMs: Math.max(0, this.#deadlineMs - this.broker.clock.monotonicMs()),
+        clock: this.broker.clock,
+        signal: this.context.signal,
+      });
+      if (end === "gone" && this.context.signal.reason !== CONNECTION_ENDS) return replyOf(ErrorCode.NONE, 0, []);
+      reading = await this.read();
+      // A topic that was deleted during the wait is reported at once.
+      if (end !== "bytes" || reading.unknown > first.unknown) break;
+    }
+    return this.reply(reading);
+  }
+
+  reply(reading: FetchReading): Reply<FetchResponse> {
+    const { session } = this.session;
+    const throttleMs = this.broker.quotas.fetching(this.context, reading.bytes);
+    if (throttleMs > 0) {
+      // As in Kafka, a throttled fetch returns no records and creates no session.
+      reading.release();
+      this.context.throttle(throttleMs);
+      if (this.session.kind === "full" && session !== null) this.broker.fetchSessions.abandon(session);
+      return replyOf(ErrorCode.NONE, this.session.kind === "full" ? 0 : this.session.session.id, []);
+    }
+    for (const { partition, errorCode, records } of reading.parts) {
+      if (partition !== null) this.broker.traffic.of(partition.topic).fetched(errorCode, records.length);
+    }
+    const parts = this.session.kind === "incremental" ? reading.parts.filter(hasNews) : reading.parts;
+    if (session !== null) remember(session, parts, this.session.kind === "incremental");
+    const response = replyOf(ErrorCode.NONE, session?.id ?? 0, topicsOf(parts, this.context.apiVersion));
+    const nodeEndpointsOf = nodeEndpoints(this.broker, this.context, parts);
+    return withRelease({ ...response, nodeEndpoints: nodeEndpointsOf }, () => reading.release());
+  }
+}
+
+function replyOf(errorCode: ErrorCode, sessionId: number, responses: TopicReply[]): FetchResponse {
+  return { throttleTimeMs: 0, errorCode, sessionId, responses, nodeEndpoints: [] };
+}
+
+/** Whether an incremental response must include this partition. */
+function hasNews(part: PartitionRead): boolean {
+  return part.records.length > 0 || part.errorCode !== ErrorCode.NONE || part.divergingEpoch.endOffset !== -1 ||
+    part.highWatermark !== part.wanted.sentHighWatermark || part.logStartOffset !== part.wanted.sentLogStartOffset;
+}
+
+/** Records the offsets sent to the client. A partition with an error is resent until it recovers. */
+function remember(session: FetchSession, parts: readonly PartitionRead[], rotates: boolean): void {
+  for (const { wanted, highWatermark, logStartOffset, records, errorCode } of parts) {
+    wanted.sentHighWatermark = errorCode === ErrorCode.NONE ? highWatermark : -1;
+    wanted.sentLogStartOffset = logStartOffset;
+    if (rotates && records.length > 0) session.rotate(sessionKey(wanted));
+  }
+}
+
+/** Groups consecutive parts of the same topic. */
+function topicsOf(parts: readonly PartitionRead[], apiVersion: number): TopicReply[] {
+  const topics: { topic: string; topicId: string; partitions: PartitionReply[] }[] = [];
+  let current: (typeof topics)[number] | null = null;
+  for (const part of parts) {
+    const { topic, topicId } = part.wanted;
+    if (current === null || current.topic !== topic || current.topicId !== topicId) {
+      topics.push(current = { topic, topicId, partitions: [] });
+    }
+    current.partitions.push({
+      partitionIndex: part.wanted.partition,
+      errorCode: apiVersion >= STORAGE_ERROR_SINCE ? part.errorCode : withoutStorageError(part.errorCode),
+      highWatermark: part.highWatermark,
+      lastStableOffset: part.lastStableOffset,
+      logStartOffset: part.logStartOffset,
+      divergingEpoch: part.divergingEpoch,
+      currentLeader: apiVersion >= LEADER_HINTS_SINCE ? part.currentLeader : noLeader,
+      abortedTransactions: part.abortedTransactions,
+      preferredReadReplica: -1,
+      records: part.records,
+    });
+  }
+  return topics;
+}
+
+function wantedOf({ topics }: FetchRequest): FetchPartition[] {
+  const wanted: FetchPartition[] = [];
+  for (const { topic, topicId, partitions } of topics) {
+    for (const { partition, fetchOffset, partitionMaxBytes, ...asked } of partitions) {
+      wanted.push({
+        topic,
+        topicId,
+        partition,
+        resolvedName: undefined,
+        fetchOffset,
+        maxBytes: partitionMaxBytes,
+        currentLeaderEpoch: asked.currentLeaderEpoch,
+        lastFetchedEpoch: asked.lastFetchedEpoch,
+        logStartOffset: asked.logStartOffset,
+        sentHighWatermark: -1,
+        sentLogStartOffset: -1,
+      });
+    }
+  }
+  return wanted;
+}
+
+/** As in a session, a repeated partition has the place of its first entry and the values of its last. */
+function distinct(wanted: readonly FetchPartition[]): readonly FetchPartition[] {
+  if (wanted.length < 2) return wanted;
+  // Session keys are costly, so they are built only if something is repeated.
+  const seen = new Map<string, Set<number>>();
+  for (const { topic, topicId, partition } of wanted) {
+    let indexes = seen.get(topic || topicId);
+    if (indexes === undefined) seen.set(topic || topicId, indexes = new Set());
+    if (indexes.has(partition)) return [...new Map(wanted.map((one) => [sessionKey(one), one])).values()];
+    indexes.add(partition);
+  }
+  return wanted;
+}
+
+function forgottenOf({ forgottenTopicsData }: FetchRequest): string[] {
+  const keys: string[] = [];
+  for (const { topic, topicId, partitions } of forgottenTopicsData) {
+    for (const partition of partitions) keys.push(sessionKey({ topic, topicId, partition }));
+  }
+  return keys;
+}

@@ -1,0 +1,317 @@
+/**
+ * Reads the partitions of one Fetch request, in order and within its size limits.
+ *
+ * The first batch of the first non-empty partition is returned even if it exceeds the limits (KIP-74). Recent records
+ * are read synchronously. Cold records are read off the event loop, and the result is then a promise.
+ */
+import { ErrorCode } from "../../../base/errors.ts";
+import type { ReadableLog, ReadablePartition } from "../../partitions/readable_partition.ts";
+import type { RecordsFault } from "../../../protocol/records/fault.ts";
+import { concatenate } from "../../../protocol/records/concatenate.ts";
+import type { LegacyMagic } from "../../../protocol/records/legacy.ts";
+import { Compression, nextOffset, sizeInBytes } from "../../../protocol/records/batch.ts";
+import type { ReadOutcome, ReadRequest } from "../../../storage/log/log_reader.ts";
+import { type Broker, readablePartition } from "../shared/served_broker.ts";
+import type { FetchPartition } from "../../partitions/fetch_sessions.ts";
+import { checkLeaderEpoch, currentLeader, notLedReason } from "../shared/leader_hint.ts";
+import { storedCodec } from "./batch_rules.ts";
+import type { Topic } from "../../../cluster/topics/topic_registry.ts";
+
+/** First Fetch version that may carry record batches as they are stored. */
+const RECORD_BATCHES_SINCE = 4;
+/** First Fetch version that may carry zstd (KIP-110). */
+const ZSTD_SINCE = 10;
+/** First Fetch version that names topics by id (KIP-516). */
+export const TOPIC_IDS_SINCE = 13;
+
+export const noLeader = { leaderId: -1, leaderEpoch: -1 } as const;
+const noDivergence = { epoch: -1, endOffset: -1 } as const;
+const noRecords = new Uint8Array(0);
+
+/** The parameters of a Fetch request that apply to all its partitions. */
+export interface FetchTerms {
+  readonly apiVersion: number;
+  readonly maxBytes: number;
+  readonly isolation: "readUncommitted" | "readCommitted";
+  /** Aborted when the client disconnects. */
+  readonly signal: AbortSignal;
+  /** Asked at every read, so that neither a session nor a wait outlasts a right. */
+  mayRead(topic: string): boolean;
+}
+
+/** One partition's part of the response. */
+export interface PartitionRead {
+  readonly wanted: FetchPartition;
+  /** The partition that was read; null if it is unknown or not led here. */
+  readonly partition: ReadablePartition | null;
+  readonly errorCode: ErrorCode;
+  readonly highWatermark: number;
+  readonly lastStableOffset: number;
+  readonly logStartOffset: number;
+  readonly divergingEpoch: { readonly epoch: number; readonly endOffset: number };
+  readonly currentLeader: { readonly leaderId: number; readonly leaderEpoch: number };
+  readonly abortedTransactions: readonly { readonly producerId: number; readonly firstOffset: number }[] | null;
+  readonly records: Uint8Array;
+  /** Releases the buffer of `records`; null if there is nothing to release. */
+  readonly release: (() => void) | null;
+}
+
+/** The results for all partitions, in request order. */
+export class FetchReading {
+  readonly parts: PartitionRead[] = [];
+  bytes = 0;
+  /** Whether any existing partition has an error or a diverging epoch to report. */
+  urgent = false;
+  /** Number of partitions that do not exist, or that the client may not read. */
+  unknown = 0;
+
+  /** Releases all buffers. Call once, when the records are no longer needed. */
+  release(): void {
+    for (const { release } of this.parts) release?.();
+  }
+}
+
+/** Reads each partition once, without waiting for new records. */
+export function readPartitions(
+  broker: Broker,
+  terms: FetchTerms,
+  wanted: Iterable<FetchPartition>,
+): FetchReading | Promise<FetchReading> {
+  const reading = new FetchReading();
+  const rest = wanted[Symbol.iterator]();
+  const proceed = (): FetchReading | Promise<FetchReading> => {
+    for (let next = rest.next(); !next.done; next = rest.next()) {
+      const part = readPartition(broker, terms, next.value, reading.bytes);
+      if (part instanceof Promise) {
+        return part.then((settled) => {
+          add(reading, settled);
+          return proceed();
+        }, (error) => {
+          reading.release();
+          throw error;
+        });
+      }
+      add(reading, part);
+    }
+    return reading;
+  };
+  return proceed();
+}
+
+function add(reading: FetchReading, part: PartitionRead): void {
+  reading.parts.push(part);
+  reading.bytes += part.records.length;
+  if (isUnknown(part.errorCode)) reading.unknown++;
+  else reading.urgent ||= part.errorCode !== ErrorCode.NONE || part.divergingEpoch.endOffset !== -1;
+}
+
+/** Returns the requested topic, by id or by name depending on the request version. */
+export function topicOf(
+  broker: Pick<Broker, "topics">,
+  apiVersion: number,
+  named: { readonly topic: string; readonly topicId: string },
+): Topic | undefined {
+  return apiVersion >= TOPIC_IDS_SINCE
+    ? broker.topics.readable.getById(named.topicId)
+    : broker.topics.readable.get(named.topic);
+}
+
+/** Returns the error for a topic that is not found. Kafka resolves an id once per session, and then goes by the name. */
+function unknownTopic(broker: Broker, { apiVersion }: FetchTerms, wanted: FetchPartition): ErrorCode {
+  if (apiVersion < TOPIC_IDS_SINCE) return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
+  if (wanted.resolvedName === undefined) return ErrorCode.UNKNOWN_TOPIC_ID;
+  const isReplaced = readablePartition(broker, wanted.resolvedName, wanted.partition) !== undefined;
+  return isReplaced ? ErrorCode.INCONSISTENT_TOPIC_ID : notLedReason(broker, wanted.resolvedName, wanted.partition);
+}
+
+function readPartition(
+  broker: Broker,
+  terms: FetchTerms,
+  wanted: FetchPartition,
+  bytesBefore: number,
+): PartitionRead | Promise<PartitionRead> {
+  const topic = topicOf(broker, terms.apiVersion, wanted);
+  if (topic !== undefined) wanted.resolvedName = topic.name;
+  const name = terms.apiVersion >= TOPIC_IDS_SINCE ? wanted.resolvedName : wanted.topic;
+  if (name !== undefined && !terms.mayRead(name)) return refuse(wanted, null, ErrorCode.TOPIC_AUTHORIZATION_FAILED);
+  if (topic === undefined) return refuse(wanted, null, unknownTopic(broker, terms, wanted));
+  const partition = readablePartition(broker, topic.name, wanted.partition);
+  if (partition === undefined) {
+    const elsewhere = { topic: topic.name, index: wanted.partition, state: "closed" } as const;
+    return {
+      ...refuse(wanted, null, notLedReason(broker, topic.name, wanted.partition)),
+      currentLeader: currentLeader(broker, elsewhere),
+    };
+  }
+  const refusal = checkLeaderEpoch(partition, wanted.currentLeaderEpoch);
+  if (refusal !== ErrorCode.NONE) return refuse(wanted, partition, refusal, broker);
+  const log = partition.log();
+  if (log instanceof Promise) {
+    return log.then((opened) => readLog(broker, terms, wanted, partition, opened, bytesBefore));
+  }
+  return readLog(broker, terms, wanted, partition, log, bytesBefore);
+}
+
+function readLog(
+  broker: Broker,
+  terms: FetchTerms,
+  wanted: FetchPartition,
+  partition: ReadablePartition,
+  log: ReadableLog | ErrorCode,
+  bytesBefore: number,
+): PartitionRead | Promise<PartitionRead> {
+  if (typeof log === "number") return failed({ broker, terms, wanted, partition }, log);
+  const diverged = divergence(log, wanted, partition);
+  if (diverged !== null) return diverged;
+  if (
+    terms.apiVersion < ZSTD_SINCE && wanted.fetchOffset >= log.logStartOffset && wanted.fetchOffset <= log.logEndOffset
+  ) {
+    const topic = topicOf(broker, terms.apiVersion, wanted);
+    if (topic && storedCodec(topic.settings) === Compression.zstd) {
+      return refuse(wanted, partition, ErrorCode.UNSUPPORTED_COMPRESSION_TYPE);
+    }
+  }
+  const place = { broker, terms, wanted, partition, log };
+  const request: ReadRequest = {
+    offset: wanted.fetchOffset,
+    maxBytes: Math.max(0, Math.min(wanted.maxBytes, terms.maxBytes - bytesBefore)),
+    minOneBatch: bytesBefore === 0,
+    limit: terms.isolation === "readCommitted" ? "lastStableOffset" : "highWatermark",
+  };
+  const outcome = log.read(request);
+  if (terms.apiVersion < RECORD_BATCHES_SINCE) return readConverted(place, request, outcome);
+  return outcome instanceof Promise ? outcome.then((settled) => partOf(place, settled)) : partOf(place, outcome);
+}
+
+/** A partition's part of a request, with its open log. */
+interface RequestedPlace {
+  readonly broker: Broker;
+  readonly terms: FetchTerms;
+  readonly wanted: FetchPartition;
+  readonly partition: ReadablePartition;
+  readonly log: ReadableLog;
+}
+
+/**
+ * Reads and down-converts for clients that need message sets. Skips control batches and batches emptied by compaction:
+ * they have no legacy form, so the client could never advance past them.
+ */
+async function readConverted(
+  place: RequestedPlace,
+  request: ReadRequest,
+  first: ReadOutcome | Promise<ReadOutcome>,
+): Promise<PartitionRead> {
+  const { terms: { apiVersion }, wanted: { fetchOffset } } = place;
+  const magic: LegacyMagic = apiVersion >= 2 ? 1 : 0;
+  let outcome = await first;
+  for (;;) {
+    if (outcome.kind === "refused" || outcome.bytes.length === 0) return partOf(place, outcome);
+    const { bytes, release } = outcome;
+    const end = endOfBatches(bytes);
+    const converted = await convert(place, bytes, magic, fetchOffset).finally(release);
+    if (!(converted instanceof Uint8Array)) return refuse(place.wanted, place.partition, converted.errorCode);
+    if (converted.length > 0) return partOf(place, { ...outcome, bytes: converted, release: () => {} });
+    outcome = await place.log.read({ ...request, offset: end });
+  }
+}
+
+/** Converts to a message set batch by batch, since decompression is slow. On a fault, returns any earlier records. */
+async function convert(
+  { broker: { batchThread, yielder, clock }, terms: { signal } }: RequestedPlace,
+  batches: Uint8Array,
+  magic: LegacyMagic,
+  fromOffset: number,
+): Promise<Uint8Array | RecordsFault> {
+  const sets: Uint8Array[] = [];
+  const isWanted = () => !signal.aborted;
+  for (let at = 0, end; at < batches.length; at = end) {
+    end = at + sizeInBytes(batches, at);
+    const turn = yielder.beforeNext();
+    if (turn !== null) await turn;
+    const startMs = clock.monotonicMs();
+    const outcome = batchThread.run("downConvert", [batches.subarray(at, end), magic, fromOffset], isWanted);
+    yielder.worked(clock.monotonicMs() - startMs);
+    const set = await outcome;
+    if (set instanceof Uint8Array) sets.push(set);
+    else if (sets.every(({ length }) => length === 0)) return set;
+    else break;
+  }
+  return concatenate(sets);
+}
+
+/** Returns the offset after the last of these complete batches. */
+function endOfBatches(batches: Uint8Array): number {
+  let last = 0;
+  for (let at = 0; at < batches.length; at += sizeInBytes(batches, at)) last = at;
+  return nextOffset(batches, last);
+}
+
+/** Reports an error of opening or reading a log, unless its topic was deleted meanwhile. */
+function failed(
+  { broker, terms, wanted, partition }: Omit<RequestedPlace, "log">,
+  errorCode: ErrorCode,
+): PartitionRead {
+  return topicOf(broker, terms.apiVersion, wanted) === undefined
+    ? refuse(wanted, null, unknownTopic(broker, terms, wanted))
+    : refuse(wanted, partition, errorCode, broker);
+}
+
+function partOf(place: RequestedPlace, outcome: ReadOutcome): PartitionRead {
+  if (outcome.kind === "refused") return failed(place, outcome.errorCode);
+  const { terms, wanted, partition } = place;
+  const { bytes, abortedTransactions, release, highWatermark, lastStableOffset, logStartOffset } = outcome;
+  partition.fetchedBytes += bytes.length;
+  return {
+    wanted,
+    partition,
+    errorCode: ErrorCode.NONE,
+    highWatermark,
+    lastStableOffset,
+    logStartOffset,
+    divergingEpoch: noDivergence,
+    currentLeader: noLeader,
+    abortedTransactions: terms.isolation === "readCommitted" ? abortedTransactions : null,
+    records: bytes,
+    release,
+  };
+}
+
+/** Returns the response for a client whose last fetched epoch does not fit this log (KIP-595); otherwise null. */
+function divergence(log: ReadableLog, wanted: FetchPartition, partition: ReadablePartition): PartitionRead | null {
+  const { lastFetchedEpoch, fetchOffset } = wanted;
+  if (lastFetchedEpoch < 0) return null;
+  const { highWatermark, lastStableOffset, logStartOffset } = log;
+  const end = log.endOffsetForEpoch(lastFetchedEpoch);
+  if (end.epoch === -1 || fetchOffset < logStartOffset) return refuse(wanted, partition, ErrorCode.OFFSET_OUT_OF_RANGE);
+  if (end.epoch === lastFetchedEpoch && end.endOffset >= fetchOffset) return null;
+  const empty = refuse(wanted, partition, ErrorCode.NONE);
+  return { ...empty, highWatermark, lastStableOffset, logStartOffset, divergingEpoch: end };
+}
+
+function isUnknown(errorCode: ErrorCode): boolean {
+  return errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION || errorCode === ErrorCode.UNKNOWN_TOPIC_ID ||
+    errorCode === ErrorCode.TOPIC_AUTHORIZATION_FAILED;
+}
+
+/** @param leaderHint passed if the response should include the current leader */
+function refuse(
+  wanted: FetchPartition,
+  partition: ReadablePartition | null,
+  errorCode: ErrorCode,
+  leaderHint?: Broker,
+): PartitionRead {
+  const namesLeader = errorCode === ErrorCode.NOT_LEADER_OR_FOLLOWER || errorCode === ErrorCode.FENCED_LEADER_EPOCH;
+  return {
+    wanted,
+    partition,
+    errorCode,
+    highWatermark: -1,
+    lastStableOffset: -1,
+    logStartOffset: -1,
+    divergingEpoch: noDivergence,
+    currentLeader: leaderHint && partition && namesLeader ? currentLeader(leaderHint, partition) : noLeader,
+    abortedTransactions: isUnknown(errorCode) ? [] : null,
+    records: noRecords,
+    release: null,
+  };
+}

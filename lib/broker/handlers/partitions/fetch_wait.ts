@@ -1,0 +1,79 @@
+/**
+ * The long poll of Fetch: waits until enough bytes may be readable, the timeout expires, or the client disconnects.
+ *
+ * Appends are counted, not re-read: waiting on a thousand partitions costs one addition per append and one read at the
+ * end. The count never underestimates. It includes earlier appends that become readable during the wait, and may
+ * include bytes that are not readable yet. The caller reads again and may wait again.
+ */
+import type { Clock } from "../../../base/clock.ts";
+import type { PartitionWatcher, ReadablePartition } from "../../partitions/readable_partition.ts";
+
+/** Why a wait ended. */
+export type WaitEnd = "bytes" | "time" | "gone";
+
+/** A partition from a read that returned too few bytes. */
+export interface WaitedFor {
+  readonly partition: ReadablePartition;
+  /** Its high watermark at that read. */
+  readonly highWatermark: number;
+}
+
+/**
+ * Waits on partitions for `missingBytes` more bytes, or until one of them closes.
+ * @param patienceMs longest wait in ms
+ * @param signal aborted when the client's connection is gone
+ */
+export function waitForBytes(
+  waitedFor: readonly WaitedFor[],
+  { missingBytes, patienceMs, clock, signal }: {
+    readonly missingBytes: number;
+    readonly patienceMs: number;
+    readonly clock: Clock;
+    readonly signal: AbortSignal;
+  },
+): Promise<WaitEnd> {
+  const partitions = waitedFor.map(({ partition }) => partition);
+  // Changes since the read would not notify the watcher, so check for them first.
+  const isStale = ({ partition, highWatermark }: WaitedFor) =>
+    partition.state === "closed" || (partition.openLog !== null && partition.openLog.highWatermark !== highWatermark);
+  if (waitedFor.some(isStale)) return Promise.resolve("bytes");
+  return new Promise((resolve) => {
+    const watcher = new ByteCounter(partitions, missingBytes, () => end("bytes"));
+    const gone = () => end("gone");
+    const end = (why: WaitEnd) => {
+      timer.cancel();
+      signal.removeEventListener("abort", gone);
+      for (const partition of partitions) partition.unwatch(watcher);
+      resolve(why);
+    };
+    const timer = clock.schedule(patienceMs, () => end("time"));
+    signal.addEventListener("abort", gone);
+    for (const partition of partitions) partition.watch(watcher);
+    if (signal.aborted) gone();
+  });
+}
+
+class ByteCounter implements PartitionWatcher {
+  readonly #seen = new Map<ReadablePartition, number>();
+  /** Partitions with open transactions. An end marker can make many bytes readable that were counted earlier. */
+  readonly #unstable = new Set<ReadablePartition>();
+
+  constructor(partitions: readonly ReadablePartition[], private missing: number, private readonly enough: () => void) {
+    for (const partition of partitions) {
+      this.#seen.set(partition, partition.readableBytes);
+      if (isUnstable(partition)) this.#unstable.add(partition);
+    }
+  }
+
+  partitionChanged(partition: ReadablePartition): void {
+    const seen = this.#seen.get(partition) ?? 0;
+    this.#seen.set(partition, partition.appendedBytes);
+    this.missing -= Math.max(1, partition.appendedBytes - seen);
+    if (this.missing <= 0 || partition.state === "closed" || this.#unstable.has(partition)) this.enough();
+    else if (isUnstable(partition)) this.#unstable.add(partition);
+  }
+}
+
+function isUnstable({ openLog }: ReadablePartition): boolean {
+  return openLog !== null && openLog.lastStableOffset < openLog.highWatermark;
+}

@@ -1,0 +1,62 @@
+/**
+ * OffsetForLeaderEpoch (0–4): the end offset of a leader epoch, which lets a client detect log truncation (KIP-101,
+ * KIP-320).
+ *
+ * Versions: 1 adds the epoch to the response; 2 the client's current leader epoch; 3 the replica id; 4 is flexible.
+ */
+import { ErrorCode } from "../../../base/errors.ts";
+import {
+  offsetForLeaderEpochRequest,
+  offsetForLeaderEpochResponse,
+} from "../../../protocol/messages/offset_for_leader_epoch.ts";
+import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import type { CheckingHandler } from "../shared/guard.ts";
+import { type Broker, readablePartition } from "../shared/served_broker.ts";
+import { checkLeaderEpoch, notLedReason } from "../shared/leader_hint.ts";
+
+type Request = ValueOf<typeof offsetForLeaderEpochRequest>;
+type Response = InputOf<typeof offsetForLeaderEpochResponse>;
+type Asked = Request["topics"][number]["partitions"][number];
+type Answer = Response["topics"][number]["partitions"][number];
+
+/** Serves OffsetForLeaderEpoch. */
+export function offsetForLeaderEpochHandler(
+  broker: Pick<Broker, "groups" | "partitions" | "topics">,
+): CheckingHandler<Request, Response> {
+  return {
+    request: offsetForLeaderEpochRequest,
+    response: offsetForLeaderEpochResponse,
+    async handle(request, _, access) {
+      const topics = [];
+      for (const { topic, partitions } of request.topics) {
+        const answers: Answer[] = [];
+        const denial = !access.holds("ClusterAction", "cluster") && access.check("Describe", "topic", topic);
+        for (const asked of partitions) {
+          answers.push(denial ? answerOf(asked, denial) : await answer(broker, topic, asked));
+        }
+        topics.push({ topic, partitions: answers });
+      }
+      return { throttleTimeMs: 0, topics };
+    },
+  };
+}
+
+async function answer(
+  broker: Pick<Broker, "groups" | "partitions" | "topics">,
+  topic: string,
+  asked: Asked,
+): Promise<Answer> {
+  const partition = readablePartition(broker, topic, asked.partition);
+  if (partition === undefined) return answerOf(asked, notLedReason(broker, topic, asked.partition));
+  const refused = checkLeaderEpoch(partition, asked.currentLeaderEpoch);
+  if (refused !== ErrorCode.NONE) return answerOf(asked, refused);
+  const log = await partition.log();
+  if (typeof log === "number") return answerOf(asked, log);
+  if (partition.mayBeBehind) return answerOf(asked, ErrorCode.NOT_LEADER_OR_FOLLOWER);
+  const { epoch, endOffset } = log.endOffsetForEpoch(asked.leaderEpoch);
+  return answerOf(asked, ErrorCode.NONE, epoch, endOffset);
+}
+
+function answerOf({ partition }: Asked, errorCode: ErrorCode, leaderEpoch = -1, endOffset = -1): Answer {
+  return { errorCode, partition, leaderEpoch, endOffset };
+}

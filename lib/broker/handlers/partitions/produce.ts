@@ -1,0 +1,475 @@
+/**
+ * Produce (0–13): appends one batch per partition and responds when all of them are durable.
+ *
+ * A request first waits for its logs and its transaction. Then it prepares all batches, which may wait for the helper
+ * thread. Then it checks and appends them in one loop, which only yields in very large requests. Leadership and
+ * transaction are checked at the append itself. A typical request does all of this synchronously.
+ *
+ * `timeout_ms` bounds the waits before the append. An appended batch is answered when it is durable, however late: a
+ * timeout would make the producer write it again. acks=0 has no response.
+ *
+ * Versions: 0–2 carry message sets of magic 0 and 1; 3 record batches; 7 zstd; 8 errors per record; 10 the current
+ * leader; 12 adds the partition to the transaction; 13 topic ids.
+ */
+import type { Access } from "../../../security/authorization/authorizer.ts";
+import { finishesWithin } from "../../../base/clock.ts";
+import { ErrorCode, isRetriable } from "../../../base/errors.ts";
+import { FirstSequences } from "../../partitions/first_sequences.ts";
+import {
+  type ProduceRequest,
+  produceRequest,
+  type ProduceResponse,
+  produceResponse,
+} from "../../../protocol/messages/produce.ts";
+import {
+  baseOffset,
+  HEADER_BYTES,
+  isTransactional,
+  MAGIC,
+  magic,
+  producerEpoch,
+  producerId,
+  recordsCount,
+  roundedMaxTimestamp,
+} from "../../../protocol/records/batch.ts";
+import {
+  checkEnvelope,
+  framingOf,
+  type ProducedOutcome,
+  RECORD_BATCHES_SINCE,
+  type RecordError,
+} from "../../../protocol/records/validate.ts";
+import type { PartitionLog } from "../../../storage/partition_log.ts";
+import { andThen } from "../../../base/async/yielding.ts";
+import type { CheckingHandler } from "../shared/guard.ts";
+import type { Broker } from "../shared/served_broker.ts";
+import { CloseConnection, later, type Reply, type RequestContext } from "../../../network/server/handler.ts";
+import { currentLeader, nodeEndpoints, notLedReason, withoutStorageError } from "../shared/leader_hint.ts";
+import { type BatchOrigin, type BatchPlace, originOf } from "../../partitions/awaited_retries.ts";
+import { preparationFor } from "./batch_rules.ts";
+import type { Partition } from "../../partitions/partitions.ts";
+import type { Topic } from "../../../cluster/topics/topic_registry.ts";
+import { produceErrorFor } from "../shared/transaction_errors.ts";
+import { type Admission, participate } from "../../shards/transaction_participation.ts";
+import type { ProducerIdentity, TopicPartition } from "../../../coordinator/transactions/transaction.ts";
+import { isInternalTopic } from "../../../cluster/topics/topic_name.ts";
+
+type PartitionReply = ProduceResponse["responses"][number]["partitionResponses"][number];
+
+/** From this version on, producing to a partition adds it to the transaction (KIP-890). */
+const JOINS_SINCE = 12;
+/** First version whose clients know KAFKA_STORAGE_ERROR. */
+const STORAGE_ERROR_SINCE = 4;
+/** Limit of the bytes by which conversion may grow the batches of one request. Further batches must be retried. */
+const MAX_GROWTH_BYTES = 128 * 1024 * 1024;
+
+/** One partition of a request. Once its reply has an error, later steps skip it. */
+interface Write {
+  /** Undefined if the topic is unknown. */
+  readonly topic: Topic | undefined;
+  readonly place: BatchPlace;
+  readonly records: Uint8Array | null;
+  readonly reply: PartitionReply;
+  /** The batch to append, once it is prepared. */
+  batch: Uint8Array | null;
+}
+
+/** Serves Produce. */
+export function produceHandler(broker: Broker): CheckingHandler<ProduceRequest, ProduceResponse> {
+  const firstSequences = new FirstSequences();
+  return {
+    request: produceRequest,
+    response: produceResponse,
+    handle: (request, context, access) => new Production(broker, firstSequences, request, context, access).run(),
+  };
+}
+
+/** One Produce request. */
+class Production {
+  readonly #responses: ProduceResponse["responses"] = [];
+  readonly #writes: Write[] = [];
+  readonly #syncs: Promise<void>[] = [];
+  #growthBytes = 0;
+
+  constructor(
+    private readonly broker: Broker,
+    private readonly firstSequences: FirstSequences,
+    private readonly request: ProduceRequest,
+    private readonly context: RequestContext,
+    access: Access,
+  ) {
+    const hasIds = context.apiVersion >= 13;
+    const refusal = requestRefusal(request, access);
+    for (const { name, topicId, partitionData } of request.topicData) {
+      const topic = hasIds ? broker.topics.readable.getById(topicId) : broker.topics.readable.get(name);
+      const topicName = hasIds ? topic?.name : name;
+      const errorCode = refusal ||
+        (topicName === undefined ? ErrorCode.NONE : access.check("Write", "topic", topicName));
+      const partitionResponses = partitionData.map(({ index, records }) => {
+        const reply = replyOf(index, errorCode);
+        this.#writes.push({ topic, place: { topic: hasIds ? topicId : name, index }, records, reply, batch: null });
+        return reply;
+      });
+      if (partitionResponses.length > 0) this.#responses.push({ name, topicId, partitionResponses });
+    }
+  }
+
+  run(): Reply<ProduceResponse> | Promise<Reply<ProduceResponse>> {
+    for (const write of this.#writes) this.#screen(write);
+    const admitted = andThen(this.#openLogs(), () => this.#admission());
+    if (!(admitted instanceof Promise)) return this.#write(admitted);
+    return admitted.then(async (admission) => {
+      try {
+        return await this.#write(admission);
+      } finally {
+        admission?.release();
+      }
+    });
+  }
+
+  /** The checks that any broker makes, leader or not, in Kafka's order. */
+  #screen(write: Write): void {
+    const { topic, records, reply: { errorCode, index } } = write;
+    if (errorCode !== ErrorCode.NONE) return;
+    if (isInternalTopic(topic?.name ?? write.place.topic)) {
+      return this.#refuse(write, ErrorCode.INVALID_TOPIC_EXCEPTION);
+    }
+    if (topic === undefined) return this.#refuse(write, this.#unknownTopic());
+    if (index < 0 || index >= topic.partitionCount) return this.#refuse(write, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
+    const { apiVersion } = this.context;
+    const refusal = apiVersion < RECORD_BATCHES_SINCE ? null : checkEnvelope(records, apiVersion);
+    if (refusal !== null) return this.#refuse(write, refusal.errorCode, refusal.message);
+    if (Math.abs(this.request.acks) > 1) this.#refuse(write, ErrorCode.INVALID_REQUIRED_ACKS);
+  }
+
+  #write(admission: Admission | null): Reply<ProduceResponse> | Promise<Reply<ProduceResponse>> {
+    const prepared = this.#forEach((write) => this.#prepare(write, admission));
+    const appended = andThen(prepared, () =>
+      this.#forEach((write) => {
+        this.#append(write, admission);
+        if (isTransient(write.reply.errorCode)) this.broker.awaitedRetries.note(write.place, originOf(write.records));
+      }));
+    return andThen(appended, () => this.#respond());
+  }
+
+  /** Runs `step` for each write in order. Synchronous unless a step waits or the loop has to yield. */
+  #forEach(step: (write: Write) => void | Promise<void>, from = 0, hasYielded = false): void | Promise<void> {
+    const { clock, yielder } = this.broker;
+    for (let at = from; at < this.#writes.length; at++) {
+      const turn = hasYielded && at === from ? null : yielder.beforeNext();
+      if (turn !== null) return turn.then(() => this.#forEach(step, at, true));
+      const startMs = clock.monotonicMs();
+      const waiting = step(this.#writes[at]);
+      yielder.worked(clock.monotonicMs() - startMs);
+      if (waiting instanceof Promise) return waiting.then(() => this.#forEach(step, at + 1));
+    }
+  }
+
+  /** Waits until the logs are open and have room. Returns null if there is nothing to wait for. */
+  #openLogs(): Promise<unknown> | null {
+    let waits: Promise<unknown>[] | null = null;
+    for (const write of this.#writes) {
+      const wait = this.#whenWritable(write);
+      if (wait !== null) (waits ??= []).push(wait);
+    }
+    return waits && Promise.all(waits);
+  }
+
+  #whenWritable(write: Write): Promise<unknown> | null {
+    const { topic, reply } = write;
+    if (topic === undefined || reply.errorCode !== ErrorCode.NONE) return null;
+    const log = this.broker.partitions.get(topic.name, reply.index)?.log();
+    if (log instanceof Promise) {
+      return log.then((opened) => {
+        if (typeof opened === "number") this.#refuse(write, this.#unlessDeleted(topic, opened));
+      });
+    }
+    if (typeof log === "object") {
+      // Backpressure: if the volume is slower than the producers, their connections wait.
+      const room = log.whenRoom();
+      return room && this.#waitForRoom(room, write);
+    }
+    if (log !== undefined && log !== ErrorCode.NOT_LEADER_OR_FOLLOWER) return null;
+    return this.broker.handovers.settled(topic.name, reply.index)?.then(() => this.#whenWritable(write)) ?? null;
+  }
+
+  async #waitForRoom(room: Promise<unknown>, write: Write): Promise<void> {
+    const { waits } = this.context.connectionState;
+    await this.#waitFor(waits.until(room), write);
+    if (waits.isClosed) this.#refuse(write, ErrorCode.REQUEST_TIMED_OUT);
+  }
+
+  /** Waits for `work`, and refuses the write if it takes longer than `timeout_ms`. */
+  async #waitFor(work: Promise<unknown>, write: Write): Promise<void> {
+    if (await finishesWithin(this.broker.clock, this.request.timeoutMs, work)) return;
+    this.#refuse(write, ErrorCode.REQUEST_TIMED_OUT);
+  }
+
+  /** Asks the coordinator whether the transaction includes the partitions. Returns null outside a transaction. */
+  #admission(): Admission | null | Promise<Admission> {
+    const { transactionalId } = this.request;
+    if (transactionalId === null) return null;
+    const joins = this.context.apiVersion >= JOINS_SINCE;
+    const places: TopicPartition[] = [];
+    const firsts: [topicId: string, index: number, BatchOrigin][] = [];
+    let producer: ProducerIdentity | null = null;
+    for (const { topic, records, reply: { index, errorCode } } of this.#writes) {
+      const writer = records === null || errorCode !== ErrorCode.NONE ? null : transactionalProducerOf(records);
+      if (writer === null || topic === undefined) continue;
+      producer ??= writer;
+      if (!isSame(producer, writer)) {
+        for (const write of this.#writes) {
+          this.#refuse(write, ErrorCode.INVALID_PRODUCER_ID_MAPPING, "more than one producer");
+        }
+        return null;
+      }
+      const partition = this.broker.partitions.get(topic.name, index);
+      if (partition === undefined) continue;
+      places.push({ topic: topic.name, partition: index });
+      const first = firstOf(records, partition.openLog);
+      if (first !== null) firsts.push([topic.topicId, index, first]);
+    }
+    if (producer === null) return null;
+    for (const first of firsts) this.firstSequences.note(...first, joins);
+    return participate(this.broker, transactionalId, producer, places, joins);
+  }
+
+  /** Returns the log that a write can go to at this moment. If there is none, the write is refused. */
+  #target(write: Write): { topic: Topic; partition: Partition; log: PartitionLog } | void {
+    const { topic, reply } = write;
+    if (reply.errorCode !== ErrorCode.NONE) return;
+    if (topic === undefined || this.#isDeleted(topic)) return this.#refuse(write, this.#unknownTopic());
+    const partition = this.broker.partitions.get(topic.name, reply.index);
+    if (partition === undefined) return this.#refuse(write, notLedReason(this.broker, topic.name, reply.index));
+    const log = partition.log();
+    if (log instanceof Promise) return this.#refuse(write, ErrorCode.NOT_LEADER_OR_FOLLOWER);
+    return typeof log === "number" ? this.#refuse(write, log) : { topic, partition, log };
+  }
+
+  #prepare(write: Write, admission: Admission | null): void | Promise<void> {
+    const target = this.#target(write);
+    if (target === undefined || !this.#isAdmitted(write, target.topic, admission)) return;
+    if (this.#growthBytes > MAX_GROWTH_BYTES) return this.#refuse(write, ErrorCode.REQUEST_TIMED_OUT);
+    const { batchThread, clock } = this.broker;
+    const { records, reply } = write;
+    const preparation = preparationFor(target.topic, reply.index, {
+      apiVersion: this.context.apiVersion,
+      nowMs: clock.wallMs(),
+    });
+    // A client may disconnect right after a request with acks=0.
+    const isWanted = () =>
+      reply.errorCode === ErrorCode.NONE && (this.request.acks === 0 || !this.context.signal.aborted);
+    const outcome = batchThread.run("prepare", [records, preparation], isWanted);
+    if (!(outcome instanceof Promise)) return this.#prepared(write, target.log, outcome);
+    return this.#waitFor(outcome.then((done) => this.#prepared(write, target.log, done)), write);
+  }
+
+  #prepared(write: Write, log: PartitionLog, outcome: ProducedOutcome): void {
+    if (write.reply.errorCode !== ErrorCode.NONE) return;
+    if (outcome.kind === "refused") return this.#refuseBatch(write, log, outcome);
+    write.batch = outcome.batch;
+    this.#growthBytes += outcome.batch.length - (write.records?.length ?? 0);
+  }
+
+  #append(write: Write, admission: Admission | null): void {
+    const { batch, place, reply } = write;
+    const target = this.#target(write);
+    if (target === undefined || batch === null) return;
+    const { topic, partition, log } = target;
+    // Checked again at the moment of the append, so that no record follows the end marker of its transaction.
+    if (!this.#isAdmitted(write, topic, admission)) return;
+    if (this.broker.awaitedRetries.mustWait(place, batch, log)) {
+      return this.#refuse(write, ErrorCode.NOT_LEADER_OR_FOLLOWER);
+    }
+    const noRoom = partition.space?.admit(batch.length);
+    if (noRoom) return this.#refuse(write, ErrorCode.KAFKA_STORAGE_ERROR, noRoom);
+    const first = firstOf(batch, log);
+    if (first !== null && !this.firstSequences.admit(topic.topicId, reply.index, first)) {
+      const message = `producer ${first.producerId} cannot start with sequence ${first.baseSequence}`;
+      return this.#refuseBatch(write, log, { errorCode: ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, message });
+    }
+    const appended = log.append(batch, this.broker.clock.wallMs());
+    if (appended.kind === "refused") return this.#refuseBatch(write, log, appended);
+    reply.baseOffset = appended.baseOffset;
+    reply.logStartOffset = log.logStartOffset;
+    if (appended.kind === "appended") {
+      reply.logAppendTimeMs = appended.logAppendTimeMs;
+      partition.appendedBytes += batch.length;
+      this.broker.traffic.of(topic.name).appended(batch.length, recordsCount(batch));
+    }
+    write.batch = null;
+    if (this.request.acks === 0) return;
+    const durable = this.#whenDurable(write, topic, log, appended.ticket, originOf(batch));
+    const lacksTime = appended.kind === "duplicate" && topic.settings["message.timestamp.type"] === "LogAppendTime";
+    this.#syncs.push(lacksTime ? durable.then(() => recallAppendTime(log, reply)) : durable);
+  }
+
+  /** Refuses a transactional batch unless its transaction is open and includes the partition. */
+  #isAdmitted(write: Write, topic: Topic, admission: Admission | null): boolean {
+    if (write.records === null || transactionalProducerOf(write.records) === null) return true;
+    const refusal = admission?.refusalOf({ topic: topic.name, partition: write.reply.index }) ??
+      ErrorCode.INVALID_PRODUCER_ID_MAPPING;
+    if (refusal === ErrorCode.NONE) return true;
+    this.#refuse(write, produceErrorFor(refusal, this.context.apiVersion), "The partition is not in the transaction");
+    return false;
+  }
+
+  #isDeleted({ topicId }: Topic): boolean {
+    return this.broker.topics.readable.getById(topicId) === undefined;
+  }
+
+  /** Returns the error of a log, unless its topic was deleted meanwhile. */
+  #unlessDeleted(topic: Topic, errorCode: ErrorCode): ErrorCode {
+    return this.#isDeleted(topic) ? this.#unknownTopic() : errorCode;
+  }
+
+  #unknownTopic(): ErrorCode {
+    return this.context.apiVersion >= 13 ? ErrorCode.UNKNOWN_TOPIC_ID : ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
+  }
+
+  #refuse({ topic, reply }: Write, errorCode: ErrorCode, message?: string, recordErrors: RecordError[] = []): void {
+    fail(reply, errorCode);
+    reply.errorMessage = message ?? null;
+    reply.recordErrors = recordErrors.map(({ batchIndex, message }) => ({
+      batchIndex,
+      batchIndexErrorMessage: message,
+    }));
+    if (errorCode !== ErrorCode.NOT_LEADER_OR_FOLLOWER || topic === undefined) return;
+    const partition = this.broker.partitions.get(topic.name, reply.index);
+    reply.currentLeader = currentLeader(
+      this.broker,
+      partition ?? { topic: topic.name, index: reply.index, state: "closed" },
+    );
+  }
+
+  /** Refuses a batch for its content. The log start offset tells a producer whether its earlier records are gone. */
+  #refuseBatch(
+    write: Write,
+    log: PartitionLog,
+    { errorCode, message, recordErrors }: { errorCode: ErrorCode; message: string; recordErrors?: RecordError[] },
+  ): void {
+    this.#refuse(write, errorCode, message, recordErrors);
+    const isTooLarge = errorCode === ErrorCode.MESSAGE_TOO_LARGE || errorCode === ErrorCode.RECORD_LIST_TOO_LARGE;
+    if (!isTooLarge && !isRetriable(errorCode)) write.reply.logStartOffset = log.logStartOffset;
+  }
+
+  /** A batch is acknowledged only if the session is still valid after its sync has returned. */
+  async #whenDurable(
+    { place, reply }: Write,
+    topic: Topic,
+    log: PartitionLog,
+    ticket: number,
+    origin: BatchOrigin | null,
+  ): Promise<void> {
+    const errorCode = await this.context.connectionState.waits.until(log.durable(ticket));
+    // The connection is closed, so this reply is never sent.
+    if (errorCode === null) return fail(reply, ErrorCode.REQUEST_TIMED_OUT);
+    if (errorCode !== ErrorCode.NONE) {
+      this.broker.awaitedRetries.note(place, origin);
+      fail(reply, this.#unlessDeleted(topic, errorCode));
+    } else if (!await this.broker.session.confirm()) fail(reply, ErrorCode.NOT_LEADER_OR_FOLLOWER);
+  }
+
+  #respond(): Reply<ProduceResponse> {
+    const { quotas } = this.broker;
+    if (quotas.has("producer_byte_rate")) {
+      const bytes = this.#writes.reduce((sum, { records }) => sum + (records?.length ?? 0), 0);
+      this.context.throttle(quotas.produced(this.context, bytes));
+    }
+    if (this.request.acks === 0) {
+      this.#count();
+      if (this.#writes.every(({ reply }) => reply.errorCode === ErrorCode.NONE)) return null;
+      // No response can carry the error. A closed connection makes the producer refresh its metadata.
+      throw new CloseConnection("a produce request with acks=0 failed");
+    }
+    return this.#syncs.length === 0 ? this.#reply() : later(Promise.all(this.#syncs).then(() => this.#reply()));
+  }
+
+  #count(): void {
+    for (const { topic, reply } of this.#writes) {
+      if (topic) this.broker.traffic.of(topic.name).produced(reply.errorCode);
+    }
+  }
+
+  #reply(): ProduceResponse {
+    this.#count();
+    if (this.context.apiVersion < STORAGE_ERROR_SINCE) {
+      for (const { reply } of this.#writes) reply.errorCode = withoutStorageError(reply.errorCode as ErrorCode);
+    }
+    return {
+      responses: this.#responses,
+      throttleTimeMs: 0,
+      nodeEndpoints: nodeEndpoints(this.broker, this.context, this.#writes.map(({ reply }) => reply)),
+    };
+  }
+}
+
+/** Gives the reply to a duplicate the log append time of the original, if that is still in the log. */
+async function recallAppendTime(log: PartitionLog, reply: PartitionReply): Promise<void> {
+  if (reply.errorCode !== ErrorCode.NONE) return;
+  const read = await log.read({ offset: reply.baseOffset, maxBytes: 0, minOneBatch: true, limit: "highWatermark" });
+  if (read.kind === "refused") return;
+  if (read.bytes.length > 0 && baseOffset(read.bytes) === reply.baseOffset) {
+    reply.logAppendTimeMs = roundedMaxTimestamp(read.bytes);
+  }
+  read.release();
+}
+
+/** Returns the error that fails all partitions. Kafka finds these while it looks for the first transactional batch. */
+function requestRefusal({ topicData, transactionalId }: ProduceRequest, access: Access): ErrorCode {
+  for (const { partitionData } of topicData) {
+    for (const { records } of partitionData) {
+      if (records === null) continue;
+      const framing = framingOf(records);
+      if (framing === "corrupt") return ErrorCode.CORRUPT_MESSAGE;
+      if (framing === "truncated" || magic(records) !== MAGIC || !isTransactional(records)) continue;
+      return transactionalId === null
+        ? ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+        : access.check("Write", "transactionalId", transactionalId);
+    }
+  }
+  return ErrorCode.NONE;
+}
+
+/** Returns the producer of a transactional batch, or null for any other bytes. */
+function transactionalProducerOf(records: Uint8Array): ProducerIdentity | null {
+  if (records.length < HEADER_BYTES || magic(records) !== 2 || !isTransactional(records) || producerId(records) < 0) {
+    return null;
+  }
+  return { producerId: producerId(records), producerEpoch: producerEpoch(records) };
+}
+
+/** Returns the origin of a batch whose producer the log does not know, or null for any other batch. */
+function firstOf(batch: Uint8Array | null, log: PartitionLog | null): BatchOrigin | null {
+  return batch === null || log === null || log.producer(producerId(batch)) !== undefined ? null : originOf(batch);
+}
+
+/** Whether the same batch may be accepted on a retry. */
+function isTransient(errorCode: number): boolean {
+  return isRetriable(errorCode) && errorCode !== ErrorCode.CORRUPT_MESSAGE;
+}
+
+function isSame(a: ProducerIdentity, b: ProducerIdentity): boolean {
+  return a.producerId === b.producerId && a.producerEpoch === b.producerEpoch;
+}
+
+function replyOf(index: number, errorCode: ErrorCode): PartitionReply {
+  return {
+    index,
+    errorCode,
+    baseOffset: -1,
+    logAppendTimeMs: -1,
+    logStartOffset: -1,
+    recordErrors: [],
+    errorMessage: null,
+    currentLeader: { leaderId: -1, leaderEpoch: -1 },
+  };
+}
+
+/** Sets the error of a reply and clears its offsets. */
+function fail(reply: PartitionReply, errorCode: ErrorCode): void {
+  reply.errorCode = errorCode;
+  reply.baseOffset = -1;
+  reply.logAppendTimeMs = -1;
+  reply.logStartOffset = -1;
+}

@@ -1,0 +1,105 @@
+/** The broker interface used by request handlers. */
+import type { Authentication } from "../../../security/authentication/authentication.ts";
+import type { AclStore } from "../../../security/authorization/acl_store.ts";
+import type { Authorizer } from "../../../security/authorization/authorizer.ts";
+import type { Clock, Random } from "../../../base/clock.ts";
+import type { Session } from "../../../cluster/membership/session.ts";
+import type { Disk } from "../../../volume/disk/disk.ts";
+import type { ClientTelemetry } from "../../metrics/client_telemetry.ts";
+import { folderStatus } from "../../metrics/folder_metrics.ts";
+import type { MeasuredGroup } from "../../metrics/group_lag.ts";
+import type { LogProbe } from "../../metrics/log_probe.ts";
+import type { PartitionSizes } from "../../metrics/partition_sizes.ts";
+import type { TopicTraffic } from "../../metrics/topic_traffic.ts";
+import type { Logger } from "../../../base/observability/logger.ts";
+import type { BrokerConfig } from "../../../config/broker_config.ts";
+import type { BrokerConnections } from "../../../network/client/broker_connections.ts";
+import type { FinishedMove } from "../../partitions/partition_moves.ts";
+import type { ReadablePartition } from "../../partitions/readable_partition.ts";
+import type { ClientQuotas } from "../../../security/quotas/client_quotas.ts";
+import type { Cluster } from "../../partitions/cluster_view.ts";
+import type { ConfigStore } from "../../../cluster/broker_config_store.ts";
+import type { FetchSessionCache } from "../../partitions/fetch_sessions.ts";
+import type { FolderMoves } from "../../partitions/folder_moves.ts";
+import type { GroupCoordinators } from "../../shards/group_coordinators.ts";
+import type { ListenerInfo } from "../../../network/server/handler.ts";
+import type { HandoverWaits } from "../../partitions/handover_waits.ts";
+import type { AwaitedRetries } from "../../partitions/awaited_retries.ts";
+import type { BrokerHeartbeats } from "../../../network/client/broker_heartbeats.ts";
+import { OFFSETS_TOPIC } from "../../../cluster/topics/topic_name.ts";
+import type { BatchThread } from "../../partitions/batch_thread.ts";
+import type { Yielder } from "../../../base/async/yielding.ts";
+import type { Partitions } from "../../partitions/partitions.ts";
+import type { ProducerIds } from "../../shards/producer_ids.ts";
+import type { QuotaStore } from "../../../security/quotas/quota_store.ts";
+import type { Topics } from "../../../cluster/topics/topic_registry.ts";
+import type { TransactionCoordinators } from "../../shards/transaction_coordinators.ts";
+import type { TransactionGuards } from "../../shards/transaction_guards.ts";
+
+/** The state and services of the running broker. */
+export interface Broker {
+  readonly nodeId: number;
+  readonly clusterId: string;
+  readonly config: BrokerConfig;
+  /** Stores dynamic changes to `config`. */
+  readonly configStore: ConfigStore;
+  /** Client quotas: their storage and their enforcement. */
+  readonly quotaStore: QuotaStore;
+  readonly quotas: ClientQuotas;
+  /** Users, delegation tokens and TLS files. */
+  readonly authentication: Pick<Authentication, "users" | "tokens" | "reloadTls">;
+  /** Decides what clients may do, and has the audit trail. */
+  readonly authorizer: Authorizer;
+  /** Null without an authorizer. */
+  readonly aclStore: AclStore | null;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly disk: Disk;
+  /** The data folders, the home folder first. */
+  readonly dataFolders: readonly string[];
+  /** Partition moves between data folders. */
+  readonly folderMoves: Pick<FolderMoves, "wish" | "to" | "isUsable">;
+  readonly logger: Logger;
+  readonly session: Session;
+  readonly cluster: Cluster;
+  readonly topics: Topics;
+  readonly partitions: Partitions;
+  readonly producerIds: ProducerIds;
+  readonly groups: GroupCoordinators;
+  readonly transactions: TransactionCoordinators;
+  readonly guards: TransactionGuards;
+  /** Requests to other brokers. */
+  readonly links: Pick<BrokerConnections, "call">;
+  /** Lets requests wait for a partition's handover to finish. */
+  readonly handovers: Pick<HandoverWaits, "settled">;
+  /** Batches that failed with a retriable error and must be resent before later ones. */
+  readonly awaitedRetries: AwaitedRetries;
+  /** Validates, recompresses and converts the records inside batches. */
+  readonly batchThread: BatchThread;
+  /** Yields to the event loop between long synchronous tasks. */
+  readonly yielder: Yielder;
+  /** Notifications from other brokers about changes on the volume. */
+  readonly heartbeats: Pick<BrokerHeartbeats, "heard">;
+  readonly fetchSessions: FetchSessionCache;
+  readonly traffic: TopicTraffic;
+  readonly telemetry: ClientTelemetry;
+  /** What DescribeStatus and DescribeLag report. */
+  readonly measurements: {
+    readonly probe: LogProbe;
+    readonly moves: readonly FinishedMove[];
+    readonly sizes: PartitionSizes["read"];
+    groups(): MeasuredGroup[];
+    folders(): ReturnType<typeof folderStatus>;
+  };
+  /** The listeners with their advertised addresses. */
+  readonly listeners: readonly ListenerInfo[];
+}
+
+/** Returns a partition that can be read from this broker, including those of `__consumer_offsets`. */
+export function readablePartition(
+  { groups, partitions }: Pick<Broker, "groups" | "partitions">,
+  topic: string,
+  index: number,
+): ReadablePartition | undefined {
+  return topic === OFFSETS_TOPIC ? groups.offsetsPartition(index) : partitions.get(topic, index);
+}

@@ -1,0 +1,78 @@
+/** Topic creation for request handlers, and request timeouts for topic changes. */
+
+import type { Access } from "../../../security/authorization/authorizer.ts";
+import { type Clock, finishesWithin } from "../../../base/clock.ts";
+import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
+import type { Broker } from "./served_broker.ts";
+import { type MutationQuota, unlimited } from "../../../security/quotas/client_quotas.ts";
+import { type ClusterFacts, planTopic, type TopicSpec } from "../../../cluster/topics/topic_plan.ts";
+import type { Topic } from "../../../cluster/topics/topic_registry.ts";
+
+/** A change gets at least this long, or a request with a very short timeout could never succeed. */
+const MIN_CHANGE_MS = 1000;
+
+/** Returns the cluster state needed to validate new topics and partitions. */
+export function clusterFacts(broker: Pick<Broker, "cluster" | "config" | "topics">): ClusterFacts {
+  return {
+    namesLike: (key) => broker.topics.namesLike(key),
+    brokerIds: broker.cluster.nodeIds(),
+    config: broker.config,
+  };
+}
+
+/** Creates the topic, subject to the quota. Resolves once it is durable and has leaders, or with an error. */
+export function createTopic(
+  broker: Pick<Broker, "cluster" | "config" | "topics">,
+  spec: TopicSpec,
+  quota: MutationQuota = unlimited,
+  timeoutMs?: number,
+): Promise<Topic | Refusal> {
+  return broker.topics.create(spec.name, () => {
+    const plan = planTopic(spec, clusterFacts(broker));
+    return isRefusal(plan) ? plan : quota.take(plan.partitionCount) ?? plan;
+  }, timeoutMs);
+}
+
+/** Returns the topic, creating it with the broker's defaults if it does not exist. */
+export async function getOrCreateTopic(
+  broker: Pick<Broker, "cluster" | "config" | "topics">,
+  name: string,
+  quota: MutationQuota = unlimited,
+  creator?: Access,
+): Promise<Topic | Refusal> {
+  const spec = { name, numPartitions: -1, replicationFactor: -1, assignments: [], configs: [] };
+  const created = await createTopic(broker, spec, quota);
+  if (!isRefusal(created)) creator?.changed("topic created", { topic: name });
+  if (isRefusal(created) && created.errorCode === ErrorCode.TOPIC_ALREADY_EXISTS) {
+    return broker.topics.get(name) ?? refuse(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `topic ${name} was deleted`);
+  }
+  return created;
+}
+
+/** Resolves with the result of `change`, or with `late` after `timeoutMs`. A timeout does not cancel the change. */
+export async function within<T>(clock: Clock, timeoutMs: number, change: Promise<T>, late: T): Promise<T> {
+  return await finishesWithin(clock, timeoutMs, change) ? change : late;
+}
+
+/**
+ * Runs a change under its request's timeout. `change` gets the time after which it must no longer begin to commit. A
+ * timeout of 0 or less asks not to wait, and the change goes on in the background.
+ */
+export function changeWithin<T>(
+  clock: Clock,
+  timeoutMs: number,
+  change: (timeoutMs?: number) => Promise<T>,
+): Promise<T | Refusal> {
+  const late = refuse(ErrorCode.REQUEST_TIMED_OUT, "the request timed out before the change was complete");
+  return within<T | Refusal>(
+    clock,
+    timeoutMs,
+    timeoutMs > 0 ? change(Math.max(timeoutMs, MIN_CHANGE_MS)) : change(),
+    late,
+  );
+}
+
+/** Creating a topic requires Create on the cluster or on the topic. */
+export function allowsCreation(access: Access, name: string): boolean {
+  return access.holds("Create", "cluster") || access.allows("Create", "topic", name);
+}

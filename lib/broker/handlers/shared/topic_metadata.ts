@@ -1,0 +1,49 @@
+/**
+ * Partition leaders and broker addresses as reported to clients. Shared by Metadata, DescribeTopicPartitions,
+ * DescribeCluster and FindCoordinator, so that they agree. Addresses are those advertised for the request's listener.
+ */
+
+import { ErrorCode } from "../../../base/errors.ts";
+import { replicasOf } from "../../partitions/assignment_view.ts";
+import type { BrokerAddress } from "../../partitions/cluster_view.ts";
+import type { Broker } from "./served_broker.ts";
+import type { RequestContext } from "../../../network/server/handler.ts";
+import type { Topic } from "../../../cluster/topics/topic_registry.ts";
+
+/** Returns the live brokers, with their addresses for the request's listener. */
+export function brokerAddresses(
+  { cluster }: Pick<Broker, "cluster">,
+  { listener }: Pick<RequestContext, "listener">,
+): BrokerAddress[] {
+  return cluster.addresses(listener.name);
+}
+
+/** A partition's leader and replicas. `leaderId` is -1 only together with an error. */
+export interface PartitionLeadership {
+  readonly errorCode: ErrorCode;
+  readonly leaderId: number;
+  readonly leaderEpoch: number;
+  readonly replicaNodes: readonly number[];
+  readonly isrNodes: number[];
+  readonly offlineReplicas: number[];
+}
+
+/** Returns the leader and replicas of a partition. Every live replica is in sync: there is one copy. */
+export function placeOf(
+  { cluster, nodeId }: Pick<Broker, "cluster" | "nodeId">,
+  topic: Pick<Topic, "name">,
+  index: number,
+): PartitionLeadership {
+  const place = cluster.placeOf(topic.name, index);
+  const replicaNodes = place === null ? [nodeId] : replicasOf(place);
+  const isrNodes = place === null ? [] : replicaNodes.filter((id) => cluster.isAlive(id));
+  const isLed = place !== null && cluster.isAlive(place.nodeId);
+  return {
+    errorCode: isLed ? ErrorCode.NONE : ErrorCode.LEADER_NOT_AVAILABLE,
+    leaderId: isLed ? place.nodeId : -1,
+    leaderEpoch: isLed ? place.leaderEpoch : -1,
+    replicaNodes,
+    isrNodes,
+    offlineReplicas: replicaNodes.filter((id) => !isrNodes.includes(id)),
+  };
+}

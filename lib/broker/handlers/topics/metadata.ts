@@ -1,0 +1,154 @@
+/**
+ * Metadata: the brokers, and the partitions of topics with their leaders.
+ *
+ * Version 0 requests all topics with an empty list, later versions with null. Version 4 lets the client control topic
+ * auto-creation; 8 adds authorized operations; 10 topic ids in responses; 12 in requests; 13 a top-level error code.
+ */
+
+import type { Access } from "../../../security/authorization/authorizer.ts";
+import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
+import { metadataRequest, metadataResponse } from "../../../protocol/messages/metadata.ts";
+import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import { ZERO_UUID } from "../../../protocol/schema.ts";
+import { authorizedOperations, NOT_ASKED } from "../shared/authorized_operations.ts";
+import type { CheckingHandler } from "../shared/guard.ts";
+import type { Broker } from "../shared/served_broker.ts";
+import type { MutationQuota } from "../../../security/quotas/client_quotas.ts";
+import { YieldingItems } from "../../../base/async/yielding.ts";
+import { allowsCreation, getOrCreateTopic, within } from "../shared/topic_creation.ts";
+import { brokerAddresses, placeOf } from "../shared/topic_metadata.ts";
+import { isInternalTopic, topicNameProblem } from "../../../cluster/topics/topic_name.ts";
+import type { Topic } from "../../../cluster/topics/topic_registry.ts";
+
+type MetadataRequest = ValueOf<typeof metadataRequest>;
+type MetadataResponse = InputOf<typeof metadataResponse>;
+type TopicMetadata = MetadataResponse["topics"][number];
+type MetadataBroker = Pick<Broker, "clock" | "cluster" | "clusterId" | "config" | "nodeId" | "quotas" | "topics">;
+
+/** How long a response waits for auto-created topics. After that, the client retries. */
+const CREATION_TIMEOUT_MS = 1000;
+
+export function metadataHandler(broker: MetadataBroker): CheckingHandler<MetadataRequest, MetadataResponse> {
+  return {
+    request: metadataRequest,
+    response: metadataResponse,
+    // A response for all topics can be large. Apply backpressure to clients that send requests without reading.
+    largeReplies: true,
+    async handle(request, context, access) {
+      // Versions 10 and 11 have the fields for topic ids, but do not allow them.
+      if (
+        context.apiVersion < 12 && request.topics?.some(({ name, topicId }) => name === null || topicId !== ZERO_UUID)
+      ) {
+        const errorCode = ErrorCode.INVALID_REQUEST;
+        const topics = request.topics.map((topic) => refused({ ...topic, errorCode }));
+        return { throttleTimeMs: 0, brokers: [], clusterId: null, controllerId: -1, topics, errorCode };
+      }
+      // Metadata has no quota error, so the topic is created and the client is throttled afterwards (KIP-599).
+      const quota = broker.quotas.mutations(context, "permissive");
+      const topics = asksForAll(request, context.apiVersion)
+        ? [...broker.topics.readable.all()].filter(({ name }) => access.sees("topic", name)).map((topic) =>
+          known(broker, topic)
+        )
+        : await named(broker, request, { access, quota });
+      for (const topic of request.includeTopicAuthorizedOperations ? topics : []) {
+        if (topic.name === null || topic.errorCode === ErrorCode.TOPIC_AUTHORIZATION_FAILED) continue;
+        topic.topicAuthorizedOperations = authorizedOperations(access, "topic", topic.name);
+      }
+      // Clients of version 0 expect to find every replica among the brokers.
+      for (const partition of context.apiVersion === 0 ? topics.flatMap(({ partitions }) => partitions) : []) {
+        if (partition.leaderId >= 0) partition.replicaNodes = partition.isrNodes;
+      }
+      context.throttle(quota.throttleMs);
+      return {
+        throttleTimeMs: 0,
+        brokers: brokerAddresses(broker, context),
+        clusterId: broker.clusterId,
+        controllerId: broker.cluster.controllerId,
+        topics,
+        clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
+          ? authorizedOperations(access, "cluster")
+          : NOT_ASKED,
+        errorCode: ErrorCode.NONE,
+      };
+    },
+  };
+}
+
+function asksForAll({ topics }: MetadataRequest, apiVersion: number): boolean {
+  return topics === null || (apiVersion === 0 && topics.length === 0);
+}
+
+/** Returns one entry per distinct requested topic. As in Kafka, names are ignored if any topic has an id. */
+function named(
+  broker: MetadataBroker,
+  request: MetadataRequest,
+  { access, quota }: { readonly access: Access; readonly quota: MutationQuota },
+): Promise<TopicMetadata[]> {
+  const mayCreate = request.allowAutoTopicCreation && broker.config.get("auto.create.topics.enable");
+  const all = request.topics ?? [];
+  const withId = all.filter(({ topicId }) => topicId !== ZERO_UUID);
+  const asked = new Map(
+    withId.length > 0 ? withId.map((topic) => [topic.topicId, topic]) : all.map((topic) => [topic.name, topic]),
+  );
+  return new YieldingItems().map([...asked.values()], ({ name, topicId }) => {
+    if (topicId !== ZERO_UUID) {
+      const topic = broker.topics.readable.getById(topicId);
+      if (topic !== undefined && !access.allows("Describe", "topic", topic.name)) {
+        return refused({ errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED, name: null, topicId });
+      }
+      return topic === undefined
+        ? refused({ errorCode: ErrorCode.UNKNOWN_TOPIC_ID, name: null, topicId })
+        : known(broker, topic);
+    }
+    return name === null
+      ? refused({ errorCode: ErrorCode.INVALID_REQUEST, name: null, topicId })
+      : byName(broker, name, { mayCreate, access, quota });
+  });
+}
+
+function byName(
+  broker: MetadataBroker,
+  name: string,
+  { mayCreate, access, quota }: {
+    readonly mayCreate: boolean;
+    readonly access: Access;
+    readonly quota: MutationQuota;
+  },
+): TopicMetadata | Promise<TopicMetadata> {
+  const absent = (errorCode: ErrorCode) => refused({ errorCode, topicId: ZERO_UUID, name });
+  if (!access.allows("Describe", "topic", name)) return absent(ErrorCode.TOPIC_AUTHORIZATION_FAILED);
+  const topic = broker.topics.readable.get(name);
+  if (topic !== undefined) return known(broker, topic);
+  if (mayCreate && !allowsCreation(access, name)) return absent(ErrorCode.TOPIC_AUTHORIZATION_FAILED);
+  if (topicNameProblem(name) !== null) return absent(ErrorCode.INVALID_TOPIC_EXCEPTION);
+  if (!mayCreate || isInternalTopic(name)) return absent(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
+  const late = refuse(ErrorCode.LEADER_NOT_AVAILABLE, "the topic is being created");
+  const creating = getOrCreateTopic(broker, name, quota, access);
+  return within<Topic | Refusal>(broker.clock, CREATION_TIMEOUT_MS, creating, late).then(
+    (outcome) => {
+      if (!isRefusal(outcome)) return known(broker, outcome);
+      const collides = outcome.errorCode === ErrorCode.INVALID_TOPIC_EXCEPTION;
+      return absent(collides ? ErrorCode.UNKNOWN_TOPIC_OR_PARTITION : ErrorCode.LEADER_NOT_AVAILABLE);
+    },
+  );
+}
+
+function known(broker: MetadataBroker, topic: Topic): TopicMetadata {
+  return {
+    errorCode: ErrorCode.NONE,
+    name: topic.name,
+    topicId: topic.topicId,
+    isInternal: isInternalTopic(topic.name),
+    partitions: Array.from({ length: topic.partitionCount }, (_, partitionIndex) => ({
+      partitionIndex,
+      ...placeOf(broker, topic, partitionIndex),
+    })),
+    topicAuthorizedOperations: NOT_ASKED,
+  };
+}
+
+function refused(
+  { errorCode, name, topicId }: { errorCode: ErrorCode; name: string | null; topicId: string },
+): TopicMetadata {
+  return { errorCode, name, topicId, isInternal: false, partitions: [], topicAuthorizedOperations: NOT_ASKED };
+}

@@ -1,0 +1,122 @@
+/**
+ * TxnOffsetCommit (0–5): stores offsets that become visible when the transaction commits. Responds once they are
+ * durable. Version 5 adds the group to the transaction implicitly (KIP-890); earlier versions need AddOffsetsToTxn
+ * first.
+ */
+
+import type { Access } from "../../../security/authorization/authorizer.ts";
+import { ErrorCode } from "../../../base/errors.ts";
+import type { OffsetToCommit } from "../../../coordinator/groups/coordinator.ts";
+import { txnOffsetCommitRequest, txnOffsetCommitResponse } from "../../../protocol/messages/txn_offset_commit.ts";
+import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import type { CheckingHandler } from "../shared/guard.ts";
+import { deniedCommit } from "../shared/offset_topics.ts";
+import type { Broker } from "../shared/served_broker.ts";
+import { groupPlaceOf } from "../../../cluster/membership/shard_layout.ts";
+import { later, type Reply } from "../../../network/server/handler.ts";
+import { within } from "../shared/topic_creation.ts";
+import { transactionErrorFor } from "../shared/transaction_errors.ts";
+import { participate } from "../../shards/transaction_participation.ts";
+
+type Request = ValueOf<typeof txnOffsetCommitRequest>;
+type Response = InputOf<typeof txnOffsetCommitResponse>;
+type Serving = Pick<
+  Broker,
+  | "clock"
+  | "cluster"
+  | "config"
+  | "groups"
+  | "guards"
+  | "links"
+  | "nodeId"
+  | "partitions"
+  | "topics"
+  | "transactions"
+>;
+
+/** First version whose clients retry COORDINATOR_LOAD_IN_PROGRESS. */
+const LOADING_SINCE = 2;
+/** First version that supports TRANSACTION_ABORTABLE. */
+const ABORTABLE_SINCE = 4;
+/** First version that adds the group to the transaction implicitly. */
+const JOINS_SINCE = 5;
+
+/** Serves TxnOffsetCommit. */
+export function txnOffsetCommitHandler(broker: Serving): CheckingHandler<Request, Response> {
+  return {
+    request: txnOffsetCommitRequest,
+    response: txnOffsetCommitResponse,
+    denied: deniedCommit,
+    handle: (request, { apiVersion }, access) => commit(broker, request, apiVersion, access),
+  };
+}
+
+/** Resolves when the offsets are queued for the journal, so that the next request cannot overtake them. */
+async function commit(broker: Serving, request: Request, apiVersion: number, access: Access): Promise<Reply<Response>> {
+  const { groups, topics } = broker;
+  const { transactionalId, groupId, producerId } = request;
+  const offsets: OffsetToCommit[] = [];
+  const places: { errorCode: number }[] = [];
+  const answered = request.topics.map(({ name, partitions }) => {
+    const denial = access.check("Read", "topic", name);
+    const { topicId, partitionCount: count = 0 } = topics.readable.get(name) ?? {};
+    return {
+      name,
+      partitions: partitions.map(({ partitionIndex, committedOffset, committedLeaderEpoch, committedMetadata }) => {
+        if (denial || partitionIndex < 0 || partitionIndex >= count) {
+          return { partitionIndex, errorCode: denial || ErrorCode.UNKNOWN_TOPIC_OR_PARTITION as number };
+        }
+        const place = { partitionIndex, errorCode: ErrorCode.NONE as number };
+        places.push(place);
+        offsets.push({
+          topic: name,
+          topicId,
+          partition: partitionIndex,
+          offset: committedOffset,
+          leaderEpoch: committedLeaderEpoch,
+          metadata: committedMetadata ?? "",
+        });
+        return place;
+      }),
+    };
+  });
+  if (offsets.length === 0) return { throttleTimeMs: 0, topics: answered };
+  const refusal = groupId === "" ? ErrorCode.INVALID_GROUP_ID : groups.of(groupId).availability;
+  const place = groupPlaceOf(groupId);
+  const admission = refusal !== ErrorCode.NONE
+    ? null
+    : await participate(broker, transactionalId, request, [place], apiVersion >= JOINS_SINCE);
+  // No await between this check and the commit: offsets added after the end marker would stay pending forever.
+  const verdict = refusal || groups.of(groupId).availability || (admission?.refusalOf(place) ?? ErrorCode.NONE);
+  // A topic that was deleted meanwhile must not pass its offsets on to the next of its name.
+  const isPresent = offsets.map(({ topic, topicId }) => topics.readable.get(topic)?.topicId === topicId);
+  const committing = verdict !== ErrorCode.NONE ? errorFor(verdict, apiVersion) : groups.of(groupId).commit({
+    groupId,
+    producerId,
+    producerEpoch: request.producerEpoch,
+    memberId: request.memberId,
+    instanceId: request.groupInstanceId,
+    generationId: request.generationId,
+    retentionMs: -1,
+    offsets: offsets.filter((_, at) => isPresent[at]),
+  });
+  admission?.release();
+  const late = ErrorCode.COORDINATOR_NOT_AVAILABLE;
+  const limitMs = broker.config.get("offsets.commit.timeout.ms");
+  return later(
+    within(broker.clock, limitMs, Promise.resolve(committing), late).then((outcome) => {
+      let taken = 0;
+      places.forEach((place, at) => {
+        if (!isPresent[at]) place.errorCode = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
+        else place.errorCode = Array.isArray(outcome) ? outcome[taken++] : outcome;
+      });
+      return { throttleTimeMs: 0, topics: answered };
+    }),
+  );
+}
+
+function errorFor(errorCode: ErrorCode, apiVersion: number): ErrorCode {
+  return errorCode === ErrorCode.COORDINATOR_LOAD_IN_PROGRESS && apiVersion < LOADING_SINCE
+    ? ErrorCode.COORDINATOR_NOT_AVAILABLE
+    : transactionErrorFor(errorCode, { knowsFenced: false, knowsAbortable: apiVersion >= ABORTABLE_SINCE });
+}

@@ -1,0 +1,67 @@
+/**
+ * WriteTxnMarkers (0–2): ends transactions in this broker's partitions and group shards. Sent by coordinators on other
+ * brokers, and by administrators to abort a hanging transaction.
+ */
+
+import { writeTxnMarkersRequest, writeTxnMarkersResponse } from "../../../protocol/messages/write_txn_markers.ts";
+import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import { YieldingItems } from "../../../base/async/yielding.ts";
+import { endHere, type EndingBroker } from "../../shards/transaction_markers.ts";
+import { ErrorCode } from "../../../base/errors.ts";
+import type { AccessRule, CheckingHandler } from "../shared/guard.ts";
+
+type Request = ValueOf<typeof writeTxnMarkersRequest>;
+type Response = InputOf<typeof writeTxnMarkersResponse>;
+
+/** No tool commits: that would publish a part of somebody else's transaction. */
+export const onlyBrokersCommit: AccessRule<Request> = (access, { markers }) =>
+  access.mayActAsBroker || !markers.some((marker) => marker.transactionResult)
+    ? ErrorCode.NONE
+    : access.denyInternalCall();
+
+/** Serves WriteTxnMarkers. */
+export function writeTxnMarkersHandler(broker: EndingBroker): CheckingHandler<Request, Response> {
+  return {
+    request: writeTxnMarkersRequest,
+    response: writeTxnMarkersResponse,
+    denied: ({ markers }, errorCode) => ({
+      markers: markers.map(({ producerId, topics }) => ({
+        producerId,
+        topics: topics.map(({ name, partitionIndexes }) => ({
+          name,
+          partitions: partitionIndexes.map((partitionIndex) => ({ partitionIndex, errorCode })),
+        })),
+      })),
+    }),
+    async handle({ markers }) {
+      const items = new YieldingItems();
+      return { markers: await items.map(markers, (marker) => write(broker, marker, items)) };
+    },
+  };
+}
+
+async function write(
+  broker: EndingBroker,
+  asked: Request["markers"][number],
+  items: YieldingItems,
+): Promise<Response["markers"][number]> {
+  const { producerId, producerEpoch, transactionResult, coordinatorEpoch } = asked;
+  // kaas assigns only safe, non-negative integers as producer ids.
+  const marker = typeof producerId === "bigint" || producerId < 0 ? null : {
+    result: transactionResult ? "commit" as const : "abort" as const,
+    producerId,
+    producerEpoch,
+    coordinatorEpoch,
+    bumpsEpoch: asked.transactionVersion >= 2,
+  };
+  const topics = await items.map(asked.topics, async ({ name, partitionIndexes }) => ({
+    name,
+    partitions: await items.map(partitionIndexes, async (partitionIndex) => ({
+      partitionIndex,
+      errorCode: marker === null
+        ? ErrorCode.INVALID_PRODUCER_ID_MAPPING
+        : await endHere(broker, { topic: name, partition: partitionIndex }, marker),
+    })),
+  }));
+  return { producerId, topics };
+}

@@ -1,0 +1,49 @@
+/** The space and latency of the data folders, as this broker last saw them. */
+
+import { type Metric, metricsOver } from "../../base/observability/metric.ts";
+import type { FolderResources } from "../../storage/log/resources.ts";
+import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
+
+/** The operations whose times are exported. */
+const OPERATIONS = ["sync", "write", "read", "open", "rename", "sync folder"];
+
+/** Describes each data folder. A number that is not known is -1. */
+export function folderStatus(disk: GuardedDisk, resources: FolderResources) {
+  return disk.spaces.map(({ folder, size, refusal }) => {
+    const threads = disk.threadsAt(folder);
+    const syncs = threads.times.of("sync");
+    return {
+      path: folder,
+      totalBytes: size?.totalBytes ?? -1,
+      freeBytes: size?.freeBytes ?? -1,
+      isFull: refusal !== null,
+      unwrittenBytes: resources.unwrittenBytes(folder),
+      hungOperations: threads.hungCount,
+      syncMedianMs: syncs.recent(0.5) ?? -1,
+      syncP99Ms: syncs.recent(0.99) ?? -1,
+    };
+  });
+}
+
+/** Returns the metrics of the data folders. */
+export function* folderMetrics(disk: GuardedDisk, resources: FolderResources): Iterable<Metric> {
+  const folders = folderStatus(disk, resources);
+  const { gauge, histogram } = metricsOver(folders, ({ path }) => ({ folder: path }));
+  const known = (bytes: number) => bytes < 0 ? null : bytes;
+  yield gauge("kaas_volume_size_bytes", "Size of the file system.", (one) => known(one.totalBytes));
+  yield gauge("kaas_volume_free_bytes", "Free space, including the reserve.", (one) => known(one.freeBytes));
+  yield gauge("kaas_volume_full", "1 while producers are refused for lack of space.", (one) => Number(one.isFull));
+  yield gauge("kaas_volume_unwritten_bytes", "Appended bytes that wait to be written.", (one) => one.unwrittenBytes);
+  yield gauge("kaas_volume_hung_operations", "Operations older than the session timeout.", (one) => one.hungOperations);
+  yield histogram(
+    "kaas_volume_wait_seconds",
+    "Time that an operation waits for a thread.",
+    ({ path }) => disk.threadsAt(path).waits,
+  );
+  const operations = folders.flatMap(({ path }) => OPERATIONS.map((operation) => ({ folder: path, operation })));
+  yield metricsOver(operations, (labels) => labels).histogram(
+    "kaas_volume_operation_seconds",
+    "Time of a sync or another operation on logs and journals.",
+    ({ folder, operation }) => disk.threadsAt(folder).times.of(operation),
+  );
+}

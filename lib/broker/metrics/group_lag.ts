@@ -1,0 +1,158 @@
+/**
+ * The lag of the groups that this broker coordinates. It asks the leaders of their partitions in the background, so a
+ * reader never waits, and each group is reported by one broker.
+ */
+
+import { type Clock, othersTurn } from "../../base/clock.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
+import type { GroupCoordinators } from "../shards/group_coordinators.ts";
+import { ErrorCode } from "../../base/errors.ts";
+import type { CommittedOffsets } from "../../coordinator/groups/offsets.ts";
+import type { BrokerConnections } from "../../network/client/broker_connections.ts";
+import type { Cluster } from "../partitions/cluster_view.ts";
+import { Labels, type Metric, metricsOver } from "../../base/observability/metric.ts";
+import { describeLagRequest, describeLagResponse, MAX_LAG_POSITIONS } from "../../protocol/messages/describe_lag.ts";
+import { YieldingItems } from "../../base/async/yielding.ts";
+import { type LagSample, withSample } from "./lag_history.ts";
+import { type Lag, type LogPosition, type LogProbe, UNKNOWN_LAG } from "./log_probe.ts";
+import { OnDemand } from "./on_demand.ts";
+
+/** A group's ID is repeated in each of its series, so groups with longer ones are left out. */
+const MAX_GROUP_ID_LENGTH = 512;
+
+type PartitionLag = LogPosition & Lag & { readonly labels: Labels };
+
+/** A group at its last measurement. */
+export interface MeasuredGroup {
+  readonly groupId: string;
+  readonly members: number;
+  readonly partitions: readonly PartitionLag[];
+  /** It covers no topics but those of `partitions`, so the right to see them is the right to see it. */
+  history: readonly LagSample[];
+}
+
+export interface GroupLagOptions {
+  readonly nodeId: number;
+  readonly clock: Clock;
+  readonly config: BrokerConfig;
+  readonly cluster: Cluster;
+  readonly groups: GroupCoordinators;
+  readonly probe: LogProbe;
+  /** Not shared with other work, which would have to wait behind these requests. */
+  readonly links: Pick<BrokerConnections, "call">;
+}
+
+/** Measures lag while it is being read. */
+export class GroupLag {
+  /** Groups that the limits have left out. */
+  omitted = 0;
+  readonly #measured: OnDemand<MeasuredGroup[]>;
+
+  constructor(private readonly options: GroupLagOptions) {
+    const { clock, config } = options;
+    this.#measured = new OnDemand(
+      clock,
+      () => config.get("metrics.lag.interval.ms"),
+      (signal, last) => this.#measure(signal, last ?? []),
+    );
+  }
+
+  stop(): void {
+    this.#measured.stop();
+  }
+
+  /** Returns the last measurement of the groups that are still here. */
+  groups(): MeasuredGroup[] {
+    return this.#measured.read()?.filter(({ groupId }) => this.#offsetsOf(groupId) !== undefined) ?? [];
+  }
+
+  *metrics(): Iterable<Metric> {
+    const groups = this.groups();
+    yield metricsOver(groups, ({ groupId }) => ({ consumergroup: groupId }))
+      .gauge("kafka_consumergroup_members", "Members of the group.", ({ members }) => members);
+    const { gauge } = metricsOver(groups.flatMap(({ partitions }) => partitions), ({ labels }) => labels);
+    yield gauge("kafka_consumergroup_current_offset", "Committed offset.", ({ offset }) => offset);
+    yield gauge("kafka_consumergroup_lag", "Offsets up to the high watermark.", ({ lag }) => lag < 0 ? null : lag);
+    yield gauge(
+      "kaas_consumergroup_lag_seconds",
+      "Age of the first record that the group has not consumed; 0 if there is none.",
+      ({ lagMs }) => lagMs < 0 ? null : lagMs / 1000,
+    );
+    const topics = groups.flatMap(({ groupId, partitions }) =>
+      Array.from(Map.groupBy(partitions, ({ topic }) => topic), ([topic, all]) => ({ groupId, topic, all }))
+    );
+    const { untyped } = metricsOver(topics, ({ groupId, topic }) => ({ consumergroup: groupId, topic }));
+    yield untyped(
+      "kafka_consumergroup_current_offset_sum",
+      "Sum of the committed offsets in a topic.",
+      ({ all }) => all.reduce((sum, { offset }) => sum + offset, 0),
+    );
+    yield untyped(
+      "kafka_consumergroup_lag_sum",
+      "Lag in a topic, if that of all its partitions is known.",
+      ({ all }) => all.some(({ lag }) => lag < 0) ? null : all.reduce((sum, { lag }) => sum + lag, 0),
+    );
+  }
+
+  #offsetsOf(groupId: string): CommittedOffsets | undefined {
+    const coordinator = this.options.groups.of(groupId);
+    return coordinator.availability === ErrorCode.NONE ? coordinator.offsetsOf(groupId) : undefined;
+  }
+
+  async #measure(signal: AbortSignal, last: readonly MeasuredGroup[]): Promise<MeasuredGroup[]> {
+    const groups = await this.#committed();
+    const byLeader = Map.groupBy(
+      groups.flatMap(({ partitions }) => partitions),
+      ({ topic, partition }) => this.options.cluster.placeOf(topic, partition)?.nodeId ?? -1,
+    );
+    await Promise.all(Array.from(byLeader, async ([leader, led]) => {
+      while (led.length > 0) {
+        await othersTurn();
+        const positions = led.splice(0, MAX_LAG_POSITIONS);
+        const lags = signal.aborted ? undefined : await this.#ask(leader, positions);
+        if (lags === undefined) return;
+        positions.forEach((position, at) => Object.assign(position, lags[at]));
+      }
+    }));
+    const earlier = new Map(last.map((group) => [group.groupId, group]));
+    const atMs = Math.round(this.options.clock.wallMs());
+    await new YieldingItems().map(groups, (group) => {
+      const topics = new Set(group.partitions.map(({ topic }) => topic));
+      const before = earlier.get(group.groupId);
+      const history = before?.partitions.every(({ topic }) => topics.has(topic)) ? before.history : [];
+      group.history = withSample(history, atMs, group.partitions);
+    });
+    return groups;
+  }
+
+  /** Returns the groups that fit into the limit as a whole, with unknown lag. */
+  async #committed(): Promise<MeasuredGroup[]> {
+    const { config, groups } = this.options;
+    const items = new YieldingItems();
+    const taken: MeasuredGroup[] = [];
+    const all = groups.list();
+    let room = config.get("metrics.max.group.offsets");
+    for (const { groupId } of all) {
+      if (room === 0) break;
+      const offsets = this.#offsetsOf(groupId)?.all().filter(({ offset }) => offset >= 0) ?? [];
+      if (offsets.length > room || groupId.length > MAX_GROUP_ID_LENGTH) continue;
+      room -= Math.max(1, offsets.length);
+      const partitions = await items.map(offsets, ({ topic, partition, offset }) => ({
+        topic,
+        partition,
+        offset: Math.min(Number(offset), Number.MAX_SAFE_INTEGER),
+        labels: new Labels({ consumergroup: groupId, topic, partition }),
+        ...UNKNOWN_LAG,
+      }));
+      taken.push({ groupId, members: groups.of(groupId).memberCount(groupId), partitions, history: [] });
+    }
+    this.omitted = all.length - taken.length;
+    return taken;
+  }
+
+  async #ask(leader: number, positions: readonly LogPosition[]): Promise<Lag[] | undefined> {
+    const { nodeId, probe, links } = this.options;
+    if (leader === nodeId) return await probe.lagsOf(positions);
+    return (await links.call(leader, describeLagRequest, describeLagResponse, 0, { positions }))?.results;
+  }
+}

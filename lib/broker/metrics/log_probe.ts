@@ -1,0 +1,153 @@
+/**
+ * Finds out the offsets, sizes and record ages of the partitions that this broker leads. An idle partition stays closed,
+ * unless it needs recovery or a group has records left in it.
+ */
+
+import { type Clock, finishesWithin } from "../../base/clock.ts";
+import { type Disk, ignoreDiskError } from "../../volume/disk/disk.ts";
+import type { Partition, Partitions } from "../partitions/partitions.ts";
+import { isControl, nextOffset } from "../../protocol/records/batch.ts";
+import { RecordsFault } from "../../protocol/records/fault.ts";
+import type { StorageResources } from "../../storage/log/resources.ts";
+import { type ClosedExtent, closedExtent } from "../../storage/unopened_log.ts";
+
+/** An offset in a partition. */
+export interface LogPosition {
+  readonly topic: string;
+  readonly partition: number;
+  readonly offset: number;
+}
+
+/** How far a position is behind; see `describe_lag.ts`. */
+export interface Lag {
+  readonly lag: number;
+  readonly lagMs: number;
+}
+
+export const UNKNOWN_LAG: Lag = { lag: -1, lagMs: -1 };
+
+/** Shorter than the timeout of requests between brokers. */
+const PATIENCE_MS = 3000;
+const PROBED_AT_ONCE = 4;
+/** A lookup gives up after this many batches without a record. */
+const MAX_SKIPPED_BATCHES = 64;
+/** Timestamps that are kept for each partition, so that a group that stands still causes no reads. */
+const KEPT_TIMESTAMPS = 64;
+
+export interface LogProbeOptions {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly partitions: Partitions;
+  readonly findByTime: StorageResources["findByTime"];
+}
+
+/** Probes the logs of one broker. */
+export class LogProbe {
+  /** A partition's files do not change until it is opened. */
+  readonly #closed = new WeakMap<Partition, ClosedExtent>();
+  readonly #timestamps = new WeakMap<Partition, Map<number, number>>();
+  #lookups = 0;
+
+  constructor(private readonly options: LogProbeOptions) {}
+
+  /** Returns what is known without the volume. */
+  extentOf(partition: Partition): ClosedExtent | undefined {
+    return partition.openLog ?? (partition.state === "closed" ? undefined : this.#closed.get(partition));
+  }
+
+  /** Makes the extent of a partition known, unless the volume fails. */
+  async survey(partition: Partition): Promise<void> {
+    if (partition.state !== "unopened" || this.#closed.has(partition)) return;
+    const extent = await partition.located().then((place) => closedExtent(this.options.disk, place))
+      .catch(ignoreDiskError);
+    if (extent === null) await partition.log();
+    else if (extent !== undefined) this.#closed.set(partition, extent);
+  }
+
+  /** Returns the lag of each position. What the volume does not tell within three seconds is unknown. */
+  async lagsOf(positions: readonly LogPosition[]): Promise<Lag[]> {
+    const { clock, partitions } = this.options;
+    const led = positions.map(({ topic, partition }) => partitions.get(topic, partition));
+    const ages = led.map((partition, at) => partition?.isHung ? -1 : this.#knownAge(partition, positions[at].offset));
+    const unknown = [...ages.keys()].filter((at) => ages[at] === undefined);
+    // If time runs out, it must not always be for the same positions.
+    const waiting = unknown.splice(this.#lookups % unknown.length).concat(unknown).reverse();
+    const failures: unknown[] = [];
+    const work = async () => {
+      for (let at; (at = waiting.pop()) !== undefined;) {
+        this.#lookups++;
+        try {
+          ages[at] = await this.#ageAt(led[at]!, positions[at].offset);
+        } catch (error) {
+          // A busy or failing batch thread must not cost the other positions their lag.
+          failures.push(error);
+        }
+      }
+    };
+    await finishesWithin(clock, PATIENCE_MS, Promise.all(Array.from({ length: PROBED_AT_ONCE }, work)));
+    waiting.length = 0;
+    if (failures.length > 0) reportError(failures[0]);
+    return led.map((partition, at) => {
+      const end = partition && this.extentOf(partition)?.highWatermark;
+      const { offset } = positions[at];
+      // A group beyond the end has not caught up: it gets OFFSET_OUT_OF_RANGE.
+      const isValid = end !== undefined && offset >= 0 && offset <= end;
+      return isValid ? { lag: end - offset, lagMs: ages[at] ?? -1 } : UNKNOWN_LAG;
+    });
+  }
+
+  /** Returns the age of the first record from an offset on, or undefined if that takes the volume. */
+  #knownAge(partition: Partition | undefined, offset: number): number | undefined {
+    if (partition === undefined) return -1;
+    const extent = this.extentOf(partition);
+    if (extent === undefined) return undefined;
+    const first = Math.max(offset, extent.logStartOffset);
+    if (first >= extent.highWatermark) return 0;
+    const timestamp = this.#timestamps.get(partition)?.get(first);
+    return timestamp === undefined ? undefined : this.#ageOf(partition, first, timestamp);
+  }
+
+  async #ageAt(partition: Partition, offset: number): Promise<number> {
+    if (partition.isHung) return -1;
+    await this.survey(partition);
+    const extent = this.extentOf(partition);
+    if (extent === undefined) return -1;
+    const known = this.#knownAge(partition, offset);
+    if (known !== undefined) return known;
+    const first = Math.max(offset, extent.logStartOffset);
+    const timestamp = await this.#timestampFrom(partition, first);
+    if (timestamp === null) return 0;
+    return timestamp < 0 ? -1 : this.#ageOf(partition, first, timestamp);
+  }
+
+  /** Keeps the timestamp of an offset, and returns its age. */
+  #ageOf(partition: Partition, offset: number, timestamp: number): number {
+    const known = this.#timestamps.get(partition) ?? new Map<number, number>();
+    this.#timestamps.set(partition, known);
+    known.delete(offset);
+    known.set(offset, timestamp);
+    if (known.size > KEPT_TIMESTAMPS) known.delete(known.keys().next().value!);
+    return Math.max(0, Math.round(this.options.clock.wallMs() - timestamp));
+  }
+
+  /** Returns the timestamp of the first record from an offset on: null if there is none, -1 if it is unknown. */
+  async #timestampFrom(partition: Partition, fromOffset: number): Promise<number | null> {
+    const log = await partition.log();
+    if (typeof log === "number") return -1;
+    for (let offset = fromOffset, skipped = 0; skipped < MAX_SKIPPED_BATCHES; skipped++) {
+      const read = await log.read({ offset, maxBytes: 0, minOneBatch: true, limit: "highWatermark" });
+      if (read.kind === "refused") return -1;
+      try {
+        if (read.bytes.length === 0) return null;
+        offset = nextOffset(read.bytes);
+        // A consumer that has read everything may still stand before a transaction marker.
+        if (isControl(read.bytes)) continue;
+        const found = await this.options.findByTime(read.bytes, { timestampMs: -Infinity, fromOffset });
+        if (found !== null) return found instanceof RecordsFault ? -1 : Number(found.timestamp);
+      } finally {
+        read.release();
+      }
+    }
+    return -1;
+  }
+}

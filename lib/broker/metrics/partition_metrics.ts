@@ -1,0 +1,117 @@
+/** The metrics of the partitions that this broker leads. Replicas are as in Metadata: the live ones are in sync. */
+
+import type { Clock } from "../../base/clock.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
+import { gauge, Labels, type Metric, metricsBy, metricsOver } from "../../base/observability/metric.ts";
+import { replicasOf } from "../partitions/assignment_view.ts";
+import type { Cluster } from "../partitions/cluster_view.ts";
+import type { Partition, Partitions } from "../partitions/partitions.ts";
+import type { ClosedExtent } from "../../storage/unopened_log.ts";
+import type { Topics } from "../../cluster/topics/topic_registry.ts";
+import type { LogProbe } from "./log_probe.ts";
+import { OnDemand } from "./on_demand.ts";
+
+const SURVEY_INTERVAL_MS = 5000;
+
+/** A partition and its replica list. */
+interface Row {
+  readonly partition: Partition;
+  readonly replicas: number;
+  readonly live: number;
+  readonly isFirst: boolean;
+}
+
+export interface PartitionMetricsOptions {
+  readonly nodeId: number;
+  readonly clock: Clock;
+  readonly config: BrokerConfig;
+  readonly cluster: Cluster;
+  readonly topics: Topics;
+  readonly partitions: Partitions;
+  readonly probe: LogProbe;
+}
+
+/** Offsets and sizes of partitions that are not open are read in the background, and missing until then. */
+export class PartitionMetrics {
+  /** Partitions that the limit has left out. */
+  omitted = 0;
+  readonly #labels = new WeakMap<Partition, Labels>();
+  readonly #survey: OnDemand<void>;
+
+  constructor(private readonly options: PartitionMetricsOptions) {
+    const { clock, config, partitions, probe } = options;
+    this.#survey = new OnDemand(clock, () => SURVEY_INTERVAL_MS, async (signal) => {
+      for (const partition of [...partitions.all()].slice(0, config.shareOf("metrics.max.partitions"))) {
+        if (!signal.aborted && probe.extentOf(partition) === undefined) await probe.survey(partition);
+      }
+    });
+  }
+
+  stop(): void {
+    this.#survey.stop();
+  }
+
+  *metrics(): Iterable<Metric> {
+    const { config, partitions, topics } = this.options;
+    this.#survey.read();
+    const all = [...partitions.all()];
+    const states = { unopened: 0, opening: 0, leading: 0, stalled: 0, hung: 0, closed: 0 };
+    for (const one of all) states[one.isHung ? "hung" : one.failedToOpen ? "stalled" : one.state]++;
+    yield metricsBy("state", Object.entries(states))
+      .gauge("kaas_partitions", "Partitions assigned to this broker.", ([, count]) => count);
+    const led = all.filter(({ state }) => state !== "closed");
+    yield gauge("kafka_server_replicamanager_leadercount", "Partitions that this broker leads.", led.length);
+    yield gauge("kafka_server_replicamanager_partitioncount", "The same: only leaders hold data.", led.length);
+    const rows = led.map((partition) => this.#rowOf(partition));
+    yield gauge(
+      "kafka_server_replicamanager_underreplicatedpartitions",
+      "Partitions with a dead broker in their replica list. No data is at risk.",
+      rows.filter(({ live, replicas }) => live < replicas).length,
+    );
+    const firsts = led.filter(({ index }) => index === 0).slice(0, config.get("metrics.max.topics"));
+    yield metricsOver(firsts, ({ topic }) => ({ topic })).gauge(
+      "kafka_topic_partitions",
+      "Partitions of the topic, reported by the leader of its first.",
+      ({ topic }) => topics.get(topic)?.partitionCount ?? null,
+    );
+    this.omitted = rows.splice(config.shareOf("metrics.max.partitions")).length;
+    yield* this.#ofEach(rows);
+  }
+
+  *#ofEach(rows: readonly Row[]): Iterable<Metric> {
+    const { nodeId, probe } = this.options;
+    const { gauge } = metricsOver(rows, ({ partition }) => this.#labelsOf(partition));
+    const known = (key: keyof ClosedExtent) => ({ partition }: Row) => probe.extentOf(partition)?.[key] ?? null;
+    yield gauge("kafka_log_log_size", "Bytes of all segments.", known("sizeBytes"));
+    yield gauge("kafka_topic_partition_current_offset", "High watermark.", known("highWatermark"));
+    yield gauge("kafka_topic_partition_oldest_offset", "Log start offset.", known("logStartOffset"));
+    yield gauge("kafka_topic_partition_leader", "Node ID of the leader.", () => nodeId);
+    yield gauge(
+      "kafka_topic_partition_leader_is_preferred",
+      "1 if the first replica leads.",
+      (row) => Number(row.isFirst),
+    );
+    yield gauge("kafka_topic_partition_replicas", "Length of the replica list.", (row) => row.replicas);
+    yield gauge("kafka_cluster_partition_replicascount", "Length of the replica list.", (row) => row.replicas);
+    yield gauge("kafka_topic_partition_in_sync_replica", "Live brokers in the replica list.", (row) => row.live);
+    yield gauge(
+      "kafka_topic_partition_under_replicated_partition",
+      "1 if a broker in the replica list is dead.",
+      (row) => Number(row.live < row.replicas),
+    );
+  }
+
+  #rowOf(partition: Partition): Row {
+    const { nodeId, cluster } = this.options;
+    const place = cluster.placeOf(partition.topic, partition.index);
+    const ids = place === null ? [nodeId] : replicasOf(place);
+    const live = ids.filter((id) => cluster.isAlive(id)).length;
+    return { partition, replicas: ids.length, live, isFirst: ids[0] === nodeId };
+  }
+
+  #labelsOf(led: Partition): Labels {
+    let labels = this.#labels.get(led);
+    if (labels === undefined) this.#labels.set(led, labels = new Labels({ topic: led.topic, partition: led.index }));
+    return labels;
+  }
+}

@@ -1,0 +1,31 @@
+/** The sizes of a broker's partitions, for callers that ask often. Unlike DescribeLogDirs, it lists a folder only once. */
+
+import type { Clock } from "../../base/clock.ts";
+import type { Partitions } from "../partitions/partitions.ts";
+import type { LogProbe } from "./log_probe.ts";
+import { OnDemand } from "./on_demand.ts";
+
+const SURVEY_INTERVAL_MS = 2000;
+
+export class PartitionSizes {
+  readonly #survey: OnDemand<void>;
+
+  constructor(clock: Clock, private readonly partitions: Partitions, private readonly probe: LogProbe) {
+    this.#survey = new OnDemand(clock, () => SURVEY_INTERVAL_MS, async (signal) => {
+      const unknown = [...partitions.all()].filter((one) => probe.extentOf(one) === undefined);
+      for (const partition of unknown) if (!signal.aborted) await probe.survey(partition);
+    });
+  }
+
+  /** Never waits. A size is -1 until it has been measured. */
+  read(): { topic: string; partition: number; bytes: number }[] {
+    this.#survey.read();
+    return Array.from(this.partitions.all(), (one) => (
+      { topic: one.topic, partition: one.index, bytes: this.probe.extentOf(one)?.sizeBytes ?? -1 }
+    ));
+  }
+
+  stop(): void {
+    this.#survey.stop();
+  }
+}

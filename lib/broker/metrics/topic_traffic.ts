@@ -1,0 +1,129 @@
+/** Counts the traffic of each topic on this broker. The handlers add to plain fields. */
+
+import { ErrorCode } from "../../base/errors.ts";
+import { Labels, type Metric, metricsOver } from "../../base/observability/metric.ts";
+
+/** Weight of the latest measurement in the rates. */
+const LATEST_SHARE = 0.5;
+/** A rate that has decayed below this is 0. */
+const LEAST_RATE = 0.01;
+
+/** Errors that only send a client elsewhere. As in Kafka, they do not count as failures. */
+const REDIRECTIONS: ReadonlySet<number> = new Set([
+  ErrorCode.NOT_LEADER_OR_FOLLOWER,
+  ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+  ErrorCode.UNKNOWN_TOPIC_ID,
+  ErrorCode.FENCED_LEADER_EPOCH,
+  ErrorCode.UNKNOWN_LEADER_EPOCH,
+  ErrorCode.OFFSET_OUT_OF_RANGE,
+]);
+
+/** The counters, by their names in Kafka's BrokerTopicMetrics. */
+const HELP = {
+  bytesIn: "Bytes appended.",
+  bytesOut: "Bytes of records sent to consumers.",
+  messagesIn: "Records appended.",
+  totalProduceRequests: "Produce requests, counted for each partition.",
+  totalFetchRequests: "Fetch requests, counted for each partition.",
+  failedProduceRequests: "Batches that were refused, except to redirect the client.",
+  failedFetchRequests: "Reads that were refused, except to redirect the client.",
+};
+const COUNTERS = Object.keys(HELP) as (keyof typeof HELP)[];
+const RATED = ["bytesIn", "bytesOut", "messagesIn"] as const;
+
+/** The traffic of one topic. */
+class Traffic {
+  bytesIn = 0;
+  bytesOut = 0;
+  messagesIn = 0;
+  totalProduceRequests = 0;
+  totalFetchRequests = 0;
+  failedProduceRequests = 0;
+  failedFetchRequests = 0;
+  readonly perSecond = { bytesIn: 0, bytesOut: 0, messagesIn: 0 };
+  readonly #measured = { ...this.perSecond };
+
+  constructor(readonly labels: Labels) {}
+
+  appended(bytes: number, records: number): void {
+    this.bytesIn += bytes;
+    this.messagesIn += records;
+  }
+
+  /** Counts the answer for one partition of a Produce request. */
+  produced(errorCode: number): void {
+    this.totalProduceRequests++;
+    if (errorCode !== ErrorCode.NONE && !REDIRECTIONS.has(errorCode)) this.failedProduceRequests++;
+  }
+
+  /** Counts the answer for one partition of a Fetch request. */
+  fetched(errorCode: number, bytes: number): void {
+    this.totalFetchRequests++;
+    this.bytesOut += bytes;
+    if (errorCode !== ErrorCode.NONE && !REDIRECTIONS.has(errorCode)) this.failedFetchRequests++;
+  }
+
+  /** Updates the rates, `seconds` after the last time. */
+  measure(seconds: number): void {
+    const { perSecond } = this;
+    const isIdle = this.bytesIn === this.#measured.bytesIn && this.bytesOut === this.#measured.bytesOut;
+    if (isIdle && perSecond.bytesIn + perSecond.bytesOut + perSecond.messagesIn === 0) return;
+    for (const name of RATED) {
+      const latest = (this[name] - this.#measured[name]) / seconds;
+      const rate = LATEST_SHARE * latest + (1 - LATEST_SHARE) * perSecond[name];
+      perSecond[name] = rate < LEAST_RATE ? 0 : rate;
+      this.#measured[name] = this[name];
+    }
+  }
+}
+
+/** The traffic of all topics. */
+export class TopicTraffic {
+  readonly #topics = new Map<string, Traffic>();
+  /** What deleted topics had counted, so that the totals never fall. */
+  readonly #deleted = new Traffic(new Labels({}));
+
+  get size(): number {
+    return this.#topics.size;
+  }
+
+  /** Returns the counters of a topic. It must exist: clients must not be able to add names. */
+  of(topic: string): Traffic {
+    let traffic = this.#topics.get(topic);
+    if (traffic === undefined) this.#topics.set(topic, traffic = new Traffic(new Labels({ topic })));
+    return traffic;
+  }
+
+  /** Updates the rates, `seconds` after the last time, and forgets deleted topics. */
+  measure(seconds: number, exists: (topic: string) => boolean): void {
+    for (const [topic, traffic] of this.#topics) {
+      traffic.measure(seconds);
+      if (exists(topic)) continue;
+      for (const name of COUNTERS) this.#deleted[name] += traffic[name];
+      this.#topics.delete(topic);
+    }
+  }
+
+  /** Returns the rates of the topics that are in use. */
+  rates() {
+    return Array.from(this.#topics, ([topic, { perSecond }]) => ({
+      topic,
+      bytesInPerSecond: perSecond.bytesIn,
+      bytesOutPerSecond: perSecond.bytesOut,
+      recordsInPerSecond: perSecond.messagesIn,
+    })).filter(({ bytesInPerSecond, bytesOutPerSecond }) => bytesInPerSecond + bytesOutPerSecond > 0);
+  }
+
+  /** As in Kafka, the series without a topic is the total. */
+  *metrics(maxTopics: number): Iterable<Metric> {
+    const { counter } = metricsOver([this.#deleted, ...this.#topics.values().take(maxTopics)], ({ labels }) => labels);
+    for (const name of COUNTERS) {
+      const total = this.#topics.values().reduce((sum, traffic) => sum + traffic[name], this.#deleted[name]);
+      yield counter(
+        `kafka_server_brokertopicmetrics_${name.toLowerCase()}_total`,
+        HELP[name],
+        (traffic) => traffic === this.#deleted ? total : traffic[name],
+      );
+    }
+  }
+}

@@ -1,0 +1,85 @@
+/**
+ * Remembers batches of idempotent producers that got a retriable error: the partition was not yet open or led here, the
+ * topic was not yet known, or the log was closed before they were durable.
+ *
+ * A producer has several batches in flight. A later one may find the partition open, and a log accepts any first
+ * sequence number from an unknown producer. The rejected batch could then never be appended. So later batches are
+ * rejected too, until it has been retried.
+ */
+import type { Clock } from "../../base/clock.ts";
+import { baseSequence, HEADER_BYTES, magic, producerEpoch, producerId } from "../../protocol/records/batch.ts";
+import type { PartitionLog } from "../../storage/partition_log.ts";
+import { MAX_TOPIC_NAME_LENGTH } from "../../cluster/topics/topic_name.ts";
+
+/** The producers' default delivery timeout. After it, a producer gives up on the batch and continues. */
+const MEMORY_MS = 120_000;
+/** Maximum number of (partition, producer) entries. The latest are kept. */
+const KEPT = 10_000;
+
+/** Identifies a batch by producer and sequence number. */
+export interface BatchOrigin {
+  readonly producerId: number;
+  readonly producerEpoch: number;
+  readonly baseSequence: number;
+}
+
+interface Refused extends BatchOrigin {
+  readonly untilMs: number;
+}
+
+/** A batch's target partition. */
+export interface BatchPlace {
+  /** The name or id that the producer sent. The topic may be unknown here. */
+  readonly topic: string;
+  readonly index: number;
+}
+
+/** Returns a batch's origin; null if it is not from an idempotent producer. */
+export function originOf(bytes: Uint8Array | null): BatchOrigin | null {
+  if (bytes === null || bytes.length < HEADER_BYTES || magic(bytes) !== 2 || producerId(bytes) < 0) return null;
+  return { producerId: producerId(bytes), producerEpoch: producerEpoch(bytes), baseSequence: baseSequence(bytes) };
+}
+
+/** The rejected batches that must be retried before their successors are accepted. */
+export class AwaitedRetries {
+  /** By partition and producer, oldest first. */
+  readonly #refused = new Map<string, Refused>();
+
+  constructor(private readonly clock: Pick<Clock, "monotonicMs">) {}
+
+  /** Records a batch that was rejected and will be retried. */
+  note(place: BatchPlace, batch: BatchOrigin | null): void {
+    if (batch === null || place.topic.length > MAX_TOPIC_NAME_LENGTH) return;
+    const key = keyOf(place, batch.producerId);
+    const nowMs = this.clock.monotonicMs();
+    const before = this.#refused.get(key);
+    // Keep the earliest batch. One that waited for a sync is rejected after its successors.
+    const isKept = before !== undefined && before.untilMs > nowMs && before.producerEpoch >= batch.producerEpoch;
+    if (isKept && !follows(before, batch)) return;
+    this.#refused.delete(key);
+    this.#refused.set(key, { ...batch, untilMs: nowMs + MEMORY_MS });
+    if (this.#refused.size > KEPT) this.#refused.delete(this.#refused.keys().next().value!);
+  }
+
+  /** Returns whether a valid batch must wait for the retry of an earlier one. */
+  mustWait(place: BatchPlace, bytes: Uint8Array, log: Pick<PartitionLog, "producer">): boolean {
+    if (this.#refused.size === 0 || producerId(bytes) < 0) return false;
+    const key = keyOf(place, producerId(bytes));
+    const first = this.#refused.get(key);
+    if (first === undefined) return false;
+    const isBehind = follows(originOf(bytes)!, first) && this.clock.monotonicMs() < first.untilMs &&
+      // A log that knows the producer detects the sequence gap itself.
+      log.producer(producerId(bytes)) === undefined;
+    if (!isBehind) this.#refused.delete(key);
+    return isBehind;
+  }
+}
+
+/** Whether a batch comes after another one in the same epoch. Sequence numbers wrap around at 2^31. */
+function follows(batch: BatchOrigin, other: BatchOrigin): boolean {
+  return batch.producerEpoch === other.producerEpoch && (batch.baseSequence - other.baseSequence) << 1 > 0;
+}
+
+function keyOf({ topic, index }: BatchPlace, producerId: number): string {
+  return `${topic}/${index}/${producerId}`;
+}

@@ -1,0 +1,144 @@
+/**
+ * Work on the records inside batches: validation, recompression, conversion for old clients, search by time. A 100 KiB
+ * batch may decompress to 128 MiB, which takes seconds. So anything larger than a usual batch runs on a helper thread,
+ * one batch at a time, from a bounded queue.
+ *
+ * Invariant: the result is the same on either thread.
+ */
+
+import type { Clock, Timer } from "../../base/clock.ts";
+import { MAX_UNPACKED_BYTES } from "../../protocol/records/compression.ts";
+import { RecordsFault } from "../../protocol/records/fault.ts";
+import { downConvert, type LegacyMagic } from "../../protocol/records/legacy.ts";
+import { summarizeRecords } from "../../protocol/records/summary.ts";
+import { findByTime, type TimeQuery } from "../../protocol/records/time_lookup.ts";
+import { CloseConnection } from "../../network/server/handler.ts";
+import { type Preparation, prepareBatch } from "../../protocol/records/prepare_batch.ts";
+import { Thread } from "../../base/async/thread.ts";
+
+/** Slightly more than the clients' default maximum batch size. */
+const USUAL_BYTES = 1024 * 1024 + 64 * 1024;
+/** Limit on the compressed bytes queued for the thread. Beyond it, the client is disconnected and has to retry. */
+const MAX_WAITING_BYTES = 64 * 1024 * 1024;
+/** The thread is terminated after being idle this long. */
+const IDLE_MS = 60_000;
+
+/** The operations. Each takes the maximum decompressed size of a batch. */
+const kinds = {
+  prepare: (maxBytes: number, records: Uint8Array | null, preparation: Preparation) =>
+    prepareBatch(records, preparation, maxBytes),
+  downConvert: (maxBytes: number, batch: Uint8Array, to: LegacyMagic, fromOffset: number) =>
+    downConvert(batch, to, fromOffset, maxBytes),
+  summarize: (maxBytes: number, batch: Uint8Array) => summarizeRecords(batch, maxBytes),
+  findByTime: (maxBytes: number, batch: Uint8Array, query: TimeQuery) => findByTime(batch, query, maxBytes),
+};
+type Kinds = typeof kinds;
+type Kind = keyof Kinds;
+type ParametersOf<K extends Kind> = Parameters<Kinds[K]> extends [number, ...infer Rest] ? Rest : never;
+type OutcomeOf<K extends Kind> = ReturnType<Kinds[K]>;
+
+/** A message to the thread. */
+export interface BatchCall {
+  readonly id: number;
+  readonly kind: Kind;
+  readonly parameters: readonly unknown[];
+}
+
+/** A serialized result. A fault would otherwise lose its class between threads. */
+type Sent = { readonly outcome: unknown } | { readonly fault: Pick<RecordsFault, "errorCode" | "message"> };
+
+export interface BatchThreadOptions {
+  /** The program's main module, see {@link Thread}. If null, everything runs on the calling thread. */
+  readonly module: string | null;
+  readonly clock: Clock;
+}
+
+/** Runs batch operations inline, or on the helper thread for large batches. */
+export class BatchThread {
+  readonly #thread: Thread<BatchCall, string> | null;
+  readonly #clock: Clock;
+  #waitingBytes = 0;
+  /** Settles when all currently queued calls are done. */
+  #last: Promise<unknown> = Promise.resolve();
+  /** Number of calls to {@link close}. */
+  #endings = 0;
+  #idle: Timer | null = null;
+
+  constructor({ module, clock }: BatchThreadOptions) {
+    const errorOf = (message: string) => new Error(`on the batches thread: ${message}`);
+    this.#thread = module === null ? null : new Thread({ name: "batches", module, errorOf });
+    this.#clock = clock;
+  }
+
+  /**
+   * Runs the operation synchronously for a batch of usual size. Otherwise queues it and returns a promise; `isWanted`
+   * is checked when it reaches the front of the queue.
+   * @throws {CloseConnection} (as a rejection) if the queue is full or the result is no longer wanted
+   */
+  run<K extends Kind>(
+    kind: K,
+    parameters: ParametersOf<K>,
+    isWanted: () => boolean = () => true,
+  ): OutcomeOf<K> | Promise<OutcomeOf<K>> {
+    const thread = this.#thread;
+    if (thread === null) return runHere(kind, MAX_UNPACKED_BYTES, parameters);
+    const outcome = runHere(kind, USUAL_BYTES, parameters);
+    return isTooLarge(outcome) ? this.#runThere(thread, kind, parameters, isWanted) : outcome;
+  }
+
+  /** Terminates the thread. Running and queued calls fail. */
+  close(): void {
+    this.#endings++;
+    this.#idle?.cancel();
+    this.#thread?.end();
+  }
+
+  async #runThere<K extends Kind>(
+    thread: Thread<BatchCall, string>,
+    kind: K,
+    parameters: ParametersOf<K>,
+    isWanted: () => boolean,
+  ): Promise<OutcomeOf<K>> {
+    const bytes = parameters.reduce((sum: number, one) => sum + (one instanceof Uint8Array ? one.length : 0), 0);
+    if (this.#waitingBytes > 0 && this.#waitingBytes + bytes > MAX_WAITING_BYTES) {
+      throw new CloseConnection("too many large batches queued for decompression");
+    }
+    this.#waitingBytes += bytes;
+    this.#idle?.cancel();
+    const endings = this.#endings;
+    const before = this.#last;
+    const done = Promise.withResolvers<void>();
+    this.#last = done.promise;
+    try {
+      await before;
+      if (endings !== this.#endings) throw new Error("the batches thread was terminated");
+      if (!isWanted()) throw new CloseConnection("request cancelled before its large batch was decompressed");
+      // Posting a view would copy its whole buffer, which holds an entire frame.
+      const compact = parameters.map((one) => one instanceof Uint8Array ? one.slice() : one);
+      const sent = await thread.call((id) => ({ id, kind, parameters: compact })) as Sent;
+      if ("outcome" in sent) return sent.outcome as OutcomeOf<K>;
+      return new RecordsFault(sent.fault.errorCode, sent.fault.message) as OutcomeOf<K>;
+    } finally {
+      this.#waitingBytes -= bytes;
+      done.resolve();
+      if (this.#last === done.promise) this.#idle = this.#clock.schedule(IDLE_MS, () => thread.end());
+    }
+  }
+}
+
+function runHere<K extends Kind>(kind: K, maxBytes: number, parameters: ParametersOf<K>): OutcomeOf<K> {
+  const work = kinds[kind] as unknown as (maxBytes: number, ...parameters: ParametersOf<K>) => OutcomeOf<K>;
+  return work(maxBytes, ...parameters);
+}
+
+function isTooLarge(outcome: object | null): boolean {
+  return outcome !== null && "isTooLarge" in outcome && outcome.isTooLarge === true;
+}
+
+/** Executes a call in the thread. */
+export function answerBatchCall({ kind, parameters }: BatchCall): Sent {
+  const outcome = runHere(kind, MAX_UNPACKED_BYTES, parameters as ParametersOf<Kind>);
+  if (!(outcome instanceof RecordsFault)) return { outcome };
+  const { errorCode, message } = outcome;
+  return { fault: { errorCode, message } };
+}

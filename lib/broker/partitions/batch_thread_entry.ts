@@ -1,0 +1,22 @@
+/** The thread of `batch_thread.ts`. */
+
+import { answerBatchCall, type BatchCall } from "./batch_thread.ts";
+import { type FromThread, textOfFailure } from "../../base/async/thread.ts";
+
+/** The thread's global scope. */
+declare const self: {
+  onmessage: (event: MessageEvent<BatchCall>) => void;
+  postMessage(message: FromThread<string>): void;
+};
+
+/** Serves calls from the main thread until this thread is terminated. */
+export function serveBatchWork(): void {
+  self.onmessage = ({ data }) => {
+    try {
+      self.postMessage({ id: data.id, value: answerBatchCall(data) });
+    } catch (error) {
+      self.postMessage({ id: data.id, failure: textOfFailure(error) });
+    }
+  };
+  self.postMessage("ready");
+}

@@ -1,0 +1,153 @@
+/**
+ * This broker's view of the cluster: live brokers, partition leaders and shard owners. All metadata that clients get
+ * about other brokers comes from here.
+ */
+
+import { type Clock, finishesWithin } from "../../base/clock.ts";
+import type { BrokerRecord } from "../../cluster/membership/broker_record.ts";
+import { clusterReport, type ReportEntry } from "../../cluster/membership/cluster_report.ts";
+import type { ChosenLeader, ControllerRequests } from "../../cluster/membership/controller_requests.ts";
+import type { LeaseWatch } from "../../cluster/membership/lease_watch.ts";
+import type { ExternalAddress } from "../../cluster/membership/external_addresses.ts";
+import type { AssignmentView, PartitionPlace } from "./assignment_view.ts";
+
+/** Leader choices wait in the broker's lease, which every broker polls. So many are sent in portions of this size. */
+const CHOICES_AT_ONCE = 5000;
+/** After this long without an answer from the controller, the rest is sent anyway. */
+const PORTION_WAIT_MS = 5000;
+
+/** A live broker's address for the requesting client. */
+export interface BrokerAddress {
+  readonly nodeId: number;
+  readonly host: string;
+  readonly port: number;
+  readonly rack: string | null;
+}
+
+/** Cluster metadata for request handlers. */
+export interface Cluster {
+  /** Returns the advertised addresses of the live brokers that have this listener. */
+  addresses(listener: string): BrokerAddress[];
+  /** Returns the node ids of the live brokers, ascending. */
+  nodeIds(): number[];
+  isAlive(nodeId: number): boolean;
+  /** Returns whether a broker is given no partitions because of a drain. */
+  isDrained(nodeId: number): boolean;
+  /** Returns a partition's leader; null if unknown. */
+  placeOf(topic: string, partition: number): PartitionPlace | null;
+  /** Requests these leaders. The request is durable when it resolves; the moves happen later. */
+  chooseLeaders(chosen: readonly ChosenLeader[]): Promise<void>;
+  /** Returns whether `condition` becomes true within `timeoutMs`. It is checked on every assignment change. */
+  eventually(condition: () => boolean, timeoutMs: number): Promise<boolean>;
+  /** Returns the owner of a coordinator shard; null if unknown. */
+  coordinatorOf(kind: string, shard: number): number | null;
+  /** The broker to which clients send requests that change the cluster. */
+  readonly controllerId: number;
+  /** Returns the details that `kaas admin` shows. */
+  report(): ReportEntry[];
+}
+
+/** Implements {@link Cluster} from the leases and the assignment on the volume. */
+export class ClusterView implements Cluster {
+  #alive: readonly BrokerRecord[] = [];
+  #aliveIds: ReadonlySet<number> = new Set();
+  #looks = -1;
+  /** By listener and node id. */
+  #external: ReadonlyMap<string, ExternalAddress> = new Map();
+
+  constructor(
+    private readonly nodeId: number,
+    private readonly brokers: LeaseWatch<BrokerRecord>,
+    private readonly assignment: AssignmentView,
+    private readonly requests: ControllerRequests,
+    private readonly clock: Clock,
+  ) {}
+
+  addresses(listener: string): BrokerAddress[] {
+    const addresses: BrokerAddress[] = [];
+    for (const { nodeId, listeners, rack } of this.#look()) {
+      const own = listeners.find(({ name }) => name === listener);
+      if (own === undefined) continue;
+      const { host, port } = this.#external.get(`${listener} ${nodeId}`) ?? own;
+      addresses.push({ nodeId, host, port, rack });
+    }
+    return addresses;
+  }
+
+  /** Sets the external addresses, which override the advertised ones. */
+  setExternalAddresses(addresses: readonly ExternalAddress[]): void {
+    this.#external = new Map(addresses.map((address) => [`${address.listener} ${address.nodeId}`, address]));
+  }
+
+  nodeIds(): number[] {
+    return this.#look().map(({ nodeId }) => nodeId);
+  }
+
+  isAlive(nodeId: number): boolean {
+    this.#look();
+    return nodeId === this.nodeId || this.#aliveIds.has(nodeId);
+  }
+
+  isDrained(nodeId: number): boolean {
+    return this.assignment.isDrained(nodeId);
+  }
+
+  placeOf(topic: string, partition: number): PartitionPlace | null {
+    return this.assignment.placeOf(topic, partition);
+  }
+
+  async chooseLeaders(chosen: readonly ChosenLeader[]): Promise<void> {
+    const isFull = () => this.requests.pendingChoices >= CHOICES_AT_ONCE;
+    let isAnswered = true;
+    for (let at = 0; at < chosen.length; at += CHOICES_AT_ONCE) {
+      while (isAnswered && isFull()) isAnswered = await this.eventually(() => !isFull(), PORTION_WAIT_MS);
+      await this.#choose(chosen.slice(at, at + CHOICES_AT_ONCE));
+    }
+  }
+
+  async #choose(chosen: readonly ChosenLeader[]): Promise<void> {
+    await this.requests.chooseLeaders(chosen);
+    // A choice is withdrawn with the next assignment. If it may change nothing, this forces one.
+    const repeated = chosen.filter(({ topic, partition, replicas }) =>
+      this.placeOf(topic, partition)?.chosen === replicas[0]
+    );
+    const topics = new Set(repeated.map(({ topic }) => topic));
+    await Promise.all(Array.from(topics, (topic) => this.requests.topicChanged(topic)));
+  }
+
+  async eventually(condition: () => boolean, timeoutMs: number): Promise<boolean> {
+    const deadline = this.clock.monotonicMs() + timeoutMs;
+    while (!condition()) {
+      const leftMs = deadline - this.clock.monotonicMs();
+      if (leftMs <= 0) return false;
+      await finishesWithin(this.clock, leftMs, this.assignment.nextChange());
+    }
+    return true;
+  }
+
+  coordinatorOf(kind: string, shard: number): number | null {
+    return this.assignment.coordinatorOf(kind, shard);
+  }
+
+  report(): ReportEntry[] {
+    return clusterReport(this.assignment.latest, this.brokers.sightings());
+  }
+
+  get controllerId(): number {
+    const { controllerId } = this.assignment;
+    if (controllerId >= 0 && this.isAlive(controllerId)) return controllerId;
+    return this.nodeIds()[0] ?? this.nodeId;
+  }
+
+  /** Returns the live brokers. This broker counts as alive regardless of its observed lease. */
+  #look(): readonly BrokerRecord[] {
+    if (this.#looks === this.brokers.looks) return this.#alive;
+    this.#looks = this.brokers.looks;
+    this.#alive = this.brokers.sightings()
+      .filter(({ record, alive }) => alive || record.nodeId === this.nodeId)
+      .map(({ record }) => record)
+      .sort((a, b) => a.nodeId - b.nodeId);
+    this.#aliveIds = new Set(this.#alive.map(({ nodeId }) => nodeId));
+    return this.#alive;
+  }
+}

@@ -1,0 +1,199 @@
+/**
+ * Incremental fetch sessions (KIP-227). A session stores the partitions that a client fetches and the state last sent
+ * for each, so that requests and responses contain only changes.
+ *
+ * Invariants:
+ * - An unknown session id (error 70) or a wrong epoch (71) is rejected, never echoed. So is a request that uses topic
+ *   ids in a session with topic names, or vice versa (106).
+ * - Ids can be guessed, so a session exists only for the principal that created it.
+ * - The cache is bounded in sessions (`max.incremental.fetch.session.cache.slots`) and in partitions. The least
+ *   recently used session is evicted if it has been idle for {@link EVICTION_MS} or the new session is larger.
+ */
+import { ErrorCode } from "../../base/errors.ts";
+import { MAX_TOPIC_NAME_LENGTH } from "../../cluster/topics/topic_name.ts";
+
+/** The fetch parameters for one partition. Offsets are record offsets. */
+export interface FetchPartition {
+  readonly topic: string;
+  readonly topicId: string;
+  readonly partition: number;
+  /** The name that the topic had when it was last read. */
+  resolvedName?: string;
+  fetchOffset: number;
+  maxBytes: number;
+  currentLeaderEpoch: number;
+  lastFetchedEpoch: number;
+  logStartOffset: number;
+  /** The value in the session's last response; -1 before the first. */
+  sentHighWatermark: number;
+  sentLogStartOffset: number;
+}
+
+const EVICTION_MS = 120_000;
+/** Maximum number of partitions across all sessions; about 200 bytes each. */
+const MAX_HELD_PARTITIONS = 250_000;
+const NO_SESSION = 0;
+const FINAL_EPOCH = -1;
+const INITIAL_EPOCH = 0;
+const MAX_EPOCH = 0x7fff_ffff;
+
+/** One client's session. Responses are filled in the order of `partitions`. */
+export class FetchSession {
+  /** The epoch that the next request must carry. */
+  epoch = 1;
+  lastUsedMs: number;
+  readonly partitions = new Map<string, FetchPartition>();
+
+  /** @param usesTopicIds whether its requests name topics by id; one session never mixes both */
+  constructor(readonly id: number, nowMs: number, readonly usesTopicIds: boolean, readonly owner: string) {
+    this.lastUsedMs = nowMs;
+  }
+
+  /** Moves a partition that was just served to the end, for fairness under a byte limit. */
+  rotate(key: string): void {
+    const partition = this.partitions.get(key);
+    if (partition === undefined) return;
+    this.partitions.delete(key);
+    this.partitions.set(key, partition);
+  }
+}
+
+/** The result of a session lookup. `full` without a session means a full response with session id 0. */
+export type SessionOutcome =
+  | { readonly kind: "full"; readonly session: FetchSession | null }
+  | { readonly kind: "incremental"; readonly session: FetchSession }
+  | { readonly kind: "refused"; readonly errorCode: ErrorCode };
+
+/** Returns a partition's key in a session. A session uses either topic names or ids, never both. */
+export function sessionKey(
+  p: { readonly topic: string; readonly topicId: string; readonly partition: number },
+): string {
+  return `${p.topic}\0${p.topicId}\0${p.partition}`;
+}
+
+/** All sessions of a broker. */
+export class FetchSessionCache {
+  /** Least recently used first. */
+  readonly #sessions = new Map<number, FetchSession>();
+  #heldPartitions = 0;
+  #nextId: number;
+
+  /** @param seed a number in [0, 1) that picks the first id, so that the ids of an earlier process are unknown */
+  constructor(private readonly maxSessions: number, seed: number) {
+    this.#nextId = 1 + Math.floor(seed * 0x7000_0000);
+  }
+
+  /** Number of cached sessions. */
+  get size(): number {
+    return this.#sessions.size;
+  }
+
+  /**
+   * Applies the session part of a Fetch request.
+   * @param requested the partitions that the request names
+   * @param forgotten keys ({@link sessionKey}) to drop from the session
+   * @param usesTopicIds whether the request names topics by id
+   * @param owner the principal that sent the request
+   */
+  open(
+    sessionId: number,
+    epoch: number,
+    requested: readonly FetchPartition[],
+    forgotten: readonly string[],
+    nowMs: number,
+    usesTopicIds = false,
+    owner = "",
+  ): SessionOutcome {
+    if (this.#sessions.get(sessionId)?.owner !== owner) sessionId = NO_SESSION;
+    if (requested.some(({ topic }) => topic.length > MAX_TOPIC_NAME_LENGTH)) {
+      // No topic has such a name, and a session would keep it in memory.
+      this.#close(sessionId);
+      if (epoch === INITIAL_EPOCH) return { kind: "full", session: null };
+    }
+    if (epoch === FINAL_EPOCH) {
+      this.#close(sessionId);
+      return { kind: "full", session: null };
+    }
+    if (epoch === INITIAL_EPOCH) {
+      this.#close(sessionId);
+      return { kind: "full", session: this.#create(requested, nowMs, usesTopicIds, owner) };
+    }
+    const session = this.#sessions.get(sessionId);
+    if (session === undefined) return { kind: "refused", errorCode: ErrorCode.FETCH_SESSION_ID_NOT_FOUND };
+    if (session.epoch !== epoch) return { kind: "refused", errorCode: ErrorCode.INVALID_FETCH_SESSION_EPOCH };
+    if (session.usesTopicIds !== usesTopicIds) {
+      return { kind: "refused", errorCode: ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR };
+    }
+    this.#touch(session, nowMs);
+    const before = session.partitions.size;
+    for (const wanted of requested) {
+      const key = sessionKey(wanted);
+      const held = session.partitions.get(key);
+      if (held === undefined) {
+        session.partitions.set(key, wanted);
+      } else {
+        held.fetchOffset = wanted.fetchOffset;
+        held.maxBytes = wanted.maxBytes;
+        held.currentLeaderEpoch = wanted.currentLeaderEpoch;
+        held.lastFetchedEpoch = wanted.lastFetchedEpoch;
+        held.logStartOffset = wanted.logStartOffset;
+      }
+    }
+    for (const key of forgotten) session.partitions.delete(key);
+    session.epoch = epoch === MAX_EPOCH ? 1 : epoch + 1;
+    this.#heldPartitions += session.partitions.size - before;
+    if (session.partitions.size === 0) {
+      this.#close(sessionId);
+      return { kind: "full", session: null };
+    }
+    if (this.#heldPartitions > MAX_HELD_PARTITIONS) {
+      this.#close(sessionId);
+      return { kind: "refused", errorCode: ErrorCode.FETCH_SESSION_ID_NOT_FOUND };
+    }
+    return { kind: "incremental", session };
+  }
+
+  /** Closes a session whose id was never sent to the client. */
+  abandon(session: FetchSession): void {
+    if (this.#sessions.get(session.id) === session) this.#close(session.id);
+  }
+
+  #create(
+    requested: readonly FetchPartition[],
+    nowMs: number,
+    usesTopicIds: boolean,
+    owner: string,
+  ): FetchSession | null {
+    if (this.maxSessions === 0) return null;
+    for (const { id, lastUsedMs } of this.#sessions.values()) {
+      if (this.#heldPartitions + requested.length <= MAX_HELD_PARTITIONS || nowMs - lastUsedMs < EVICTION_MS) break;
+      this.#close(id);
+    }
+    if (this.#heldPartitions + requested.length > MAX_HELD_PARTITIONS) return null;
+    if (this.#sessions.size >= this.maxSessions && !this.#evict(requested.length, nowMs)) return null;
+    const session = new FetchSession(this.#nextId, nowMs, usesTopicIds, owner);
+    this.#nextId = this.#nextId === 0x7fff_ffff ? 1 : this.#nextId + 1;
+    for (const partition of requested) session.partitions.set(sessionKey(partition), partition);
+    this.#heldPartitions += session.partitions.size;
+    this.#sessions.set(session.id, session);
+    return session;
+  }
+
+  #close(id: number): void {
+    this.#heldPartitions -= this.#sessions.get(id)?.partitions.size ?? 0;
+    this.#sessions.delete(id);
+  }
+
+  #evict(newcomerPartitions: number, nowMs: number): boolean {
+    const [oldest] = this.#sessions.values();
+    if (nowMs - oldest.lastUsedMs < EVICTION_MS && oldest.partitions.size >= newcomerPartitions) return false;
+    this.#close(oldest.id);
+    return true;
+  }
+
+  #touch(session: FetchSession, nowMs: number): void {
+    session.lastUsedMs = nowMs;
+    this.#sessions.delete(session.id);
+    this.#sessions.set(session.id, session);
+  }
+}

@@ -1,0 +1,207 @@
+/**
+ * Client-requested moves of partitions between data folders (KIP-113). The leader runs them in the background, one at a
+ * time. A move of a partition that this broker does not lead stays queued until it does.
+ */
+import { type Clock, finishesWithin, sleep } from "../../base/clock.ts";
+import { type Disk, DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
+import { ErrorCode, KafkaError } from "../../base/errors.ts";
+import { errorText, type Logger } from "../../base/observability/logger.ts";
+import { type DataFolders, placeBelow } from "../../cluster/topics/data_folders.ts";
+import { MoveAbandoned, moveToFolder } from "./folder_move.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
+import type { Session } from "../../cluster/membership/session.ts";
+import type { FolderSpace } from "../../volume/isolation/folder_space.ts";
+import { isCordoned, isSameFolder } from "../../config/data_folder_settings.ts";
+import type { Partition, Partitions } from "./partitions.ts";
+
+export interface FolderMovesOptions {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly config: BrokerConfig;
+  readonly folders: DataFolders;
+  readonly partitions: Partitions;
+  readonly session: Session;
+  readonly guard?: { spaceAt(path: string): Pick<FolderSpace, "admit">; isHung(place: string): boolean } | undefined;
+  /** Returns whether the topic of this name still has this id. @throws {DiskError} */
+  isPresent(topic: string, topicId: string): Promise<boolean>;
+  /** Called when the broker resumes leading a partition that it closed for a move. */
+  onLedOn?(topic: string, index: number): void;
+}
+
+/** A running or queued move. */
+interface RequestedMove {
+  readonly topic: string;
+  readonly index: number;
+  readonly target: string;
+}
+
+/** Interval between checks of the queue while no move can start. */
+const LOOK_MS = 1000;
+/** Maximum number of queued moves; more than any reasonable client requests. */
+const MAX_WISHES = 10_000;
+
+/** Queues and runs folder moves. */
+export class FolderMoves {
+  readonly #wishes = new Map<string, RequestedMove>();
+  #current: RequestedMove | null = null;
+  #running: Promise<void> | null = null;
+  readonly #stopping = new AbortController();
+
+  constructor(private readonly options: FolderMovesOptions) {}
+
+  /**
+   * Requests a move to the data folder `target`. Returns NONE if the partition is there or the move is queued. Errors:
+   * LOG_DIR_NOT_FOUND for an unknown folder, KAFKA_STORAGE_ERROR for an unavailable one, INVALID_REPLICA_ASSIGNMENT for
+   * a cordoned one, POLICY_VIOLATION if the queue is full.
+   */
+  async wish(topic: string, index: number, target: string): Promise<ErrorCode> {
+    const { config, folders, partitions } = this.options;
+    const path = folders.paths.find((one) => isSameFolder(one, target));
+    if (path === undefined) return ErrorCode.LOG_DIR_NOT_FOUND;
+    if (!await folders.isUsable(path)) return ErrorCode.KAFKA_STORAGE_ERROR;
+    const key = `${topic}/${index}`;
+    const isMoving = this.#current !== null && keyOf(this.#current) === key;
+    const partition = partitions.get(topic, index);
+    if (partition !== undefined && !isMoving && await this.#isIn(partition, path)) {
+      this.#wishes.delete(key);
+      return ErrorCode.NONE;
+    }
+    if (isCordoned(config, path)) return ErrorCode.INVALID_REPLICA_ASSIGNMENT;
+    if (this.#wishes.size >= MAX_WISHES) return ErrorCode.POLICY_VIOLATION;
+    this.#wishes.set(key, { topic, index, target: path });
+    this.#running ??= this.#run().finally(() => this.#running = null);
+    return ErrorCode.NONE;
+  }
+
+  /** Returns whether a data folder is available. */
+  isUsable(path: string): Promise<boolean> {
+    return this.options.folders.isUsable(path);
+  }
+
+  /** Returns the running and queued moves to a data folder. */
+  *to(path: string): Iterable<{ readonly topic: string; readonly index: number }> {
+    if (this.#current?.target === path) yield this.#current;
+    for (const [key, wish] of this.#wishes) {
+      const isCurrent = this.#current !== null && keyOf(this.#current) === key;
+      if (wish.target === path && !isCurrent && this.options.partitions.get(wish.topic, wish.index)) yield wish;
+    }
+  }
+
+  /** Starts no more moves. Resolves when the running one has ended. */
+  async stop(): Promise<void> {
+    this.#stopping.abort();
+    await this.#running;
+  }
+
+  async #isIn(partition: Partition, path: string): Promise<boolean> {
+    const { folders } = this.options;
+    if (partition.topicId === null) return true;
+    try {
+      const { folder } = await folders.locate(partition.folder, partition.topicId);
+      return folder === await folders.idOf(path);
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+      return false;
+    }
+  }
+
+  async #run(): Promise<void> {
+    const { partitions, session, clock } = this.options;
+    const { signal } = this.#stopping;
+    while (this.#wishes.size > 0 && !signal.aborted) {
+      const ready = [...this.#wishes.values()].find(({ topic, index }) => partitions.get(topic, index) !== undefined);
+      if (ready === undefined || !session.isValid()) {
+        await sleep(clock, LOOK_MS, signal).catch(() => {});
+        continue;
+      }
+      this.#wishes.delete(keyOf(ready));
+      this.#current = ready;
+      try {
+        await this.#move(ready);
+      } finally {
+        this.#current = null;
+      }
+    }
+  }
+
+  async #move(wish: RequestedMove): Promise<void> {
+    const { disk, logger, config, folders, guard, partitions, session } = this.options;
+    const { topic, index, target } = wish;
+    const partition = partitions.get(topic, index);
+    if (partition?.topicId == null) return;
+    const { topicId, folder, leaderEpoch } = partition;
+    const places = [folder, placeBelow(target, folder, topicId)];
+    const isHung = () => partition.isHung || places.some((place) => guard?.isHung(place));
+    let closing = null as Promise<void> | null;
+    // A move that was given up while it hung may wake up later.
+    let isOver = false;
+    // Once the move has closed it, no handover begins. One that has begun releases it without waiting for the move.
+    const isStillOurs = () =>
+      partitions.get(topic, index) === partition && !partition.isReleased &&
+      (closing !== null || !partition.isLeaving);
+    logger.info("moving a partition to another data folder", { topic, partition: index, to: target });
+    try {
+      // The request may have waited for days.
+      if (isCordoned(config, target)) throw new MoveAbandoned("the folder is cordoned");
+      // From then on the partition knows where it is, and so whether that place is hung.
+      await partition.located();
+      const moving = moveToFolder({
+        ...{ disk, folders, homePlace: folder, topicId, leaderEpoch, target },
+        isOpen: partition.openLog !== null,
+        async roll() {
+          // Nothing is appended in a full folder, and a roll might stall the log.
+          if (!partition.space?.refusal) await partition.openLog?.roll();
+        },
+        async close() {
+          if (!await session.confirm() || isOver || !isStillOurs()) throw new MoveAbandoned("another broker leads it");
+          await (closing = partition.relinquish());
+        },
+        mayLead: async () => await session.confirm() && !isOver && isStillOurs() && !this.#stopping.signal.aborted,
+        isPresent: () => this.options.isPresent(topic, topicId),
+        onLeftover: (error) =>
+          logger.warn("the old copy of a moved partition remains", {
+            topic,
+            partition: index,
+            error: errorText(error),
+          }),
+        paced: (bytes) => {
+          // Like records, the copy must leave the target's reserve alone.
+          const refusal = guard?.spaceAt(target).admit(bytes);
+          if (refusal) throw new MoveAbandoned(refusal);
+          return this.#pace(bytes);
+        },
+      });
+      await this.#unlessHung(moving, isHung, folder);
+      logger.info("moved a partition to another data folder", { topic, partition: index, to: target });
+    } catch (error) {
+      if (!(error instanceof DiskError || error instanceof MoveAbandoned || error instanceof KafkaError)) throw error;
+      logger.error("data folder move failed", { topic, partition: index, to: target, error: errorText(error) });
+    }
+    isOver = true;
+    const leadOn = async () => {
+      if (!await session.confirm() || !isStillOurs()) return;
+      partitions.lead(topic, index, folder, leaderEpoch, topicId);
+      this.options.onLedOn?.(topic, index);
+    };
+    if (closing !== null) await this.#unlessHung(closing.then(leadOn, leadOn), isHung, folder).catch(ignoreDiskError);
+  }
+
+  /** Waits for `work`. @throws {DiskError} `"hung"` as soon as the partition's source or target is */
+  async #unlessHung(work: Promise<void>, isHung: () => boolean, folder: string): Promise<void> {
+    while (!await finishesWithin(this.options.clock, LOOK_MS, work)) {
+      if (isHung()) throw new DiskError("hung", "move", folder);
+    }
+  }
+
+  /** Yields to requests, and throttles to `replica.alter.log.dirs.io.max.bytes.per.second`. */
+  async #pace(bytes: number): Promise<void> {
+    const perSecond = this.options.config.shareOf("replica.alter.log.dirs.io.max.bytes.per.second");
+    await sleep(this.options.clock, Math.min(60_000, bytes / Math.max(1, perSecond) * 1000), this.#stopping.signal)
+      .catch(() => {});
+  }
+}
+
+function keyOf({ topic, index }: RequestedMove): string {
+  return `${topic}/${index}`;
+}

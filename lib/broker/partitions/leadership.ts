@@ -1,0 +1,374 @@
+/**
+ * Applies assignments to this broker: leads the partitions and shards assigned to it, hands over those that move, and
+ * drops those that are gone.
+ *
+ * Only an assignment that names the current session is applied. Its epochs are durable before anything is led under
+ * them. A partition that another process may still write to is taken over at once, which fences that process. Any other
+ * is opened on first use.
+ */
+
+import type { Clock } from "../../base/clock.ts";
+import {
+  type Assignment,
+  hasChoice,
+  leadershipKey,
+  type PartitionAssignment,
+} from "../../cluster/membership/assignment.ts";
+import type { ControllerRequests } from "../../cluster/membership/controller_requests.ts";
+import { isOfOtherTopic, type PartitionAt } from "../../cluster/membership/broker_record.ts";
+import type { PartitionIndex } from "../../cluster/membership/partition_index.ts";
+import { PartitionMap } from "../../cluster/membership/partition_map.ts";
+import { hash } from "../../cluster/membership/shard_layout.ts";
+import { DiskError } from "../../volume/disk/disk.ts";
+import { errorText, type Logger } from "../../base/observability/logger.ts";
+import type { Membership, MembershipListener } from "../../cluster/membership/membership.ts";
+import type { ManualLeaders } from "../../cluster/topics/topic_plan.ts";
+import type { AssignmentView } from "./assignment_view.ts";
+import type { PartitionMoves } from "./partition_moves.ts";
+import type { PartitionStates } from "./partition_states.ts";
+import type { Partition, Partitions } from "./partitions.ts";
+import { stateOf, type Topic, type TopicListener, type Topics } from "../../cluster/topics/topic_registry.ts";
+import type { TopicPropagation } from "./topic_propagation.ts";
+
+/** Limit of concurrent takeovers of partitions that no client has requested yet. */
+const TAKEN_OVER_AT_ONCE = 8;
+/** Pause before an assignment is applied again after an error. */
+const RETRY_MS = 500;
+
+/** Receives changes of coordinator shards, which are assigned like partitions. */
+export interface CoordinatorListener {
+  /** This broker now owns the shard. */
+  lead(kind: string, shard: number, epoch: number): void;
+  /** This broker no longer owns the shard. Resolves when nothing more is written to it. */
+  resign(kind: string, shard: number): Promise<void>;
+}
+
+export interface LeadershipOptions {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly membership: Membership;
+  readonly topics: Topics;
+  readonly partitions: Partitions;
+  readonly coordinators: CoordinatorListener;
+  readonly assignment: AssignmentView;
+  readonly requests: ControllerRequests;
+  readonly propagation: TopicPropagation;
+  readonly states?: PartitionStates;
+  readonly moves?: PartitionMoves;
+  folderOf(topic: string, partition: number): string;
+}
+
+/** The partitions and shards that this broker leads, and their epochs. */
+export class Leadership implements TopicListener, MembershipListener {
+  #led = new PartitionMap<PartitionAssignment>();
+  /** The assignment that `#led` matches in full, if any. */
+  #followed: PartitionIndex | null = null;
+  readonly #ledShards = new Map<string, { readonly epoch: number; handedOver: boolean }>();
+  #applying: Promise<void> = Promise.resolve();
+  #newest: Assignment | null = null;
+  #queue: Partition[] = [];
+  #takingOver = 0;
+  #stopped = false;
+  readonly #firstApplied = Promise.withResolvers<void>();
+  /** Resolves when the first assignment for this session has been applied. */
+  readonly ready: Promise<void> = this.#firstApplied.promise;
+
+  constructor(private readonly options: LeadershipOptions) {
+    options.topics.subscribe(this);
+    options.membership.listen(this);
+  }
+
+  /** Number of queued and running takeovers. */
+  get pendingTakeovers(): number {
+    return this.#queue.length + this.#takingOver;
+  }
+
+  /** Applies an assignment after all earlier ones. */
+  apply(assignment: Assignment): void {
+    this.#newest = assignment;
+    this.#applying = this.#applying.then(() => this.#apply(assignment)).catch((error) => {
+      // A rejected chain would skip all later assignments, while the session lives on.
+      if (!(error instanceof DiskError)) reportError(error);
+      this.options.logger.error("failed to apply the assignment; retrying", { error: errorText(error) });
+      this.options.clock.schedule(RETRY_MS, () => {
+        if (this.#newest === assignment) this.apply(assignment);
+      });
+    });
+  }
+
+  /** Ignores further assignments. Resolves when the current one has been applied. */
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    await this.#applying;
+  }
+
+  async partitionsAdded(topic: Topic, firstPartition: number, leaders: ManualLeaders): Promise<void> {
+    if (leaders.size > 0) {
+      await this.options.requests.chooseLeaders(
+        Array.from(leaders, ([partition, replicas]) => ({ topic: topic.name, partition, replicas })),
+      );
+    }
+    await this.options.propagation.added(topic, () => this.#isServedOrGone(topic, firstPartition));
+  }
+
+  async topicFound(topic: Topic): Promise<void> {
+    if (!this.#isServedOrGone(topic, 0)) await this.partitionsAdded(topic, 0, new Map());
+  }
+
+  async topicClosing(topic: Topic): Promise<void> {
+    for (let index = 0; index < topic.partitionCount; index++) this.#led.delete(topic.name, index);
+    this.#followed = null;
+    this.options.assignment.notify();
+    await this.options.partitions.abandonTopic(topic.name);
+    this.options.states?.forgetTopic(topic.name, topic.partitionCount);
+  }
+
+  topicConfigured(topic: Topic): void {
+    this.options.partitions.applyConfig(topic.name);
+  }
+
+  topicAltered(name: string): void {
+    void this.options.requests.topicChanged(name);
+  }
+
+  async nameFreed(name: string): Promise<void> {
+    // A broker that still leads the former topic would write into the folder of the next.
+    for (const former of this.options.assignment.topicsInAnyCase(name)) {
+      if (this.options.topics.getById(former.topicId) === undefined) await this.options.propagation.deleted(former);
+    }
+  }
+
+  /** The controller may have answered the new lease before this broker knew that it was durable. */
+  sessionStarted(): void {
+    if (this.#newest !== null) this.apply(this.#newest);
+  }
+
+  async sessionLost(): Promise<void> {
+    // This comes first: nothing may be written after the session is lost.
+    const closing = [this.options.partitions.abandonAll()];
+    for (const key of this.#ledShards.keys()) {
+      const { kind, shard } = shardOf(key);
+      closing.push(this.options.coordinators.resign(kind, shard));
+    }
+    this.#led = new PartitionMap();
+    this.#followed = null;
+    this.#ledShards.clear();
+    this.#queue = [];
+    this.options.assignment.notify();
+    await Promise.all(closing);
+  }
+
+  async #apply(assignment: Assignment): Promise<void> {
+    if (this.#stopped) return;
+    const { membership, topics } = this.options;
+    const me = assignment.brokers.find(({ id }) => id === membership.name);
+    const changesSeen = me?.changes ?? 0;
+    const changed = await this.#followTopics(assignment, changesSeen);
+    if (changed) this.#followed = null;
+    await membership.confirm();
+    const before = this.options.assignment.partitions;
+    this.options.assignment.update(assignment);
+    const known = new Set(
+      assignment.topics?.filter(({ name, topicId }) => topics.get(name)?.topicId === topicId).map(({ name }) => name),
+    );
+    // An assignment with another broker epoch was made for an earlier session.
+    if (membership.isValid() && me?.tenure === membership.brokerEpoch) {
+      this.#follow(known, before);
+      this.#followShards(assignment.coordinators ?? []);
+      if (this.options.assignment.isDrained(membership.nodeId)) this.#releaseUnused(assignment.partitions);
+      const { assignmentVersion: version, controllerEpoch } = assignment;
+      const acted = { version, controllerEpoch, changesSeen };
+      membership.assigned(acted, (released) => this.#isSettled(released), (wish) => {
+        const entry = this.options.assignment.entryOf(wish.topic, wish.partition);
+        const isGranted = entry !== undefined && hasChoice(entry, wish.replicas ?? [wish.broker]);
+        return isGranted || topics.get(wish.topic) === undefined;
+      });
+      // The broker that changed the topic may be waiting for this.
+      if (changed) void membership.publish();
+      this.#firstApplied.resolve();
+    }
+    this.options.assignment.notify();
+  }
+
+  #isSettled(released: PartitionAt): boolean {
+    const { assignment } = this.options;
+    const entry = assignment.entryOf(released.topic, released.partition);
+    return entry === undefined || entry.epoch > released.epoch ||
+      isOfOtherTopic(released, assignment.topicOf(released.topic));
+  }
+
+  /** Reloads the topics that changed, or on which this broker and the assignment disagree. Resolves to whether there were any. */
+  async #followTopics(assignment: Assignment, changesSeen: number): Promise<boolean> {
+    const { topics, membership } = this.options;
+    if (assignment.topics === undefined) return false;
+    const view = this.options.assignment;
+    const changed = new Set([...topics.all(), ...view.latest?.topics ?? []].map(({ name }) => name));
+    // New topics that this process has just created or read. Those that the controller has not heard of yet are checked
+    // against the assignment that follows their report.
+    const current = new Set(
+      membership.changesAfter(changesSeen).filter((name) => topics.isAsCreated(name) && !view.topicOf(name)),
+    );
+    for (const { name, topicId, revision, digest } of assignment.topics) {
+      const before = view.topicOf(name);
+      const known = topics.get(name);
+      const isSame = before?.topicId === topicId && before.revision === revision && before.digest === digest;
+      if (isSame && known?.topicId === topicId) changed.delete(name);
+      else changed.add(name);
+      if (before === undefined && known?.topicId === topicId && hash(stateOf(known)) === digest) current.add(name);
+      else current.delete(name);
+    }
+    await topics.reloadEach(changed.difference(current));
+    return changed.size > 0;
+  }
+
+  /** @param known the topics that have the same id here and in the assignment */
+  #follow(known: ReadonlySet<string>, before: PartitionIndex): void {
+    const { membership: { name, released }, partitions, topics, assignment, moves } = this.options;
+    const index = assignment.partitions;
+    const changes = this.#followed && index.changesSince(this.#followed);
+    this.#followed = null;
+    let isComplete = true;
+    const vacancies = new Map(assignment.latest?.vacancies?.flatMap((one) => one.ended.map((key) => [key, one])));
+    const releasedEpochs = new PartitionMap(
+      released.filter((one) => !isOfOtherTopic(one, assignment.topicOf(one.topic))),
+    );
+    const isMine = (entry?: PartitionAssignment) => entry?.broker === name && known.has(entry.topic);
+    for (const entry of changes ? new Set([...changes, ...index.moving()]) : index.entries) {
+      if (entry.broker !== name) continue;
+      const { topic, partition, epoch, moveTo } = entry;
+      if (!known.has(topic) || partition >= (topics.get(topic)?.partitionCount ?? 0)) {
+        isComplete = false;
+        continue;
+      }
+      if (this.#led.get(topic, partition)?.epoch !== epoch) {
+        this.#led.set(entry);
+        const { topicId } = topics.get(topic)!;
+        const led = partitions.lead(topic, partition, this.options.folderOf(topic, partition), epoch, topicId);
+        // A failed deletion of its topic makes this broker lead it a second time.
+        led.isReleased = releasedEpochs.get(topic, partition)?.epoch === epoch;
+        const former = before.get(topic, partition);
+        if (former !== undefined && former.broker !== name) {
+          const ended = leadershipKey({ topic, partition, epoch: epoch - 1 });
+          const vacancy = vacancies.get(ended);
+          // A topic that was created again has not moved.
+          if (epoch > former.epoch) {
+            led.onOpen = () => moves?.finished(led, former.broker, vacancy);
+            const syncedOffset = vacancy?.syncedOffsets?.[ended];
+            if (syncedOffset !== undefined) led.handover = { syncedOffset };
+          }
+          this.#takeOverSoon(led);
+        }
+      }
+      if (moveTo !== undefined) this.#handOver(entry);
+    }
+    for (const { topic, partition } of changes ?? this.#led.values()) {
+      if (!this.#led.get(topic, partition) || isMine(index.get(topic, partition))) continue;
+      this.#led.delete(topic, partition);
+      // Another broker leads it, so further writes from here would never be read.
+      void partitions.drop(topic, partition);
+    }
+    if (isComplete) this.#followed = index;
+  }
+
+  /** Releases all unopened partitions of a draining broker at once, since they need no closing. */
+  #releaseUnused(entries: readonly PartitionAssignment[]): void {
+    const { partitions, membership, requests } = this.options;
+    const unused = entries.filter(({ broker, topic, partition, epoch, moveTo }) => {
+      if (broker !== membership.name || moveTo !== undefined) return false;
+      const led = partitions.get(topic, partition);
+      return led?.state === "unopened" && led.leaderEpoch === epoch;
+    });
+    if (unused.length === 0) return;
+    for (const { topic, partition } of unused) {
+      const led = partitions.get(topic, partition)!;
+      led.isReleased = true;
+      void led.abandon();
+    }
+    const endedMs = this.options.clock.wallMs();
+    const released = unused.map(({ topic, partition, epoch }) => ({
+      topic,
+      topicId: partitions.get(topic, partition)?.topicId,
+      partition,
+      epoch,
+      endedMs,
+    }));
+    void requests.release(released, "closed");
+  }
+
+  /** Called when a partition is led again after a folder move. Starts a handover requested in the meantime. */
+  ledOn(topic: string, partition: number): void {
+    const entry = this.options.assignment.entryOf(topic, partition);
+    if (entry?.broker === this.options.membership.name && entry.moveTo !== undefined) this.#handOver(entry);
+    this.options.assignment.notify();
+  }
+
+  /** Closes a partition cleanly and releases it. */
+  #handOver({ topic, partition, epoch }: PartitionAssignment): void {
+    const { partitions, requests, logger } = this.options;
+    const led = partitions.get(topic, partition);
+    if (led === undefined || led.leaderEpoch !== epoch || led.isLeaving) return;
+    void led.relinquish({ hasSuccessor: true }).catch((error) => {
+      if (!(error instanceof DiskError)) throw error;
+      logger.error("failed to close partition cleanly", { topic, partition, error: errorText(error) });
+    }).then(() => {
+      const { closedMs: endedMs, syncedOffset, topicId } = led;
+      return requests.release([{ topic, topicId, partition, epoch, endedMs, syncedOffset }], "closed");
+    });
+  }
+
+  #followShards(entries: readonly PartitionAssignment[]): void {
+    const { membership, coordinators, requests } = this.options;
+    const mine = new Set<string>();
+    for (const { broker, topic: kind, partition: shard, epoch, moveTo } of entries) {
+      if (broker !== membership.name) continue;
+      const key = `${kind}/${shard}`;
+      mine.add(key);
+      if (this.#ledShards.get(key)?.epoch !== epoch) {
+        this.#ledShards.set(key, { epoch, handedOver: false });
+        coordinators.lead(kind, shard, epoch);
+      }
+      const led = this.#ledShards.get(key);
+      if (moveTo === undefined || led === undefined || led.handedOver) continue;
+      led.handedOver = true;
+      void coordinators.resign(kind, shard)
+        .then(() => requests.release([{ topic: kind, partition: shard, epoch }], "closed"));
+    }
+    for (const key of [...this.#ledShards.keys()]) {
+      if (mine.has(key)) continue;
+      this.#ledShards.delete(key);
+      const { kind, shard } = shardOf(key);
+      void coordinators.resign(kind, shard);
+    }
+  }
+
+  #takeOverSoon(partition: Partition): void {
+    this.#queue.push(partition);
+    while (this.#takingOver < TAKEN_OVER_AT_ONCE && this.#queue.length > 0) void this.#takeOverQueued();
+  }
+
+  async #takeOverQueued(): Promise<void> {
+    this.#takingOver++;
+    try {
+      for (let next = this.#queue.shift(); next !== undefined; next = this.#queue.shift()) await next.opened();
+    } finally {
+      this.#takingOver--;
+    }
+  }
+
+  #isServedOrGone(topic: Topic, firstPartition: number): boolean {
+    if (this.options.topics.getById(topic.topicId) === undefined) return true;
+    if (this.options.assignment.topicOf(topic.name)?.topicId !== topic.topicId) return false;
+    const { name, partitionCount } = topic;
+    for (let partition = firstPartition; partition < partitionCount; partition++) {
+      const entry = this.options.assignment.entryOf(name, partition);
+      if (entry === undefined) return false;
+      if (entry.broker === this.options.membership.name && !this.#led.get(name, partition)) return false;
+    }
+    return true;
+  }
+}
+
+function shardOf(key: string): { kind: string; shard: number } {
+  const slash = key.lastIndexOf("/");
+  return { kind: key.slice(0, slash), shard: Number(key.slice(slash + 1)) };
+}

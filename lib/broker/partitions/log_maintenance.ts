@@ -1,0 +1,283 @@
+/**
+ * Background retention and compaction. Retention checks every led partition each `log.retention.check.interval.ms`.
+ * Compaction cleans the partitions of compacted topics, dirtiest first, and waits `log.cleaner.backoff.ms` between
+ * rounds.
+ *
+ * Invariants:
+ * - Partitions are handled one at a time, so that checking thousands of them blocks nothing else.
+ * - An unopened partition is opened only if its files show that work may be due.
+ * - A failure is logged once and retried in the next round. Other partitions are not affected.
+ */
+
+import { type Clock, finishesWithin, othersTurn, sleep, whenSettled } from "../../base/clock.ts";
+import { type Disk, DiskError } from "../../volume/disk/disk.ts";
+import { ErrorCode } from "../../base/errors.ts";
+import { errorText, type Logger } from "../../base/observability/logger.ts";
+import type { CleaningExecutor } from "../../storage/compaction/cleaning_task.ts";
+import type { PartitionLog } from "../../storage/partition_log.ts";
+import type { LogConfig } from "../../storage/log/log_config.ts";
+import { mayBeDirty, mayBeOverdue } from "../../storage/unopened_log.ts";
+import type { Session } from "../../cluster/membership/session.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
+import type { Partition, Partitions } from "./partitions.ts";
+
+export interface LogMaintenanceOptions {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly config: BrokerConfig;
+  readonly partitions: Partitions;
+  readonly session: Session;
+  /** Returns a topic's current log settings. */
+  logConfigOf(topic: string): LogConfig;
+  /** Reads a topic's settings and the defaults from the volume, and puts them into effect. @throws {DiskError} */
+  reloadSettings(topic: string): Promise<void>;
+  /** Runs the compaction tasks. */
+  readonly cleaning: CleaningExecutor;
+  /** Returns whether any data folder is full. */
+  isFull?(): boolean;
+}
+
+/** Checking an open log that needs nothing waits for no I/O, so a round has to yield by itself. */
+const CHECKS_PER_TURN = 256;
+
+/** Problems already logged for a partition. */
+interface Said {
+  readonly problems: Map<string, string>;
+  futureTimestampMs: number | null;
+}
+
+/** Interval between additional retention checks while a data folder is full. */
+const WHEN_FULL_INTERVAL_MS = 5000;
+/** The partitions of a topic share one read of its settings for this long. */
+const SHARED_READ_MS = 500;
+const RELOAD_TIMEOUT_MS = 5000;
+/** A pause whose setting is lowered ends at most this much later. */
+const PAUSE_STEP_MS = 15_000;
+/** The result of a task that neither failed nor shows that an earlier problem is resolved. */
+const KEEP_PROBLEM = "";
+
+/** Runs the retention and compaction loops. */
+export class LogMaintenance {
+  readonly #options: LogMaintenanceOptions;
+  readonly #stopping = new AbortController();
+  readonly #said = new WeakMap<Partition, Said>();
+  readonly #retaining = new Set<Partition>();
+  #lastRead: { readonly topic: string; readonly isDone: Promise<boolean>; readonly untilMs: number } | null = null;
+  #checks = 0;
+  #loops: Promise<unknown> = Promise.resolve();
+
+  constructor(options: LogMaintenanceOptions) {
+    this.#options = options;
+  }
+
+  /** Starts the loops. The first check runs after one interval. */
+  start(): void {
+    const { config } = this.#options;
+    this.#loops = Promise.all([
+      this.#repeat(() => config.get("log.retention.check.interval.ms"), () => this.enforceRetention()),
+      this.#repeat(() => WHEN_FULL_INTERVAL_MS, async () => {
+        if (this.#options.isFull?.()) await this.enforceRetention();
+      }),
+      ...config.get("log.cleaner.enable")
+        ? [this.#repeat(() => config.get("log.cleaner.backoff.ms"), () => this.compact())]
+        : [],
+    ]);
+  }
+
+  /** Stops the loops, and waits for the work on the current partition to end. */
+  async stop(): Promise<void> {
+    this.#stopping.abort();
+    await this.#loops;
+    this.#options.cleaning.close();
+  }
+
+  /** Applies retention to all partitions once. */
+  async enforceRetention(): Promise<void> {
+    const { clock, config, partitions } = this.#options;
+    for (const partition of [...partitions.all()]) {
+      if (!this.#mayWork()) return;
+      if (this.#retaining.has(partition)) continue;
+      this.#retaining.add(partition);
+      const retaining = this.#guarded("retention", partition, () => this.#retain(partition))
+        .finally(() => this.#retaining.delete(partition));
+      // It may wait for a segment that the cleaner thread is reading. No guard sees a hang on that thread.
+      await finishesWithin(clock, config.get("broker.session.timeout.ms"), retaining);
+    }
+  }
+
+  /** Compacts the partitions that are due, dirtiest first, each at most once. */
+  async compact(): Promise<void> {
+    const due: { partition: Partition; ratio: number }[] = [];
+    const { partitions, logConfigOf } = this.#options;
+    const compacted = partitions.topics().filter((topic) => logConfigOf(topic).compacts);
+    for (const partition of compacted.flatMap((topic) => [...partitions.ofTopic(topic)])) {
+      if (!this.#mayWork()) return;
+      await this.#guarded("compaction", partition, async () => {
+        const ratio = await this.#ratioIfDue(partition);
+        if (ratio !== null) due.push({ partition, ratio });
+        return KEEP_PROBLEM;
+      });
+    }
+    if (due.length === 0) this.#options.cleaning.rest();
+    due.sort((a, b) => b.ratio - a.ratio);
+    for (const { partition } of due) {
+      if (!this.#mayWork()) return;
+      await this.#guarded("compaction", partition, () => this.#clean(partition));
+    }
+  }
+
+  /** Returns a partition's dirty ratio; null if it is not due for compaction. */
+  async #ratioIfDue(partition: Partition): Promise<number | null> {
+    const { disk, clock } = this.#options;
+    const config = this.#options.logConfigOf(partition.topic);
+    if (!config.compacts) return null;
+    if (partition.openLog === null && !await mayBeDirty(disk, await partition.located(), config, clock.wallMs())) {
+      return null;
+    }
+    const log = await this.#openLog(partition);
+    const cleanable = await log?.cleanable();
+    return cleanable?.isDue ? cleanable.ratio : null;
+  }
+
+  async #clean(partition: Partition): Promise<string | null> {
+    const { config, clock, logger, session, cleaning } = this.#options;
+    const log = await this.#openLog(partition);
+    // Compaction needs room before it frees any.
+    if (log === null || partition.space?.isExhausted) return null;
+    await this.#confirmSettings(partition.topic);
+    const beganMs = clock.monotonicMs();
+    const outcome = await log.clean({
+      dedupeBytes: config.get("log.cleaner.dedupe.buffer.size"),
+      loadFactor: config.get("log.cleaner.io.buffer.load.factor"),
+      ioBufferBytes: config.get("log.cleaner.io.buffer.size"),
+      place: cleaning,
+      mayChange: () => session.isValid() && !this.#stopping.signal.aborted,
+    });
+    if (outcome.kind === "failed") return outcome.problem;
+    if (outcome.kind === "cleaned") {
+      const { kind: _, ...facts } = outcome;
+      const tookMs = Math.round(clock.monotonicMs() - beganMs);
+      logger.info("compacted", { topic: partition.topic, partition: partition.index, ...facts, tookMs });
+    }
+    return null;
+  }
+
+  async #retain(partition: Partition): Promise<string | null> {
+    const { disk, clock, logger } = this.#options;
+    const { topic, index } = partition;
+    const config = this.#options.logConfigOf(topic);
+    if (partition.openLog === null && !await mayBeOverdue(disk, await partition.located(), config, clock.wallMs())) {
+      return null;
+    }
+    const log = await this.#openLog(partition);
+    if (log === null) return null;
+    let outcome = await log.enforceRetention({ mayAdvance: false });
+    if (outcome.isDue) {
+      await this.#confirmSettings(topic);
+      outcome = await log.enforceRetention();
+    }
+    if (outcome.removedSegments > 0) {
+      const { removedSegments, removedBytes, logStartOffset } = outcome;
+      logger.info("segments removed by retention", {
+        topic,
+        partition: index,
+        segments: removedSegments,
+        bytes: removedBytes,
+        logStartOffset,
+      });
+    }
+    this.#warnOfFuture(partition, outcome.futureTimestampMs);
+    return outcome.errorCode === ErrorCode.NONE || log.stalled !== null ? null : outcome.problem;
+  }
+
+  /** Settings reach a broker late, or not at all while a file or the controller hangs. No record may be lost to that. */
+  async #confirmSettings(topic: string): Promise<void> {
+    const { clock, reloadSettings } = this.#options;
+    if (this.#lastRead?.topic !== topic || clock.monotonicMs() >= this.#lastRead.untilMs) {
+      const isDone = finishesWithin(clock, RELOAD_TIMEOUT_MS, reloadSettings(topic));
+      const read = this.#lastRead = { topic, isDone, untilMs: Infinity };
+      whenSettled(isDone, () => read.untilMs = clock.monotonicMs() + SHARED_READ_MS);
+    }
+    if (!await this.#lastRead.isDone) throw new DiskError("hung", "read settings", topic);
+  }
+
+  #warnOfFuture(partition: Partition, futureTimestampMs: number | null): void {
+    if ((this.#said.get(partition)?.futureTimestampMs ?? null) === futureTimestampMs) return;
+    this.#saidOf(partition).futureTimestampMs = futureTimestampMs;
+    if (futureTimestampMs === null) return;
+    this.#options.logger.warn("timestamps in the future: retention uses the write time instead", {
+      topic: partition.topic,
+      partition: partition.index,
+      timestampMs: futureTimestampMs,
+    });
+  }
+
+  /** Returns the log, or null if it is unavailable. The partition itself logs a failure to open. */
+  async #openLog(partition: Partition): Promise<PartitionLog | null> {
+    // Asking for a stalled log requests its takeover, even if no client does.
+    const log = await partition.log();
+    return typeof log === "number" || log.stalled !== null ? null : log;
+  }
+
+  /**
+   * Runs a task for one partition. `run` returns a problem, null on success, or KEEP_PROBLEM if inconclusive. A problem
+   * is logged only if it differs from the last one.
+   */
+  async #guarded(task: string, partition: Partition, run: () => Promise<string | null>): Promise<void> {
+    if (++this.#checks % CHECKS_PER_TURN === 0) await othersTurn();
+    if (partition.isHung) return;
+    let problem: string | null;
+    try {
+      const running = run();
+      problem = await partition.unlessHung(running) ? await running : KEEP_PROBLEM;
+    } catch (error) {
+      // A topic that was deleted meanwhile has no folder any more.
+      const isGone = error instanceof DiskError && error.kind === "not-found";
+      problem = isGone || partition.state === "closed" ? null : errorText(error);
+    }
+    if (problem === KEEP_PROBLEM) return;
+    if (problem === null) return void this.#said.get(partition)?.problems.delete(task);
+    const { problems } = this.#saidOf(partition);
+    if (problems.get(task) === problem || await this.#isGone(partition)) return;
+    problems.set(task, problem);
+    this.#options.logger.error(`${task} failed`, { topic: partition.topic, partition: partition.index, problem });
+  }
+
+  /** Returns whether the partition is closed or deleted. This broker learns of another's deletion with a delay. */
+  async #isGone({ state, folder }: Partition): Promise<boolean> {
+    if (state === "closed") return true;
+    try {
+      await this.#options.disk.stat(folder);
+      return false;
+    } catch (error) {
+      return error instanceof DiskError && error.kind === "not-found";
+    }
+  }
+
+  #saidOf(partition: Partition): Said {
+    let said = this.#said.get(partition);
+    if (said === undefined) this.#said.set(partition, said = { problems: new Map(), futureTimestampMs: null });
+    return said;
+  }
+
+  /** Returns false when stopping or without a session: the broker must then not change the volume. */
+  #mayWork(): boolean {
+    return !this.#stopping.signal.aborted && this.#options.session.isValid();
+  }
+
+  async #repeat(pauseMs: () => number, run: () => Promise<void>): Promise<void> {
+    const { clock, logger } = this.#options;
+    const { signal } = this.#stopping;
+    while (!signal.aborted) {
+      const sinceMs = clock.monotonicMs();
+      const leftMs = () => sinceMs + pauseMs() - clock.monotonicMs();
+      try {
+        do await sleep(clock, Math.min(leftMs(), PAUSE_STEP_MS), signal); while (leftMs() > 0);
+      } catch {
+        return; // stopped
+      }
+      await run().catch((error) => logger.error("log maintenance failed", { error: errorText(error) }));
+    }
+  }
+}

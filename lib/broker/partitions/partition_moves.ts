@@ -1,0 +1,60 @@
+/** Records the partitions that have moved to this broker, and the time that this took. Only for operators. */
+
+import type { Clock } from "../../base/clock.ts";
+import type { Vacancy } from "../../cluster/membership/assignment.ts";
+import { nodeIdOf } from "../../cluster/membership/broker_record.ts";
+import { type Metric, metricsBy } from "../../base/observability/metric.ts";
+import { NamedTimings } from "../../base/observability/timings.ts";
+import type { Partition } from "./partitions.ts";
+
+const KEPT_MOVES = 2000;
+const CAUSES = ["handover", "failover", "stall"];
+
+/** A finished move; see `describe_status.ts`. */
+export interface FinishedMove {
+  readonly topic: string;
+  readonly partition: number;
+  readonly leaderEpoch: number;
+  readonly fromNodeId: number;
+  readonly cause: string;
+  readonly atMs: number;
+  readonly unavailableMs: number;
+}
+
+/** The moves to one broker. */
+export class PartitionMoves {
+  /** The latest moves, oldest first. */
+  readonly latest: FinishedMove[] = [];
+  /** The steps of opening and closing logs. */
+  readonly steps: NamedTimings;
+  readonly #unavailable: NamedTimings;
+  readonly #counts = new Map(CAUSES.map((cause) => [cause, 0]));
+
+  constructor(private readonly clock: Clock) {
+    this.steps = new NamedTimings(clock);
+    this.#unavailable = new NamedTimings(clock, CAUSES);
+  }
+
+  /** Records that a partition of broker `from` has been opened here. Earlier versions report no vacancy. */
+  finished({ topic, index: partition, leaderEpoch }: Partition, from: string, vacancy: Vacancy | undefined): void {
+    const atMs = Math.round(this.clock.wallMs());
+    const cause = vacancy?.cause ?? "unknown";
+    const unavailableMs = vacancy === undefined ? -1 : Math.max(0, atMs - vacancy.sinceMs);
+    if (vacancy !== undefined) this.#unavailable.of(cause).recordSince(this.clock.monotonicMs() - unavailableMs);
+    this.#counts.set(cause, (this.#counts.get(cause) ?? 0) + 1);
+    this.latest.push({ topic, partition, leaderEpoch, fromNodeId: nodeIdOf(from), cause, atMs, unavailableMs });
+    if (this.latest.length > KEPT_MOVES) this.latest.shift();
+  }
+
+  *metrics(): Iterable<Metric> {
+    yield metricsBy("cause", this.#counts)
+      .counter("kaas_partition_moves_total", "Partitions that moved to this broker.", ([, count]) => count);
+    yield metricsBy("cause", this.#unavailable).histogram(
+      "kaas_partition_unavailable_seconds",
+      "Time from when the former leader stopped serving until the partition was open here.",
+      ([, times]) => times,
+    );
+    yield metricsBy("step", this.steps)
+      .histogram("kaas_takeover_step_seconds", "Time of each step of opening and closing a log.", ([, times]) => times);
+  }
+}

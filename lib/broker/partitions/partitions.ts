@@ -1,0 +1,478 @@
+/**
+ * The partitions that this broker leads. Each is opened on first use.
+ *
+ * States:
+ * - *unopened*: only the name and leader epoch are known; no file is open.
+ * - *opening*: the takeover is running. Requests wait briefly, then get a retriable error.
+ * - *leading*: requests are served.
+ * - *stalled*: a write or fsync failed. Reads continue, appends are rejected, and the controller is asked for a new
+ *   leader epoch, on this broker or another.
+ * - *closed*: relinquished or abandoned.
+ *
+ * A failed takeover is retried on a later request, until its epoch is released. Each leader epoch gets a new object,
+ * which opens after the previous one has closed. Only this module calls the log's takeover, relinquish and abandon.
+ */
+import { type Clock, finishesWithin } from "../../base/clock.ts";
+import { type Disk, DiskError } from "../../volume/disk/disk.ts";
+import type { Freshness } from "../../volume/disk/list_uncached.ts";
+import { mapLimited } from "../../base/async/map_limited.ts";
+import { ErrorCode, KafkaError } from "../../base/errors.ts";
+import type { Logger } from "../../base/observability/logger.ts";
+import type { NamedTimings } from "../../base/observability/timings.ts";
+import { PartitionLog } from "../../storage/partition_log.ts";
+import type { LogConfig } from "../../storage/log/log_config.ts";
+import type { Handover } from "../../storage/takeover/takeover.ts";
+import { closedSize } from "../../storage/unopened_log.ts";
+import type { DataFolders } from "../../cluster/topics/data_folders.ts";
+import type { FolderSpace } from "../../volume/isolation/folder_space.ts";
+import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
+import type { PartitionStanding, PartitionStates } from "./partition_states.ts";
+import type { FolderResources } from "../../storage/log/resources.ts";
+import type { PartitionState, PartitionWatcher, ReadablePartition } from "./readable_partition.ts";
+import { TopicDisk } from "./topic_disk.ts";
+import { unlessHung } from "../../base/async/unless_hung.ts";
+
+/** How long a request waits for a partition to open before it gets a retriable error. */
+const OPEN_TIMEOUT_MS = 400;
+/**
+ * The same for a new partition. It has nothing to recover, so only a busy machine makes it slow. This counts from the
+ * oldest open in progress, so that waits for many hung partitions do not add up.
+ */
+const FIRST_OPEN_TIMEOUT_MS = 5000;
+/** Minimum time between takeover attempts, after a failure or a stall. */
+const RETRY_AFTER_MS = 2000;
+const RELINQUISHED_AT_ONCE = 16;
+
+export interface PartitionsOptions {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Resource limits shared by all logs. */
+  readonly resources?: FolderResources;
+  /** Knows which partitions are hung and which data folders are full. */
+  readonly guard?: Pick<GuardedDisk, "isHung" | "spaceAt">;
+  /** The data folders, if there may be more than one. */
+  readonly folders?: DataFolders | undefined;
+  /** Returns a topic's current log settings. */
+  logConfigOf(topic: string): LogConfig;
+  /** Returns whether the folder still belongs to this topic id; the topic may be recreated. @throws {DiskError} */
+  isPresent?(topic: string, topicId: string): Promise<boolean>;
+  /** Records state changes. */
+  readonly states?: PartitionStates;
+  /** Records the time of each step of opening and closing a log. */
+  readonly steps?: NamedTimings;
+  /** Returns whether this broker's session is valid. Without one it leads nothing. */
+  mayLead?(): boolean | Promise<boolean>;
+  /** Called when the partition needs a new leader epoch. Repeated periodically while requests for it arrive. */
+  onStalled?(partition: Partition): void;
+}
+
+/** One partition, led by this broker from `leaderEpoch` on. */
+export class Partition implements ReadablePartition {
+  /** Bytes appended through this object, readable or not yet. */
+  appendedBytes = 0;
+  /** Bytes handed to consumers through this object. */
+  fetchedBytes = 0;
+  /** Lower bound of the appended bytes that consumers can read. */
+  readableBytes = 0;
+  /** `appendedBytes` when the high watermark last advanced. The next advance covers all of them. */
+  #appendedAtMove = 0;
+  /** The space of its data folder, once it has been opened. */
+  space: FolderSpace | null = null;
+  /** Whether the last attempt to open it has failed. */
+  failedToOpen = false;
+  /** Set before its epoch is given back to the controller. Another broker may lead it from then on, so it never opens. */
+  isReleased = false;
+  /** When it stopped serving, in wall-clock ms. */
+  closedMs: number | undefined;
+  /** Called when the log has been opened. */
+  onOpen: (() => void) | null = null;
+  /** Set if it has moved here. Only the first attempt to open it uses that. */
+  handover: Handover | undefined;
+  #stepStartMs = 0;
+  #log: PartitionLog | null = null;
+  /** The log once it is being closed. */
+  #closingLog: PartitionLog | null = null;
+  #place: string | null = null;
+  /** Its files do not change until it is opened. */
+  #unopenedBytes: number | null = null;
+  #opening: Promise<PartitionLog | ErrorCode> | null = null;
+  #closed = false;
+  #isLeaving = false;
+  #retryAtMs = -Infinity;
+  readonly #watchers = new Set<PartitionWatcher>();
+
+  constructor(
+    readonly topic: string,
+    readonly index: number,
+    /** Its path in the home folder; see {@link located}. */
+    readonly folder: string,
+    /** The epoch under which this broker leads the partition. */
+    readonly leaderEpoch: number,
+    private readonly options: PartitionsOptions,
+    /** Distinguishes topics of the same name; null skips that check. */
+    readonly topicId: string | null,
+    /** Resolves when this process has closed its previous instance of the partition. */
+    private readonly isFree: Promise<void>,
+    /** When each open in progress on this broker began, in monotonic ms; oldest first. */
+    private readonly openings: Map<Partition, number>,
+  ) {
+    this.#noteUnlessStalled("leading", `assigned to this broker under epoch ${leaderEpoch}; opens on first use`);
+  }
+
+  /** Records a state, unless stalled: that state stays through all retries until an open succeeds. */
+  #noteUnlessStalled(state: PartitionStanding, why: string): void {
+    if (this.options.states?.of(this.topic, this.index).state !== "stalled") this.#note(state, why);
+  }
+
+  #note(state: PartitionStanding, why: string): void {
+    this.options.states?.note(this.topic, this.index, state, why);
+  }
+
+  /** Records a stall that no request has hit yet. */
+  noteStall(): void {
+    const stalled = this.#closed ? null : this.#log?.stalled ?? null;
+    if (stalled !== null) this.#note("stalled", stalled.message);
+  }
+
+  /** Returns the path of its files; cached, since only the leader moves them. @throws {DiskError} if unavailable */
+  async located(): Promise<string> {
+    const place = this.#place ?? await this.#locate("cached");
+    return this.#place ??= place;
+  }
+
+  async #locate(freshness: Freshness): Promise<string> {
+    if (this.topicId === null) return this.folder;
+    return (await this.options.folders?.locate(this.folder, this.topicId, freshness))?.place ?? this.folder;
+  }
+
+  async #assertLocated(names: ReadonlySet<string>): Promise<void> {
+    if (this.topicId === null || this.#place !== this.folder) return;
+    await this.options.folders?.assertAtHome(this.folder, this.topicId, names);
+  }
+
+  get state(): PartitionState {
+    if (this.#closed) return "closed";
+    if (this.#opening !== null) return "opening";
+    if (this.#log === null) return "unopened";
+    return this.#log.stalled === null ? "leading" : "stalled";
+  }
+
+  /** Whether another broker may have appended beyond the end of this log. One that only lacks space stays here. */
+  get mayBeBehind(): boolean {
+    const kind = this.#log?.stalled?.kind;
+    return kind === "superseded" || kind === "gone" || (kind !== undefined && kind !== "no-space" && this.isReleased);
+  }
+
+  /** The log if it is open, without opening it. */
+  get openLog(): PartitionLog | null {
+    return this.#log;
+  }
+
+  /**
+   * Returns the log, opening it if needed; synchronously if it is already open. Errors: NOT_LEADER_OR_FOLLOWER while
+   * opening or after closing, KAFKA_STORAGE_ERROR if it could not be opened or is hung.
+   */
+  log(): PartitionLog | ErrorCode | Promise<PartitionLog | ErrorCode> {
+    const mayLead = !this.#closed && (this.options.mayLead?.() ?? true);
+    if (mayLead === false) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
+    if (mayLead !== true) return mayLead.then(() => this.log());
+    if (this.isHung) return ErrorCode.KAFKA_STORAGE_ERROR;
+    if (this.#log !== null) {
+      if (this.#log.stalled !== null) this.#tellStalled();
+      return this.#log;
+    }
+    if (this.#opening === null) {
+      if (this.isReleased || this.options.clock.monotonicMs() < this.#retryAtMs) return ErrorCode.KAFKA_STORAGE_ERROR;
+      this.openings.set(this, this.options.clock.monotonicMs());
+      this.#opening = this.#open().finally(() => {
+        this.#opening = null;
+        this.openings.delete(this);
+      });
+    }
+    const timeoutMs = this.#openTimeoutMs();
+    return timeoutMs > 0 ? this.#patiently(this.#opening, timeoutMs) : ErrorCode.NOT_LEADER_OR_FOLLOWER;
+  }
+
+  #openTimeoutMs(): number {
+    const nowMs = this.options.clock.monotonicMs();
+    const [oldestMs] = this.openings.values();
+    // A request may name many partitions. It must not wait again and again for those that are slow to open.
+    const timeoutMs = nowMs < this.#retryAtMs ? OPEN_TIMEOUT_MS : 0;
+    return this.leaderEpoch === 0 ? Math.max(timeoutMs, oldestMs + FIRST_OPEN_TIMEOUT_MS - nowMs) : timeoutMs;
+  }
+
+  /** Opens the log if needed. Resolves when it is open, the attempt has failed, or it is hung. */
+  async opened(): Promise<void> {
+    await this.log();
+    if (this.#opening !== null) await this.unlessHung(this.#opening);
+  }
+
+  /** Returns the bytes of its live segments, without opening it. @throws {DiskError} */
+  async sizeBytes(): Promise<number> {
+    const known = this.#log?.sizeBytes ?? (this.state === "unopened" ? this.#unopenedBytes : null);
+    if (known !== null) return known;
+    return this.#unopenedBytes = await closedSize(this.options.disk, await this.located());
+  }
+
+  /** Whether an operation on its files has not returned for the session timeout. */
+  get isHung(): boolean {
+    return this.options.guard?.isHung(this.#place ?? this.folder) === true;
+  }
+
+  /** Waits for work on this partition. Resolves to false if it is hung, so that the caller can go on with others. */
+  unlessHung(work: Promise<unknown>): Promise<boolean> {
+    return unlessHung(this.options.clock, () => this.isHung, work);
+  }
+
+  watch(watcher: PartitionWatcher): void {
+    this.#watchers.add(watcher);
+  }
+
+  unwatch(watcher: PartitionWatcher): void {
+    this.#watchers.delete(watcher);
+  }
+
+  /** Hands the new settings to the log, if it is open. */
+  applyConfig(config: LogConfig): void {
+    this.#log?.applyConfig(config);
+  }
+
+  /** The offset below which it is synced, once it is being closed; undefined if it was never opened. */
+  get syncedOffset(): number | undefined {
+    return this.#closingLog?.durableOffset;
+  }
+
+  /** Whether leadership is ending, or has ended. */
+  get isLeaving(): boolean {
+    return this.#isLeaving || this.#closed;
+  }
+
+  /**
+   * Gives up leadership cleanly: makes all accepted records durable, writes the side files, closes all handles.
+   * @param hasSuccessor whether another broker waits to open it
+   */
+  async relinquish({ hasSuccessor = false } = {}): Promise<void> {
+    this.#isLeaving = true;
+    this.#note("relinquishing", "another broker takes over");
+    // Do the slow I/O while still serving, so that the close is short.
+    if (hasSuccessor) await this.#log?.prepareHandover();
+    await this.#log?.flush();
+    try {
+      await this.#close(async (log) => await log.relinquish());
+      this.#note("follower", `closed cleanly under epoch ${this.leaderEpoch}`);
+    } catch (error) {
+      this.#note("follower", `closed uncleanly: ${error instanceof Error ? error.message : error}`);
+      throw error;
+    }
+  }
+
+  /** Closes all handles without writing, because leadership was lost or the topic was deleted. */
+  async abandon(): Promise<void> {
+    if (!this.#closed) this.#noteUnlessStalled("abandoned", "no longer led by this broker: closed without writing");
+    await this.#close((log) => log.abandon());
+  }
+
+  async #close(end: (log: PartitionLog) => void | Promise<void>): Promise<void> {
+    this.#closed = true;
+    this.closedMs ??= this.options.clock.wallMs();
+    await this.#opening;
+    this.#stepStartMs = this.options.clock.monotonicMs();
+    // Abandoning must also end a relinquish in progress. Otherwise its last sync could be acknowledged in a later session.
+    const log = this.#closingLog ??= this.#log;
+    this.#log = null;
+    try {
+      if (log !== null) await end(log);
+    } finally {
+      this.#wake();
+    }
+  }
+
+  #wake(): void {
+    for (const watcher of this.#watchers) watcher.partitionChanged(this);
+  }
+
+  /**
+   * Reports a stall, which never clears under the same leader epoch. A takeover under the next epoch trusts only synced
+   * data, so it is safe whatever the cause. While the cause persists, it fails or stalls again.
+   */
+  #tellStalled(): void {
+    const nowMs = this.options.clock.monotonicMs();
+    if (nowMs < this.#retryAtMs) return;
+    this.#retryAtMs = nowMs + RETRY_AFTER_MS;
+    this.noteStall();
+    this.options.onStalled?.(this);
+  }
+
+  async #open(): Promise<PartitionLog | ErrorCode> {
+    const { clock, logger } = this.options;
+    this.#retryAtMs = clock.monotonicMs() + RETRY_AFTER_MS;
+    this.#noteUnlessStalled("opening", `being taken over under epoch ${this.leaderEpoch}`);
+    try {
+      const { handover } = this;
+      this.handover = undefined;
+      await this.isFree;
+      const disk = new TopicDisk(this.options.disk, clock, () => this.#isPresent(), clock.monotonicMs());
+      if (!await this.#isWanted()) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
+      const place = this.#place = await this.#locate("current");
+      this.#stepStartMs = clock.monotonicMs();
+      const log = await PartitionLog.takeOver(disk, place, {
+        leaderEpoch: this.leaderEpoch,
+        config: this.options.logConfigOf(this.topic),
+        clock,
+        logger,
+        resources: this.options.resources?.at(place),
+        handover,
+        checkFolder: (names) => this.#assertLocated(names),
+        mayLead: this.options.mayLead,
+        onStep: (step) => this.#stepStartMs = this.options.steps?.of(step).recordSince(this.#stepStartMs) ?? 0,
+        onRecovering: () =>
+          this.#noteUnlessStalled("recovering", "scanning the log from the previous leader's last checkpoint"),
+      });
+      let isWanted = false;
+      try {
+        isWanted = await this.#isWanted();
+      } finally {
+        if (!isWanted) await log.abandon();
+      }
+      if (!isWanted) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
+      log.onHighWatermark(() => {
+        this.readableBytes = log.highWatermark === log.logEndOffset ? this.appendedBytes : this.#appendedAtMove;
+        this.#appendedAtMove = this.appendedBytes;
+        this.#wake();
+      });
+      this.#log = log;
+      // The settings may have changed during the takeover.
+      log.applyConfig(this.options.logConfigOf(this.topic));
+      this.space = this.options.guard?.spaceAt(place) ?? null;
+      const { scannedBytes } = log.report;
+      this.#note("leading", `open under epoch ${this.leaderEpoch}; ${scannedBytes} bytes were read to recover it`);
+      this.failedToOpen = false;
+      this.onOpen?.();
+      this.onOpen = null;
+      return log;
+    } catch (error) {
+      // Rethrown, it would fail every later attempt to close the partition.
+      if (!(error instanceof DiskError || error instanceof KafkaError)) reportError(error);
+      logger.error("cannot open partition", { topic: this.topic, partition: this.index, error: String(error) });
+      this.failedToOpen = true;
+      this.#note("stalled", `cannot be opened: ${(error as Error).message}`);
+      if (!this.#closed) this.options.onStalled?.(this);
+      return ErrorCode.KAFKA_STORAGE_ERROR;
+    }
+  }
+
+  /** Returns whether the folder is still this topic's, and the partition has not been closed or released meanwhile. */
+  async #isWanted(): Promise<boolean> {
+    if (this.#closed) return false;
+    return await this.#isPresent() && !this.#closed && !this.isReleased;
+  }
+
+  async #isPresent(): Promise<boolean> {
+    return this.topicId === null || await this.options.isPresent?.(this.topic, this.topicId) !== false;
+  }
+
+  async #patiently(opening: Promise<PartitionLog | ErrorCode>, timeoutMs: number): Promise<PartitionLog | ErrorCode> {
+    const isOpen = await finishesWithin(this.options.clock, timeoutMs, opening);
+    return isOpen ? await opening : ErrorCode.NOT_LEADER_OR_FOLLOWER;
+  }
+}
+
+/** All partitions that this broker leads, by topic and index. */
+export class Partitions {
+  readonly #topics = new Map<string, Map<number, Partition>>();
+  /** Partitions being closed, by topic and index. */
+  readonly #closing = new Map<string, Promise<void>>();
+  readonly #openings = new Map<Partition, number>();
+
+  constructor(private readonly options: PartitionsOptions) {}
+
+  get(topic: string, index: number): Partition | undefined {
+    return this.#topics.get(topic)?.get(index);
+  }
+
+  /** Returns the partitions of a topic, in no particular order. */
+  ofTopic(topic: string): Iterable<Partition> {
+    return this.#topics.get(topic)?.values() ?? [];
+  }
+
+  /** Returns the topics of which this broker leads a partition. */
+  topics(): string[] {
+    return [...this.#topics.keys()];
+  }
+
+  *all(): Iterable<Partition> {
+    for (const partitions of this.#topics.values()) yield* partitions.values();
+  }
+
+  /**
+   * Starts leading a partition, without opening it yet. `folder` is its path in the home folder. Any previous instance
+   * in this process is closed without writing.
+   */
+  lead(
+    topic: string,
+    index: number,
+    folder: string,
+    leaderEpoch: number,
+    topicId: string | null = null,
+  ): Partition {
+    const isFree = this.drop(topic, index);
+    let partitions = this.#topics.get(topic);
+    if (partitions === undefined) this.#topics.set(topic, partitions = new Map());
+    const partition = new Partition(topic, index, folder, leaderEpoch, this.options, topicId, isFree, this.#openings);
+    partitions.set(index, partition);
+    return partition;
+  }
+
+  /**
+   * Stops leading a partition: closes all handles without writing. Resolves when this close and any earlier close of
+   * the partition have finished.
+   */
+  drop(topic: string, index: number): Promise<void> {
+    const partitions = this.#topics.get(topic);
+    const partition = partitions?.get(index);
+    partitions?.delete(index);
+    if (partitions?.size === 0) this.#topics.delete(topic);
+    const key = `${topic}/${index}`;
+    const before = this.#closing.get(key);
+    if (partition === undefined) return before ?? Promise.resolve();
+    const { states } = this.options;
+    const closing = Promise.all([before, partition.abandon()]).then(() => {
+      if (this.get(topic, index) === undefined) states?.note(topic, index, "follower", "no longer led by this broker");
+    });
+    this.#closing.set(key, closing);
+    return closing.finally(() => {
+      if (this.#closing.get(key) === closing) this.#closing.delete(key);
+    });
+  }
+
+  /** Stops leading all partitions and closes them concurrently, without writing. */
+  async abandonAll(): Promise<void> {
+    await Promise.all([...this.all()].map((one) => one.unlessHung(this.drop(one.topic, one.index))));
+  }
+
+  /** Applies a topic's current settings to its open partitions. */
+  applyConfig(topic: string): void {
+    const config = this.options.logConfigOf(topic);
+    for (const partition of this.ofTopic(topic)) partition.applyConfig(config);
+  }
+
+  /** Closes all partitions of a deleted topic; resolves when no handle on its files is left, except hung ones. */
+  async abandonTopic(topic: string): Promise<void> {
+    await Promise.all([...this.ofTopic(topic)].map((one) => one.unlessHung(this.drop(topic, one.index))));
+  }
+
+  /** Relinquishes all partitions and returns the failures. */
+  async relinquishAll(): Promise<{ readonly partition: Partition; readonly error: unknown }[]> {
+    const failures: { partition: Partition; error: unknown }[] = [];
+    await mapLimited([...this.all()], RELINQUISHED_AT_ONCE, async (partition) => {
+      try {
+        if (!await partition.unlessHung(partition.relinquish())) throw new DiskError("hung", "close", partition.folder);
+      } catch (error) {
+        failures.push({ partition, error });
+      }
+    });
+    this.#topics.clear();
+    return failures;
+  }
+}

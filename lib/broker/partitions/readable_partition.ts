@@ -1,0 +1,43 @@
+/** What consumers need of a partition. A partition of `__consumer_offsets` has no more than this. */
+import type { ErrorCode } from "../../base/errors.ts";
+import type { PartitionLog } from "../../storage/partition_log.ts";
+
+/** The reading side of a {@link PartitionLog}. */
+export type ReadableLog = Pick<
+  PartitionLog,
+  | "logStartOffset"
+  | "logEndOffset"
+  | "highWatermark"
+  | "lastStableOffset"
+  | "read"
+  | "offsetForTimestamp"
+  | "maxTimestamp"
+  | "endOffsetForEpoch"
+  | "epochAt"
+  | "segmentBaseOffsets"
+  | "activeProducers"
+>;
+
+export type PartitionState = "unopened" | "opening" | "leading" | "stalled" | "closed";
+
+/** Notified when a partition changes. */
+export interface PartitionWatcher {
+  /** Records became readable, or the partition closed. */
+  partitionChanged(partition: ReadablePartition): void;
+}
+
+/** The reading side of a `Partition`, which describes the members. */
+export interface ReadablePartition {
+  readonly topic: string;
+  readonly index: number;
+  readonly leaderEpoch: number;
+  readonly state: PartitionState;
+  readonly mayBeBehind?: boolean;
+  readonly appendedBytes: number;
+  readonly readableBytes: number;
+  fetchedBytes: number;
+  readonly openLog: ReadableLog | null;
+  log(): ReadableLog | ErrorCode | Promise<ReadableLog | ErrorCode>;
+  watch(watcher: PartitionWatcher): void;
+  unwatch(watcher: PartitionWatcher): void;
+}

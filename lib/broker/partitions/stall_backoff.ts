@@ -1,0 +1,46 @@
+/**
+ * Releases stalled partitions, so that a takeover under a new epoch can recover them. A partition that stalls repeatedly
+ * is released with exponential backoff: its volume may be unavailable for a long time.
+ */
+import type { Clock } from "../../base/clock.ts";
+import type { ControllerRequests } from "../../cluster/membership/controller_requests.ts";
+import type { Partition } from "./partitions.ts";
+
+const MIN_BACKOFF_MS = 500;
+const MAX_BACKOFF_MS = 15_000;
+/** The backoff is reset after this long without a stall. */
+const RESET_AFTER_MS = 120_000;
+
+/** The recent stalls of each partition. */
+export class StallBackoff {
+  /** Oldest first. */
+  readonly #stalls = new Map<string, { readonly count: number; readonly atMs: number }>();
+
+  constructor(private readonly clock: Clock, private readonly requests: Pick<ControllerRequests, "release">) {}
+
+  /** Releases a partition: at once the first time, otherwise after the backoff, if it is still led and stalled. */
+  stalled(partition: Partition, isStillLed: () => boolean): void {
+    const { topic, topicId, index, leaderEpoch } = partition;
+    const nowMs = this.clock.monotonicMs();
+    for (const [key, { atMs }] of this.#stalls) {
+      if (nowMs - atMs <= RESET_AFTER_MS) break;
+      this.#stalls.delete(key);
+    }
+    const key = `${topic}/${index}`;
+    const count = this.#stalls.get(key)?.count ?? 0;
+    this.#stalls.delete(key);
+    this.#stalls.set(key, { count: count + 1, atMs: nowMs });
+    // A stalled partition goes to another broker, a closed one stays. A full folder is just as full for the others.
+    const why = partition.openLog?.stalled?.kind === "no-space" ? "closed" : "stalled";
+    const endedMs = this.clock.wallMs();
+    const release = () => {
+      partition.isReleased = true;
+      void this.requests.release([{ topic, topicId, partition: index, epoch: leaderEpoch, endedMs }], why);
+    };
+    if (count === 0) return release();
+    this.clock.schedule(Math.min(MAX_BACKOFF_MS, MIN_BACKOFF_MS * 2 ** count), () => {
+      // Whoever has closed it either releases it or leads it again.
+      if (isStillLed() && partition.state !== "leading" && partition.state !== "closed") release();
+    });
+  }
+}

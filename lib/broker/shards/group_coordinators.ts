@@ -1,0 +1,112 @@
+/**
+ * The group coordinators of this broker and their settings. A group belongs to the shard that its id hashes to, and a
+ * shard to the broker that the assignment names.
+ */
+
+import type { Authorizer } from "../../security/authorization/authorizer.ts";
+import type { Random } from "../../base/clock.ts";
+import { groupSettingValue } from "../../config/group_config.ts";
+import {
+  type ConsumerSettings,
+  type CoordinatorOptions,
+  GroupCoordinator,
+  type GroupListing,
+} from "../../coordinator/groups/coordinator.ts";
+import type { MigrationPolicy } from "../../coordinator/groups/group_migration.ts";
+import type { TopicView } from "../../coordinator/groups/consumer/topic_view.ts";
+import type { Journal } from "../../storage/journal/journal.ts";
+import { errorText } from "../../base/observability/logger.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
+import { groupShardOf } from "../../cluster/membership/shard_layout.ts";
+import { ANONYMOUS_PRINCIPAL, userPrincipal } from "../../base/principal.ts";
+import { OffsetsPartition } from "./offsets_partition.ts";
+import { OwnedShards, type OwnedShardsOptions } from "./owned_shards.ts";
+
+export interface GroupCoordinatorsOptions extends OwnedShardsOptions {
+  readonly random: Random;
+  readonly config: BrokerConfig;
+  readonly authorizer: Authorizer;
+}
+
+/** The owned group shards. */
+export class GroupCoordinators extends OwnedShards<GroupCoordinator, GroupListing> {
+  readonly #partitions = new WeakMap<Journal, OffsetsPartition>();
+
+  constructor(options: GroupCoordinatorsOptions) {
+    const common = coordinatorOptions(options);
+    super(options, {
+      absent: GroupCoordinator.absent(common),
+      shardOf: groupShardOf,
+      create: (journal, ready) => new GroupCoordinator({ ...common, journal, ready }),
+    });
+  }
+
+  /** Returns a shard as a partition of `__consumer_offsets`; undefined unless it is served here. */
+  offsetsPartition(shard: number): OffsetsPartition | undefined {
+    const { journal } = this.ofShard(shard);
+    if (journal === null) return undefined;
+    if (!this.#partitions.has(journal)) this.#partitions.set(journal, new OffsetsPartition(shard, journal));
+    return this.#partitions.get(journal);
+  }
+}
+
+function coordinatorOptions(options: GroupCoordinatorsOptions): Omit<CoordinatorOptions, "journal"> {
+  const { clock, random, config, logger } = options;
+  const delay = "group.initial.rebalance.delay.ms";
+  const initialDelayMs = config.layersOf(delay)[0].layer === "default" ? null : config.get(delay);
+  const settingsOf: CoordinatorOptions["settings"] = (groupId) => ({
+    minSessionTimeoutMs: config.get("group.min.session.timeout.ms"),
+    maxSessionTimeoutMs: config.get("group.max.session.timeout.ms"),
+    maxSize: config.get("group.max.size"),
+    initialDelayMs,
+    offsetMetadataMaxBytes: config.get("offset.metadata.max.bytes"),
+    offsetRetentionMs: config.get("offsets.retention.minutes") * 60_000,
+    expiryIntervalMs: config.get("offsets.retention.check.interval.ms"),
+    consumer: consumerSettingsOf(config, groupId),
+  });
+  // Every commit and heartbeat needs them, and most groups have no overrides.
+  let common = settingsOf();
+  config.onChange(() => common = settingsOf());
+  return {
+    clock,
+    random,
+    topics: topicViewOf(options),
+    settings: (groupId) => groupId !== undefined && config.groupOverrides.has(groupId) ? settingsOf(groupId) : common,
+    onProblem: (problem, error) => logger.error(problem, { error: errorText(error) }),
+  };
+}
+
+/** Returns the settings of the consumer protocol, with the overrides of the named group. */
+export function consumerSettingsOf(config: BrokerConfig, groupId?: string): ConsumerSettings {
+  const own = groupId === undefined ? undefined : config.groupOverrides.get(groupId);
+  return {
+    isServed: config.get("group.coordinator.rebalance.protocols").includes("consumer"),
+    assignors: config.get("group.consumer.assignors"),
+    assignmentIntervalMs: groupSettingValue("consumer.assignment.interval.ms", own, config),
+    sessionTimeoutMs: groupSettingValue("consumer.session.timeout.ms", own, config),
+    heartbeatIntervalMs: groupSettingValue("consumer.heartbeat.interval.ms", own, config),
+    maxSize: config.get("group.consumer.max.size"),
+    migrationPolicy: config.get("group.consumer.migration.policy").toLowerCase() as MigrationPolicy,
+  };
+}
+
+function topicViewOf({ topics, authorizer, clock }: GroupCoordinatorsOptions): TopicView {
+  return {
+    monotonicMs: () => clock.monotonicMs(),
+    byName: (name) => topics.readable.get(name),
+    byId: (topicId) => topics.readable.getById(topicId),
+    *names() {
+      for (const { name } of topics.all()) yield name;
+    },
+    visible(names, { user = ANONYMOUS_PRINCIPAL.name, clientHost }) {
+      if (authorizer.mode === "off") return names;
+      // Members have their address in Java's form, after a slash.
+      const caller = { principal: userPrincipal(user), clientHost: clientHost.slice(1) };
+      const access = authorizer.accessOf(caller, "ConsumerGroupHeartbeat");
+      return names.filter((name) => access.sees("topic", name));
+    },
+    get version() {
+      return topics.version + authorizer.version;
+    },
+  };
+}

@@ -1,0 +1,147 @@
+/**
+ * The coordinator shards that this broker owns. A shard whose state cannot be read or written is reported, and
+ * reassigned under a new epoch.
+ */
+import type { Clock } from "../../base/clock.ts";
+import type { Session } from "../../cluster/membership/session.ts";
+import { type Disk, DiskError } from "../../volume/disk/disk.ts";
+import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
+import { ErrorCode } from "../../base/errors.ts";
+import type { JournalOptions } from "../../storage/journal/journal.ts";
+import { errorText, type Logger } from "../../base/observability/logger.ts";
+import type { Topics } from "../../cluster/topics/topic_registry.ts";
+
+/** The coordinator of one shard. It lists its contents as `Listing`s. */
+interface Coordinator<Listing> {
+  /** Resolves when loading has succeeded or failed. */
+  readonly loaded: Promise<unknown>;
+  /** NONE while it serves requests. */
+  readonly availability: ErrorCode;
+  list(): Iterable<Listing>;
+  topicDeleted?(name: string, topicId: string): unknown;
+  /** @throws {DiskError} if some changes could not be saved */
+  stop(): Promise<void>;
+}
+
+export interface OwnedShardsOptions {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly topics: Topics;
+  readonly session: Session;
+  readonly guard?: { isHung(place: string): boolean } | undefined;
+  /** Returns the folder of a shard's journal. */
+  folderOf(shard: number): string;
+  /** Called when a shard cannot continue under its epoch. */
+  onStalled?(shard: number, epoch: number): void;
+}
+
+/** The differences between group shards and transaction shards. */
+interface ShardKind<C> {
+  /** Stands in for shards owned by other brokers: answers everything with NOT_COORDINATOR. */
+  readonly absent: C;
+  shardOf(id: string): number;
+  /** Creates a coordinator that loads its journal once `ready` resolves. */
+  create(journal: JournalOptions, ready: Promise<void>): C;
+}
+
+/** Delay before a stalled shard requests a new epoch, to let a short volume failure pass. */
+const STALL_PAUSE_MS = 1000;
+
+/** The owned shards of one kind. */
+export class OwnedShards<C extends Coordinator<Listing>, Listing> {
+  readonly #shards = new Map<number, C>();
+  /** Coordinators that are stopping. A successor on this broker waits for them. */
+  readonly #ending = new Map<number, Promise<void>>();
+
+  constructor(private readonly options: OwnedShardsOptions, private readonly kind: ShardKind<C>) {
+    options.topics.subscribe({
+      topicDeleted: async ({ name, topicId }) => {
+        await Promise.all(Array.from(this.#shards.values(), (shard) => shard.topicDeleted?.(name, topicId)));
+      },
+    });
+  }
+
+  /** Returns the coordinator of a group id or transactional id. It refuses all requests if the shard is not owned. */
+  of(id: string): C {
+    return this.ofShard(this.kind.shardOf(id));
+  }
+
+  /** Like {@link of}, by shard number. */
+  ofShard(shard: number): C {
+    // Without a session, another broker may own the shard already.
+    if (!this.options.session.isValid()) return this.kind.absent;
+    return this.#shards.get(shard) ?? this.kind.absent;
+  }
+
+  /** Returns whether an operation on a shard's files has not returned for the session timeout. */
+  isHung(shard: number): boolean {
+    return this.options.guard?.isHung(this.options.folderOf(shard)) === true;
+  }
+
+  /** NONE if {@link list} is complete. */
+  get availability(): ErrorCode {
+    if (!this.options.session.isValid()) return ErrorCode.COORDINATOR_NOT_AVAILABLE;
+    for (const { availability } of this.#shards.values()) if (availability !== ErrorCode.NONE) return availability;
+    return ErrorCode.NONE;
+  }
+
+  /** Lists the contents of all owned shards. */
+  list(): Listing[] {
+    return [...this.#shards.values()].flatMap((shard) => [...shard.list()]);
+  }
+
+  /** Takes a shard over under `epoch`. Its requests are refused until it is loaded. */
+  lead(shard: number, epoch: number): void {
+    const { disk } = this.options;
+    // A write that hangs beyond this session must not be acknowledged in the next one.
+    const session = this.options.session.current?.() ?? this.options.session;
+    const folder = this.options.folderOf(shard);
+    const ready = this.resign(shard).then(() => makeDurableFolder(disk, folder));
+    const coordinator = this.kind.create({
+      disk,
+      epoch,
+      folder,
+      mayAcknowledge: () => session.confirm(),
+      onRepaired: (file) => this.options.logger.warn("replaced a damaged file", { file }),
+      onFailure: () => this.#stalled(shard, epoch),
+    }, ready);
+    this.#shards.set(shard, coordinator);
+  }
+
+  /** Gives a shard up. Resolves when its state is durable and nothing more is written. */
+  resign(shard: number): Promise<void> {
+    const coordinator = this.#shards.get(shard);
+    this.#shards.delete(shard);
+    const before = this.#ending.get(shard) ?? Promise.resolve();
+    if (coordinator === undefined) return before;
+    const stopped = coordinator.stop().catch((error) => {
+      if (!(error instanceof DiskError)) return reportError(error);
+      const folder = this.options.folderOf(shard);
+      this.options.logger.error("failed to save coordinator state", { folder, error: errorText(error) });
+    });
+    const ending = Promise.all([before, stopped]).then(() => {
+      if (this.#ending.get(shard) === ending) this.#ending.delete(shard);
+    });
+    this.#ending.set(shard, ending);
+    return ending;
+  }
+
+  /** Resigns from all shards. */
+  async stop(): Promise<void> {
+    await Promise.all([...this.#shards.keys()].map((shard) => this.resign(shard)));
+  }
+
+  /** Resolves when every owned shard has loaded or failed to load. */
+  get loaded(): Promise<unknown> {
+    return Promise.all(Array.from(this.#shards.values(), ({ loaded }) => loaded));
+  }
+
+  #stalled(shard: number, epoch: number): void {
+    const coordinator = this.#shards.get(shard);
+    this.options.clock.schedule(STALL_PAUSE_MS, () => {
+      const isStill = coordinator === undefined || this.#shards.get(shard) === coordinator;
+      if (isStill && this.options.session.confirm() !== false) this.options.onStalled?.(shard, epoch);
+    });
+  }
+}

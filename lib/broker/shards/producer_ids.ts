@@ -1,0 +1,86 @@
+/**
+ * Producer ids: unique for ever on one volume, and below 2⁵³, so that they are exact as numbers.
+ *
+ * A broker with a node id up to 8190 owns the ids (node id + 1) · 2⁴⁰ + counter. All other brokers share the ids from
+ * 2³⁹ to 2⁴⁰ and claim a range of them at a time, by exclusively creating the file `range-<n>`.
+ *
+ * Ids are reserved in blocks. `DATA/__cluster/producer_ids/kaas-<node id>.json` holds the start of the next block, and is
+ * durable before the first id of a block is used. A crash wastes the rest of a block and never repeats an id. If the file is
+ * damaged, it is unknown which of its own ids the broker has used, so it takes shared ones from then on.
+ *
+ * A paused process may still reserve after another has taken its node id. So a block is first claimed like the epoch of a
+ * lease, by exclusively creating `kaas-<node id>.json.<end of the block>`.
+ */
+import * as z from "zod";
+import { brokerName } from "../../cluster/membership/broker_record.ts";
+import { LeaseMarks } from "../../cluster/membership/lease_marks.ts";
+import { nullIfDamaged, readJson, replaceJson } from "../../volume/disk/atomic_replace.ts";
+import { type Disk } from "../../volume/disk/disk.ts";
+import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
+import { createMarker } from "../../volume/disk/marker_file.ts";
+import { assert } from "../../base/errors.ts";
+
+const BLOCK_IDS = 1000;
+const IDS_PER_NODE = 2 ** 40;
+const FIRST_SHARED_ID = 2 ** 39;
+const RANGE_IDS = 1000 * BLOCK_IDS;
+
+const fileSchema = z.looseObject({ nextBlock: z.int().nonnegative(), shared: z.boolean().optional() });
+
+/** Allocates producer ids for one broker. */
+export class ProducerIds {
+  /** Added to the counter; 0 for a broker that uses the shared ids. */
+  #base: number;
+  #next = 0;
+  #blockEnd = 0;
+  #reserving: Promise<void> | null = null;
+
+  constructor(private readonly disk: Disk, private readonly folder: string, private readonly nodeId: number) {
+    const base = (nodeId + 1) * IDS_PER_NODE;
+    this.#base = Number.isSafeInteger(base) ? base : 0;
+  }
+
+  /**
+   * Returns an id that is never returned again, by any broker.
+   * @throws {DiskError} if a block cannot be reserved
+   */
+  async next(): Promise<number> {
+    while (this.#next === this.#blockEnd) {
+      this.#reserving ??= this.#reserve().finally(() => this.#reserving = null);
+      await this.#reserving;
+    }
+    return this.#base + this.#next++;
+  }
+
+  async #reserve(): Promise<void> {
+    const path = `${this.folder}/${brokerName(this.nodeId)}.json`;
+    await makeDurableFolder(this.disk, this.folder);
+    const found = await readJson(this.disk, path, (json) => fileSchema.parse(json))
+      .catch((error) => nullIfDamaged(error) ?? { nextBlock: 0, shared: true });
+    if (found?.shared && this.#base !== 0) this.#base = this.#next = this.#blockEnd = 0;
+    const claims = new LeaseMarks(this.disk, path);
+    let first: number;
+    do {
+      first = Math.max(found?.nextBlock ?? 0, this.#blockEnd, await claims.highestEpoch());
+      const isInsideRange = first > FIRST_SHARED_ID && (first - FIRST_SHARED_ID) % RANGE_IDS !== 0;
+      if (this.#base === 0 && !isInsideRange) first = await this.#claimRange();
+    } while (!await claims.claim(first + BLOCK_IDS) || await claims.isChallenged(first + BLOCK_IDS));
+    await replaceJson(this.disk, path, { ...found, nextBlock: first + BLOCK_IDS });
+    await claims.removeBelow(first + BLOCK_IDS);
+    this.#next = first;
+    this.#blockEnd = first + BLOCK_IDS;
+  }
+
+  /** Claims a range of the shared ids and returns its first id. The claim is durable when it resolves. */
+  async #claimRange(): Promise<number> {
+    const { disk, folder } = this;
+    // A stale listing only costs more attempts.
+    for (let range = (await disk.list(folder)).filter(({ name }) => name.startsWith("range-")).length;; range++) {
+      const first = FIRST_SHARED_ID + range * RANGE_IDS;
+      assert(first + RANGE_IDS <= IDS_PER_NODE, "the shared producer ids are exhausted");
+      if (!await createMarker(disk, `${folder}/range-${range}`)) continue;
+      await disk.syncFolder(folder);
+      return first;
+    }
+  }
+}

@@ -1,0 +1,150 @@
+/**
+ * Verifies transactional writes with the local or remote coordinator, and adds partitions to the transaction if the
+ * request calls for it (KIP-890).
+ *
+ * The result is an {@link Admission}, which must be checked immediately before the write: the transaction may have
+ * ended meanwhile, and nothing may be written after its end marker.
+ */
+
+import { ErrorCode } from "../../base/errors.ts";
+import {
+  addPartitionsToTxnRequest,
+  addPartitionsToTxnResponse,
+} from "../../protocol/messages/add_partitions_to_txn.ts";
+import type { ProducerIdentity, TopicPartition } from "../../coordinator/transactions/transaction.ts";
+import type { TransactionPlaces } from "./transaction_places.ts";
+import { GROUP_SHARDS, TRANSACTION_SHARDS, transactionShardOf } from "../../cluster/membership/shard_layout.ts";
+import type { TransactionGuard } from "./transaction_guards.ts";
+
+/** The result of verifying a transactional write. */
+export interface Admission {
+  /** Returns NONE if the partition may be written to now, or else the error. */
+  refusalOf(place: TopicPartition): ErrorCode;
+  /** Must be called after all writes. */
+  release(): void;
+}
+
+/** The coordinator's answers; null for a place that it was not asked about. */
+interface Verification {
+  refusalOf(place: TopicPartition): ErrorCode | null;
+  release(): void;
+}
+
+type ParticipatingBroker = Pick<
+  TransactionPlaces,
+  "transactions" | "cluster" | "links" | "guards" | "nodeId" | "partitions" | "groups"
+>;
+
+const ADD_PARTITIONS_VERSION = 5;
+
+/** Verifies or adds all partitions together. Returns synchronously if no save or remote call is needed. */
+export function participate(
+  broker: ParticipatingBroker,
+  transactionalId: string,
+  producer: ProducerIdentity,
+  places: readonly TopicPartition[],
+  joins: boolean,
+): Admission | Promise<Admission> {
+  const unknown = places.filter((place) => ownVerdict(broker, producer, place) === null);
+  const admissionWith = (asked: Verification | null): Admission => ({
+    refusalOf: (place) =>
+      ownVerdict(broker, producer, place) ?? asked?.refusalOf(place) ?? ErrorCode.CONCURRENT_TRANSACTIONS,
+    release: () => asked?.release(),
+  });
+  if (unknown.length === 0) return admissionWith(null);
+  const { transactions, cluster, nodeId } = broker;
+  const keeper = cluster.coordinatorOf(TRANSACTION_SHARDS, transactionShardOf(transactionalId));
+  if (keeper !== nodeId && keeper !== null) {
+    return ask(broker, keeper, transactionalId, producer, unknown, joins).then(admissionWith);
+  }
+  const admissionAfter = (refusal: ErrorCode) =>
+    admissionWith({
+      refusalOf: (place) => refusal || transactions.of(transactionalId).verify(transactionalId, producer, [place]),
+      release: () => {},
+    });
+  const added = joins ? transactions.of(transactionalId).add(transactionalId, producer, unknown) : ErrorCode.NONE;
+  return added instanceof Promise ? added.then(admissionAfter) : admissionAfter(added);
+}
+
+/**
+ * Returns what a place can tell without the coordinator: that the epoch is old, or that the transaction is open there.
+ * Returns null if the coordinator must be asked.
+ */
+function ownVerdict(
+  { partitions, groups }: ParticipatingBroker,
+  { producerId, producerEpoch }: ProducerIdentity,
+  { topic, partition }: TopicPartition,
+): ErrorCode | null {
+  const keeper = topic === GROUP_SHARDS ? groups.ofShard(partition) : partitions.get(topic, partition)?.openLog;
+  const known = keeper?.standingOf(producerId);
+  if (known === undefined) return null;
+  if (producerEpoch < known.producerEpoch) return ErrorCode.INVALID_PRODUCER_EPOCH;
+  return known.isOpen && producerEpoch === known.producerEpoch ? ErrorCode.NONE : null;
+}
+
+/** Returns what serves a place here. It is another object after each takeover. */
+function ownerOf({ partitions, groups }: ParticipatingBroker, { topic, partition }: TopicPartition): unknown {
+  return topic === GROUP_SHARDS ? groups.ofShard(partition) : partitions.get(topic, partition);
+}
+
+async function ask(
+  broker: ParticipatingBroker,
+  keeper: number,
+  transactionalId: string,
+  { producerId, producerEpoch }: ProducerIdentity,
+  places: readonly TopicPartition[],
+  joins: boolean,
+): Promise<Verification> {
+  const { guards, links } = broker;
+  const taken = new Map<string, { readonly guard: TransactionGuard; readonly owner: unknown }>();
+  const topics = new Map<string, number[]>();
+  for (const place of places) {
+    if (taken.has(keyOf(place))) continue;
+    taken.set(keyOf(place), { guard: guards.take(place, producerId), owner: ownerOf(broker, place) });
+    if (!topics.has(place.topic)) topics.set(place.topic, []);
+    topics.get(place.topic)!.push(place.partition);
+  }
+  const reply = await links.call(
+    keeper,
+    addPartitionsToTxnRequest,
+    addPartitionsToTxnResponse,
+    ADD_PARTITIONS_VERSION,
+    {
+      transactions: [{
+        transactionalId,
+        producerId,
+        producerEpoch,
+        verifyOnly: !joins,
+        topics: Array.from(topics, ([name, partitions]) => ({ name, partitions })),
+      }],
+      v3AndBelowTransactionalId: "",
+      v3AndBelowProducerId: -1,
+      v3AndBelowProducerEpoch: -1,
+      v3AndBelowTopics: [],
+    },
+  );
+  const codes = new Map<string, ErrorCode>();
+  for (const { name, resultsByPartition } of reply?.resultsByTransaction[0]?.topicResults ?? []) {
+    for (const { partitionIndex, partitionErrorCode } of resultsByPartition) {
+      codes.set(keyOf({ topic: name, partition: partitionIndex }), partitionErrorCode as ErrorCode);
+    }
+  }
+  return {
+    refusalOf(place) {
+      const key = keyOf(place);
+      const before = taken.get(key);
+      if (before === undefined) return null;
+      const code = codes.get(key) ?? ErrorCode.COORDINATOR_NOT_AVAILABLE;
+      // While another broker had the place, a marker could be written without tripping the guard.
+      const mayHaveEnded = before.guard.isTripped || before.owner !== ownerOf(broker, place);
+      return code === ErrorCode.NONE && mayHaveEnded ? ErrorCode.CONCURRENT_TRANSACTIONS : code;
+    },
+    release() {
+      for (const { guard } of taken.values()) guard.release();
+    },
+  };
+}
+
+function keyOf({ topic, partition }: TopicPartition): string {
+  return `${topic}/${partition}`;
+}

@@ -1,0 +1,77 @@
+/** Applies AlterConfigs and IncrementalAlterConfigs to the dynamic settings of one broker or of all. Pure. */
+
+import { ErrorCode, isRefusal, type Refusal, refuse } from "../base/errors.ts";
+import { type Alteration, applyAlteration, type OwnValues } from "../config/alteration.ts";
+import { type ListenerSettingName, scopedSetting } from "../config/authentication_settings.ts";
+import type { BrokerConfig } from "../config/broker_config.ts";
+import type { AlteredLayer } from "./broker_config_store.ts";
+import { cordonProblem } from "../config/data_folder_settings.ts";
+import { listenerSecurities } from "../config/listener_security.ts";
+import { type Setting, unknownSetting } from "../config/setting.ts";
+import { brokerSetting, type BrokerSettingName, explainUnknownBrokerSetting } from "../config/settings.ts";
+import { missingFeatureOf } from "../config/unused_settings.ts";
+
+/** Returns a layer's values after the alteration, or a refusal. */
+export function alterBroker(
+  config: BrokerConfig,
+  layer: AlteredLayer,
+  own: OwnValues,
+  alteration: Alteration,
+): OwnValues | Refusal {
+  const altered = applyAlteration(own, alteration, {
+    invalidValue: ErrorCode.INVALID_REQUEST,
+    find: (name) => alterable(name, layer),
+    listOf(name) {
+      if (brokerSetting(name)?.type !== "list") return null;
+      // This broker's own value must not become everybody's.
+      const inEffect = config.layersOf(name as BrokerSettingName).find((one) =>
+        one.layer !== "dynamic-broker" || one.layer === layer
+      );
+      return inEffect?.value as string[] ?? [];
+    },
+  });
+  if (isRefusal(altered)) return altered;
+  const problem = cordonProblem(config, altered.get("cordoned.log.dirs") as readonly string[] ?? []);
+  return problem === null ? altered : refuse(ErrorCode.INVALID_REQUEST, problem);
+}
+
+/** Takes out the changes that set a key store or trust store to what it is. That is how Kafka's tools ask for a reload. */
+export function withoutTlsReloads(
+  config: BrokerConfig,
+  alteration: Alteration,
+): { rest: Alteration; reloadsTls: boolean } {
+  let reloadsTls = false;
+  const remains = ({ name, value }: { name: string; value: string | null }) => {
+    const scoped = /\.ssl\.(key|trust)store\.(location|type)$/.test(name) && scopedSetting(name);
+    const isSame = scoped && value !== null &&
+      listenerSecurities(config).some((listener) =>
+        listener.uses(scoped.scope, scoped.setting.name) &&
+        listener.get(scoped.setting.name as ListenerSettingName) === value
+      );
+    if (isSame) reloadsTls = true;
+    return !isSame;
+  };
+  const rest = alteration.kind === "incremental"
+    ? { ...alteration, changes: alteration.changes.filter(remains) }
+    : { ...alteration, entries: alteration.entries.filter(remains) };
+  return { rest, reloadsTls };
+}
+
+function alterable(name: string, layer: AlteredLayer): Setting | Refusal {
+  const setting = brokerSetting(name) ?? scopedSetting(name)?.setting;
+  if (setting === undefined) {
+    // Kafka stores any name, for plug-ins. But nobody should believe that a missing feature is now on.
+    return missingFeatureOf(name.replace(/^listener\.name\.[^.]+\./, "")) === null
+      ? unknownSetting(name)
+      : refuse(ErrorCode.INVALID_CONFIG, explainUnknownBrokerSetting(name));
+  }
+  switch (setting.update) {
+    case "cluster-wide":
+      return setting;
+    case "per-broker":
+      if (layer === "dynamic-broker") return setting;
+      return refuse(ErrorCode.INVALID_REQUEST, `${name} can only be altered per broker, not cluster-wide`);
+    case "read-only":
+      return refuse(ErrorCode.INVALID_REQUEST, `${name} is set at broker startup and cannot be altered`);
+  }
+}

@@ -1,0 +1,182 @@
+/**
+ * Stores dynamic broker settings in `DATA/__cluster/configs/`: `brokers.json` for all brokers, `broker-<id>.json` for
+ * one. Each file is `{"version": 1, "settings": {"log.retention.ms": "1000", …}}` with values in wire format.
+ * Unknown settings are preserved and have no effect. `groups.json` holds the settings of all groups, and
+ * `client-metrics.json` the subscriptions to client metrics.
+ */
+
+import * as z from "zod";
+import { isRefusal, type Refusal } from "../base/errors.ts";
+import { StateFile, type StateOptions } from "../volume/state/state_file.ts";
+import type { OwnValues } from "../config/alteration.ts";
+import type { BrokerConfig } from "../config/broker_config.ts";
+import { type BrokerSettingName, brokerSettings, isBrokerSettingName } from "../config/settings.ts";
+import { formatSetting, parseSetting, type SettingValue } from "../config/setting.ts";
+
+const fileSchema = z.looseObject({ version: z.literal(1), settings: z.record(z.string(), z.string()) });
+
+const groupsSchema = z.looseObject({
+  version: z.literal(1),
+  groups: z.array(z.looseObject({ groupId: z.string(), settings: z.record(z.string(), z.int()) })),
+});
+type StoredGroups = z.infer<typeof groupsSchema>;
+
+const NO_GROUPS: StoredGroups = { version: 1, groups: [] };
+
+const subscriptionsSchema = z.looseObject({
+  version: z.literal(1),
+  subscriptions: z.array(
+    z.looseObject({ name: z.string(), settings: z.record(z.string(), z.int().or(z.array(z.string()))) }),
+  ),
+});
+const NO_SUBSCRIPTIONS: z.infer<typeof subscriptionsSchema> = { version: 1, subscriptions: [] };
+
+/** Which brokers an alteration is for. */
+export type AlteredLayer = "dynamic-broker" | "dynamic-default";
+type Values = ReadonlyMap<BrokerSettingName, SettingValue>;
+
+type StoredSettings = z.infer<typeof fileSchema>;
+
+/** Used instead of lost or invalid values, since the defaults could delete records that were meant to be kept. */
+const KEEP_RECORDS: Values = new Map<BrokerSettingName, SettingValue>([
+  ["log.retention.ms", -1],
+  ["log.retention.bytes", -1],
+  ["log.cleanup.policy", []],
+]);
+
+export interface ConfigStoreOptions extends StateOptions {
+  readonly nodeId: number;
+  readonly config: BrokerConfig;
+}
+
+/** Keeps a broker's dynamic configuration in sync with its files. */
+export class ConfigStore {
+  readonly #files;
+  readonly #unknown: Record<AlteredLayer, readonly string[]> = { "dynamic-broker": [], "dynamic-default": [] };
+
+  private constructor(private readonly options: ConfigStoreOptions) {
+    this.#files = {
+      "dynamic-default": this.#layerFile("dynamic-default", "brokers.json"),
+      "dynamic-broker": this.#layerFile("dynamic-broker", `broker-${options.nodeId}.json`),
+      subscriptions: new StateFile(options, {
+        name: "client-metrics.json",
+        initial: NO_SUBSCRIPTIONS,
+        fallback: NO_SUBSCRIPTIONS,
+        parse: (json) => subscriptionsSchema.parse(json),
+        apply({ subscriptions }) {
+          options.config.clientSubscriptions = new Map(
+            subscriptions.map(({ name, settings }) => [name, new Map(Object.entries(settings))]),
+          );
+        },
+      }),
+      groups: new StateFile(options, {
+        name: "groups.json",
+        initial: NO_GROUPS,
+        fallback: NO_GROUPS,
+        parse: (json) => groupsSchema.parse(json),
+        apply({ groups }) {
+          options.config.groupOverrides = new Map(
+            groups.map(({ groupId, settings }) => [groupId, new Map(Object.entries(settings))]),
+          );
+        },
+      }),
+    };
+  }
+
+  /** Reads the files into the configuration. @throws {DiskError} */
+  static async load(options: ConfigStoreOptions): Promise<ConfigStore> {
+    const store = new ConfigStore(options);
+    for (const file of Object.values(store.#files)) await file.load();
+    return store;
+  }
+
+  /** Starts polling for changes by other brokers. */
+  start(): void {
+    for (const file of Object.values(this.#files)) file.start();
+  }
+
+  stop(): void {
+    for (const file of Object.values(this.#files)) file.stop();
+  }
+
+  /** Reads the dynamic broker settings now, without waiting for the next poll. @throws {DiskError} */
+  async reload(): Promise<void> {
+    for (const layer of ["dynamic-default", "dynamic-broker"] as const) await this.#files[layer].loadCurrent();
+  }
+
+  /** Returns the stored names that are not settings of kaas, each with its layer. A broker inherits the cluster's. */
+  unknownNames(layer: AlteredLayer): ReadonlyMap<string, AlteredLayer> {
+    const layers = ["dynamic-default", layer] as const;
+    return new Map(layers.flatMap((one) => this.#unknown[one].map((name) => [name, one])));
+  }
+
+  /** Replaces a layer with the result of `alter`. Resolves to null when the change is durable and in effect. */
+  alter(layer: AlteredLayer, alter: (present: OwnValues) => OwnValues | Refusal): Promise<Refusal | null> {
+    return this.#files[layer].alter((stored) => {
+      const { values, foreign } = parseStored(stored);
+      const altered = alter(new Map<string, SettingValue>([...Object.entries(foreign), ...values]));
+      return isRefusal(altered) ? altered : toStored(altered);
+    });
+  }
+
+  /** Like {@link alter}, for the overrides of a group. */
+  alterGroup(groupId: string, alter: (present: OwnValues) => OwnValues | Refusal): Promise<Refusal | null> {
+    return this.#files.groups.alter((stored) => {
+      const altered = alter(this.options.config.groupOverrides.get(groupId) ?? new Map());
+      if (isRefusal(altered)) return altered;
+      const groups = stored.groups.filter((group) => group.groupId !== groupId);
+      if (altered.size > 0) groups.push({ groupId, settings: Object.fromEntries(altered) as Record<string, number> });
+      return { ...stored, groups };
+    });
+  }
+
+  /** Like {@link alter}, for a subscription to client metrics. One without settings is removed. */
+  alterSubscription(name: string, alter: (present?: OwnValues) => OwnValues | Refusal): Promise<Refusal | null> {
+    return this.#files.subscriptions.alter((stored) => {
+      const altered = alter(this.options.config.clientSubscriptions.get(name));
+      if (isRefusal(altered)) return altered;
+      const settings = Object.fromEntries(altered) as Record<string, number | string[]>;
+      const others = stored.subscriptions.filter((one) => one.name !== name);
+      return { ...stored, subscriptions: altered.size > 0 ? [...others, { name, settings }] : others };
+    });
+  }
+
+  #layerFile(layer: AlteredLayer, name: string): StateFile<StoredSettings> {
+    const { config, logger } = this.options;
+    return new StateFile(this.options, {
+      name,
+      initial: toStored(new Map()),
+      fallback: toStored(KEEP_RECORDS),
+      parse: (json) => fileSchema.parse(json),
+      apply: (stored) => {
+        const { values, foreign } = parseStored(stored);
+        const settings = Object.keys(foreign).join(", ");
+        if (settings !== "") logger.warn("ignoring unknown or invalid broker settings", { layer, settings });
+        this.#unknown[layer] = Object.keys(foreign).filter((name) => !isBrokerSettingName(name));
+        config.replaceAltered(layer, values);
+      },
+    });
+  }
+}
+
+function parseStored({ settings }: StoredSettings): { values: Values; foreign: Record<string, string> } {
+  const values = new Map<BrokerSettingName, SettingValue>();
+  const foreign: Record<string, string> = {};
+  for (const [name, text] of Object.entries(settings)) {
+    // A broker of an earlier version lets clients store any name that it does not know.
+    const isDynamic = isBrokerSettingName(name) && brokerSettings[name].update !== "read-only";
+    const parsed = isDynamic ? parseSetting(brokerSettings[name] as never, text) : null;
+    if (isDynamic && parsed?.ok) values.set(name, parsed.value);
+    else foreign[name] = text;
+  }
+  for (const [name, value] of KEEP_RECORDS) if (name in foreign) values.set(name, value);
+  return { values, foreign };
+}
+
+function toStored(values: OwnValues): StoredSettings {
+  const settings: Record<string, string> = {};
+  for (const [name, value] of values) {
+    settings[name] = isBrokerSettingName(name) ? formatSetting(brokerSettings[name], value) ?? "" : String(value);
+  }
+  return { version: 1, settings };
+}

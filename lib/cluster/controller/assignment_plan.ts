@@ -1,0 +1,448 @@
+/**
+ * Computes the next assignment from the previous one and the cluster's state. Pure.
+ *
+ * Invariants:
+ * - A leader epoch increases by one when the leader or its session changes, or the leader releases the partition. An
+ *   unassigned or stalled partition gets an epoch above the highest in its segment names.
+ * - A partition is taken from a live broker only after that broker has released it. An unassigned partition with
+ *   segments is not assigned while some broker may still lead it.
+ * - A partition moves only if its broker died or drains, it stalled, the move improves the balance, or another leader
+ *   is preferred.
+ * - A partition with a replica list goes to a broker outside it only if none in it can take it.
+ * - A partition does not return to a broker on which it has just stalled, unless it has stalled on all others too.
+ * - Nothing changes while no broker is alive.
+ */
+
+import {
+  type Assignment,
+  avoids,
+  hasChoice,
+  leadershipKey,
+  type PartitionAssignment,
+} from "../membership/assignment.ts";
+import type { BalancePolicy } from "../membership/balance_policy.ts";
+import type { BrokerFacts } from "../membership/broker_record.ts";
+import { indexOf } from "../membership/partition_index.ts";
+import { PartitionMap } from "../membership/partition_map.ts";
+import { hasList, type ListedBroker, ReplicaLists } from "./replica_lists.ts";
+import { Vacancies } from "./vacancies.ts";
+
+/** A broker as the planner needs it. */
+export interface PlannedBroker extends ListedBroker {
+  readonly alive: boolean;
+  readonly draining: boolean;
+  /** Epoch of its session. */
+  readonly brokerEpoch: number;
+  readonly given: BrokerFacts["given"];
+  /** The last sign of life of a dead broker, in wall-clock ms. */
+  readonly diedMs?: number;
+  /** Number of topic changes that it has reported. */
+  readonly changes: number;
+}
+
+/** A topic, or a kind of coordinator, as it is on the volume. */
+export interface PlannedTopic {
+  readonly name: string;
+  readonly topicId: string;
+  readonly partitionCount: number;
+  /** What it was created with; 1 if absent. */
+  readonly replicationFactor?: number | undefined;
+  readonly revision: number;
+  readonly digest?: number | undefined;
+}
+
+export interface PlanInput {
+  readonly previous: Assignment | null;
+  readonly topics: readonly PlannedTopic[];
+  /** Kinds of coordinators with their numbers of shards. */
+  readonly coordinators: readonly { readonly name: string; readonly partitionCount: number }[];
+  readonly brokers: readonly PlannedBroker[];
+  readonly controller: { readonly name: string; readonly epoch: number };
+  readonly wallMs: number;
+  /** Returns the highest epoch in the segment names of an unassigned or stalled partition; -1 for none. */
+  epochOnDisk(topic: string, partition: number): number;
+  /** Returns whether some broker may still lead an unassigned partition. If so, those with segments are skipped. */
+  mayBeLed(): boolean;
+  /** Returns a manually chosen replica list that is not yet in the assignment, if any. */
+  wanted(topic: string, partition: number): readonly string[] | undefined;
+  /** Maximum number of concurrent moves, not counting stuck ones. */
+  readonly movesAtOnce: number;
+  /** Returns whether a move has timed out, so that others need not wait for it. */
+  isStuck(entry: PartitionAssignment): boolean;
+  readonly balance: BalancePolicy;
+  /** Returns a partition's cost: positive, 1 if idle. Used when balancing by load. */
+  costOf(topic: string, partition: number): number;
+}
+
+/** When balancing by load, differences up to this fraction of the average broker load are tolerated. */
+const TOLERATED_UNEVENNESS = 0.2;
+/** How long a partition avoids a broker on which it has stalled. The cause may be that broker's mount. */
+const AVOIDED_MS = 5 * 60_000;
+
+/** Returns the next assignment, or null if `previous` needs no change. */
+export function planAssignment(input: PlanInput): Assignment | null {
+  const { previous, brokers, controller } = input;
+  if (!brokers.some(({ alive }) => alive)) return null;
+  const vacancies = new Vacancies(previous, input.wallMs);
+  // Partitions and each kind of coordinator shard are balanced separately.
+  const isReleased = (previous?.balance?.releases ?? 0) < input.balance.releases;
+  const groups = [
+    { topics: input.topics, held: isReleased ? previous?.partitions.map(released) : previous?.partitions },
+    ...input.coordinators.map((kind) => ({
+      topics: [kind],
+      held: previous?.coordinators?.filter(({ topic }) => topic === kind.name),
+    })),
+  ].map(({ topics, held }, at) => {
+    const plan = new Plan(input, held ?? [], at === 0 && input.balance.by === "load", vacancies);
+    return { plan, entries: plan.all(topics) };
+  });
+  const takesRoom = (entry: PartitionAssignment) => isMoving(entry) && !input.isStuck(entry);
+  let room = input.movesAtOnce - groups.flatMap(({ entries }) => entries.filter(takesRoom)).length;
+  for (const { plan, entries } of groups) room = plan.startMoves(entries, room);
+  const [partitions, ...coordinators] = groups.map(({ entries }) => entries);
+  const time = new Date(input.wallMs).toISOString();
+  const next: Assignment = {
+    ...previous,
+    controllerEpoch: controller.epoch,
+    assignmentVersion: (previous?.assignmentVersion ?? 0) + 1,
+    generatedAt: time,
+    controller: controller.name,
+    brokers: brokers.map(({ id, alive, draining, brokerEpoch, changes }) => ({
+      id,
+      health: alive ? (draining ? "draining" : "alive") : "dead",
+      lastSeen: time,
+      tenure: brokerEpoch,
+      changes,
+    })),
+    partitions,
+    topics: input.topics.map(({ name, topicId, revision, digest }) => ({ name, topicId, revision, digest })),
+    coordinators: coordinators.flat(),
+    balance: input.balance,
+    vacancies: vacancies.list(),
+  };
+  return previous !== null && isSame(previous, next) ? null : next;
+}
+
+type PartitionPlace = Pick<PartitionAssignment, "topic" | "partition">;
+
+function isMoving({ moveTo }: PartitionAssignment): boolean {
+  return moveTo !== undefined;
+}
+
+/** Returns the entry without its manually chosen leader, and with its list open to change. */
+function released({ preferred: _, ...entry }: PartitionAssignment): PartitionAssignment {
+  return entry.replicas === undefined ? entry : { ...entry, factor: entry.replicas.length };
+}
+
+/** Returns the entry without stalls that are no longer recent. The clock may have been set back. */
+function withoutOldStalls(entry: PartitionAssignment, wallMs: number): PartitionAssignment {
+  if (entry.stalled === undefined || Math.abs(wallMs - entry.stalled.atMs) < AVOIDED_MS) return entry;
+  const { stalled: _, ...rest } = entry;
+  return rest;
+}
+
+/** Returns the fields that record a manual choice. */
+function choiceOf(wanted: readonly string[]): Pick<PartitionAssignment, "preferred" | "replicas"> {
+  return { preferred: wanted[0], ...(wanted.length > 1 && { replicas: [...wanted] }) };
+}
+
+class Plan {
+  readonly #brokers: ReadonlyMap<string, PlannedBroker>;
+  readonly #eligible: readonly string[];
+  readonly #load: Map<string, number>;
+  readonly #given = new Map<string, PlannedBroker["given"][number]>();
+  /** The partitions in `#given`, which is slower to ask. */
+  readonly #released: PartitionMap<PartitionPlace>;
+  readonly #brokerEpochs = new Map<string, number>();
+  /** The brokers that several partitions avoid. None if that is most of them: the cause is then the volume. */
+  readonly #sick: ReadonlySet<string>;
+
+  constructor(
+    private readonly input: PlanInput,
+    private readonly held: readonly PartitionAssignment[],
+    private readonly byLoad: boolean,
+    private readonly vacancies: Vacancies,
+  ) {
+    const { brokers, previous } = input;
+    this.#brokers = new Map(brokers.map((broker) => [broker.id, broker]));
+    const alive = brokers.filter((broker) => broker.alive);
+    const staying = alive.filter(({ draining }) => !draining);
+    this.#eligible = (staying.length > 0 ? staying : alive).map(({ id }) => id);
+    this.#load = new Map(alive.map(({ id }) => [id, 0]));
+    this.#released = new PartitionMap(alive.flatMap(({ given }) => given));
+    for (const { id, given } of alive) {
+      for (const one of given) this.#given.set(`${id} ${leadershipKey(one)}`, one);
+    }
+    for (const { id, tenure } of previous?.brokers ?? []) if (tenure !== undefined) this.#brokerEpochs.set(id, tenure);
+    const stalls = Map.groupBy(held.filter(({ stalled }) => stalled).flatMap(({ stalled }) => stalled!.on), (id) => id);
+    const sick = this.#eligible.filter((id) => (stalls.get(id)?.length ?? 0) > 1);
+    this.#sick = new Set(2 * sick.length > this.#eligible.length ? [] : sick);
+    for (const entry of held) this.#count(entry.moveTo ?? entry.broker, entry, 1);
+  }
+
+  /** Returns the entries for all partitions of `topics`, in order. */
+  all(
+    topics: readonly (Pick<PlannedTopic, "name" | "partitionCount"> & Partial<PlannedTopic>)[],
+  ): PartitionAssignment[] {
+    const before = indexOf(this.held);
+    const ids = new Map(this.input.previous?.topics?.map(({ name, topicId }) => [name, topicId]));
+    const entries: PartitionAssignment[] = [];
+    const added = new Set<PartitionAssignment>();
+    let found = 0;
+    for (const { name, partitionCount, topicId, replicationFactor = 1 } of topics) {
+      const isAnother = topicId !== undefined && ids.has(name) && ids.get(name) !== topicId;
+      // Added partitions take after the first one.
+      const model = isAnother ? undefined : before.get(name, 0);
+      const factor = model === undefined ? replicationFactor : model.replicas?.length ?? model.factor ?? 1;
+      for (let partition = 0; partition < partitionCount; partition++) {
+        const entry = before.get(name, partition);
+        if (entry !== undefined) found++;
+        if (entry !== undefined && isAnother) this.#count(entry.moveTo ?? entry.broker, entry, -1);
+        if (entry !== undefined && !isAnother) entries.push(this.#next(entry));
+        else if (this.input.epochOnDisk(name, partition) < 0 || !this.input.mayBeLed()) {
+          const first = this.#first(name, partition, factor);
+          entries.push(first);
+          added.add(first);
+        }
+      }
+    }
+    if (found < this.held.length) this.#uncountDeleted(topics);
+    const lists = new ReplicaLists(entries, this.input.brokers, this.#eligible);
+    // A manual choice is withdrawn only when its broker has seen it in the assignment.
+    return entries.map((one) =>
+      !hasList(one) || this.input.wanted(one.topic, one.partition) ? one : lists.update(one, added.has(one))
+    );
+  }
+
+  #uncountDeleted(topics: readonly Pick<PlannedTopic, "name" | "partitionCount">[]): void {
+    const counts = new Map(topics.map(({ name, partitionCount }) => [name, partitionCount]));
+    for (const entry of this.held) {
+      if (entry.partition >= (counts.get(entry.topic) ?? 0)) this.#count(entry.moveTo ?? entry.broker, entry, -1);
+    }
+  }
+
+  /**
+   * Starts up to `room` moves in `next`: first for drains, then to preferred leaders, then for balance. Returns the
+   * room that is left.
+   */
+  startMoves(next: PartitionAssignment[], room: number): number {
+    if (room <= 0 || this.#eligible.length === 0) return room;
+    const draining = this.input.brokers.flatMap(({ id, draining }) =>
+      draining && !this.#eligible.includes(id) ? id : []
+    );
+    for (let at = 0; at < next.length && room > 0 && draining.length > 0; at++) {
+      const entry = next[at];
+      if (entry.moveTo !== undefined || !draining.includes(entry.broker)) continue;
+      next[at] = this.#moved(entry, this.#successor(entry));
+      room--;
+    }
+    for (let at = 0; at < next.length && room > 0; at++) {
+      const entry = next[at];
+      if (entry.preferred === undefined && entry.replicas === undefined && entry.stalled === undefined) continue;
+      const preferred = this.#home(entry) ?? this.#backIntoList(entry);
+      if (entry.moveTo !== undefined || preferred === undefined || preferred === entry.broker) continue;
+      next[at] = this.#moved(entry, preferred);
+      room--;
+    }
+    const loads = () => this.#eligible.map((id) => this.#loadOf(id));
+    const tolerance = this.#tolerance(loads());
+    const isEven = () => Math.max(...loads()) - Math.min(...loads()) <= tolerance;
+    if (isEven()) return room;
+    for (const at of this.#heaviestFirst(next)) {
+      if (room <= 0) break;
+      const entry = next[at];
+      if (entry.moveTo !== undefined || draining.includes(entry.broker) || this.#home(entry) === entry.broker) continue;
+      const target = this.#leastLoaded(this.#candidates(entry));
+      const difference = this.#loadOf(entry.broker) - this.#loadOf(target);
+      // After the move, the target must not have more load than the source.
+      if (difference <= tolerance || difference < 2 * this.#costOf(entry)) continue;
+      next[at] = this.#moved(entry, target);
+      room--;
+      if (isEven()) break;
+    }
+    return room;
+  }
+
+  /** Returns the indexes of `entries` by descending cost: moving heavy partitions first takes fewer moves. */
+  #heaviestFirst(entries: readonly PartitionAssignment[]): number[] {
+    const places = entries.map((_, at) => at);
+    if (!this.byLoad) return places;
+    const costs = entries.map((entry) => this.#costOf(entry));
+    return places.sort((a, b) => costs[b] - costs[a] || a - b);
+  }
+
+  #moved(entry: PartitionAssignment, target: string): PartitionAssignment {
+    this.#count(entry.broker, entry, -1);
+    this.#count(target, entry, 1);
+    return { ...entry, moveTo: target };
+  }
+
+  #first(topic: string, partition: number, factor: number): PartitionAssignment {
+    const wanted = this.input.wanted(topic, partition);
+    const broker = wanted?.find((id) => this.#eligible.includes(id)) ?? this.#leastLoaded();
+    this.#count(broker, { topic, partition }, 1);
+    const epoch = this.input.epochOnDisk(topic, partition) + 1;
+    return {
+      topic,
+      partition,
+      broker,
+      epoch,
+      role: "leader",
+      ...(wanted ? choiceOf(wanted) : factor > 1 && { factor }),
+    };
+  }
+
+  #next(before: PartitionAssignment): PartitionAssignment {
+    const wanted = this.input.wanted(before.topic, before.partition);
+    const isKnown = wanted === undefined || hasChoice(before, wanted);
+    const entry = isKnown ? withoutOldStalls(before, this.input.wallMs) : this.#preferring(before, wanted);
+    const { broker, moveTo } = entry;
+    const owner = this.#brokers.get(broker);
+    if (owner === undefined || !owner.alive) {
+      this.vacancies.add(entry, "failover", owner?.diedMs);
+      return this.#to(this.#usable(moveTo), entry);
+    }
+    if (this.#brokerEpochs.get(broker) !== owner.brokerEpoch) {
+      return this.#to(owner.draining ? this.#usable(moveTo) : this.#usable(moveTo) ?? broker, entry);
+    }
+    const given = this.#released.get(entry.topic, entry.partition) &&
+      this.#given.get(`${broker} ${leadershipKey(entry)}`);
+    if (given) {
+      this.vacancies.add(entry, given.why === "closed" ? "handover" : "stall", given.endedMs, given.syncedOffset);
+    }
+    if (given?.why === "closed") return this.#to(this.#usable(moveTo) ?? (owner.draining ? undefined : broker), entry);
+    if (given?.why === "stalled") {
+      // The assignment may be older than the segments, e.g. after a restore.
+      const onDisk = this.input.epochOnDisk(entry.topic, entry.partition);
+      const stalled = this.#withStall(entry);
+      return this.#to(this.#usable(moveTo) ?? this.#other(stalled), stalled, onDisk);
+    }
+    if (moveTo !== undefined && this.#usable(moveTo) === undefined) {
+      this.#count(moveTo, entry, -1);
+      this.#count(broker, entry, 1);
+      const { moveTo: _, ...staying } = entry;
+      return staying;
+    }
+    return entry;
+  }
+
+  /** Returns the entry with a stall on its leader. Once all brokers have been tried, the others get another chance. */
+  #withStall(entry: PartitionAssignment): PartitionAssignment {
+    const isAnyLeft = this.#eligible.some((id) => id !== entry.broker && !avoids(entry, id));
+    const on = new Set(isAnyLeft ? entry.stalled?.on : []).add(entry.broker);
+    return { ...entry, stalled: { on: [...on], atMs: this.input.wallMs } };
+  }
+
+  /** Returns the entry with a new preferred leader and list, cancelling any move in progress. */
+  #preferring(before: PartitionAssignment, wanted: readonly string[]): PartitionAssignment {
+    const { moveTo, replicas: _replicas, factor: _factor, stalled: _stalled, ...entry } = before;
+    if (moveTo !== undefined) {
+      this.#count(moveTo, entry, -1);
+      this.#count(entry.broker, entry, 1);
+    }
+    return { ...entry, ...choiceOf(wanted) };
+  }
+
+  /** Returns the entry under the next leader epoch, assigned to `target` or else to its best successor. */
+  #to(target: string | undefined, entry: PartitionAssignment, onDisk = -1): PartitionAssignment {
+    this.#count(entry.moveTo ?? entry.broker, entry, -1);
+    const broker = target ?? this.#successor(entry);
+    this.#count(broker, entry, 1);
+    const { moveTo: _, ...rest } = entry;
+    return { ...rest, broker, epoch: Math.max(entry.epoch, onDisk) + 1 };
+  }
+
+  #usable(target: string | undefined): string | undefined {
+    return target !== undefined && this.#eligible.includes(target) ? target : undefined;
+  }
+
+  /** Returns the broker that a partition returns to, if it can lead. Balancing by load overrules a list's order. */
+  #home(entry: PartitionAssignment): string | undefined {
+    const home = this.#usable(entry.preferred ?? (this.byLoad ? undefined : entry.replicas?.[0]));
+    return home !== undefined && avoids(entry, home) ? undefined : home;
+  }
+
+  /**
+   * Returns the eligible brokers in the partition's list, or all of them if none is. Those that it avoids are left out,
+   * unless it avoids every eligible one.
+   */
+  #candidates(entry: PartitionAssignment): readonly string[] {
+    const listed = entry.replicas?.filter((id) => this.#eligible.includes(id));
+    const all = listed?.length ? listed : this.#eligible;
+    if (entry.stalled === undefined) return all;
+    return [all, this.#eligible].map((ids) => ids.filter((id) => !avoids(entry, id))).find(({ length }) => length) ??
+      all;
+  }
+
+  #successor(entry: PartitionAssignment): string {
+    return this.#home(entry) ?? this.#leastLoaded(this.#candidates(entry));
+  }
+
+  /** Returns a broker of the partition's list, if its leader is not in the list and one there can lead. */
+  #backIntoList(entry: PartitionAssignment): string | undefined {
+    return this.#candidates(entry).includes(entry.broker) ? undefined : this.#successor(entry);
+  }
+
+  /** Returns the least loaded candidate other than the leader, or the leader if it is the only one. */
+  #other(entry: PartitionAssignment): string {
+    const others = this.#candidates(entry).filter((id) => id !== entry.broker);
+    return others.length === 0 ? entry.broker : this.#leastLoaded(others);
+  }
+
+  /** A broker that is sick has little load, since its partitions leave it. It is chosen last. */
+  #leastLoaded(among: readonly string[] = this.#eligible): string {
+    const healthy = this.#sick.size === 0 ? among : among.filter((id) => !this.#sick.has(id));
+    return (healthy.length > 0 ? healthy : among).reduce((least, id) =>
+      this.#loadOf(id) < this.#loadOf(least) ? id : least
+    );
+  }
+
+  #loadOf(id: string): number {
+    return this.#load.get(id) ?? 0;
+  }
+
+  #count(id: string, partition: PartitionPlace, times: 1 | -1): void {
+    const load = this.#load.get(id);
+    if (load !== undefined) this.#load.set(id, load + times * this.#costOf(partition));
+  }
+
+  #costOf({ topic, partition }: PartitionPlace): number {
+    return this.byLoad ? this.input.costOf(topic, partition) : 1;
+  }
+
+  /** Returns the load difference between two brokers that must be exceeded for a move. */
+  #tolerance(loads: readonly number[]): number {
+    if (!this.byLoad) return 1;
+    return TOLERATED_UNEVENNESS * loads.reduce((sum, load) => sum + load, 0) / loads.length;
+  }
+}
+
+/** Returns whether the two assignments are equivalent for brokers. */
+function isSame(a: Assignment, b: Assignment): boolean {
+  return a.controllerEpoch === b.controllerEpoch && a.controller === b.controller &&
+    (a.balance?.by ?? "count") === b.balance?.by && (a.balance?.releases ?? 0) === b.balance.releases &&
+    sameList(
+      a.brokers,
+      b.brokers,
+      (x, y) => x.id === y.id && x.health === y.health && x.tenure === y.tenure && x.changes === y.changes,
+    ) &&
+    sameList(a.partitions, b.partitions, sameEntry) &&
+    sameList(a.coordinators ?? [], b.coordinators ?? [], sameEntry) &&
+    sameList(
+      a.topics ?? [],
+      b.topics ?? [],
+      (x, y) => x.name === y.name && x.topicId === y.topicId && x.revision === y.revision && x.digest === y.digest,
+    );
+}
+
+function sameEntry(a: PartitionAssignment, b: PartitionAssignment): boolean {
+  return a === b ||
+    (a.topic === b.topic && a.partition === b.partition && a.broker === b.broker && a.epoch === b.epoch &&
+      a.moveTo === b.moveTo && a.preferred === b.preferred && a.factor === b.factor &&
+      a.stalled?.atMs === b.stalled?.atMs &&
+      a.replicas?.join() === b.replicas?.join());
+}
+
+function sameList<T>(a: readonly T[], b: readonly T[], same: (a: T, b: T) => boolean): boolean {
+  return a.length === b.length && a.every((one, at) => same(one, b[at]));
+}

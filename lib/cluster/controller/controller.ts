@@ -1,0 +1,545 @@
+/**
+ * The controller: the holder of `DATA/__cluster/controller.lease` assigns partitions to brokers.
+ *
+ * A candidate waits for the lease. The holder reads brokers and topics, plans, and writes the assignment, until it
+ * loses the lease or is stopped. Invariants:
+ * - The assignment is written only while the lease is valid, and only after reading the one on the volume. So planning
+ *   continues from the file that a failed write or a predecessor left.
+ * - If brokers or topics cannot be read, the assignment stays as it is.
+ *
+ * Each term begins by fencing the write of a paused predecessor (`disk/fence.ts`). A plan from that stale file could
+ * give out a leader epoch twice. Earlier versions cannot always be fenced; their file has a lower controller epoch, so
+ * brokers ignore it (see `assignment_follower.ts`) and the holder replaces it.
+ */
+
+import { atNextBeat, type Clock, sleep } from "../../base/clock.ts";
+import { indexOf } from "../membership/partition_index.ts";
+import { PartitionMap } from "../membership/partition_map.ts";
+import { brokerIdOf, byBroker, retiredWorkers } from "../membership/worker_ids.ts";
+import { DamagedFileError, type JsonFile } from "../../volume/disk/atomic_replace.ts";
+import { type Disk, DiskError } from "../../volume/disk/disk.ts";
+import { type Assignment, isLater, partitionKey } from "../membership/assignment.ts";
+import { AssignmentFile } from "../membership/assignment_file.ts";
+import { fenceTemporaries } from "../../volume/disk/fence.ts";
+import { listUncached } from "../../volume/disk/list_uncached.ts";
+import { mapLimited } from "../../base/async/map_limited.ts";
+import { planAssignment, type PlannedTopic } from "./assignment_plan.ts";
+import type { PartitionLoads } from "../membership/broker_load.ts";
+import { brokerName, type BrokerRecord, isOfOtherTopic } from "../membership/broker_record.ts";
+import { HeldLease, LeaseHeldError, type LeaseOptions } from "../membership/lease.ts";
+import { LEASE_POLL_MS, type LeaseWatch } from "../membership/lease_watch.ts";
+import { PlanSchedule } from "./plan_schedule.ts";
+import { type OperatorRequests, PlanningInputs } from "./planning_inputs.ts";
+
+/** The topics on the volume. */
+export interface TopicSource {
+  /** Reloads the named topics, or all, from the volume. @throws {DiskError} */
+  refresh(names: readonly string[] | "all"): Promise<void>;
+  /** Returns whether this process created the topic, and it is still as it was. A `reporter` must be this process too. */
+  isOwnCreation?(name: string, reporter?: number): boolean;
+  /** Returns the topics as of the last refresh. */
+  all(): Iterable<Omit<PlannedTopic, "revision">>;
+  /** Returns whether a topic could not be reloaded, or its deletion may still fail. */
+  isInDoubt?(name: string): boolean;
+  /** Returns a hash of the partition count and settings of one of them. */
+  digestOf?(name: string): number;
+}
+
+export interface ControllerOptions {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  /** `DATA/__cluster`. */
+  readonly folder: string;
+  /** The assignment file, if this process shares it. */
+  readonly file?: JsonFile<Assignment> | undefined;
+  readonly lease: Omit<LeaseOptions, "disk" | "clock" | "path" | "onLost" | "incarnation">;
+  /** Returns a unique id for each session. */
+  newIncarnation(): string;
+  readonly brokers: LeaseWatch<BrokerRecord>;
+  readonly topics: TopicSource;
+  readonly coordinators: readonly { readonly name: string; readonly partitionCount: number }[];
+  /** Returns the highest epoch in the segment names of a partition or shard; -1 for none. @throws {DiskError} */
+  epochOnDisk(topic: string, partition: number): Promise<number>;
+  /** Reads the operator requests. @throws {DiskError} */
+  orders?(): Promise<OperatorRequests>;
+  /** Reads the partition loads. @throws {DiskError} */
+  loads?(): Promise<PartitionLoads>;
+  /** Returns the last assignment that this process has seen. */
+  remembered?(): Assignment | null;
+  /** Returns whether a preferred candidate exists. If so, this one steps down and does not campaign. */
+  shouldYield?(): boolean;
+  /** Called when this candidate has become the controller, with its epoch. */
+  onElected?(epoch: number): void;
+  /** Called after an assignment was written. */
+  onAssigned?(assignment: Assignment): void;
+  onProblem(problem: string, error: unknown): void;
+}
+
+/** Poll interval for broker leases. */
+const LOOK_INTERVAL_MS = 100;
+/** Poll interval while partitions are moving. */
+const MOVING_LOOK_INTERVAL_MS = 5;
+/** Interval between reloads of all topics, to catch unreported changes. */
+const REFRESH_INTERVAL_MS = 30_000;
+/** With many topics, the interval is this much for each, so that an idle controller stays idle. */
+const REFRESH_MS_PER_TOPIC = 200;
+/** Delay of that reload when the live sessions change: a broker may have died mid-change, but failover comes first. */
+const EARLY_REFRESH_MS = 1000;
+/** Interval between checks that no deposed controller has overwritten the assignment. */
+const VERIFY_INTERVAL_MS = 1000;
+/** Maximum number of concurrent moves for balancing. */
+const BALANCING_MOVES = 8;
+/** A drain moves one partition at a time, plus one for every this many that remain. */
+const DRAINED_PER_MOVE = 64;
+const LISTED_AT_ONCE = 64;
+
+/** Campaigns for the controller lease, and maintains the assignment while it holds it. */
+export class Controller {
+  #lease: HeldLease | null = null;
+  #stopped = false;
+  #running: Promise<void> | null = null;
+  #poked = Promise.withResolvers<void>();
+  #refreshWanted: Set<string> | "all" | null = null;
+  /** How often each topic was changed. */
+  #revisions = new Map<string, number>();
+  /** How many changes of each broker are in the revisions. */
+  readonly #changes = new Map<string, number>();
+  readonly #epochs = new Map<string, number>();
+  readonly #orders: PlanningInputs;
+  readonly #schedule = new PlanSchedule();
+  readonly #file: JsonFile<Assignment>;
+
+  constructor(private readonly options: ControllerOptions) {
+    this.#file = options.file ?? new AssignmentFile(options.disk, options.folder, options.clock);
+    this.#orders = new PlanningInputs(options);
+  }
+
+  /** Whether this candidate holds the lease. */
+  get isActive(): boolean {
+    return this.#lease?.isValid() === true;
+  }
+
+  /** Starts campaigning. */
+  start(): void {
+    this.#running ??= this.#campaign();
+  }
+
+  /** Wakes the control loop, because something may have changed. */
+  poke(): void {
+    this.#poked.resolve();
+  }
+
+  /** Records that this process changed a topic on the volume. */
+  topicChanged(name: string): void {
+    this.#changed([name]);
+    this.poke();
+  }
+
+  /** Steps down and stops campaigning. */
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    this.poke();
+    await this.#running;
+  }
+
+  async #campaign(): Promise<void> {
+    const { clock } = this.options;
+    while (!this.#stopped) {
+      if (this.options.shouldYield?.() !== true) {
+        const lease = await this.#acquire();
+        // The holder has just renewed. If that was its last renewal, a pause here would delay the failover.
+        if (lease === "held") continue;
+        if (lease !== null) {
+          this.#lease = lease;
+          this.options.onElected?.(lease.epoch);
+          try {
+            await this.#reign(lease);
+          } finally {
+            this.#lease = null;
+            await lease.release().catch((error) => this.#report("cannot release the controller lease", error));
+          }
+        }
+      }
+      if (!this.#stopped) await sleep(clock, this.options.lease.durationMs / 16);
+    }
+  }
+
+  async #acquire(): Promise<HeldLease | "held" | null> {
+    const { disk, clock, folder, lease } = this.options;
+    const incarnation = this.options.newIncarnation();
+    try {
+      return await HeldLease.acquire({ ...lease, incarnation, disk, clock, path: `${folder}/controller.lease` });
+    } catch (error) {
+      if (error instanceof LeaseHeldError) return "held";
+      this.#report("cannot campaign for controller", error);
+      return null;
+    }
+  }
+
+  async #reign(lease: HeldLease): Promise<void> {
+    const { clock } = this.options;
+    this.#refreshWanted = null;
+    this.#schedule.reset();
+    this.#epochs.clear();
+    let current: Assignment | null | undefined;
+    let refreshAtMs = clock.monotonicMs() + REFRESH_INTERVAL_MS;
+    let sessions = "";
+    let verifiedAtMs = -Infinity;
+    while (await lease.confirm() && !this.#stopped && this.options.shouldYield?.() !== true) {
+      this.#poked = Promise.withResolvers();
+      try {
+        await this.options.brokers.observe();
+        const live = this.#brokers().map(({ record, alive }) => alive ? record.epoch : "").join();
+        if (live !== sessions) refreshAtMs = Math.min(refreshAtMs, clock.monotonicMs() + EARLY_REFRESH_MS);
+        sessions = live;
+        if (clock.monotonicMs() >= refreshAtMs) this.#refreshWanted = "all";
+        if (current === undefined || clock.monotonicMs() - verifiedAtMs >= VERIFY_INTERVAL_MS) {
+          if (verifiedAtMs === -Infinity) await this.#fencePredecessors();
+          const verified = await this.#verified(current, lease);
+          await this.#findBrokersOf(verified);
+          if (verifiedAtMs === -Infinity) this.#orders.inherit(verified);
+          current = verified;
+          verifiedAtMs = clock.monotonicMs();
+          this.#recall(current);
+          this.#wantRefresh(this.#disputed(current));
+          // If this fails, the next rounds plan with the requests that were last known.
+          await this.#orders.refresh();
+        }
+        this.#noteChanges();
+        const refreshesAll = this.#refreshWanted === "all";
+        await this.#refreshTopics();
+        if (refreshesAll) {
+          // That used a listing, which may be cached and lack a topic.
+          this.#wantRefresh(this.#disputed(current));
+          await this.#refreshTopics();
+          const intervalMs = Math.max(REFRESH_INTERVAL_MS, REFRESH_MS_PER_TOPIC * (current?.topics?.length ?? 0));
+          refreshAtMs = clock.monotonicMs() + intervalMs;
+        }
+        // A broker that is missing from the plan would lose its partitions, although it may be alive.
+        const next = this.options.brokers.isComplete ? await this.#plan(current, lease) : null;
+        if (next !== null && lease.isValid()) {
+          // If the write fails, either version may be on the volume.
+          current = undefined;
+          await this.#write(next, lease);
+          current = next;
+          this.options.onAssigned?.(next);
+        }
+      } catch (error) {
+        this.#report("controller cannot update the assignment; retrying", error);
+        // After an unexpected error it steps down: the next term starts from what is on the volume.
+        if (!isVolumeError(error)) return await sleep(clock, VERIFY_INTERVAL_MS);
+        await sleep(clock, LOOK_INTERVAL_MS);
+        continue;
+      }
+      this.#orders.observe(current ?? null);
+      await this.#rest(this.#restMs());
+    }
+  }
+
+  /** A failover between brokers must be quick. The workers of a single broker die together. */
+  #restMs(): number {
+    if (this.#orders.sawMoves) return MOVING_LOOK_INTERVAL_MS;
+    const { brokers } = this.options;
+    const live = new Set(brokers.sightings().flatMap(({ record, alive }) => alive ? brokerIdOf(record.nodeId) : []));
+    return brokers.pollIntervalMs(live.size === 1 ? LEASE_POLL_MS : LOOK_INTERVAL_MS);
+  }
+
+  /** A cached listing may lack a broker that the previous controller knew. It must not be taken for dead. */
+  async #findBrokersOf(assignment: Assignment | null): Promise<void> {
+    const seen = new Set(this.#brokers().map(({ record }) => brokerName(record.nodeId)));
+    if (assignment?.brokers.some(({ id }) => !seen.has(id))) {
+      await this.options.brokers.observe({ bypassesCache: true });
+    }
+  }
+
+  /** Returns the assignment on the volume. Rewrites ours if it was lost or a deposed controller overwrote it. */
+  async #verified(known: Assignment | null | undefined, lease: HeldLease): Promise<Assignment | null> {
+    const found = await this.#read();
+    if (known === undefined || known === null) {
+      return found.assignment ?? this.#remembered(found.damage);
+    }
+    if (found.assignment !== null) {
+      if (isLater(found.assignment, known)) return found.assignment;
+      const { controllerEpoch, assignmentVersion } = found.assignment;
+      if (controllerEpoch === known.controllerEpoch && assignmentVersion === known.assignmentVersion) return known;
+    }
+    if (!lease.isValid()) return known;
+    const again = { ...known, assignmentVersion: known.assignmentVersion + 1 };
+    await this.#write(again, lease);
+    return again;
+  }
+
+  async #fencePredecessors(): Promise<void> {
+    const { disk, folder } = this.options;
+    const entries = await listUncached(disk, folder);
+    await fenceTemporaries(disk, folder, entries.filter(({ name }) => name.startsWith(".assignment.json.")));
+  }
+
+  /** Replaces the assignment durably. The lease is checked when the temporary file exists. @throws {DiskError} */
+  #write(assignment: Assignment, lease: HeldLease): Promise<void> {
+    return this.#file.write(assignment, {
+      rename: async (from, to) => {
+        if (!await lease.confirm() || await lease.isTaken()) {
+          throw new DiskError("stale", "replace without the controller lease", to);
+        }
+        await this.options.disk.rename(from, to);
+      },
+    });
+  }
+
+  /** Reads the file. `assignment` is null if it is missing or damaged. */
+  async #read(): Promise<{ readonly assignment: Assignment | null; readonly damage: DamagedFileError | null }> {
+    try {
+      return { assignment: await this.#file.read(), damage: null };
+    } catch (error) {
+      if (!(error instanceof DamagedFileError)) throw error;
+      return { assignment: null, damage: error };
+    }
+  }
+
+  /**
+   * Returns the assignment that a new controller starts from if the file is lost. Without a copy in memory the leaders
+   * are unknown, so it can start from scratch only if no live broker uses the old assignment.
+   */
+  #remembered(damage: DamagedFileError | null): Assignment | null {
+    const remembered = this.options.remembered?.() ?? null;
+    if (remembered !== null) return { ...remembered, assignmentVersion: remembered.assignmentVersion + 1 };
+    const acting = this.#brokers().find(({ record, alive }) => alive && record.assignmentVersion > 0);
+    if (acting === undefined) return null;
+    const problem =
+      `${this.#path} is lost while broker ${acting.record.holder} uses it; stop that broker or restore the file`;
+    throw new DiskError("io", problem, this.#path, { cause: damage });
+  }
+
+  get #path(): string {
+    return `${this.options.folder}/assignment.json`;
+  }
+
+  async #plan(previous: Assignment | null, lease: HeldLease): Promise<Assignment | null> {
+    const { coordinators, clock } = this.options;
+    const retired = retiredWorkers(this.#brokers().map(({ record }) => record));
+    // The workers of a broker drain together, so that none passes partitions to another.
+    const draining = byBroker(this.#brokers().flatMap(({ record, alive }) => alive && record.draining ? record : []));
+    const hasReleases = this.#brokers().some(({ record }) => record.given.length > 0);
+    const assigned = new Map(hasReleases ? previous?.topics?.map((topic) => [topic.name, topic]) : []);
+    const brokers = this.#brokers().map(({ record, alive }) => ({
+      id: brokerName(record.nodeId),
+      alive,
+      gone: this.#orders.isGone(record, alive) || (!alive && retired.has(record.nodeId)),
+      rack: record.rack,
+      draining: draining.has(brokerIdOf(record.nodeId)) || this.#orders.isDrained(record.nodeId),
+      brokerEpoch: record.epoch,
+      given: record.given.filter((one) => !isOfOtherTopic(one, assigned.get(one.topic))),
+      diedMs: alive ? undefined : record.writtenMs,
+      changes: record.changes.count,
+    }));
+    // A broker that has not applied the current assignment may lead partitions that are not in it.
+    const isBehind = previous !== null &&
+      this.#brokers().some(({ record, alive }) => alive && record.assignmentVersion < previous.assignmentVersion);
+    // A dead broker cannot withdraw its wishes. They count until an assignment has noted its death.
+    const dead = new Set(previous?.brokers.flatMap(({ id, health }) => health === "dead" ? id : []));
+    const wished = this.#brokers().flatMap(({ record, alive }) =>
+      alive || !dead.has(brokerName(record.nodeId)) ? record.wishes : []
+    );
+    this.#orders.observe(previous);
+    const releases = brokers.flatMap(({ id, given }) => given.map((one) => [id, one]));
+    const basis = {
+      facts: JSON.stringify([brokers.map(({ given: _, ...facts }) => facts), lease.epoch, this.#orders.mark]),
+      requests: new Set([...releases, ...wished].map((request) => JSON.stringify(request))),
+      previous,
+      isBehind,
+      atMs: clock.monotonicMs(),
+    };
+    if (!this.#schedule.isDue(basis)) return null;
+    const present = this.#topicsAfter(previous);
+    if (this.#revisions.size > present.length) {
+      this.#revisions = new Map(present.map((one) => [one.name, one.revision]));
+    }
+    await this.#findEpochs(present, brokers.flatMap(({ given }) => given), previous);
+    const wishes = new PartitionMap(wished.map((wish) => ({ ...wish, replicas: wish.replicas ?? [wish.broker] })));
+    let awaitsBrokers = false;
+    const next = planAssignment({
+      previous,
+      topics: present,
+      coordinators,
+      brokers,
+      controller: { name: this.options.lease.holder, epoch: lease.epoch },
+      wallMs: clock.wallMs(),
+      epochOnDisk: (topic, partition) => this.#epochs.get(`${topic}/${partition}`) ?? -1,
+      mayBeLed: () => awaitsBrokers = isBehind,
+      wanted: (topic, partition) => wishes.get(topic, partition)?.replicas,
+      movesAtOnce: movesAtOnce(
+        previous,
+        new Set(brokers.filter((one) => one.alive && one.draining).map(({ id }) => id)),
+      ),
+      isStuck: (entry) => this.#orders.isStuck(entry),
+      balance: this.#orders.balance,
+      costOf: (topic, partition) => this.#orders.costOf(topic, partition),
+    });
+    this.#schedule.planned(basis, next, awaitsBrokers);
+    return next;
+  }
+
+  /**
+   * Returns the topics to plan, sorted by name. A partition that leaves the assignment loses its epoch and replica
+   * list, and transactions skip it. So it stays until its topic is known to be deleted.
+   */
+  #topicsAfter(previous: Assignment | null): PlannedTopic[] {
+    const { topics } = this.options;
+    const planned = new Map<string, PlannedTopic>();
+    for (const { name, topicId, partitionCount, replicationFactor } of topics.all()) {
+      const [revision, digest] = [this.#revisions.get(name) ?? 0, topics.digestOf?.(name)];
+      planned.set(name, { name, topicId, partitionCount, replicationFactor, revision, digest });
+    }
+    const assigned = indexOf(previous?.partitions ?? []);
+    for (const before of previous?.topics ?? []) {
+      const { name } = before;
+      let topic = planned.get(name);
+      if (topic?.topicId !== before.topicId) {
+        if (!topics.isInDoubt?.(name)) continue;
+        topic = { ...before, partitionCount: 0 };
+      }
+      let { partitionCount } = topic;
+      while (assigned.get(name, partitionCount) !== undefined) partitionCount++;
+      if (partitionCount > topic.partitionCount) planned.set(name, { ...topic, partitionCount });
+    }
+    return [...planned.values()].sort((a, b) => a.name < b.name ? -1 : 1);
+  }
+
+  /** Reads the on-disk epochs of stalled partitions and of those missing from `previous`. */
+  async #findEpochs(
+    topics: readonly PlannedTopic[],
+    given: BrokerRecord["given"],
+    previous: Assignment | null,
+  ): Promise<void> {
+    this.#epochs.clear();
+    const [partitions, shards] = [indexOf(previous?.partitions ?? []), indexOf(previous?.coordinators ?? [])];
+    const ids = new Map(previous?.topics?.map(({ name, topicId }) => [name, topicId]));
+    const unknown: { topic: string; partition: number }[] = given.filter(({ why }) => why === "stalled");
+    for (const { name, topicId, partitionCount } of [...topics, ...this.options.coordinators.map(asTopic)]) {
+      if (!ids.has(name) && this.#isJustCreated(name, previous)) continue;
+      const isAnother = ids.has(name) && ids.get(name) !== topicId;
+      for (let partition = 0; partition < partitionCount; partition++) {
+        const isKnown = !isAnother && (partitions.get(name, partition) ?? shards.get(name, partition));
+        if (!isKnown) unknown.push({ topic: name, partition });
+      }
+    }
+    await mapLimited(unknown, LISTED_AT_ONCE, async (place) => {
+      this.#epochs.set(partitionKey(place), await this.options.epochOnDisk(place.topic, place.partition));
+    });
+    // A partition that was never opened shows its epoch only in the record of the broker that released it.
+    for (const one of previous === null ? given : []) {
+      this.#epochs.set(partitionKey(one), Math.max(one.epoch, this.#epochs.get(partitionKey(one)) ?? -1));
+    }
+  }
+
+  /** Returns the brokers sorted by node id, so that planning is deterministic. */
+  #brokers() {
+    return this.options.brokers.sightings().sort((a, b) => a.record.nodeId - b.record.nodeId);
+  }
+
+  /** Restores the topic revisions and change counters from the assignment. */
+  #recall(assignment: Assignment | null): void {
+    for (const { name, revision } of assignment?.topics ?? []) {
+      this.#revisions.set(name, Math.max(revision, this.#revisions.get(name) ?? 0));
+    }
+    for (const { id, changes } of assignment?.brokers ?? []) {
+      if (changes !== undefined && !this.#changes.has(id)) this.#changes.set(id, changes);
+    }
+  }
+
+  /** Records the topic changes that brokers report. */
+  #noteChanges(): void {
+    for (const { record: { nodeId, changes } } of this.#brokers()) {
+      const id = brokerName(nodeId);
+      const before = this.#changes.get(id) ?? 0;
+      if (before === changes.count) continue;
+      this.#changes.set(id, changes.count);
+      const missed = changes.count - before;
+      if (missed > 0 && missed <= changes.latest.length) {
+        // Brokers read a new topic because of its id. A new revision would make them read it twice.
+        this.#changed(
+          changes.latest.slice(-missed).filter((name) => !this.options.topics.isOwnCreation?.(name, nodeId)),
+        );
+      } else {
+        // Too many changes were missed, or the broker restarted and counts from 0 again.
+        this.#refreshWanted = "all";
+        this.#changed(Array.from(this.options.topics.all(), ({ name }) => name));
+      }
+    }
+  }
+
+  #changed(names: readonly string[]): void {
+    for (const name of names) this.#revisions.set(name, (this.#revisions.get(name) ?? 0) + 1);
+    this.#wantRefresh(names);
+  }
+
+  /** Returns the topics on which the assignment and this process disagree. One of the two is stale. */
+  #disputed(assignment: Assignment | null): string[] {
+    const assigned = new Map(assignment?.topics?.map(({ name, topicId }) => [name, topicId]));
+    const partitions = indexOf(assignment?.partitions ?? []);
+    const disputed: string[] = [];
+    for (const { name, topicId, partitionCount } of this.options.topics.all()) {
+      const isNew = !assigned.has(name) && this.#isJustCreated(name, assignment);
+      const hasGrown = partitions.get(name, partitionCount) !== undefined;
+      if ((assigned.get(name) !== topicId && !isNew) || hasGrown) disputed.push(name);
+      assigned.delete(name);
+    }
+    return [...disputed, ...assigned.keys()];
+  }
+
+  /**
+   * Returns whether a topic that `assignment` lacks is known to be current and empty. One from before this controller's
+   * first assignment may have been led or deleted under another.
+   */
+  #isJustCreated(name: string, assignment: Assignment | null): boolean {
+    return assignment?.controllerEpoch === this.#lease?.epoch && this.options.topics.isOwnCreation?.(name) === true;
+  }
+
+  #wantRefresh(names: readonly string[]): void {
+    if (this.#refreshWanted === "all" || names.length === 0) return;
+    this.#refreshWanted ??= new Set();
+    for (const name of names) this.#refreshWanted.add(name);
+  }
+
+  async #refreshTopics(): Promise<void> {
+    const wanted = this.#refreshWanted;
+    if (wanted === null) return;
+    this.#schedule.reset();
+    this.#refreshWanted = null;
+    try {
+      await this.options.topics.refresh(wanted === "all" ? "all" : [...wanted]);
+    } catch (error) {
+      this.#refreshWanted = "all";
+      throw error;
+    }
+  }
+
+  async #rest(ms: number): Promise<void> {
+    const poked = this.#poked.promise;
+    const timer = atNextBeat(this.options.clock, ms, () => this.#poked.resolve());
+    await poked;
+    timer.cancel();
+  }
+
+  #report(problem: string, error: unknown): void {
+    // Nothing would restart the campaign, and each successor might meet the same error.
+    if (isVolumeError(error)) this.options.onProblem(problem, error);
+    else reportError(error);
+  }
+}
+
+function isVolumeError(error: unknown): boolean {
+  return error instanceof DiskError || error instanceof DamagedFileError;
+}
+
+/** Returns the limit on concurrent moves. A drain should be quick, but not interrupt all partitions at once. */
+function movesAtOnce(assignment: Assignment | null, draining: ReadonlySet<string>): number {
+  if (draining.size === 0) return BALANCING_MOVES;
+  const left = assignment?.partitions.filter(({ broker }) => draining.has(broker)).length ?? 0;
+  return Math.min(BALANCING_MOVES, 1 + Math.floor(left / DRAINED_PER_MOVE));
+}
+
+function asTopic({ name, partitionCount }: { readonly name: string; readonly partitionCount: number }) {
+  return { name, partitionCount, topicId: "" };
+}

@@ -1,0 +1,81 @@
+/**
+ * Handles topic changes made by a standalone controller process. Notifies the controller, and delays the removal of a
+ * deleted topic's files until no broker has them open.
+ */
+import { type Clock, sleep } from "../../base/clock.ts";
+import { type Assignment, hasTopic } from "../membership/assignment.ts";
+import type { BrokerRecord } from "../membership/broker_record.ts";
+import { ignoreDiskError } from "../../volume/disk/disk.ts";
+import type { Controller } from "./controller.ts";
+import type { LeaseWatch } from "../membership/lease_watch.ts";
+import type { TopicIdentity } from "../topics/topic_store.ts";
+import type { Topic, TopicListener } from "../topics/topic_registry.ts";
+
+/** Interval between checks of the brokers' progress. */
+const LOOK_MS = 20;
+
+export interface ControllerTopicsOptions {
+  readonly clock: Clock;
+  readonly brokers: LeaseWatch<BrokerRecord>;
+  /** The controller of this process. */
+  controller(): Controller;
+  /** Returns whether the topic has not been deleted. */
+  exists(topic: TopicIdentity): boolean;
+}
+
+/** Connects the topic registry to a standalone controller. */
+export class ControllerTopics implements TopicListener {
+  #assignment: Assignment | null = null;
+  #stopped = false;
+
+  constructor(private readonly options: ControllerTopicsOptions) {}
+
+  /** The last assignment that the controller wrote. */
+  get assignment(): Assignment | null {
+    return this.#assignment;
+  }
+
+  /** Records an assignment that the controller wrote. */
+  assigned(assignment: Assignment): void {
+    this.#assignment = assignment;
+  }
+
+  /** Ends all waits. */
+  stop(): void {
+    this.#stopped = true;
+  }
+
+  /** Resolves when the partitions have leaders, or cannot get any. The operator does nothing else meanwhile. */
+  async partitionsAdded(topic: Topic): Promise<void> {
+    const { controller, clock, brokers } = this.options;
+    controller().topicChanged(topic.name);
+    const known = () =>
+      hasTopic(this.#assignment, topic) &&
+      this.#assignment!.partitions.filter((entry) => entry.topic === topic.name).length >= topic.partitionCount;
+    const canAssign = () => this.#isInOffice && brokers.sightings().some(({ alive }) => alive);
+    while (!known() && this.options.exists(topic) && canAssign()) await sleep(clock, LOOK_MS);
+  }
+
+  topicAltered(name: string): void {
+    this.options.controller().topicChanged(name);
+  }
+
+  /** Resolves when no live broker can have a file of the topic open, or this process is no longer the controller. */
+  async closedEverywhere(topic: TopicIdentity): Promise<void> {
+    const { controller, clock, brokers } = this.options;
+    controller().topicChanged(topic.name);
+    while ((this.#assignment === null || hasTopic(this.#assignment, topic)) && this.#isInOffice) {
+      await sleep(clock, LOOK_MS);
+    }
+    const version = this.#assignment?.assignmentVersion ?? 0;
+    const isBehind = () => brokers.sightings().some(({ record, alive }) => alive && record.assignmentVersion < version);
+    while (isBehind() && this.#isInOffice) {
+      await sleep(clock, LOOK_MS);
+      await brokers.observe().catch(ignoreDiskError);
+    }
+  }
+
+  get #isInOffice(): boolean {
+    return !this.#stopped && this.options.controller().isActive;
+  }
+}

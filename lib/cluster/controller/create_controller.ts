@@ -1,0 +1,175 @@
+/**
+ * Connects a {@link Controller} to a data folder: its topics, its brokers and the election. Every broker runs one;
+ * `kaas controller` runs one standalone.
+ */
+import type { Clock, Random } from "../../base/clock.ts";
+import type { Assignment } from "../membership/assignment.ts";
+import { lastAssignment } from "../membership/assignment_file.ts";
+import { readBalancePolicy } from "../membership/balance_policy.ts";
+import { readLoads } from "../membership/broker_load.ts";
+import { type BrokerRecord, nodeIdOf, parseBrokerRecord } from "../membership/broker_record.ts";
+import type { JsonFile } from "../../volume/disk/atomic_replace.ts";
+import { Controller } from "./controller.ts";
+import { readDrainRequests } from "./drain_requests.ts";
+import { type LeaseRecord, parseLease } from "../membership/lease.ts";
+import { LeaseWatch } from "../membership/lease_watch.ts";
+import { type Disk, DiskError } from "../../volume/disk/disk.ts";
+import { type MachineIdentity, type MachineLocks } from "../../volume/disk/machine.ts";
+import { errorText, type Logger } from "../../base/observability/logger.ts";
+import { parseSegmentFileName } from "../../partition_state.ts";
+import type { DataFolders } from "../topics/data_folders.ts";
+import { coordinatorKinds, hash } from "../membership/shard_layout.ts";
+import { brokersFolder, holdsLockOn, lockPath } from "../membership/membership.ts";
+import { stateOf, type Topics } from "../topics/topic_registry.ts";
+
+/** A process's identity and its access to the volume. */
+export interface VolumeView {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly dataFolder: string;
+  readonly machine: MachineIdentity;
+  readonly locks: MachineLocks;
+  /** The node id of this process; null if it is not a broker. */
+  readonly nodeId: number | null;
+  /** The duration of its leases. */
+  readonly durationMs: number;
+}
+
+/** An external election. Only its winner acquires the lease on the volume. See `kubernetes/lease_election.ts`. */
+export interface Election {
+  /** Its name, the same for all candidates. */
+  readonly name: string;
+  readonly isHeld: boolean;
+  /** Whether it is held even if the machine has slept since the last renewal. */
+  readonly isCertain: boolean;
+  /** The number of leader transitions, a lower bound for controller epochs. */
+  readonly transitions: number;
+  /** Raises the counter to at least this value. */
+  atLeast(transitions: number): void;
+}
+
+export interface CreateControllerOptions extends VolumeView {
+  readonly random: Random;
+  readonly logger: Logger;
+  /** The name in the lease. */
+  readonly holder: string;
+  /** Informational only. */
+  readonly address: string;
+  readonly brokers: LeaseWatch<BrokerRecord>;
+  /** All topics as this process knows them. */
+  readonly topics: Topics;
+  /** The data folders, if there may be more than `dataFolder`. */
+  readonly folders?: DataFolders | undefined;
+  readonly election?: Election | undefined;
+  /** The assignment file, if this process shares it. */
+  readonly file?: JsonFile<Assignment> | undefined;
+  remembered?(): Assignment | null;
+  shouldYield?(): boolean;
+  onAssigned?(assignment: Assignment): void;
+}
+
+/** Returns the folder of the standalone controllers' presence leases. */
+export function controllersFolder(dataFolder: string): string {
+  return `${dataFolder}/__cluster/controllers`;
+}
+
+/** Creates a watch on the brokers of a volume. */
+export function watchBrokers(view: VolumeView): LeaseWatch<BrokerRecord> {
+  const { disk, clock, dataFolder, durationMs } = view;
+  return new LeaseWatch({
+    disk,
+    clock,
+    folder: brokersFolder(dataFolder),
+    durationMs,
+    parse: parseBrokerRecord,
+    isGone: (record) => isGone(view, record.nodeId, record),
+  });
+}
+
+/** Creates a watch on the standalone controllers of a volume. */
+export function watchControllers({ disk, clock, dataFolder, durationMs }: VolumeView): LeaseWatch<LeaseRecord> {
+  return new LeaseWatch({ disk, clock, folder: controllersFolder(dataFolder), durationMs, parse: parseLease });
+}
+
+/** Creates the controller without starting it. */
+export function createController(options: CreateControllerOptions): Controller {
+  const { disk, clock, random, logger, dataFolder, machine, nodeId, topics, election, folders } = options;
+  return new Controller({
+    disk,
+    clock,
+    folder: `${dataFolder}/__cluster`,
+    file: options.file,
+    lease: {
+      holder: options.holder,
+      process: { ...machine, address: options.address },
+      durationMs: options.durationMs,
+      epochFloor: () => election?.transitions ?? 0,
+      recordedEpoch: async () =>
+        Math.max(
+          (await lastAssignment(disk, dataFolder))?.controllerEpoch ?? 0,
+          options.remembered?.()?.controllerEpoch ?? 0,
+        ),
+      onRepaired: (file) => logger.warn("replaced a damaged file", { file }),
+      facts: () => ({ marksExpiry: true, election: election?.name }),
+      async holderIsGone(lease) {
+        // We won this election, so its previous winner is no longer active.
+        if (election !== undefined && lease.election === election.name && election.isCertain) return true;
+        const holder = nodeIdOf(lease.holder);
+        return holder >= 0 && (holder === nodeId || await isGone(options, holder, lease));
+      },
+    },
+    newIncarnation: () => random.uuid(),
+    brokers: options.brokers,
+    topics: {
+      all: () => topics.all(),
+      isInDoubt: (name) => topics.isInDoubt(name),
+      digestOf: (name) => hash(stateOf(topics.get(name)!)),
+      isOwnCreation: (name, reporter) => (reporter ?? nodeId) === nodeId && topics.isAsCreated(name),
+      async refresh(names) {
+        if (names === "all") await topics.reloadAll();
+        else await topics.reloadEach(names);
+      },
+    },
+    coordinators: coordinatorKinds,
+    epochOnDisk: (topic, partition) => {
+      const home = `${dataFolder}/${topic}/${partition}`;
+      const topicId = topics.get(topic)?.topicId;
+      return epochOnDisk(disk, async () => topicId && folders ? (await folders.locate(home, topicId)).place : home);
+    },
+    orders: async () => ({
+      drains: await readDrainRequests(disk, dataFolder),
+      balance: await readBalancePolicy(disk, dataFolder),
+    }),
+    loads: () =>
+      readLoads(
+        disk,
+        dataFolder,
+        options.brokers.sightings().flatMap(({ record, alive }) => alive ? record.nodeId : []),
+      ),
+    remembered: options.remembered,
+    shouldYield: () => election?.isHeld === false || options.shouldYield?.() === true,
+    onElected: (epoch) => election?.atLeast(epoch),
+    onAssigned: options.onAssigned,
+    onProblem: (problem, error) => logger.error(problem, { error: errorText(error) }),
+  });
+}
+
+/** Returns whether a broker is known to have died: it ran on this machine, and its lock is free. */
+async function isGone({ dataFolder, machine, locks, nodeId }: VolumeView, ofNodeId: number, lease: LeaseRecord) {
+  return ofNodeId !== nodeId && holdsLockOn(machine, lease) &&
+    await locks.isLockFree(lockPath(dataFolder, ofNodeId));
+}
+
+/** Returns the highest epoch in the file names of a partition or coordinator shard; -1 for none. */
+async function epochOnDisk(disk: Disk, locate: () => Promise<string>): Promise<number> {
+  let highest = -1;
+  try {
+    for (const { name } of await disk.list(await locate())) {
+      highest = Math.max(highest, parseSegmentFileName(name)?.epoch ?? -1);
+    }
+  } catch (error) {
+    // A folder that cannot be read must not hold up the others. The takeover rejects an epoch that is too low.
+    if (!(error instanceof DiskError)) throw error;
+  }
+  return highest;
+}

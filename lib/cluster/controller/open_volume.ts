@@ -1,0 +1,48 @@
+/** The first step of every broker and controller: opens the data folders, and initializes them if they are new. */
+import type { Clock, Random } from "../../base/clock.ts";
+import { clusterIdOf } from "../membership/cluster_id.ts";
+import { brokersFolder } from "../membership/membership.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
+import { dataFoldersOf, isCordoned } from "../../config/data_folder_settings.ts";
+import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
+import type { Logger } from "../../base/observability/logger.ts";
+import { DataFolders } from "../topics/data_folders.ts";
+import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
+import { refuseKafkaFolders, requireSharedFolder } from "./startup_checks.ts";
+
+/** An opened volume. */
+export interface Volume {
+  /** The first data folder, which holds the cluster's state. */
+  readonly dataFolder: string;
+  readonly clusterId: string;
+  readonly folders: DataFolders;
+}
+
+/**
+ * Opens the configured data folders. What it creates is durable when it resolves.
+ * @throws {DiskError}
+ * @throws {Error} if a folder belongs to Kafka, is in the wrong position, or should be shared and is not
+ */
+export async function openVolume(
+  options: { disk: GuardedDisk; clock: Clock; random: Random; logger: Logger; config: BrokerConfig },
+): Promise<Volume> {
+  const { disk, random, logger, config } = options;
+  const paths = dataFoldersOf(config);
+  const [dataFolder] = paths;
+  const clusterFolder = `${dataFolder}/__cluster`;
+  await refuseKafkaFolders(options);
+  await DataFolders.assertOrder(disk, paths);
+  await makeDurableFolder(disk, brokersFolder(dataFolder));
+  await disk.syncFolder(dataFolder);
+  await requireSharedFolder(options);
+  const wanted = config.get("cluster.id");
+  const clusterId = await clusterIdOf({ disk, random, logger, clusterFolder }, wanted);
+  if (wanted !== null && wanted !== clusterId) logger.warn("the cluster keeps its id", { clusterId, wanted });
+  const folders = await DataFolders.open({
+    ...{ disk, logger, paths, clusterId },
+    isCordoned: (path) => isCordoned(config, path),
+    isFull: (path) => disk.spaceAt(path).refusal !== null,
+    hasHang: (path) => disk.threadsAt(path).hungCount > 0,
+  });
+  return { dataFolder, clusterId, folders };
+}

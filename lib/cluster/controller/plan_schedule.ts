@@ -1,0 +1,47 @@
+/**
+ * Decides when the controller plans. A plan visits every partition, and holds up the moves in progress. So it is made at
+ * once only for news. What the last plan may have left to do, or a withdrawn request, can wait a moment.
+ */
+
+import type { Assignment } from "../membership/assignment.ts";
+
+const FOLLOW_UP_MS = 100;
+
+/** What a plan depends on, besides the topics. */
+export interface PlanBasis {
+  /** A fingerprint of all that is not a request. */
+  readonly facts: string;
+  /** A fingerprint of each released partition and each manually chosen leader. */
+  readonly requests: ReadonlySet<string>;
+  readonly previous: Assignment | null;
+  /** Whether a live broker has yet to apply `previous`. */
+  readonly isBehind: boolean;
+  /** Monotonic time. */
+  readonly atMs: number;
+}
+
+/** Remembers the last plan. */
+export class PlanSchedule {
+  #last: (PlanBasis & { readonly next: Assignment | null; readonly awaitsBrokers: boolean }) | null = null;
+
+  isDue({ facts, requests, previous, isBehind, atMs }: PlanBasis): boolean {
+    const last = this.#last;
+    if (last === null || previous !== (last.next ?? last.previous)) return true;
+    if (facts !== last.facts || !requests.isSubsetOf(last.requests) || (last.awaitsBrokers && !isBehind)) return true;
+    return (last.next !== null || requests.size < last.requests.size) && atMs - last.atMs >= FOLLOW_UP_MS;
+  }
+
+  /**
+   * Records a plan.
+   * @param next null if it changed nothing
+   * @param awaitsBrokers whether it left partitions unassigned until all brokers have caught up
+   */
+  planned(basis: PlanBasis, next: Assignment | null, awaitsBrokers: boolean): void {
+    this.#last = { ...basis, next, awaitsBrokers };
+  }
+
+  /** Makes the next plan due. */
+  reset(): void {
+    this.#last = null;
+  }
+}

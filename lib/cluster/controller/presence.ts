@@ -1,0 +1,71 @@
+/** The lease by which a dedicated controller shows that it is alive. Brokers do not campaign while one exists. */
+import type { Clock, Random } from "../../base/clock.ts";
+import { HeldLease, parseLease } from "../membership/lease.ts";
+import { nullIfDamaged, readJson } from "../../volume/disk/atomic_replace.ts";
+import { type Disk, ignoreNotFound } from "../../volume/disk/disk.ts";
+import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
+import type { Part } from "../../base/lifecycle.ts";
+import { controllersFolder, type VolumeView } from "./create_controller.ts";
+
+/** A lease that has not been renewed for this long is removed. Allows for clock skew. */
+const ABANDONED_MS = 60 * 60_000;
+
+/** Stopping it releases the lease. */
+export interface Presence extends Part {
+  readonly lease: HeldLease;
+  /**
+   * Acquires the lease again if it has expired.
+   * @throws {DiskError}
+   */
+  restore(): Promise<void>;
+}
+
+/**
+ * Acquires the presence lease of the controller `name`.
+ * @throws {DiskError}
+ */
+export async function acquirePresence(
+  { disk, clock, dataFolder, machine, durationMs }: Omit<VolumeView, "locks" | "nodeId">,
+  random: Random,
+  name: string,
+): Promise<Presence> {
+  const folder = controllersFolder(dataFolder);
+  const path = `${folder}/${name}.json`;
+  await makeDurableFolder(disk, folder);
+  await removeEnded(disk, clock, folder);
+  const acquire = () =>
+    HeldLease.acquire({
+      disk,
+      clock,
+      path,
+      holder: name,
+      incarnation: random.uuid(),
+      process: { ...machine, address: "" },
+      durationMs,
+      holderIsGone: () => true,
+    });
+  let lease = await acquire();
+  return {
+    get lease() {
+      return lease;
+    },
+    async restore() {
+      if (!await lease.confirm()) lease = await acquire();
+    },
+    stop: () => lease.release(),
+  };
+}
+
+/** Removes the leases of processes that stopped cleanly, or died long ago. Brokers poll every lease that is there. */
+async function removeEnded(disk: Disk, clock: Clock, folder: string): Promise<void> {
+  const entries = await disk.list(folder);
+  for (const { name } of entries.filter(({ name }) => name.endsWith(".json"))) {
+    const lease = await readJson(disk, `${folder}/${name}`, parseLease).catch(nullIfDamaged);
+    const stat = await disk.stat(`${folder}/${name}`).catch(ignoreNotFound);
+    const isAbandoned = stat && clock.wallMs() - stat.modifiedMs > ABANDONED_MS;
+    if (lease?.released !== true && !isAbandoned) continue;
+    for (const one of entries) {
+      if (one.name.startsWith(name)) await disk.remove(`${folder}/${one.name}`).catch(ignoreNotFound);
+    }
+  }
+}

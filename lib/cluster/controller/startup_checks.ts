@@ -1,0 +1,76 @@
+/** Refuses two setups that are right for Apache Kafka, and with which kaas would only seem to work. */
+
+import { type Clock, sleep } from "../../base/clock.ts";
+import { brokerIdOf } from "../membership/worker_ids.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
+import { dataFoldersOf } from "../../config/data_folder_settings.ts";
+import type { Disk } from "../../volume/disk/disk.ts";
+import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
+import { listIfExists } from "../../volume/disk/list_if_exists.ts";
+import { listUncached } from "../../volume/disk/list_uncached.ts";
+import type { Logger } from "../../base/observability/logger.ts";
+
+/** A file that is in a data folder while an import writes it. No topic can have this name. */
+export const UNFINISHED_IMPORT = "unfinished import";
+
+/** How long a node waits for a second one, in session timeouts. */
+const WAIT_SESSIONS = 3;
+const POLL_MS = 100;
+
+interface Setup {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly config: BrokerConfig;
+}
+
+/**
+ * Checks, before anything is written, that no data folder belongs to Kafka. Kafka would not start on it again.
+ * @throws {Error} if one does, unless kaas already has a cluster in it; or if an import into one is unfinished
+ */
+export async function refuseKafkaFolders({ disk, logger, config }: Setup): Promise<void> {
+  const stat = (path: string) => disk.stat(path).catch(() => null);
+  for (const folder of dataFoldersOf(config)) {
+    if (await stat(`${folder}/${UNFINISHED_IMPORT}`) !== null) {
+      throw new Error(`the import into ${folder} has not finished; if it has failed, empty the folder and repeat it`);
+    }
+    // A folder of that name is a topic.
+    if ((await stat(`${folder}/meta.properties`))?.isFolder !== false) continue;
+    const problem = `${folder} is a log folder of Apache Kafka: copy its topics to a new folder with ` +
+      `"kaas admin import-kafka ${folder} --data NEW", and start kaas on that`;
+    if (await stat(`${folder}/__cluster`) === null) throw new Error(problem);
+    logger.warn("Kafka's topics in the data folder are not served", { problem });
+  }
+}
+
+/**
+ * If the settings name several quorum voters, waits until a second node has used this data folder. Nodes with folders
+ * of their own would be separate clusters behind one bootstrap list. Each node leaves a durable mark, so only the first
+ * start waits.
+ * @throws {Error} if no other node appears
+ */
+export async function requireSharedFolder({ disk, clock, logger, config }: Setup): Promise<void> {
+  const [dataFolder] = dataFoldersOf(config);
+  const setting = (["controller.quorum.voters", "controller.quorum.bootstrap.servers"] as const)
+    .find((name) => config.get(name).length > 1);
+  const nodeId = config.get("node.id");
+  // Kafka requires a node id, so settings without one were written for kaas.
+  if (setting === undefined || nodeId === null) return;
+  const marks = `${dataFolder}/__cluster/voters`;
+  await makeDurableFolder(disk, `${marks}/${brokerIdOf(nodeId)}`);
+  const isShared = async () =>
+    [...await listIfExists(disk, `${dataFolder}/__cluster/brokers`), ...await listUncached(disk, marks)]
+      .some(({ name }) => /^\d+(\.json)?$/.test(name) && brokerIdOf(parseInt(name)) !== brokerIdOf(nodeId));
+  if (await isShared()) return;
+  logger.info("waiting for a second node on the data folder", { folder: dataFolder, setting });
+  const deadlineMs = clock.monotonicMs() + WAIT_SESSIONS * config.get("broker.session.timeout.ms");
+  while (clock.monotonicMs() < deadlineMs) {
+    await sleep(clock, POLL_MS);
+    if (await isShared()) return;
+  }
+  throw new Error(
+    `${setting} names several nodes, but no other node uses ${dataFolder}, and kaas nodes form a cluster only by ` +
+      `sharing that folder. In a compose file, add "volumes: [kaas-data:${dataFolder}]" to each node, and ` +
+      `"volumes: {kaas-data: {}}" at the top level. To run this node alone, remove the setting`,
+  );
+}

@@ -1,0 +1,120 @@
+/**
+ * Watches the assignment file and delivers each valid new version to the broker.
+ *
+ * An assignment is valid if its controller epoch matches the controller lease, read *after* the assignment. This
+ * detects a late write by a deposed controller: the successor acquires the lease before it reads the assignment, so if
+ * a file came too late for the successor to see, the lease already has the new epoch.
+ */
+import { type Clock, onBeats, type Timer } from "../../base/clock.ts";
+import { DamagedFileError, JsonFile, readJson } from "../../volume/disk/atomic_replace.ts";
+import { type Disk, DiskError } from "../../volume/disk/disk.ts";
+import { type Assignment, isLater } from "./assignment.ts";
+import { AssignmentFile } from "./assignment_file.ts";
+import { parseLease } from "./lease.ts";
+import { movesOf } from "./partition_index.ts";
+
+export interface FollowerOptions {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  /** `DATA/__cluster`. */
+  readonly folder: string;
+  /** The assignment file, if this process shares it. */
+  readonly file?: JsonFile<Assignment> | undefined;
+  /** Returns whether to poll rarely, and leave it to `lookAgain` to find changes quickly. */
+  isPatient?(): boolean;
+  onAssignment(assignment: Assignment): void;
+  onProblem(problem: string, error: unknown): void;
+}
+
+/** Poll interval, for changes that no heartbeat announced. */
+const LOOK_INTERVAL_MS = 100;
+/** Poll interval with `isPatient`. */
+const PATIENT_LOOK_INTERVAL_MS = 500;
+/** Poll interval while partitions are moving. */
+const MOVING_LOOK_INTERVAL_MS = 20;
+/** The file is reread this often regardless: cached attributes may be seconds old, but opening gets fresh content. */
+const READ_INTERVAL_MS = 1000;
+/** Minimum time between reports of a failed check. */
+const REPORT_INTERVAL_MS = 10_000;
+
+/** Polls the assignment file. */
+export class AssignmentFollower {
+  #latest: Assignment | null = null;
+  #mark = "";
+  #readAtMs = -Infinity;
+  #reportedAtMs = -Infinity;
+  #looking: Promise<void> | null = null;
+  #timer: Timer | null = null;
+  #stopped = false;
+  #isMoving = false;
+
+  readonly #file: JsonFile<Assignment>;
+
+  constructor(private readonly options: FollowerOptions) {
+    this.#file = options.file ?? new AssignmentFile(options.disk, options.folder);
+  }
+
+  /** The last accepted assignment. */
+  get latest(): Assignment | null {
+    return this.#latest;
+  }
+
+  /** Starts polling. Resolves after the first check. */
+  async start(): Promise<void> {
+    await this.look();
+    if (this.#stopped) return;
+    this.#timer = onBeats(this.options.clock, () => this.#intervalMs(), () => this.look());
+  }
+
+  #intervalMs(): number {
+    if (this.#isMoving) return MOVING_LOOK_INTERVAL_MS;
+    return this.options.isPatient?.() ? PATIENT_LOOK_INTERVAL_MS : LOOK_INTERVAL_MS;
+  }
+
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    this.#timer?.cancel();
+    await this.#looking;
+  }
+
+  /** Checks the file now. Resolves when any new assignment has been delivered. */
+  look(): Promise<void> {
+    this.#looking ??= this.#look().finally(() => this.#looking = null);
+    return this.#looking;
+  }
+
+  /** Rereads the file after any check in flight, unless `version` has been delivered by then. */
+  async lookAgain(version = Infinity): Promise<void> {
+    await this.#looking;
+    if (version <= (this.#latest?.assignmentVersion ?? 0)) return;
+    this.#mark = "";
+    await this.look();
+  }
+
+  async #look(): Promise<void> {
+    const { disk, clock, folder } = this.options;
+    const path = `${folder}/assignment.json`;
+    try {
+      const { size, modifiedMs } = await disk.stat(path);
+      const mark = `${size} ${modifiedMs}`;
+      const nowMs = clock.monotonicMs();
+      if (mark === this.#mark && nowMs - this.#readAtMs < READ_INTERVAL_MS) return;
+      const assignment = await this.#file.read();
+      if (assignment === null) return;
+      const lease = await readJson(disk, `${folder}/controller.lease`, parseLease);
+      this.#readAtMs = nowMs;
+      if (lease === null || lease.epoch !== assignment.controllerEpoch) return;
+      this.#mark = mark;
+      if (this.#latest !== null && !isLater(assignment, this.#latest)) return;
+      this.#latest = assignment;
+      this.#isMoving = movesOf(assignment).length > 0;
+      if (!this.#stopped) this.options.onAssignment(assignment);
+    } catch (error) {
+      if (error instanceof DiskError && error.kind === "not-found") return;
+      if (!(error instanceof DiskError || error instanceof DamagedFileError)) throw error;
+      if (clock.monotonicMs() - this.#reportedAtMs < REPORT_INTERVAL_MS) return;
+      this.#reportedAtMs = clock.monotonicMs();
+      this.options.onProblem("the assignment cannot be read", error);
+    }
+  }
+}

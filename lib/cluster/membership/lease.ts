@@ -1,0 +1,366 @@
+/**
+ * Leases as files on the volume. `DATA/__cluster/controller.lease` names the controller.
+ * `DATA/__cluster/brokers/<node id>.json` shows that a broker is alive, and in which session.
+ *
+ * Invariants:
+ * - An observer treats a lease as expired only when its content has not changed, on the observer's own clock, for the
+ *   duration written in it. Timestamps from different machines are never compared.
+ * - Each new holder has a higher epoch. It claims the epoch by an exclusive create of `<lease>.<epoch>` before it
+ *   replaces the lease, so two candidates never win the same epoch. The holder's claim file stays, and the lease is
+ *   reread after a claim, so a slow candidate cannot claim a past epoch.
+ * - A candidate that was paused, and passed over, may still write its lease. It then finds the higher claim, and the
+ *   lease starts as expired.
+ * - `isValid` is false as soon as the last renewal is older than the duration, whatever the volume does.
+ * - If only the wall clock says so, the lease is *in doubt*: the clock was set, or the machine was suspended. It is
+ *   invalid until the volume shows that nobody has acted on the silence (see `lease_marks.ts`).
+ * - A damaged file is rewritten by its holder. If that does not happen within the duration, it counts as expired.
+ * - Expiry is final. Others may have acted on it, so the holder has to acquire a new lease.
+ *
+ * A lease can be acquired without waiting if it was released or its holder is known to have died.
+ */
+import * as z from "zod";
+import { type Clock, sleep, type Timer } from "../../base/clock.ts";
+import { DamagedFileError, readJson, replaceJson } from "../../volume/disk/atomic_replace.ts";
+import { type Disk, DiskError } from "../../volume/disk/disk.ts";
+import { LeaseMarks } from "./lease_marks.ts";
+
+/** Interval at which a waiting caller checks whether a doubt is resolved. */
+const DOUBT_POLL_MS = 2;
+
+const leaseSchema = z.looseObject({
+  holder: z.string(),
+  incarnation: z.string(),
+  epoch: z.int().nonnegative(),
+  durationMs: z.number().positive(),
+  /** Incremented by each renewal, so that the content changes. */
+  renewals: z.int().nonnegative(),
+  released: z.boolean(),
+  /** Identifies the holder's process, for operators and for {@link LeaseOptions.holderIsGone}. */
+  process: z.looseObject({
+    host: z.string(),
+    bootMs: z.number(),
+    address: z.string(),
+    /** False if the process holds no lock, so that a free lock says nothing about it. */
+    locked: z.boolean().optional(),
+  }),
+});
+
+/** The file's content. Each kind of lease adds its own keys. */
+export type LeaseRecord = z.infer<typeof leaseSchema>;
+
+/** Validates the file's JSON. @throws {z.ZodError} */
+export function parseLease(json: unknown): LeaseRecord {
+  return leaseSchema.parse(json);
+}
+
+/** Another process holds the lease. */
+export class LeaseHeldError extends Error {
+  override readonly name = "LeaseHeldError";
+
+  constructor(readonly lease: LeaseRecord, readonly path: string) {
+    super(`${path} is held by ${lease.holder} on ${lease.process.host} (${lease.process.address})`);
+  }
+}
+
+/** Why a lease was lost: another process took it, its file was removed, or it was not renewed in time. */
+export type LeaseLoss =
+  | { readonly kind: "taken"; readonly by: LeaseRecord }
+  | { readonly kind: "removed" }
+  | { readonly kind: "lapsed" };
+
+export interface LeaseOptions {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  /** The file. */
+  readonly path: string;
+  readonly holder: string;
+  /** Unique to this session. */
+  readonly incarnation: string;
+  readonly process: LeaseRecord["process"];
+  readonly durationMs: number;
+  /** Returns a lower bound for the new epoch, regardless of the epoch on the volume. */
+  epochFloor?(): number;
+  /** Returns the last epoch that other files show. Called if the lease is missing or damaged. @throws {DiskError} */
+  recordedEpoch?(): Promise<number>;
+  /** Returns whether all who may act on this holder's silence leave a mark. The default is true. @throws {DiskError} */
+  isSilenceMarked?(): Promise<boolean>;
+  /** Called when a damaged file was replaced. */
+  onRepaired?(path: string): void;
+  /** Returns additional keys for the file. Called at each renewal. */
+  facts?(): Readonly<Record<string, unknown>>;
+  /** Returns whether the holder of an unreleased lease is known to have died (same machine, lock free). */
+  holderIsGone(lease: LeaseRecord): boolean | Promise<boolean>;
+  /** Called once if the lease is lost. Not called on release. */
+  onLost?(loss: LeaseLoss): void;
+}
+
+/** A held lease, renewed in the background until `release`. */
+export class HeldLease {
+  #renewedMonotonicMs = 0;
+  #renewedWallMs = 0;
+  #lease: LeaseRecord;
+  #timer: Timer | null = null;
+  #renewing: Promise<void> | null = null;
+  #verdict: Promise<boolean> | null = null;
+  #ended = false;
+  /** Whether the last renewal failed. The next one then comes sooner, since little time may be left. */
+  #hasFailed = false;
+
+  private constructor(private readonly options: LeaseOptions, lease: LeaseRecord, startedAt: Moment) {
+    this.#lease = lease;
+    this.#markRenewed(startedAt);
+  }
+
+  /**
+   * Acquires the lease. If it was not released, waits for it to expire.
+   * @throws {LeaseHeldError} if its holder renews it, or another candidate wins
+   * @throws {DiskError}
+   */
+  static async acquire(options: LeaseOptions): Promise<HeldLease> {
+    const { disk, path, clock } = options;
+    const previous = await readLease(options);
+    const epoch = isRecord(previous) ? await succeed(options, previous) : await succeedUnknown(options, previous);
+    const startedAt = momentOf(clock);
+    const lease: LeaseRecord = {
+      ...options.facts?.(),
+      holder: options.holder,
+      incarnation: options.incarnation,
+      epoch,
+      durationMs: options.durationMs,
+      renewals: 0,
+      released: false,
+      process: options.process,
+    };
+    await replaceJson(disk, path, lease);
+    if (previous === "damaged") options.onRepaired?.(path);
+    const marks = new LeaseMarks(disk, path);
+    const ageMs = await marks.isChallenged(epoch) ? options.durationMs : 0;
+    await marks.removeBelow(epoch);
+    const held = new HeldLease(options, lease, { ...startedAt, monotonicMs: startedAt.monotonicMs - ageMs });
+    held.#scheduleRenewal(held.sinceRenewalMs());
+    return held;
+  }
+
+  /** The epoch of this session; higher than any before on this volume. */
+  get epoch(): number {
+    return this.#lease.epoch;
+  }
+
+  /** Returns the time since the start of the last successful renewal. */
+  sinceRenewalMs(): number {
+    return this.options.clock.monotonicMs() - this.#renewedMonotonicMs;
+  }
+
+  /** Returns whether this process may still acknowledge anything. Starts a renewal if the lease is in doubt. */
+  isValid(): boolean {
+    const standing = this.#standing();
+    if (standing === "in doubt" && !this.#hasFailed) void this.#startRenewal();
+    return standing === "valid";
+  }
+
+  /** Like {@link isValid}, but waits while the lease is in doubt, at most until it expires. */
+  confirm(): boolean | Promise<boolean> {
+    return this.isValid() || (this.#standing() === "in doubt" && (this.#verdict ??= this.#resolveDoubt()));
+  }
+
+  async #resolveDoubt(): Promise<boolean> {
+    do await sleep(this.options.clock, DOUBT_POLL_MS); while (!this.isValid() && this.#standing() === "in doubt");
+    this.#verdict = null;
+    return this.isValid();
+  }
+
+  #standing(): "valid" | "in doubt" | "over" {
+    const { clock, durationMs } = this.options;
+    if (this.#ended || this.sinceRenewalMs() >= durationMs) return "over";
+    const wallMs = clock.wallMs() - this.#renewedWallMs;
+    // A clock that was set back could hide a suspension.
+    return wallMs >= 0 && wallMs < durationMs ? "valid" : "in doubt";
+  }
+
+  /**
+   * Renews now, to publish the current `facts`. Resolves when they are durable or the write has failed; the periodic
+   * renewal then retries.
+   */
+  async renewNow(): Promise<void> {
+    // A renewal in flight may already have read the facts, so wait for it and start another.
+    await this.#renewing;
+    if (this.#ended) return;
+    await this.#startRenewal();
+  }
+
+  /**
+   * Returns whether the volume shows a successor. One that has won an election does not wait for expiry.
+   * @throws {DiskError}
+   */
+  async isTaken(): Promise<boolean> {
+    const found = await readLease(this.options);
+    return isRecord(found) && found.epoch > this.epoch;
+  }
+
+  /** Releases the lease, so that the next process need not wait. @throws {DiskError} */
+  async release(): Promise<void> {
+    const wasHeld = !this.#ended;
+    this.#ended = true;
+    this.#timer?.cancel();
+    await this.#renewing;
+    if (!wasHeld) return;
+    const found = await readLease(this.options);
+    if (!isRecord(found) || found.incarnation !== this.options.incarnation) return;
+    await replaceJson(this.options.disk, this.options.path, {
+      ...this.#lease,
+      ...this.options.facts?.(),
+      released: true,
+    });
+  }
+
+  #scheduleRenewal(passedMs = 0): void {
+    if (this.#ended) return;
+    const delayMs = Math.max(0, this.options.durationMs / (this.#hasFailed ? 16 : 4) - passedMs);
+    this.#timer = this.options.clock.schedule(delayMs, () => void this.#startRenewal());
+  }
+
+  /** Starts a renewal unless one is in flight. */
+  #startRenewal(): Promise<void> {
+    this.#timer?.cancel();
+    this.#renewing ??= this.#renew().finally(() => {
+      this.#renewing = null;
+      this.#scheduleRenewal();
+    });
+    return this.#renewing;
+  }
+
+  /** Renews once. A failure is retried by the timer; meanwhile `isValid` expires on its own. */
+  async #renew(): Promise<void> {
+    const { clock, disk, path, incarnation, facts } = this.options;
+    if (this.#standing() === "over") return this.#lose({ kind: "lapsed" });
+    const startedAt = momentOf(clock);
+    const marks = new LeaseMarks(disk, path);
+    try {
+      const found = await readLease(this.options);
+      if (this.#ended) return;
+      if (found === "missing") return this.#lose({ kind: "removed" });
+      if (isRecord(found) && found.incarnation !== incarnation) return this.#lose({ kind: "taken", by: found });
+      const isSure = isRecord(found) && this.#standing() === "valid";
+      // The write below must not replace the lease of a successor.
+      if (!isSure && await marks.isChallenged(this.epoch)) return this.#lose({ kind: "lapsed" });
+      if (this.#standing() === "over") return this.#lose({ kind: "lapsed" });
+      const renewals = this.#lease.renewals + 1;
+      this.#lease = { ...this.#lease, ...facts?.(), renewals };
+      await replaceJson(disk, path, this.#lease);
+      if (found === "damaged") this.options.onRepaired?.(path);
+      if (this.#standing() === "in doubt") {
+        const isProven = await this.options.isSilenceMarked?.() !== false && !await marks.isChallenged(this.epoch);
+        if (!isProven) return this.#lose({ kind: "lapsed" });
+      }
+      // A renewal that completes after expiry does not count.
+      if (this.#standing() !== "over") this.#markRenewed(startedAt);
+      this.#hasFailed = false;
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+      this.#hasFailed = true;
+    }
+  }
+
+  #lose(loss: LeaseLoss): void {
+    if (this.#ended) return;
+    this.#ended = true;
+    this.options.onLost?.(loss);
+  }
+
+  /** Records a renewal as of the start of its write. An observer can only see the change later than that. */
+  #markRenewed(at: Moment): void {
+    this.#renewedMonotonicMs = at.monotonicMs;
+    this.#renewedWallMs = at.wallMs;
+  }
+}
+
+interface Moment {
+  readonly monotonicMs: number;
+  readonly wallMs: number;
+}
+
+function momentOf(clock: Clock): Moment {
+  return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
+}
+
+/** The content of a lease file, or why there is none. */
+type Found = LeaseRecord | "missing" | "damaged";
+
+function isRecord(found: Found): found is LeaseRecord {
+  return typeof found === "object";
+}
+
+async function readLease({ disk, path }: LeaseOptions): Promise<Found> {
+  try {
+    return await readJson(disk, path, parseLease) ?? "missing";
+  } catch (error) {
+    if (!(error instanceof DamagedFileError)) throw error;
+    return "damaged";
+  }
+}
+
+/** Wins the epoch after that of `previous`. @throws {LeaseHeldError} */
+async function succeed(options: LeaseOptions, previous: LeaseRecord): Promise<number> {
+  const isOver = previous.released || await options.holderIsGone(previous);
+  if (!isOver) await waitUntilExpired(options, previous);
+  const epoch = await claimEpoch(options, previous.epoch + 1);
+  const now = await readLease(options);
+  if (now === "missing") return epoch;
+  if (now === "damaged") return await succeedUnknown(options, now);
+  // A slow read during the wait may have missed a timely renewal. It is visible now.
+  const renewed = !isOver && !now.released && now.renewals !== previous.renewals;
+  // A candidate whose claim was passed over may have written its lease after all.
+  const isTaken = now.epoch >= epoch || (now.epoch > previous.epoch && !now.released);
+  if (isTaken || renewed) throw new LeaseHeldError(now, options.path);
+  return epoch;
+}
+
+/** Wins an epoch above all that the volume shows, once an unknown holder has had its time. @throws {LeaseHeldError} */
+async function succeedUnknown(options: LeaseOptions, found: "missing" | "damaged"): Promise<number> {
+  const claimed = await new LeaseMarks(options.disk, options.path).highestEpoch();
+  if (found === "damaged" || claimed > 0) await waitForHolder(options, 0);
+  const epoch = await claimEpoch(options, Math.max(claimed, await options.recordedEpoch?.() ?? 0) + 1);
+  const now = await readLease(options);
+  if (isRecord(now)) throw new LeaseHeldError(now, options.path);
+  return epoch;
+}
+
+/** Waits until `seen` has been unchanged for its duration, or is released. @throws {LeaseHeldError} if it is renewed */
+async function waitUntilExpired(options: LeaseOptions, seen: LeaseRecord): Promise<void> {
+  const { clock } = options;
+  const endMs = clock.monotonicMs() + seen.durationMs;
+  while (clock.monotonicMs() < endMs) {
+    await sleep(clock, Math.min(250, seen.durationMs / 8, Math.ceil(endMs - clock.monotonicMs())));
+    const now = await readLease(options);
+    if (!isRecord(now)) continue;
+    if (now.released && now.epoch === seen.epoch) return;
+    if (now.epoch !== seen.epoch || now.renewals !== seen.renewals) throw new LeaseHeldError(now, options.path);
+  }
+}
+
+/**
+ * Claims the lowest free epoch from `first` on by an exclusive create. If another candidate has claimed an epoch, it
+ * gets one lease duration to write the lease. After that it counts as dead and the epoch is skipped.
+ * @throws {LeaseHeldError} if the other candidate wrote the lease
+ */
+async function claimEpoch(options: LeaseOptions, first: number): Promise<number> {
+  const marks = new LeaseMarks(options.disk, options.path);
+  let epoch = Math.max(first, options.epochFloor?.() ?? 0);
+  while (!await marks.claim(epoch)) {
+    // Failed attempts, as on a full volume, leave many claims. One wait covers them all.
+    const highest = await marks.highestEpoch();
+    await waitForHolder(options, epoch);
+    epoch = Math.max(epoch, highest) + 1;
+  }
+  return epoch;
+}
+
+/** Waits for one lease duration. @throws {LeaseHeldError} if a lease of at least `epoch` appears */
+async function waitForHolder(options: LeaseOptions, epoch: number): Promise<void> {
+  const { clock, durationMs } = options;
+  for (const startMs = clock.monotonicMs(); clock.monotonicMs() - startMs < durationMs;) {
+    await sleep(clock, durationMs / 16);
+    const now = await readLease(options);
+    if (isRecord(now) && now.epoch >= epoch) throw new LeaseHeldError(now, options.path);
+  }
+}

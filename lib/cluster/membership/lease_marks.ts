@@ -1,0 +1,60 @@
+/**
+ * The empty files next to a lease:
+ *
+ *     <lease>.<epoch>           a candidate has claimed this epoch
+ *     <lease>.<epoch>.expired   an observer is about to treat the holder of this epoch as dead
+ *
+ * Whoever acts on a holder's silence first creates one of them, and then reads the lease again. So a holder that renews
+ * and then finds no such mark knows that nobody has acted, and that anybody who is about to will see the renewal.
+ */
+
+import { type Disk, type Entry, ignoreNotFound } from "../../volume/disk/disk.ts";
+import { listUncached } from "../../volume/disk/list_uncached.ts";
+import { createMarker } from "../../volume/disk/marker_file.ts";
+
+/** The marks of one lease. Every method throws `DiskError`. */
+export class LeaseMarks {
+  readonly #folder: string;
+  readonly #prefix: string;
+
+  constructor(private readonly disk: Disk, private readonly path: string) {
+    const slash = path.lastIndexOf("/");
+    this.#folder = path.slice(0, slash);
+    this.#prefix = `${path.slice(slash + 1)}.`;
+  }
+
+  /** Claims an epoch. Returns false if another candidate has. */
+  claim(epoch: number): Promise<boolean> {
+    return createMarker(this.disk, `${this.path}.${epoch}`);
+  }
+
+  /** Announces that the holder of `epoch` counts as dead, unless the next read shows a renewal. */
+  async markExpired(epoch: number): Promise<void> {
+    await createMarker(this.disk, `${this.path}.${epoch}.expired`);
+  }
+
+  /** Returns the highest epoch of any mark; 0 if there is none. */
+  async highestEpoch(): Promise<number> {
+    return Math.max(0, ...this.#among(await listUncached(this.disk, this.#folder)).map(({ epoch }) => epoch));
+  }
+
+  /** Returns whether anybody may have acted on the silence of the holder of `epoch`. */
+  async isChallenged(epoch: number): Promise<boolean> {
+    return this.#among(await listUncached(this.disk, this.#folder))
+      .some((mark) => mark.epoch > epoch || (mark.epoch === epoch && mark.isExpiry));
+  }
+
+  /** Removes the marks of earlier holders. */
+  async removeBelow(epoch: number): Promise<void> {
+    for (const mark of this.#among(await this.disk.list(this.#folder))) {
+      if (mark.epoch < epoch) await this.disk.remove(`${this.#folder}/${mark.name}`).catch(ignoreNotFound);
+    }
+  }
+
+  #among(entries: readonly Entry[]): { name: string; epoch: number; isExpiry: boolean }[] {
+    return entries.flatMap(({ name }) => {
+      const parts = name.startsWith(this.#prefix) && /^(\d+)(\.expired)?$/.exec(name.slice(this.#prefix.length));
+      return parts ? [{ name, epoch: Number(parts[1]), isExpiry: parts[2] !== undefined }] : [];
+    });
+  }
+}

@@ -1,0 +1,148 @@
+/**
+ * Tracks which processes of a cluster are alive, by watching their leases in one folder of the volume.
+ *
+ * Invariants:
+ * - A holder is alive until its lease stays unchanged for its duration on the observer's clock, is released, or its
+ *   process is known to have died.
+ * - Unobserved time does not count: after a gap in polling, every lease gets its full duration again.
+ * - An expiry is marked on the volume before it counts (see `lease_marks.ts`).
+ * - A missing or damaged file counts as unchanged. A lease does not expire while reading it fails.
+ */
+import type { Clock } from "../../base/clock.ts";
+import { JsonFile, nullIfDamaged } from "../../volume/disk/atomic_replace.ts";
+import { type Disk, ignoreDiskError } from "../../volume/disk/disk.ts";
+import { listUncached } from "../../volume/disk/list_uncached.ts";
+import { listIfExists } from "../../volume/disk/list_if_exists.ts";
+import type { LeaseRecord } from "./lease.ts";
+import { LeaseMarks } from "./lease_marks.ts";
+
+/** Interval at which a process that is not the active controller polls the leases of the others. */
+export const LEASE_POLL_MS = 250;
+
+/** A lease as last read. */
+export interface Sighting<Record> {
+  readonly record: Record;
+  readonly alive: boolean;
+}
+
+export interface LeaseWatchOptions<Record> {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  /** Holds one lease in each of its `.json` files. */
+  readonly folder: string;
+  /** The duration assumed for a lease that could never be read. */
+  readonly durationMs: number;
+  parse(json: unknown): Record;
+  /** Returns whether the holder of an unreleased lease is known to have died. Called when a renewal is overdue. */
+  isGone?(record: Record): Promise<boolean>;
+}
+
+interface Seen<Record> {
+  readonly path: string;
+  readonly file: JsonFile<Record>;
+  /** Null if the file has never been readable. */
+  record: Record | null;
+  changedAtMs: number;
+  /** Whether it has expired, or its process is known to have died. */
+  gone: boolean;
+}
+
+/** One observer's view of the leases in a folder. */
+export class LeaseWatch<Record extends LeaseRecord> {
+  readonly #seen = new Map<string, Seen<Record>>();
+  #observedAtMs = -Infinity;
+  #looks = 0;
+
+  constructor(private readonly options: LeaseWatchOptions<Record>) {}
+
+  /** Returns `wantedMs` as a poll interval, or less if leases are so short that the gaps would keep them alive. */
+  pollIntervalMs(wantedMs = LEASE_POLL_MS): number {
+    const held = this.sightings().flatMap(({ record, alive }) => alive ? record : []);
+    return Math.min(wantedMs, ...[this.options, ...held].map(({ durationMs }) => durationMs / 8));
+  }
+
+  /** Reads all leases. @throws {DiskError} if they cannot be listed; the view is then unchanged */
+  async observe({ bypassesCache = false } = {}): Promise<void> {
+    const { disk, clock, folder, parse } = this.options;
+    const entries = await (bypassesCache ? listUncached : listIfExists)(disk, folder);
+    const listed = entries.filter(({ name }) => /^[^.].*\.json$/.test(name));
+    const before = new Map(Array.from(this.#seen, ([path, { record }]) => [path, record]));
+    const records = new Map(
+      await Promise.all(listed.map(async ({ name }) => {
+        const path = `${folder}/${name}`;
+        const file = this.#seen.get(path)?.file ?? new JsonFile(disk, path, parse);
+        return [path, { file, record: await file.read().catch(nullIfDamaged).catch(ignoreDiskError) ?? null }] as const;
+      })),
+    );
+    const nowMs = clock.monotonicMs();
+    const gapMs = nowMs - this.#observedAtMs;
+    this.#observedAtMs = nowMs;
+    for (const [path, { file, record }] of records) {
+      const seen = this.#seen.get(path);
+      // A poll that overlapped this one may have seen a later state, such as a new session after a released one.
+      if (record && seen?.record && seen.record !== before.get(path) && isEarlier(record, seen.record)) continue;
+      // A paused predecessor has written late. That says nothing about the holder.
+      if (record && seen?.record && mayBeHeld(seen) && record.epoch < seen.record.epoch) continue;
+      if (seen === undefined || (record !== null && isRenewal(record, seen.record))) {
+        this.#seen.set(path, { path, file, record, changedAtMs: nowMs, gone: false });
+      } else seen.record = record ?? seen.record;
+    }
+    for (const seen of this.#seen.values()) {
+      if (!mayBeHeld(seen)) continue;
+      const { durationMs } = seen.record ?? this.options;
+      if (gapMs > durationMs / 2) seen.changedAtMs = Math.max(seen.changedAtMs, nowMs);
+      const silentMs = nowMs - seen.changedAtMs;
+      // Opening a lock file blocks the event loop while the volume hangs, so the lease must just have been read.
+      const record = records.get(seen.path)?.record;
+      if (silentMs > durationMs / 2 && record && await this.options.isGone?.(record)) {
+        seen.gone = true;
+      } else if (silentMs >= durationMs) await this.#expire(seen).catch(ignoreDiskError);
+    }
+    this.#looks++;
+  }
+
+  /** Number of completed polls. The result of {@link sightings} changes only during a poll. */
+  get looks(): number {
+    return this.#looks;
+  }
+
+  /** False while a lease that could never be read may have a live holder, who is missing from {@link sightings}. */
+  get isComplete(): boolean {
+    return [...this.#seen.values()].every((seen) => seen.record !== null || !mayBeHeld(seen));
+  }
+
+  /** Returns all leases ever read, as of the last {@link observe}. */
+  sightings(): Sighting<Record>[] {
+    return [...this.#seen.values()].flatMap((seen) =>
+      seen.record === null ? [] : { record: seen.record, alive: mayBeHeld(seen) }
+    );
+  }
+
+  /** Returns the records of the live holders, or all records while there is none. */
+  latestRecords(): Record[] {
+    const all = this.sightings();
+    const live = all.filter(({ alive }) => alive);
+    return (live.length > 0 ? live : all).map(({ record }) => record);
+  }
+
+  async #expire(seen: Seen<Record>): Promise<void> {
+    const marks = new LeaseMarks(this.options.disk, seen.path);
+    await marks.markExpired(seen.record?.epoch ?? await marks.highestEpoch());
+    const now = await seen.file.read().catch(nullIfDamaged);
+    if (now === null || now.epoch < (seen.record?.epoch ?? 0) || !isRenewal(now, seen.record)) seen.gone = true;
+  }
+}
+
+function mayBeHeld({ record, gone }: Seen<LeaseRecord>): boolean {
+  return !gone && record?.released !== true;
+}
+
+function isEarlier(one: LeaseRecord, other: LeaseRecord): boolean {
+  if (one.epoch !== other.epoch) return one.epoch < other.epoch;
+  if (one.renewals !== other.renewals) return one.renewals < other.renewals;
+  return other.released && !one.released;
+}
+
+function isRenewal(now: LeaseRecord, before: LeaseRecord | null): boolean {
+  return now.epoch !== before?.epoch || now.renewals !== before.renewals || now.incarnation !== before.incarnation;
+}

@@ -1,0 +1,379 @@
+/**
+ * This broker's cluster membership: its node id, and the session that allows it to lead and acknowledge.
+ *
+ * The session is a lease on the volume. If it expires (a process pause, a hung volume), the broker stops leading
+ * immediately and starts a new session under the same node id; its partitions are reassigned. Membership is lost only
+ * if another process takes the node id or the data folder disappears.
+ */
+import { type Clock, finishesWithin, sleep } from "../../base/clock.ts";
+import { exists } from "../../volume/disk/exists.ts";
+import { partitionKey } from "./assignment.ts";
+import { lastAssignment } from "./assignment_file.ts";
+import { type BrokerFacts, brokerName, type PartitionAt } from "./broker_record.ts";
+import { HeldLease, LeaseHeldError, type LeaseLoss, type LeaseRecord, parseLease } from "./lease.ts";
+import { nullIfDamaged, readJson } from "../../volume/disk/atomic_replace.ts";
+import { type Disk, DiskError } from "../../volume/disk/disk.ts";
+import { type MachineIdentity, type MachineLocks, sameBoot } from "../../volume/disk/machine.ts";
+import type { Logger } from "../../base/observability/logger.ts";
+import type { Session } from "./session.ts";
+
+/** Maximum number of changed topics listed for the controller. Beyond that, it reloads all topics. */
+const NAMED_CHANGES = 1000;
+/** How long to wait for the lock that a dying predecessor may still hold. */
+const LOCK_TIMEOUT_MS = 100;
+/** Interval between attempts to start a new session while the volume fails. */
+const RETRY_MS = 500;
+
+/** The folder is not recreated, since the acknowledged data is gone. */
+const FOLDER_GONE = "the data folder is gone or was replaced";
+
+/** Another process holds the requested node id. */
+export class NodeIdInUseError extends Error {
+  override readonly name = "NodeIdInUseError";
+
+  constructor(nodeId: number, { holder, process }: LeaseRecord, dataFolder: string) {
+    super(
+      `${dataFolder} is served by another broker with node id ${nodeId}, ${holder} on ${process.host} ` +
+        `(${process.address}); stop it first, or give this one another --node-id`,
+    );
+  }
+}
+
+export interface MembershipOptions {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly dataFolder: string;
+  readonly machine: MachineIdentity;
+  readonly locks: MachineLocks;
+  /** The requested node id. If null, `preferredNodeId` if it is free, else any free one. */
+  readonly nodeId: number | null;
+  readonly preferredNodeId: number | null;
+  readonly rack: string | null;
+  readonly listeners: BrokerFacts["listeners"];
+  readonly workers?: number;
+  readonly healthNeedsLogin?: boolean;
+  readonly deletesTopics?: boolean;
+  /** URL of its health checks; null if it has none. */
+  readonly health?: string | null;
+  readonly security?: BrokerFacts["security"];
+  readonly durationMs: number;
+  newIncarnation(): string;
+}
+
+/** Receives session events. */
+export interface MembershipListener {
+  /** Called when the session is lost. Nothing may be acknowledged, and all logs must be closed without writing. */
+  sessionLost(loss: LeaseLoss): Promise<void>;
+  /** Called when a new session follows a lost one. */
+  sessionStarted?(): void;
+}
+
+/** Holds this broker's node id and keeps its session alive. */
+export class Membership implements Session {
+  #lease: HeldLease | null = null;
+  #listener: MembershipListener | null = null;
+  #stopped = false;
+  #draining = false;
+  #assignmentVersion = 0;
+  #controllerEpoch = -1;
+  #released: BrokerFacts["given"] = [];
+  /** By partition. */
+  readonly #wishes = new Map<string, BrokerFacts["wishes"][number]>();
+  #changes: BrokerFacts["changes"] = { count: 0, latest: [] };
+  #rejoining: Promise<void> | null = null;
+  /** When the previous session was last renewed. */
+  #renewedMs = 0;
+  readonly #superseded = Promise.withResolvers<string>();
+  /** Resolves with the reason when this process can no longer use its node id. */
+  readonly superseded: Promise<string> = this.#superseded.promise;
+
+  private constructor(
+    private readonly options: MembershipOptions,
+    readonly nodeId: number,
+    private locked: boolean,
+  ) {}
+
+  /**
+   * Starts the first session. If no node id is requested, uses the preferred one, that of a predecessor with the same
+   * addresses, or the lowest free one.
+   * @throws {NodeIdInUseError} if a live broker holds the requested node id
+   * @throws {DiskError}
+   */
+  static async join(options: MembershipOptions): Promise<Membership> {
+    if (options.nodeId !== null) {
+      const lock = await options.locks.lockForLife(lockPath(options.dataFolder, options.nodeId), LOCK_TIMEOUT_MS);
+      return await Membership.#joinAs(options, options.nodeId, lock === "locked");
+    }
+    for (const nodeId of await candidates(options)) {
+      const lock = await options.locks.lockForLife(lockPath(options.dataFolder, nodeId), LOCK_TIMEOUT_MS);
+      if (lock === "held") continue;
+      try {
+        return await Membership.#joinAs(options, nodeId, lock === "locked");
+      } catch (error) {
+        if (!(error instanceof NodeIdInUseError)) throw error;
+      }
+    }
+    throw new Error(`no node id is free on ${options.dataFolder}`);
+  }
+
+  static async #joinAs(options: MembershipOptions, nodeId: number, locked: boolean): Promise<Membership> {
+    const membership = new Membership(options, nodeId, locked);
+    try {
+      membership.#lease = await membership.#acquire();
+    } catch (error) {
+      await membership.#unlock();
+      if (!(error instanceof LeaseHeldError)) throw error;
+      throw new NodeIdInUseError(nodeId, error.lease, options.dataFolder);
+    }
+    return membership;
+  }
+
+  /** This broker's name in the assignment. */
+  get name(): string {
+    return brokerName(this.nodeId);
+  }
+
+  /** Epoch of the current session; -1 between sessions. */
+  get brokerEpoch(): number {
+    return this.#lease?.isValid() ? this.#lease.epoch : -1;
+  }
+
+  isValid(): boolean {
+    return this.#lease?.isValid() === true;
+  }
+
+  current(): Session | null {
+    return this.#lease;
+  }
+
+  confirm(): boolean | Promise<boolean> {
+    return this.#lease?.confirm() ?? false;
+  }
+
+  /** Returns the time since a session was last started or renewed. */
+  sinceRenewalMs(): number {
+    if (this.#lease !== null) {
+      const sinceMs = this.#lease.sinceRenewalMs();
+      this.#renewedMs = this.options.clock.monotonicMs() - sinceMs;
+      return sinceMs;
+    }
+    return this.options.clock.monotonicMs() - this.#renewedMs;
+  }
+
+  /** Version of the applied assignment; 0 before the first. */
+  get assignmentVersion(): number {
+    return this.#assignmentVersion;
+  }
+
+  get isDraining(): boolean {
+    return this.#draining;
+  }
+
+  /** Sets the listener for session loss. */
+  listen(listener: MembershipListener): void {
+    this.#listener = listener;
+  }
+
+  /** Reports partitions as closed or stalled under these leader epochs. Resolves after the lease write. */
+  async release(partitions: readonly PartitionAt[], why: BrokerFacts["given"][number]["why"]): Promise<void> {
+    this.#released = [...this.#released, ...partitions.map((partition) => ({ ...partition, why }))];
+    await this.#lease?.renewNow();
+  }
+
+  /** The partitions that were released, until an assignment shows their next epoch. */
+  get released(): readonly PartitionAt[] {
+    return this.#released;
+  }
+
+  /**
+   * Records the applied assignment, and drops the released partitions, leader choices and topic changes it covers.
+   * @param changesSeen the number of topic changes that the controller has seen
+   */
+  assigned(
+    { version, controllerEpoch, changesSeen }: { version: number; controllerEpoch: number; changesSeen: number },
+    isSettled: (given: PartitionAt) => boolean,
+    isGranted: (wish: BrokerFacts["wishes"][number]) => boolean,
+  ): void {
+    this.#assignmentVersion = version;
+    this.#controllerEpoch = controllerEpoch;
+    this.#changes = { count: this.#changes.count, latest: this.changesAfter(changesSeen) };
+    this.#released = this.#released.filter((one) => !isSettled(one));
+    const wishes = this.#wishes.size;
+    for (const [key, wish] of this.#wishes) if (isGranted(wish)) this.#wishes.delete(key);
+    // A choice that stayed in the lease could undo a later one.
+    if (this.#wishes.size < wishes) void this.publish();
+  }
+
+  /** Returns the names of the topics that this process reported after its first `seen` reports. */
+  changesAfter(seen: number): string[] {
+    const { count, latest } = this.#changes;
+    return latest.slice(Math.max(0, latest.length - Math.max(0, count - seen)));
+  }
+
+  /** Publishes manual leader choices, which replace earlier ones for the same partitions. Resolves after the lease write. */
+  async wish(wishes: BrokerFacts["wishes"]): Promise<void> {
+    for (const wish of wishes) this.#wishes.set(partitionKey(wish), wish);
+    await this.#lease?.renewNow();
+  }
+
+  /** The number of leader choices that no assignment has yet. */
+  get pendingWishes(): number {
+    return this.#wishes.size;
+  }
+
+  /** Reports that a topic was changed on the volume. Resolves after the lease write. */
+  async topicChanged(name: string): Promise<void> {
+    const { count, latest } = this.#changes;
+    this.#changes = { count: count + 1, latest: [...latest, name].slice(-NAMED_CHANGES) };
+    await this.#lease?.renewNow();
+  }
+
+  /** Writes the current state to the lease now. */
+  async publish(): Promise<void> {
+    await this.#lease?.renewNow();
+  }
+
+  /** Requests or cancels a drain. Resolves after the lease write. */
+  async drain(draining: boolean): Promise<void> {
+    this.#draining = draining;
+    await this.#lease?.renewNow();
+  }
+
+  /** Leaves the cluster and releases the session. @throws {DiskError} */
+  async leave(): Promise<void> {
+    this.#stopped = true;
+    await this.#rejoining;
+    await this.#lease?.release();
+    await this.#unlock();
+  }
+
+  /** Frees the node id for another broker, in case this process lives on. */
+  async #unlock(): Promise<void> {
+    if (!this.locked) return;
+    this.locked = false;
+    await this.options.locks.unlock?.(lockPath(this.options.dataFolder, this.nodeId));
+  }
+
+  #acquire(previousIncarnation: string | null = null): Promise<HeldLease> {
+    const { disk, clock, logger, dataFolder, machine, durationMs, listeners } = this.options;
+    const incarnation = this.options.newIncarnation();
+    return HeldLease.acquire({
+      disk,
+      clock,
+      path: this.#path,
+      holder: this.name,
+      incarnation,
+      process: {
+        ...machine,
+        address: listeners.map(({ host, port }) => `${host}:${port}`).join(),
+        locked: this.locked,
+      },
+      durationMs,
+      recordedEpoch: async () =>
+        (await lastAssignment(disk, dataFolder))?.brokers.find(({ id }) => id === this.name)?.tenure ?? 0,
+      isSilenceMarked: () => this.#isSilenceMarked(),
+      onRepaired: (file) => logger.warn("replaced a damaged file", { file }),
+      facts: () => this.#facts(),
+      holderIsGone: (lease) =>
+        lease.incarnation === previousIncarnation || (this.locked && holdsLockOn(machine, lease)),
+      onLost: (loss) => void (this.#rejoining = this.#lost(loss, incarnation)),
+    });
+  }
+
+  /** Controllers of earlier versions leave no marks. If the controller has changed, one of them may have been active. */
+  async #isSilenceMarked(): Promise<boolean> {
+    const { disk, dataFolder } = this.options;
+    const lease = await readJson(disk, `${dataFolder}/__cluster/controller.lease`, parseLease).catch(nullIfDamaged);
+    return lease?.marksExpiry === true && lease.epoch === this.#controllerEpoch;
+  }
+
+  get #path(): string {
+    return `${brokersFolder(this.options.dataFolder)}/${this.nodeId}.json`;
+  }
+
+  #facts(): BrokerFacts {
+    return {
+      nodeId: this.nodeId,
+      rack: this.options.rack,
+      listeners: this.options.listeners,
+      workers: this.options.workers,
+      health: this.options.health ?? null,
+      security: this.options.security,
+      healthNeedsLogin: this.options.healthNeedsLogin,
+      deletesTopics: this.options.deletesTopics,
+      writtenMs: this.options.clock.wallMs(),
+      draining: this.#draining,
+      assignmentVersion: this.#assignmentVersion,
+      given: this.#released,
+      wishes: [...this.#wishes.values()],
+      changes: this.#changes,
+    };
+  }
+
+  async #lost(loss: LeaseLoss, incarnation: string): Promise<void> {
+    const { logger, clock, durationMs } = this.options;
+    this.sinceRenewalMs();
+    this.#lease = null;
+    if (loss.kind === "lapsed") logger.error("session expired: leading no partitions until a new one starts");
+    // Files that hang must not keep the broker from serving the others.
+    if (this.#listener) await finishesWithin(clock, durationMs, this.#listener.sessionLost(loss).catch(reportError));
+    this.#released = [];
+    // They would overrule what an operator has chosen in the meantime.
+    this.#wishes.clear();
+    if (loss.kind === "taken") {
+      return this.#superseded.resolve(`node id ${this.nodeId} was taken by a broker on ${loss.by.process.host}`);
+    }
+    if (loss.kind === "removed") return this.#superseded.resolve(FOLDER_GONE);
+    while (!this.#stopped) {
+      try {
+        if (!await exists(this.options.disk, this.#path)) return this.#superseded.resolve(FOLDER_GONE);
+        this.#lease = await this.#acquire(incarnation);
+        logger.info("new session started", { brokerEpoch: this.#lease.epoch });
+        this.#listener?.sessionStarted?.();
+        return;
+      } catch (error) {
+        if (error instanceof LeaseHeldError) {
+          return this.#superseded.resolve(`node id ${this.nodeId} was taken by ${error.lease.process.address}`);
+        }
+        if (!(error instanceof DiskError)) reportError(error);
+        else logger.error("cannot start a new session: volume error", { error: String(error) });
+        await sleep(clock, RETRY_MS);
+      }
+    }
+  }
+}
+
+/** Returns the folder of the brokers' session leases. */
+export function brokersFolder(dataFolder: string): string {
+  return `${dataFolder}/__cluster/brokers`;
+}
+
+/** Returns the path of the file that a broker keeps locked until it leaves or exits. */
+export function lockPath(dataFolder: string, nodeId: number): string {
+  return `${brokersFolder(dataFolder)}/${nodeId}.lock`;
+}
+
+/** Returns whether a lease's holder keeps a lock on this machine for as long as it lives. */
+export function holdsLockOn(machine: MachineIdentity, { process }: LeaseRecord): boolean {
+  return process.locked !== false && sameBoot(machine, process);
+}
+
+/** Returns the node ids to try, in order. */
+async function candidates({ disk, dataFolder, listeners, preferredNodeId }: MembershipOptions): Promise<number[]> {
+  const address = listeners.map(({ host, port }) => `${host}:${port}`).join();
+  const taken = new Map<number, LeaseRecord | null>();
+  for (const { name } of await disk.list(brokersFolder(dataFolder))) {
+    const match = /^(\d{1,9})\.json$/.exec(name);
+    if (match === null) continue;
+    const path = `${brokersFolder(dataFolder)}/${name}`;
+    taken.set(Number(match[1]), await readJson(disk, path, parseLease).catch(nullIfDamaged));
+  }
+  const mine = [...taken].filter(([, lease]) => lease?.process.address === address).map(([nodeId]) => nodeId);
+  const free = [...taken].filter(([, lease]) => lease?.released !== false).map(([nodeId]) => nodeId);
+  const unused: number[] = [];
+  for (let nodeId = 0; unused.length < 8; nodeId++) if (!taken.has(nodeId)) unused.push(nodeId);
+  const rest = [...taken.keys()].filter((nodeId) => !mine.includes(nodeId) && !free.includes(nodeId));
+  const preferred = preferredNodeId === null ? [] : [preferredNodeId];
+  return [...new Set([...preferred, ...mine, ...[...free, ...unused].sort((a, b) => a - b), ...rest])];
+}

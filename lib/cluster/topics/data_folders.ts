@@ -1,0 +1,425 @@
+/**
+ * The data folders of a cluster, and the location of each partition.
+ *
+ *     HOME/__cluster/folders.json           all additional folders ever used: {"folders": [{id, path}]}
+ *     HOME/<topic>/<n>/.location.json       location record of a partition stored elsewhere: {"folder": id};
+ *                                           just after a move, also the leader epoch and the previous folder
+ *     OTHER/.kaas-folder.json               identity file: {"folderId": id, "clusterId": …}
+ *     OTHER/<topic id>/<n>/                 a partition
+ *
+ * The first folder is the home folder. It holds everything except the partitions located elsewhere. Invariants:
+ * - One record decides a partition's location, so there are never two live copies. Only the leader changes it
+ *   (`folder_move.ts`).
+ * - A new leader fences a record that a deposed one is still writing. One that knows of only one folder does not, so a
+ *   record is also ignored if the previous folder has a segment or manifest with a higher leader epoch. That folder is
+ *   needed until a leader that is still in office confirms the record by dropping the epoch.
+ * - The home folder stays the first. Otherwise a second cluster would start on the partitions of this one.
+ * - A process that started before a folder was added does not serve the partitions in it.
+ * - A known folder without its identity file (e.g. not mounted) is neither used nor recreated.
+ * - `folders.json` and the identity files restore each other. A damaged identity file shows that its folder is mounted.
+ * - A recreated topic has a new id, so it never sees its predecessor's files.
+ */
+import * as z from "zod";
+import { DamagedFileError, nullIfDamaged, readJson, replaceJson } from "../../volume/disk/atomic_replace.ts";
+import { type Disk, DiskError, ignoreDiskError, ignoreNotFound } from "../../volume/disk/disk.ts";
+import { type Freshness, listUncached } from "../../volume/disk/list_uncached.ts";
+import { exists } from "../../volume/disk/exists.ts";
+import { fenceTemporaries } from "../../volume/disk/fence.ts";
+import { parseSegmentFileName } from "../../partition_state.ts";
+import type { StorageLogger } from "../../storage/log/log_state.ts";
+import { readManifest } from "../../storage/side_files/manifest.ts";
+
+const knownSchema = z.looseObject({ folders: z.array(z.looseObject({ id: z.string(), path: z.string() })) });
+const clusterSchema = z.looseObject({ clusterId: z.string() });
+const identitySchema = z.looseObject({ folderId: z.string(), clusterId: z.string() });
+const locationSchema = z.looseObject({
+  folder: z.string().nullable(),
+  epoch: z.int().optional(),
+  from: z.string().nullable().optional(),
+});
+
+/** A partition's location record. A null folder means the home folder. */
+export type Location = z.infer<typeof locationSchema>;
+
+/** A folder belongs to another cluster. */
+export class ForeignFolderError extends Error {
+  override readonly name = "ForeignFolderError";
+
+  constructor(readonly path: string, clusterId: string) {
+    super(`${path} belongs to another cluster, ${clusterId}`);
+  }
+}
+
+export interface DataFoldersOptions {
+  readonly disk: Disk;
+  readonly logger: StorageLogger;
+  /** Paths, home first. */
+  readonly paths: readonly string[];
+  readonly clusterId: string;
+  /** Returns whether a folder is cordoned. It then gets no new partitions, unless all folders are. */
+  isCordoned?(path: string): boolean;
+  /** Returns whether a folder is full. It then gets no new partitions, unless all that are not cordoned are. */
+  isFull?(path: string): boolean;
+  /** Returns whether an operation in a folder hangs. It is then avoided like a full one. */
+  hasHang?(path: string): boolean;
+}
+
+/** A data folder other than the home folder. */
+interface Other {
+  readonly path: string;
+  /** Null while its identity file is unavailable. */
+  id: string | null;
+}
+
+const LIST = "__cluster/folders.json";
+const IDENTITY = ".kaas-folder.json";
+/** File name of the location record. It cannot collide with a segment. */
+export const LOCATION = ".location.json";
+/** Free space that differs by less than this fraction counts as equal. */
+const ROOM_TOLERANCE = 0.01;
+
+/** Locates partitions in data folders and places new ones. */
+export class DataFolders {
+  readonly home: string;
+  readonly #others: readonly Other[];
+  /** Partitions that this process placed in each folder. Breaks ties between folders on one disk. */
+  readonly #placed = new Map<string, number>();
+  #known: readonly { readonly id: string; readonly path: string }[] = [];
+
+  /** Whether there may be folders that this process does not know: `folders.json` was damaged, or has grown since. */
+  #mayLackFolders = false;
+
+  private constructor(private readonly options: DataFoldersOptions, private readonly mayWrite = true) {
+    this.home = options.paths[0];
+    this.#others = options.paths.slice(1).map((path) => ({ path, id: null }));
+  }
+
+  /**
+   * Checks, before anything is written, that the home folder is the first of `paths`.
+   * @throws {Error} if it is not
+   */
+  static async assertOrder(disk: Disk, [first, ...others]: readonly string[]): Promise<void> {
+    // A folder that fails is reported when it is used.
+    const has = (folder: string, name: string) => exists(disk, `${folder}/${name}`).catch(ignoreDiskError);
+    // A topic may have the name of the identity file.
+    const lacksIdentity = (folder: string) =>
+      disk.stat(`${folder}/${IDENTITY}`).catch(ignoreNotFound).then(
+        (found) => found?.isFolder ?? true,
+        ignoreDiskError,
+      );
+    for (const other of others) {
+      if (await has(other, "__cluster") && await lacksIdentity(other)) {
+        throw new Error(`${other} holds the state of a cluster: name it first`);
+      }
+    }
+    if (await has(first, IDENTITY) && await has(first, "__cluster") === false) {
+      throw new Error(`${first} is an additional data folder of a cluster: name its folder with __cluster first`);
+    }
+  }
+
+  /**
+   * Checks all folders, and registers those that are used for the first time.
+   * @throws {ForeignFolderError}
+   * @throws {DiskError} if the home folder cannot be read
+   */
+  static async open(options: DataFoldersOptions): Promise<DataFolders> {
+    const folders = new DataFolders(options);
+    const path = `${folders.home}/${LIST}`;
+    try {
+      folders.#known = await readKnown(options.disk, folders.home) ?? [];
+    } catch (error) {
+      if (!(error instanceof DamagedFileError)) throw error;
+      options.logger.warn("list of data folders is damaged; using the configured folders", { file: path });
+      folders.#mayLackFolders = true;
+      // All count as used before, so that one that is not mounted is not taken for new.
+      folders.#known = await Promise.all(
+        folders.#others.map(async ({ path }) => ({ id: await idFor(options.clusterId, path), path })),
+      );
+    }
+    for (const other of folders.#others) await folders.#identify(other);
+    const named = folders.#others.flatMap(({ id, path }) => id === null ? [] : [{ id, path }]);
+    const isNew = named.some(({ id, path }) => !folders.#known.some((known) => known.id === id && known.path === path));
+    if (isNew || (folders.#mayLackFolders && folders.#known.length > 0)) {
+      const kept = folders.#known.filter((known) =>
+        !named.some(({ id, path }) => id === known.id || path === known.path)
+      );
+      folders.#known = [...kept, ...named];
+      await replaceJson(options.disk, path, { folders: folders.#known });
+    }
+    return folders;
+  }
+
+  /**
+   * Opens the folders registered on the volume, for lookups. Writes nothing.
+   * @throws {DiskError} @throws {DamagedFileError}
+   */
+  static async known(disk: Disk, home: string, logger: StorageLogger): Promise<DataFolders> {
+    const cluster = await readJson(disk, `${home}/__cluster/cluster.json`, (json) => clusterSchema.parse(json));
+    const known = await readKnown(disk, home) ?? [];
+    const paths = [home, ...known.map(({ path }) => path)];
+    const folders = new DataFolders({ disk, logger, paths, clusterId: cluster?.clusterId ?? "" }, false);
+    folders.#known = known;
+    return folders;
+  }
+
+  /** All paths, home first. */
+  get paths(): readonly string[] {
+    return this.options.paths;
+  }
+
+  /** Whether any partition may be outside the home folder. */
+  get areSeveral(): boolean {
+    return this.#others.length > 0 || this.#known.length > 0 || this.#mayLackFolders;
+  }
+
+  /** Returns whether a folder currently has a valid identity file. */
+  async isUsable(path: string): Promise<boolean> {
+    if (path === this.home) return true;
+    const other = this.#others.find((one) => one.path === path);
+    if (other === undefined) return false;
+    try {
+      await this.#identify(other);
+    } catch (error) {
+      if (!(error instanceof ForeignFolderError)) throw error;
+      other.id = null;
+    }
+    return other.id !== null;
+  }
+
+  /** Returns a folder's id; null for the home folder. @throws {DiskError} `"not-found"` if it is unavailable */
+  async idOf(path: string): Promise<string | null> {
+    if (path === this.home) return null;
+    if (!await this.isUsable(path)) throw new DiskError("not-found", "use data folder", path);
+    return this.#others.find((one) => one.path === path)!.id;
+  }
+
+  /** Returns the path a partition would have in a folder. @throws {DiskError} `"not-found"` if that is unavailable */
+  async placeIn(folder: string | null, homePlace: string, topicId: string): Promise<string> {
+    return folder === null ? homePlace : placeBelow(await this.#pathOf(folder), homePlace, topicId);
+  }
+
+  /** Creates a partition's folder in a data folder; durable when it resolves. @throws {DiskError} */
+  async makePlace(folder: string, homePlace: string, topicId: string): Promise<void> {
+    const { disk } = this.options;
+    const place = await this.placeIn(folder, homePlace, topicId);
+    await disk.makeFolder(place);
+    const topicFolder = place.slice(0, place.lastIndexOf("/"));
+    await disk.syncFolder(topicFolder);
+    await disk.syncFolder(topicFolder.slice(0, topicFolder.lastIndexOf("/")));
+  }
+
+  /**
+   * Returns a partition's path and the id of its data folder.
+   * @param homePlace `HOME/<topic>/<n>`
+   * @param freshness `"current"` for a new leader, before it changes any file. That may create an empty file.
+   * @throws {DiskError} `"not-found"` if that folder is unavailable
+   */
+  async locate(
+    homePlace: string,
+    topicId: string,
+    freshness: Freshness = "cached",
+  ): Promise<{ readonly place: string; readonly folder: string | null }> {
+    if (!this.areSeveral) return { place: homePlace, folder: null };
+    const { disk } = this.options;
+    if (freshness === "current") {
+      // The listing also makes this machine forget that there was no record.
+      const entries = await listUncached(disk, homePlace);
+      await fenceTemporaries(disk, homePlace, entries.filter(({ name }) => name.includes(LOCATION)));
+    }
+    const record = await this.recordOf(homePlace, topicId);
+    if (record === null) return { place: homePlace, folder: null };
+    if (record.from !== undefined && record.epoch !== undefined) {
+      const former = await this.placeIn(record.from, homePlace, topicId);
+      if (await this.#wasTakenOver(former, record.epoch)) return { place: former, folder: record.from };
+      // Its writer may have failed before it was durable.
+      if (freshness === "current") await disk.syncFolder(homePlace);
+    }
+    return { place: await this.placeIn(record.folder, homePlace, topicId), folder: record.folder };
+  }
+
+  /**
+   * Checks that a partition that is being taken over in the home folder is located there. With one data folder,
+   * {@link locate} reads nothing, but other brokers may have been restarted with more.
+   * @param names the current listing of `homePlace`
+   * @throws {DiskError}
+   */
+  async assertAtHome(homePlace: string, topicId: string, names: ReadonlySet<string>): Promise<void> {
+    if (!names.has(LOCATION)) return;
+    this.#mayLackFolders = true;
+    if ((await this.locate(homePlace, topicId)).folder !== null) throw new DiskError("stale", "take over", homePlace);
+  }
+
+  /**
+   * Reads a partition's location record. Null means the home folder. If it is damaged, the only folder with segments is
+   * the location.
+   * @throws {DiskError}
+   */
+  async recordOf(homePlace: string, topicId: string): Promise<Location | null> {
+    const path = `${homePlace}/${LOCATION}`;
+    try {
+      return await readJson(this.options.disk, path, (json) => locationSchema.parse(json));
+    } catch (error) {
+      if (!(error instanceof DamagedFileError)) throw error;
+      const holders: (string | null)[] = await this.#highestEpoch(homePlace) >= 0 ? [null] : [];
+      // Folders may have been added since this process started.
+      const listed = await readKnown(this.options.disk, this.home).catch(nullIfDamaged);
+      for (const { id, path } of listed ?? this.#known) {
+        // A folder that is not mounted must not pass for one without segments.
+        await this.isUsable(path);
+        if (await this.#highestEpoch(await this.placeIn(id, homePlace, topicId)) >= 0) holders.push(id);
+      }
+      // An unfinished move leaves two copies. With none, it may be in a folder that this process does not know.
+      if (holders.length !== 1) throw new DiskError("io", "locate partition", path, { cause: error });
+      return { folder: holders[0] };
+    }
+  }
+
+  /** Writes a partition's location record durably. `renamer` puts it into place. @throws {DiskError} */
+  async record(homePlace: string, location: Location, renamer?: Pick<Disk, "rename">): Promise<void> {
+    await replaceJson(this.options.disk, `${homePlace}/${LOCATION}`, location, renamer);
+  }
+
+  /** Chooses folders for `count` new partitions: by most free space, then by fewest partitions placed. */
+  async choose(count: number): Promise<readonly (string | null)[]> {
+    if (this.#others.length === 0) return new Array(count).fill(null);
+    const roomy: { readonly path: string; readonly id: string | null; readonly freeBytes: number }[] = [];
+    const { isCordoned, isFull, hasHang } = this.options;
+    for (const path of [isCordoned, isFull, hasHang].reduce(avoiding, this.paths)) {
+      try {
+        const { freeBytes } = await this.options.disk.space(path);
+        roomy.push({ path, id: await this.idOf(path), freeBytes });
+      } catch (error) {
+        if (!(error instanceof DiskError)) throw error;
+      }
+    }
+    const most = Math.max(0, ...roomy.map(({ freeBytes }) => freeBytes));
+    const best = roomy.filter(({ freeBytes }) => freeBytes >= most * (1 - ROOM_TOLERANCE));
+    if (best.length === 0) return new Array(count).fill(null);
+    return Array.from({ length: count }, () => {
+      const { path, id } = best.reduce((a, b) => this.#count(b.path) < this.#count(a.path) ? b : a);
+      this.#placed.set(path, this.#count(path) + 1);
+      return id;
+    });
+  }
+
+  /**
+   * Removes a deleted topic's files from the other data folders. `places` are the current paths of its partitions in
+   * the home folder.
+   * @throws {DiskError} if a removal fails, or a folder with such files is unavailable
+   */
+  async removeTopic(places: readonly string[], topicId: string): Promise<void> {
+    const { disk } = this.options;
+    if (!this.areSeveral && !await exists(disk, `${this.home}/${LIST}`)) return;
+    const folders = new Set<string>();
+    for (const place of places) {
+      const record = await this.recordOf(place, topicId);
+      for (const id of [record?.folder, record?.from]) if (typeof id === "string") folders.add(id);
+    }
+    const remove = (path: string) => disk.remove(`${path}/${topicId}`, { recursive: true });
+    for (const folder of folders) await remove(await this.#pathOf(folder)).catch(ignoreNotFound);
+    // Moves leave empty folders behind, and failed ones a copy that no record names.
+    for (const { id, path } of this.#others) {
+      if (id !== null && !folders.has(id)) await remove(path).catch(ignoreDiskError);
+    }
+  }
+
+  #count(path: string): number {
+    return this.#placed.get(path) ?? 0;
+  }
+
+  /** @throws {DiskError} `"not-found"` for a folder that is not usable now */
+  async #pathOf(id: string): Promise<string> {
+    let found = this.#others.find((other) => other.id === id);
+    if (found === undefined) {
+      for (const other of this.#others) if (other.id === null) await this.isUsable(other.path);
+      found = this.#others.find((other) => other.id === id);
+    }
+    if (found !== undefined) return found.path;
+    const path = this.#known.find((known) => known.id === id)?.path ?? `data folder ${id}`;
+    throw new DiskError("not-found", "use data folder", path);
+  }
+
+  async #identify(other: Other): Promise<void> {
+    const { disk, clusterId, logger } = this.options;
+    const path = `${other.path}/${IDENTITY}`;
+    try {
+      const identity = await this.#readIdentity(other.path);
+      if (identity !== null) {
+        if (identity.clusterId !== clusterId) throw new ForeignFolderError(other.path, identity.clusterId);
+        other.id = identity.folderId;
+        return;
+      }
+      other.id = null;
+      if (this.#known.some((known) => known.path === other.path)) {
+        logger.error("data folder has no identity file; is it mounted?", { folder: other.path });
+        return;
+      }
+      await disk.makeFolder(other.path);
+      // Deterministic, so that brokers that register the folder concurrently agree.
+      const folderId = await idFor(clusterId, other.path);
+      await replaceJson(disk, path, { folderId, clusterId });
+      other.id = folderId;
+    } catch (error) {
+      if (!(error instanceof DiskError || error instanceof DamagedFileError)) throw error;
+      other.id = null;
+      logger.error("data folder cannot be used", { folder: other.path, error: String(error) });
+    }
+  }
+
+  /** @throws {DamagedFileError} if the folder is not registered: it may belong to another cluster */
+  async #readIdentity(folder: string): Promise<z.infer<typeof identitySchema> | null> {
+    const { disk, clusterId, logger } = this.options;
+    const file = `${folder}/${IDENTITY}`;
+    try {
+      return await readJson(disk, file, (json) => identitySchema.parse(json));
+    } catch (error) {
+      const folderId = this.#known.find(({ path }) => path === folder)?.id;
+      if (!(error instanceof DamagedFileError) || folderId === undefined) throw error;
+      logger.warn("restoring the identity file of a data folder", { file });
+      if (this.mayWrite) await replaceJson(disk, file, { folderId, clusterId });
+      return { folderId, clusterId };
+    }
+  }
+
+  /** Returns whether a leader after `epoch` has used `place`. A cached listing may lack its segment, but not its manifest. */
+  async #wasTakenOver(place: string, epoch: number): Promise<boolean> {
+    if (await this.#highestEpoch(place) > epoch) return true;
+    const manifest = await readManifest(this.options.disk, place);
+    return manifest.kind === "present" && manifest.value.epoch > epoch;
+  }
+
+  /** Returns the highest epoch among the segments in `place`; -1 for none. */
+  async #highestEpoch(place: string): Promise<number> {
+    try {
+      const names = (await this.options.disk.list(place)).map(({ name }) => parseSegmentFileName(name)?.epoch ?? -1);
+      return names.reduce((highest, epoch) => Math.max(highest, epoch), -1);
+    } catch (error) {
+      if (error instanceof DiskError && error.kind === "not-found") return -1;
+      throw error;
+    }
+  }
+}
+
+/** Reads the additional folders that were ever used; undefined without the file. @throws {DiskError} @throws {DamagedFileError} */
+async function readKnown(disk: Disk, home: string) {
+  return (await readJson(disk, `${home}/${LIST}`, (json) => knownSchema.parse(json)))?.folders;
+}
+
+/** Derives the id of a folder that is used for the first time. */
+async function idFor(clusterId: string, path: string): Promise<string> {
+  const bytes = new Uint8Array(
+    await crypto.subtle.digest("SHA-256", new TextEncoder().encode(`${clusterId}\n${path}`)),
+  );
+  return Array.from(bytes.subarray(0, 16), (byte) => byte.toString(16).padStart(2, "0")).join("");
+}
+
+/** Returns the paths that are not to be avoided, or all of them if there are none. */
+function avoiding(paths: readonly string[], isAvoided?: (path: string) => boolean): readonly string[] {
+  const others = paths.filter((path) => !isAvoided?.(path));
+  return others.length > 0 ? others : paths;
+}
+
+/** Returns the path of a partition in a data folder other than the home folder. */
+export function placeBelow(path: string, homePlace: string, topicId: string): string {
+  return `${path}/${topicId}${homePlace.slice(homePlace.lastIndexOf("/"))}`;
+}

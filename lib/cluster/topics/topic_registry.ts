@@ -1,0 +1,631 @@
+/**
+ * The in-memory registry of the cluster's topics, backed by their folders on the volume.
+ *
+ * Invariants:
+ * - A topic that can be looked up is durable on the volume (folder, id, settings).
+ * - No two topics have equal or colliding names, and a topic id is never reused.
+ * - A change rereads the topic, checks and writes while it holds the cluster's change lock, so every check holds until
+ *   the change is done. It prepares new folders before, and waits for the other brokers afterwards.
+ *
+ * A {@link Topic} is an immutable snapshot; each change creates a new one.
+ */
+
+import { type Clock, finishesWithin, type Random, whenSettled } from "../../base/clock.ts";
+import { DiskError, ignoreDiskError, isHung } from "../../volume/disk/disk.ts";
+import { GROUP_SHARD_COUNT } from "../membership/shard_layout.ts";
+import type { SettingValue } from "../../config/setting.ts";
+import { settleAll } from "../../base/async/settle_all.ts";
+import { ErrorCode, isRefusal, type Refusal, refuse } from "../../base/errors.ts";
+import type { Logger } from "../../base/observability/logger.ts";
+import {
+  ChangeTimeoutError,
+  DEFAULT_CHANGE_TIMEOUT_MS,
+  type Fence,
+  refusalOfChange,
+} from "../../volume/state/change_lock.ts";
+import { Gathering } from "../../base/async/gathering.ts";
+import { KeyedQueue } from "../../base/async/keyed_queue.ts";
+import { layoutOf, type PartitionLayout } from "./partition_layout.ts";
+import type { FolderTopicStore, StoredConfig, StoredTopic, TopicIdentity } from "./topic_store.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
+import { brokerSynonyms, type TopicSettingName, type TopicSettingValues } from "../../config/topic_settings.ts";
+import {
+  effectiveSettings,
+  KEEP_RECORDS,
+  overridesFromJson,
+  overridesToJson,
+  type TopicOverrides,
+} from "../../config/topic_config.ts";
+import { collisionKey, OFFSETS_TOPIC, unknownTopic } from "./topic_name.ts";
+import { type ManualLeaders, nameTaken, type TopicPlan } from "./topic_plan.ts";
+
+/** Limit of topics that are prepared concurrently, so that the first of a large request are done early. */
+const CREATED_AT_ONCE = 64;
+const RELOADED_AT_ONCE = 64;
+/** Interval between attempts to reread a topic whose files are hung. */
+const POSTPONE_MS = 1000;
+/** How long the listeners get to close a deleted topic. A hung file must not hold up other topics. */
+const CLOSE_TIMEOUT_MS = 1000;
+
+/** The topic is never created or deleted, so its id is the same on every volume. */
+const OFFSETS_TOPIC_ID = "6b616173-6f66-4673-a574-730000000001";
+
+/** An immutable snapshot of a topic. */
+export interface Topic {
+  readonly name: string;
+  readonly topicId: string;
+  /** Partitions are numbered from 0 to this, exclusive. */
+  readonly partitionCount: number;
+  /** What it was created with; 1 if absent. The assignment has the current replica lists. */
+  readonly replicationFactor?: number | undefined;
+  readonly overrides: TopicOverrides;
+  /** The values in effect: overrides over the broker's defaults. */
+  readonly settings: TopicSettingValues;
+}
+
+/** Receives topic changes. Returned promises are awaited before the change completes. */
+export interface TopicListener {
+  /** The topic is durable. Partitions from `firstPartition` on are new; `leaders` are their manually chosen leaders. */
+  partitionsAdded?(topic: Topic, firstPartition: number, leaders: ManualLeaders): void | Promise<void>;
+  /** The topic can no longer be looked up: close every handle on its files. Its deletion may still fail. */
+  topicClosing?(topic: Topic): void | Promise<void>;
+  /** The topic is gone for good. */
+  topicDeleted?(topic: Topic): void | Promise<void>;
+  /** A request to create the topic found that it exists. Another broker may have created it a moment ago. */
+  topicFound?(topic: Topic): void | Promise<void>;
+  /** The name is free on the volume, and may be reused when this resolves. */
+  nameFreed?(name: string): void | Promise<void>;
+  /** The values in effect may have changed. */
+  topicConfigured?(topic: Topic): void;
+  /** The topic's own settings were changed here, a change failed and may have taken effect, or one was read late. */
+  topicAltered?(name: string): void;
+}
+
+export interface TopicsOptions {
+  readonly store: FolderTopicStore;
+  readonly clock: Clock;
+  readonly config: BrokerConfig;
+  readonly random: Random;
+  readonly logger: Logger;
+  /** Resolves when no process has a file of a deleted topic open any more; the files are removed then. */
+  closedEverywhere?(topic: TopicIdentity): Promise<void>;
+  /** Returns why there is no room for new partitions; null if there is. */
+  noRoom?(): string | null;
+}
+
+/** The topic registry. A change that has not begun to commit after its `timeoutMs` is dropped. */
+export class Topics {
+  #version = 0;
+  readonly #byName = new Map<string, Topic>();
+  readonly #byId = new Map<string, Topic>();
+  readonly #namesByCollisionKey = new Map<string, Set<string>>();
+  readonly #foreignConfig = new Map<string, Readonly<Record<string, unknown>>>();
+  /** Orders the requests to this broker, by collision key. */
+  readonly #requests = new KeyedQueue();
+  /** Orders reads and writes of the volume, by collision key, so that a slow read cannot undo a change in memory. */
+  readonly #access = new KeyedQueue();
+  readonly #creationSlots = new KeyedQueue<number>();
+  #creations = 0;
+  /** Topics that are created together are reported together, so that one assignment serves all. */
+  readonly #written: Gathering;
+  /** The collision keys that this process is changing under the lock. */
+  readonly #changing = new Set<string>();
+  /** Topics that could not be reread because their files are hung. */
+  readonly #postponed = new Set<string>();
+  /** Topics that could not be reread yet, or are no longer served although their deletion may still fail. */
+  readonly #inDoubt = new Set<string>();
+  /** The snapshots of the topics that this process created, until they are reread or changed. */
+  readonly #created = new WeakSet<Topic>();
+  /** The partition counts in the assignment, by topic id, while the topics are loaded. */
+  #countsAtStart = new Map<string, number>();
+  /** The settings that all topics without overrides share. */
+  #defaults: TopicSettingValues | null = null;
+  #listeners: TopicListener[] = [];
+  readonly #options: TopicsOptions;
+
+  /** The topics that clients can see and read: the stored ones and `__consumer_offsets`. */
+  readonly readable: Pick<Topics, "get" | "getById" | "all"> = {
+    get: (name) => name === OFFSETS_TOPIC ? this.#offsetsTopic : this.get(name),
+    getById: (topicId) => topicId === OFFSETS_TOPIC_ID ? this.#offsetsTopic : this.getById(topicId),
+    all: () => [...this.all(), this.#offsetsTopic],
+  };
+  readonly #offsetsTopic: Topic;
+
+  private constructor(options: TopicsOptions) {
+    this.#options = options;
+    this.#written = new Gathering(options.clock);
+    const overrides: TopicOverrides = new Map<TopicSettingName, SettingValue>([["cleanup.policy", ["compact"]], [
+      "compression.type",
+      "producer",
+    ]]);
+    this.#offsetsTopic = this.#picture(
+      { name: OFFSETS_TOPIC, topicId: OFFSETS_TOPIC_ID },
+      GROUP_SHARD_COUNT,
+      overrides,
+    );
+    const affecting = new Set(Object.values(brokerSynonyms).flatMap((synonyms) => synonyms.map(({ name }) => name)));
+    affecting.add("producer.id.expiration.ms");
+    options.config.onChange((changed) => {
+      if ([...changed].some((name) => affecting.has(name))) this.#reconfigureAll();
+    });
+  }
+
+  /** Loads all topics from the volume. @throws {DiskError} */
+  static async load(options: TopicsOptions): Promise<Topics> {
+    const topics = new Topics(options);
+    topics.#countsAtStart = await options.store.assignedCounts();
+    for (const stored of await options.store.scan()) {
+      if (topics.#layoutOf(stored).missing.length === 0) topics.#register(stored);
+      else await topics.reload(stored.name);
+    }
+    topics.#countsAtStart.clear();
+    return topics;
+  }
+
+  /** Rereads a topic that another broker may have created, changed or deleted. @throws {DiskError} */
+  async reload(name: string): Promise<void> {
+    let lacksConfig = false;
+    const needsRepair = await this.#access.run(collisionKey(name), async () => {
+      const stored = await this.#options.store.peekTopic(name, "current");
+      if (stored === "no id" || (stored !== null && this.#layoutOf(stored).missing.length > 0)) return true;
+      const config = stored && this.#lostConfigOf(stored);
+      lacksConfig = config !== null;
+      await this.#adopt(name, stored && config ? { ...stored, config } : stored);
+      return false;
+    });
+    const repair = () => this.#locked(name, DEFAULT_CHANGE_TIMEOUT_MS, () => Promise.resolve());
+    if (needsRepair) await repair();
+    // The topic is served without these files, and a failure here would hold up the assignment.
+    else if (lacksConfig) await repair().catch(ignoreDiskError);
+  }
+
+  /** Rereads several topics; see {@link reload}. One whose files are hung is reread later. @throws {DiskError} */
+  async reloadEach(names: Iterable<string>): Promise<void> {
+    const slots = new KeyedQueue<number>();
+    await settleAll(
+      Array.from(names, (name, at) => slots.run(at % RELOADED_AT_ONCE, () => this.#reloadOrPostpone(name))),
+    );
+  }
+
+  async #reloadOrPostpone(name: string): Promise<void> {
+    if (this.#postponed.has(name)) return;
+    const { clock, config } = this.#options;
+    const before = this.#markOf(name);
+    const reloading = this.reload(name);
+    try {
+      // A hung read fails, but a write may never return: that of a change, or the one that refreshes the listing.
+      const limitMs = this.#changing.has(collisionKey(name)) ? POSTPONE_MS : config.get("broker.session.timeout.ms");
+      if (await finishesWithin(clock, limitMs, reloading)) return;
+    } catch (error) {
+      if (!isHung(error)) throw error;
+    }
+    this.#postponed.add(name);
+    this.#inDoubt.add(name);
+    const catchUp = async () => {
+      this.#postponed.delete(name);
+      await this.#reloadOrPostpone(name).catch((error) => {
+        if (!(error instanceof DiskError)) throw error;
+        // Nothing else would read it again.
+        this.#postponed.add(name);
+        clock.schedule(POSTPONE_MS, catchUp);
+      });
+      // The assignment was planned or applied without this. The report brings a new one.
+      if (this.#markOf(name) !== before) await this.#tell((listener) => listener.topicAltered?.(name));
+    };
+    whenSettled(reloading, () => clock.schedule(POSTPONE_MS, catchUp));
+  }
+
+  #markOf(name: string): string {
+    const topic = this.#byName.get(name);
+    return topic === undefined ? "" : `${topic.topicId} ${stateOf(topic)}`;
+  }
+
+  /** Rereads all topics; see {@link reload}. @throws {DiskError} */
+  async reloadAll(): Promise<void> {
+    const outdated = new Set(this.#byName.keys());
+    for (const stored of await this.#options.store.scan({ skipsHung: true })) {
+      const present = this.#byName.get(stored.name);
+      const isCurrent = present?.topicId === stored.topicId && stored.config !== null &&
+        stateOf(present) === stateOf({ ...this.#layoutOf(stored), ...overridesFromJson(stored.config ?? {}) });
+      if (isCurrent) outdated.delete(stored.name);
+      else outdated.add(stored.name);
+    }
+    await this.reloadEach(outdated);
+  }
+
+  /** Rereads a topic under the lock, creates the partitions that a crash left out, and restores lost settings. */
+  async #reloadLocked(fence: Fence, name: string): Promise<void> {
+    const { store, logger } = this.#options;
+    const stored = await store.readTopic(fence, name);
+    const missing = stored === null ? [] : this.#layoutOf(stored).missing;
+    if (stored !== null && missing.length > 0) {
+      logger.warn("creating missing partitions", { topic: name, partitions: missing.join(", ") });
+      await store.stagePartitions(stored, missing, (publish) => publish(fence));
+    }
+    const config = stored && this.#lostConfigOf(stored);
+    if (config) {
+      logger.warn("topic settings and their copy are gone; restoring them from memory", { topic: name });
+      await store.writeConfig(fence, stored, config).catch((error) => {
+        if (!(error instanceof DiskError)) throw error;
+        logger.error("topic settings could not be restored yet", { topic: name, error: String(error) });
+      });
+    }
+    await this.#adopt(name, config ? { ...stored, config } : stored);
+  }
+
+  /** Returns the settings that a topic had, if their files are gone. kaas never removes them. */
+  #lostConfigOf({ topicId, config }: StoredTopic): StoredConfig | null {
+    const overrides = this.#byId.get(topicId)?.overrides;
+    if (config !== undefined || !overrides?.size) return null;
+    return { ...this.#foreignConfig.get(topicId), ...overridesToJson(overrides) };
+  }
+
+  /** Puts into effect what the volume has under a name. */
+  async #adopt(name: string, stored: StoredTopic | null): Promise<void> {
+    const present = this.#byName.get(name);
+    if (present !== undefined && present.topicId !== stored?.topicId) {
+      this.#take(present);
+      await Promise.all([this.#retire("topicClosing", present), this.#retire("topicDeleted", present)]);
+    }
+    if (stored !== null) this.#register(stored);
+    this.#inDoubt.delete(name);
+  }
+
+  #register(stored: StoredTopic): void {
+    const { partitionCount, ignored } = this.#layoutOf(stored);
+    if (ignored !== null) {
+      this.#options.logger.warn("folder ignored: partition index out of range", {
+        topic: stored.name,
+        folder: ignored,
+      });
+    }
+    const [present, topic] = [
+      this.#byId.get(stored.topicId),
+      this.#picture(stored, partitionCount, this.#overridesOf(stored)),
+    ];
+    if (present?.name === topic.name && stateOf(present) === stateOf(topic)) this.#created.delete(present);
+    else this.#putConfigured(topic);
+  }
+
+  #layoutOf(stored: StoredTopic): PartitionLayout {
+    const { topicId } = stored;
+    return layoutOf(stored, this.#byId.get(topicId)?.partitionCount ?? this.#countsAtStart.get(topicId) ?? 0);
+  }
+
+  #overridesOf({ name, topicId, config }: StoredTopic): TopicOverrides {
+    const { logger } = this.#options;
+    if (config === null) {
+      logger.error("topic settings and their copy are damaged; alter the settings to rewrite them", { topic: name });
+      return this.#byId.get(topicId)?.overrides ?? KEEP_RECORDS;
+    }
+    const { overrides, foreign } = overridesFromJson(config ?? {});
+    const unknown = Object.keys(foreign);
+    if (unknown.length > 0 && !this.#foreignConfig.has(topicId)) {
+      logger.warn("topic settings without effect", { topic: name, keys: unknown.join(", ") });
+    }
+    this.#foreignConfig.set(topicId, foreign);
+    return overrides;
+  }
+
+  /** Registers a listener for all future changes. Returns a function that removes it. */
+  subscribe(listener: TopicListener): () => void {
+    this.#listeners.push(listener);
+    return () => void (this.#listeners = this.#listeners.filter((one) => one !== listener));
+  }
+
+  get(name: string): Topic | undefined {
+    return this.#byName.get(name);
+  }
+
+  getById(topicId: string): Topic | undefined {
+    return this.#byId.get(topicId);
+  }
+
+  /** Returns whether this process created the topic, and has neither changed nor reread it since. */
+  isAsCreated(name: string): boolean {
+    const topic = this.#byName.get(name);
+    return topic !== undefined && this.#created.has(topic);
+  }
+
+  /** Returns whether the volume may have a topic of this name that {@link get} lacks or has with another id. */
+  isInDoubt(name: string): boolean {
+    return this.#inDoubt.has(name);
+  }
+
+  /** Returns all topics, in no particular order. */
+  all(): Iterable<Topic> {
+    return this.#byName.values();
+  }
+
+  /** Changes whenever a topic does. */
+  get version(): number {
+    return this.#version;
+  }
+
+  get size(): number {
+    return this.#byName.size;
+  }
+
+  /** Returns the names of the topics with this collision key. */
+  namesLike(key: string): readonly string[] {
+    return [...this.#namesByCollisionKey.get(key) ?? []];
+  }
+
+  /** Creates the topic that `plan` returns. Resolves when the topic of that name is durable and usable. */
+  async create(name: string, plan: () => TopicPlan | Refusal, timeoutMs?: number): Promise<Topic | Refusal> {
+    const outcome = await this.#request(name, timeoutMs, async (leftMs) => {
+      await this.reloadEach(new Set([name, ...this.namesLike(collisionKey(name))]));
+      const planned = plan();
+      if (isRefusal(planned)) return planned;
+      await this.#tell((listener) => listener.nameFreed?.(name));
+      const write = () => this.#writeInTurn(planned, leftMs);
+      // Chosen leaders are reported at once, since any plan of a controller in this process assigns the topic.
+      const topic = await (planned.leaders.size > 0 ? write() : this.#written.after(write));
+      return isRefusal(topic) ? topic : { topic, leaders: planned.leaders };
+    });
+    if (!isRefusal(outcome)) {
+      await this.#tell((listener) => listener.partitionsAdded?.(outcome.topic, 0, outcome.leaders));
+      return outcome.topic;
+    }
+    const found = outcome.errorCode === ErrorCode.TOPIC_ALREADY_EXISTS ? this.#byName.get(name) : undefined;
+    if (found !== undefined) await this.#tell((listener) => listener.topicFound?.(found));
+    return outcome;
+  }
+
+  /** New partitions would use up the reserve, which the existing ones need. */
+  #refusalIfFull(): Refusal | null {
+    const reason = this.#options.noRoom?.();
+    return reason ? refuse(ErrorCode.KAFKA_STORAGE_ERROR, reason) : null;
+  }
+
+  async #writeInTurn(plan: TopicPlan, leftMs: () => number): Promise<Topic | Refusal> {
+    const { writing } = await this.#creationSlots.run(this.#creations++ % CREATED_AT_ONCE, async () => {
+      const writing = this.#write(plan, leftMs);
+      // A creation that hangs gives up its slot.
+      await finishesWithin(this.#options.clock, this.#options.config.get("broker.session.timeout.ms"), writing);
+      return { writing };
+    });
+    return await writing;
+  }
+
+  /** Writes a new topic, unless another broker takes its name first. */
+  async #write(plan: TopicPlan, leftMs: () => number): Promise<Topic | Refusal> {
+    const { name, partitionCount, replicationFactor, overrides } = plan;
+    if (leftMs() <= 0) throw new ChangeTimeoutError(name);
+    const noRoom = this.#refusalIfFull();
+    if (noRoom !== null) return noRoom;
+    const [config, partitions] = [overridesToJson(overrides), range(0, partitionCount)];
+    const stored = { name, topicId: this.newId(), replicationFactor, config, partitions };
+    const commit = (publish: (fence: Fence) => Promise<void>) =>
+      this.#exclusively(name, leftMs(), async (fence) => {
+        const taken = await this.#refusalIfTaken(fence, name);
+        if (taken !== null) return taken;
+        await publish(fence);
+        // The broker's defaults may have changed until now.
+        const topic = this.#picture(stored, partitionCount, overrides);
+        this.#put(topic);
+        this.#created.add(topic);
+        return topic;
+      });
+    return await this.#options.store.stageTopic(stored, commit);
+  }
+
+  /** Checks a new topic's name against the volume, and rereads the topics that are in its way. */
+  async #refusalIfTaken(fence: Fence, name: string): Promise<Refusal | null> {
+    const key = collisionKey(name);
+    const entries = await fence.listDataFolder();
+    const isTaken = await this.#options.store.isTaken(name);
+    if (isTaken || this.#byName.has(name) || this.#inDoubt.has(name)) await this.#reloadLocked(fence, name);
+    const alike = key.includes("_")
+      ? entries.filter((entry) => entry.name.length === name.length && collisionKey(entry.name) === key)
+      : [];
+    for (const entry of alike) if (entry.name !== name) await this.#reloadLocked(fence, entry.name);
+    return nameTaken(name, this.namesLike(key)) ??
+      (isTaken ? folderTaken(name, entries.map((entry) => entry.name)) : null);
+  }
+
+  /** Deletes the topic with this id, if it still exists. Resolves when its name is free. */
+  delete(topic: Topic, timeoutMs?: number): Promise<Refusal | null> {
+    const { store, closedEverywhere } = this.#options;
+    return this.#request(topic.name, timeoutMs, async (leftMs) => {
+      const refusal = await this.#change(topic, leftMs(), async (fence, present) => {
+        this.#take(present);
+        this.#inDoubt.add(present.name);
+        try {
+          await this.#retire("topicClosing", present);
+          await store.deleteTopic(fence, present, async () => await closedEverywhere?.(present));
+        } catch (error) {
+          // It has missed any change of the broker's defaults.
+          this.#put(this.#picture(present, present.partitionCount, present.overrides));
+          throw error;
+        } finally {
+          this.#inDoubt.delete(present.name);
+        }
+        await this.#retire("topicDeleted", present);
+        return null;
+      });
+      if (refusal === null) await this.#tell((listener) => listener.nameFreed?.(topic.name));
+      return refusal;
+    });
+  }
+
+  /** Increases a topic's partition count if `plan` allows it. It is asked again if another broker adds some first. */
+  async addPartitions(
+    topic: Topic,
+    count: number,
+    plan: (present: Topic) => { readonly leaders: ManualLeaders } | Refusal,
+    timeoutMs?: number,
+  ): Promise<Topic | Refusal> {
+    const outcome = await this.#request(topic.name, timeoutMs, async (leftMs) => {
+      await this.reload(topic.name);
+      const before = this.#byId.get(topic.topicId);
+      if (before === undefined) return unknownTopic(topic.name);
+      const expected = plan(before);
+      if (isRefusal(expected)) return expected;
+      return this.#refusalIfFull() ?? await this.#options.store.stagePartitions(
+        topic,
+        range(before.partitionCount, count),
+        (publish) =>
+          this.#change(topic, leftMs(), async (fence, present) => {
+            const first = present.partitionCount;
+            const planned = first === before.partitionCount ? expected : plan(present);
+            if (isRefusal(planned)) return planned;
+            await publish(fence, first);
+            const grown = this.#picture(present, count, present.overrides);
+            this.#put(grown);
+            return { grown, first, leaders: planned.leaders };
+          }),
+      );
+    });
+    if (isRefusal(outcome)) return outcome;
+    await this.#tell((listener) => listener.partitionsAdded?.(outcome.grown, outcome.first, outcome.leaders));
+    return outcome.grown;
+  }
+
+  /** Replaces a topic's overrides with the result of `alter`. Resolves when they are durable and in effect here. */
+  configure(topic: Topic, alter: (present: Topic) => TopicOverrides | Refusal): Promise<Topic | Refusal> {
+    return this.#request(topic.name, undefined, (leftMs) =>
+      this.#change(topic, leftMs(), async (fence, present) => {
+        const overrides = alter(present);
+        if (isRefusal(overrides)) return overrides;
+        const foreign = this.#foreignConfig.get(present.topicId);
+        await this.#options.store.writeConfig(fence, present, { ...foreign, ...overridesToJson(overrides) });
+        const configured = this.#picture(present, present.partitionCount, overrides);
+        this.#putConfigured(configured);
+        for (const listener of this.#listeners) listener.topicAltered?.(topic.name);
+        return configured;
+      }));
+  }
+
+  /** Runs `work` after the earlier requests for colliding names. Converts disk errors to refusals. */
+  async #request<T>(
+    name: string,
+    timeoutMs: number | undefined,
+    work: (leftMs: () => number) => Promise<T>,
+  ): Promise<T | Refusal> {
+    const { clock, logger } = this.#options;
+    const deadlineMs = clock.monotonicMs() + (timeoutMs ?? DEFAULT_CHANGE_TIMEOUT_MS);
+    try {
+      return await this.#requests.run(collisionKey(name), () => work(() => deadlineMs - clock.monotonicMs()));
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+      // The client chooses the timeout, so reaching it need not be a fault of the broker.
+      const level = error instanceof ChangeTimeoutError ? "warn" : "error";
+      logger[level]("topic change failed", { topic: name, error: String(error) });
+      for (const listener of this.#listeners) listener.topicAltered?.(name);
+      return refusalOfChange(error);
+    }
+  }
+
+  /** Runs `change` under the lock, after rereading the topic. */
+  #locked<T>(name: string, timeoutMs: number, change: (fence: Fence) => Promise<T>): Promise<T> {
+    return this.#exclusively(name, timeoutMs, async (fence) => {
+      await this.#reloadLocked(fence, name);
+      return await change(fence);
+    });
+  }
+
+  /** Runs `change` under the lock, while this process does not read the topic. */
+  #exclusively<T>(name: string, timeoutMs: number, change: (fence: Fence) => Promise<T>): Promise<T> {
+    return this.#options.store.locked(name, (fence) =>
+      this.#access.run(collisionKey(name), async () => {
+        this.#changing.add(collisionKey(name));
+        try {
+          return await change(fence);
+        } finally {
+          this.#changing.delete(collisionKey(name));
+        }
+      }), timeoutMs);
+  }
+
+  /** Like `#locked`, but refuses if the topic with this id no longer exists. */
+  #change<T>(
+    topic: Topic,
+    timeoutMs: number,
+    change: (fence: Fence, present: Topic) => Promise<T>,
+  ): Promise<T | Refusal> {
+    return this.#locked(topic.name, timeoutMs, async (fence) => {
+      const present = this.#byId.get(topic.topicId);
+      return present === undefined ? unknownTopic(topic.name) : await change(fence, present);
+    });
+  }
+
+  async #retire(step: "topicClosing" | "topicDeleted", topic: Topic): Promise<void> {
+    const closing = Promise.all(this.#listeners.map((listener) => listener[step]?.(topic)));
+    await finishesWithin(this.#options.clock, CLOSE_TIMEOUT_MS, closing);
+  }
+
+  #picture(
+    { name, topicId, replicationFactor = 1 }: Pick<Topic, "name" | "topicId" | "replicationFactor">,
+    partitionCount: number,
+    overrides: TopicOverrides,
+  ): Topic {
+    const { config } = this.#options;
+    const settings = overrides.size > 0
+      ? effectiveSettings(overrides, config)
+      : this.#defaults ??= effectiveSettings(overrides, config);
+    return { name, topicId, partitionCount, replicationFactor, overrides, settings };
+  }
+
+  #put(topic: Topic): void {
+    this.#version++;
+    this.#byName.set(topic.name, topic);
+    this.#byId.set(topic.topicId, topic);
+    const key = collisionKey(topic.name);
+    const names = this.#namesByCollisionKey.get(key);
+    if (names === undefined) this.#namesByCollisionKey.set(key, new Set([topic.name]));
+    else names.add(topic.name);
+  }
+
+  #putConfigured(topic: Topic): void {
+    this.#put(topic);
+    for (const listener of this.#listeners) listener.topicConfigured?.(topic);
+  }
+
+  #take(topic: Topic): void {
+    this.#version++;
+    this.#byName.delete(topic.name);
+    this.#byId.delete(topic.topicId);
+    this.#foreignConfig.delete(topic.topicId);
+    const key = collisionKey(topic.name);
+    const names = this.#namesByCollisionKey.get(key);
+    names?.delete(topic.name);
+    if (names?.size === 0) this.#namesByCollisionKey.delete(key);
+  }
+
+  /** Returns a random id whose base64 form does not start with "-", so that tools accept it as an argument. */
+  newId(): string {
+    for (;;) {
+      const id = this.#options.random.uuid();
+      if (parseInt(id.slice(0, 2), 16) >> 2 !== 62 && !this.#byId.has(id)) return id;
+    }
+  }
+
+  #reconfigureAll(): void {
+    this.#defaults = null;
+    for (const topic of [...this.#byName.values()]) {
+      this.#putConfigured(this.#picture(topic, topic.partitionCount, topic.overrides));
+    }
+  }
+
+  async #tell(call: (listener: TopicListener) => void | Promise<void>): Promise<void> {
+    for (const listener of this.#listeners) await call(listener);
+  }
+}
+
+/** Returns a text that differs whenever a topic's partition count or overrides do. */
+export function stateOf({ partitionCount, overrides }: Pick<Topic, "partitionCount" | "overrides">): string {
+  return `${partitionCount} ${[...overrides].join(" ")}`;
+}
+
+/** Refuses a name that leads to something on the volume. `present` are the names in the data folder. */
+function folderTaken(name: string, present: readonly string[]): Refusal {
+  const twin = present.find((other) => other.toLowerCase() === name.toLowerCase());
+  return twin === undefined || present.includes(name)
+    ? refuse(ErrorCode.TOPIC_ALREADY_EXISTS, `a folder named ${name} exists on the volume, but is not a valid topic`)
+    : refuse(ErrorCode.INVALID_TOPIC_EXCEPTION, `topic name ${name} collides with ${twin}: the volume ignores case`);
+}
+
+function range(first: number, end: number): number[] {
+  return Array.from({ length: end - first }, (_, at) => first + at);
+}

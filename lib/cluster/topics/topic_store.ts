@@ -1,0 +1,521 @@
+/**
+ * Stores topics as folders on the volume:
+ *
+ *     DATA/<topic>/.topic-id.json     {"topicId": "<uuid>"}, and "replicationFactor" if it is above 1
+ *     DATA/<topic>/.config.json       the topic's overrides; may be missing
+ *     DATA/<topic>/.*.json.copy       copies of those two
+ *     DATA/<topic>/<n>/               partition n
+ *     DATA/.deleted/<topic>-<uuid>/   a topic that is being removed
+ *     DATA/.deleted/.new-<uuid>/      a topic or partitions that are being created
+ *     DATA/<topic>@<uuid>/            a topic that was set aside; never served or removed
+ *
+ * Invariants:
+ * - A topic's folder appears and disappears atomically, by one rename.
+ * - Every change holds the change lock and first checks the topic id. New folders are prepared without the lock.
+ * - Only folders marked as being created or deleted are ever removed.
+ * - A folder serves only the topic with exactly its name, also on a volume that ignores case.
+ * - No name is longer than 255 bytes.
+ */
+
+import * as z from "zod";
+import type { Clock, Random } from "../../base/clock.ts";
+import { KEEP_RECORDS, overridesToJson } from "../../config/topic_config.ts";
+import { DamagedFileError, nullIfDamaged, readJson } from "../../volume/disk/atomic_replace.ts";
+import { type Disk, DiskError, type Entry, ignoreDiskError, isHung } from "../../volume/disk/disk.ts";
+import { Coalesced } from "../../base/async/coalesced.ts";
+import { exists } from "../../volume/disk/exists.ts";
+import { type Freshness, listUncached } from "../../volume/disk/list_uncached.ts";
+import { mapLimited } from "../../base/async/map_limited.ts";
+import { settleAll } from "../../base/async/settle_all.ts";
+import { parseSegmentFileName } from "../../partition_state.ts";
+import { type ChangeLock, DELETED_FOLDER, type Fence } from "../../volume/state/change_lock.ts";
+import { Gathering } from "../../base/async/gathering.ts";
+import { MirroredFile } from "../../volume/state/mirrored_file.ts";
+import { type DataFolders, LOCATION } from "./data_folders.ts";
+import type { StorageLogger } from "../../storage/log/log_state.ts";
+import { collisionKey, isInternalTopic } from "./topic_name.ts";
+import { exactJson, parseExactJson } from "../../base/int64.ts";
+
+/** A topic's overrides in their JSON form. */
+export type StoredConfig = Readonly<Record<string, unknown>>;
+
+/** A topic as stored on the volume. */
+export interface StoredTopic {
+  readonly name: string;
+  /** A UUID in canonical form. */
+  readonly topicId: string;
+  /** What it was created with; 1 if absent. */
+  readonly replicationFactor?: number | undefined;
+  /** The content of its `.config.json`; null if that and its copy are damaged, and absent if they do not exist. */
+  readonly config?: StoredConfig | null;
+  /** Its partition indexes, ascending. */
+  readonly partitions: readonly number[];
+}
+
+type TopicFacts = Omit<StoredTopic, "name" | "partitions">;
+
+/** Identifies a topic. The name alone is not enough, since it can be reused. */
+export interface TopicIdentity {
+  readonly name: string;
+  readonly topicId: string;
+}
+
+export interface TopicStoreOptions {
+  readonly disk: Disk;
+  readonly dataFolder: string;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: StorageLogger;
+  readonly lock: ChangeLock;
+  /** The data folders, if there may be more than `dataFolder`. */
+  readonly folders?: DataFolders;
+}
+
+const ID_NAME = ".topic-id.json";
+const CONFIG_NAME = ".config.json";
+const CLUSTER_FOLDER = "__cluster";
+const NEW_PREFIX = ".new-";
+/** Kafka's rule for topic names; a folder with another name is not ours. */
+const TOPIC_NAME = /^(?!\.{1,2}$)[a-zA-Z0-9._-]{1,249}$/;
+const PARTITION_NAME = /^(0|[1-9]\d{0,9})$/;
+const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
+const UUID_LENGTH = 36;
+const MAX_NAME_BYTES = 255;
+/** An unfinished topic counts as left by a crash after this long. Allows for clock skew. */
+const MAKING_MAX_MS = 60 * 60 * 1000;
+/** Number of folders that a scan reads concurrently. */
+const SCANNED_AT_ONCE = 64;
+
+const idSchema = z.object({ topicId: z.string().regex(UUID), replicationFactor: z.int().positive().optional() });
+const assignedSchema = z.object({
+  topics: z.array(idSchema.extend({ name: z.string() })),
+  // There may be too many to validate.
+  partitions: z.custom<readonly { topic: string }[]>(Array.isArray).default([]),
+});
+
+/** The topic folders of a volume. Every method resolves when its change is durable, and throws {@link DiskError}. */
+export class FolderTopicStore {
+  readonly #options: TopicStoreOptions;
+  /** Many topics may be created or deleted at once, and many partitions of one topic opened. */
+  readonly #syncs = new Coalesced((folder) => this.#options.disk.syncFolder(folder));
+  readonly #stats = new Coalesced((folder) => this.#options.disk.stat(folder));
+  readonly #ids = new Coalesced((folder) => idFile(this.#options.disk, folder).read());
+  /** Topics that are prepared together take the lock together. */
+  readonly #staged: Gathering;
+  #ignoresCase: boolean | undefined;
+  #removals = new Set<Promise<void>>();
+
+  constructor(options: TopicStoreOptions) {
+    this.#options = options;
+    this.#staged = new Gathering(options.clock);
+  }
+
+  /**
+   * Returns all topics, sorted by name. A topic with the name of an internal topic is set aside.
+   */
+  async scan({ skipsHung = false } = {}): Promise<StoredTopic[]> {
+    const { disk, dataFolder } = this.#options;
+    const folders = (await disk.list(dataFolder)).filter((entry) => entry.isFolder);
+    for (const { name } of folders) if (isInternalTopic(name)) await this.#setAside(name);
+    const names = folders.map(({ name }) => name).filter(isTopicFolderName);
+    const found = await mapLimited(names, SCANNED_AT_ONCE, async (name) => {
+      const topic = await this.peekTopic(name, "cached").catch((error) => {
+        if (skipsHung && isHung(error)) return null;
+        throw error;
+      });
+      return topic === "no id" ? await this.locked(name, (fence) => this.readTopic(fence, name)) : topic;
+    });
+    return found.filter((topic) => topic !== null);
+  }
+
+  /**
+   * Gives a topic's folder a unique name that no topic can have. It is one rename, so only one of several processes
+   * succeeds. The next scan retries after a failure or a crash; the topic is not served in either case.
+   */
+  async #setAside(topic: string): Promise<void> {
+    const { disk, dataFolder, random, logger } = this.#options;
+    const folder = `${dataFolder}/${topic}@${random.uuid()}`;
+    try {
+      await disk.rename(`${dataFolder}/${topic}`, folder);
+      logger.warn("topic set aside: its name is reserved for an internal topic", { topic, folder });
+      await this.#syncs.run(dataFolder);
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+      if (error.kind !== "not-found") logger.warn("topic could not be set aside yet", { topic, error: String(error) });
+    }
+  }
+
+  /** Runs a change of the named topic; see {@link ChangeLock.run}. */
+  locked<T>(name: string, change: (fence: Fence) => Promise<T>, timeoutMs?: number): Promise<T> {
+    return this.#options.lock.run(lockKey(name), change, timeoutMs);
+  }
+
+  /**
+   * Prepares a topic under a temporary name, and calls `commit`, which may publish it. A crash before that leaves a
+   * folder for {@link sweep}. `publish` renames the folder and syncs its name. See {@link isTaken}.
+   */
+  stageTopic<T>(
+    topic: StoredTopic,
+    commit: (publish: (fence: Fence) => Promise<void>) => Promise<T>,
+  ): Promise<T> {
+    const { disk, dataFolder } = this.#options;
+    const { name, topicId, partitions } = topic;
+    return this.#inStagingFolder(topicId, async (staging, onMoved) => {
+      await this.#staged.after(async () => {
+        await this.#makePartitions(staging, topicId, partitions);
+        await settleAll(topicFiles(disk, staging, topic).map(({ file, text }) => file.create(text)));
+        await disk.syncFolder(staging);
+      });
+      return await commit(async (fence) => {
+        await fence.rename(staging, `${dataFolder}/${name}`, topicId);
+        onMoved();
+        await this.#syncs.run(dataFolder);
+      });
+    });
+  }
+
+  /**
+   * Like {@link stageTopic}, for more partitions. `publish` adds those from index `first` on, in order; a crash may
+   * leave only some. It throws `"not-found"` if the topic no longer exists.
+   */
+  stagePartitions<T>(
+    topic: TopicIdentity,
+    partitions: readonly number[],
+    commit: (publish: (fence: Fence, first?: number) => Promise<void>) => Promise<T>,
+  ): Promise<T> {
+    const { disk, random } = this.#options;
+    // Not named after the topic id: removing such a folder removes the topic from the other data folders.
+    return this.#inStagingFolder(random.uuid(), async (staging) => {
+      await this.#makePartitions(staging, topic.topicId, partitions);
+      return await commit(async (fence, first = 0) => {
+        const folder = await this.#folderOf(topic);
+        for (const index of partitions) {
+          if (index >= first) await fence.rename(`${staging}/${index}`, `${folder}/${index}`);
+        }
+        await disk.syncFolder(folder);
+      });
+    });
+  }
+
+  /** Runs `work` with a new folder, which is removed afterwards unless `work` reports that it has moved it. */
+  async #inStagingFolder<T>(id: string, work: (staging: string, onMoved: () => void) => Promise<T>): Promise<T> {
+    const { disk, dataFolder } = this.#options;
+    const staging = `${dataFolder}/${DELETED_FOLDER}/${NEW_PREFIX}${id}`;
+    // Fail if the data folder is gone; the next call would recreate it.
+    await this.#stats.run(dataFolder);
+    let isMoved = false;
+    try {
+      await disk.makeFolder(staging);
+      return await work(staging, () => isMoved = true);
+    } finally {
+      if (!isMoved) await this.#discard(staging);
+    }
+  }
+
+  /** Removes a staging folder, unless it was published. The rename comes first, so that it cannot be both. */
+  async #discard(staging: string): Promise<void> {
+    const { disk, dataFolder } = this.#options;
+    const discarded = `${dataFolder}/${DELETED_FOLDER}/${staging.slice(-UUID_LENGTH)}`;
+    await disk.rename(staging, discarded).then(() => this.#removeTopic(discarded), ignoreDiskError);
+  }
+
+  /** Returns whether the topic of this name still has this id. */
+  async isPresent({ name, topicId }: TopicIdentity): Promise<boolean> {
+    const id = await this.#ids.run(`${this.#options.dataFolder}/${name}`);
+    if (id === "missing") return false;
+    return (id === "damaged" ? await this.#assignedId(name) : id.value.topicId) === topicId;
+  }
+
+  async #makePartitions(staging: string, topicId: string, partitions: readonly number[]): Promise<void> {
+    const { disk, folders } = this.#options;
+    const places = await folders?.choose(partitions.length) ?? [];
+    for (const [at, partition] of partitions.entries()) {
+      const path = `${staging}/${partition}`;
+      // A sweep whose clock is ahead may have taken the staging folder. It must not come back without its content.
+      await disk.makeFolder(path, { parents: false });
+      if (places[at] == null) continue;
+      await folders!.makePlace(places[at], path, topicId);
+      await folders!.record(path, { folder: places[at] });
+    }
+  }
+
+  /** Replaces a topic's settings. @throws {DiskError} `"not-found"` if the topic no longer exists */
+  async writeConfig(fence: Fence, topic: TopicIdentity, config: StoredConfig): Promise<void> {
+    await configFile(this.#options.disk, await this.#folderOf(topic)).write(fence, textOf(config));
+  }
+
+  /** Restores a topic's files from their copies, and writes the copies that are missing. */
+  async repair(name: string): Promise<void> {
+    const { disk, dataFolder, lock, logger } = this.#options;
+    const folder = `${dataFolder}/${name}`;
+    for (const fileIn of (await disk.list(folder)).some(isConfig) ? [idFile, configFile] : [idFile]) {
+      await fileIn(disk, folder).repair(lock, lockKey(name), logger);
+    }
+  }
+
+  /**
+   * Frees a topic's name. Its files are removed in the background once `isClosed` resolves, when no handle on them is
+   * open. Does nothing if the topic no longer exists.
+   *
+   * 1. Rename it into `.deleted`. A crash leaves either the topic or a folder that awaits removal.
+   * 2. Sync both folders. The deletion is now durable, and the name can be reused.
+   * 3. Remove the files. {@link sweep} retries after a failure.
+   */
+  async deleteTopic(
+    fence: Fence,
+    topic: TopicIdentity,
+    isClosed: () => Promise<void> = () => Promise.resolve(),
+  ): Promise<void> {
+    const { disk, dataFolder } = this.#options;
+    const deleted = `${dataFolder}/${DELETED_FOLDER}`;
+    const aside = `${deleted}/${asideName(topic)}`;
+    try {
+      const folder = await this.#folderOf(topic);
+      await disk.makeFolder(deleted);
+      await fence.rename(folder, aside, topic.topicId);
+    } catch (error) {
+      if (!(error instanceof DiskError) || error.kind !== "not-found") throw error;
+      return;
+    }
+    await this.#syncs.run(deleted);
+    await this.#syncs.run(dataFolder);
+    this.#removeBehind(aside, isClosed());
+  }
+
+  /** Removes the leftovers of deleted and unfinished topics. Never throws: busy files are left for the next sweep. */
+  async sweep(): Promise<void> {
+    const { disk, dataFolder, logger } = this.#options;
+    const deleted = `${dataFolder}/${DELETED_FOLDER}`;
+    let entries: Entry[];
+    try {
+      entries = await disk.list(deleted);
+    } catch (error) {
+      if (error instanceof DiskError && error.kind === "not-found") return;
+      return logger.warn("deleted topics could not be listed", { folder: deleted, error: String(error) });
+    }
+    for (const { name, isFolder } of entries) {
+      const path = `${deleted}/${name}`;
+      if (!isFolder) await this.#remove(path);
+      else if (!name.startsWith(NEW_PREFIX)) await this.#removeTopic(path);
+      else if (await this.#isForgotten(path)) await this.#discard(path);
+    }
+  }
+
+  /** Resolves when the removals in flight have finished. */
+  async settled(): Promise<void> {
+    await Promise.all(this.#removals);
+  }
+
+  /**
+   * Reads a topic without the lock. Returns null if there is none, and `"no id"` if {@link readTopic} has to give it
+   * one. A cached listing may lack partitions that another machine has just added.
+   */
+  async peekTopic(name: string, listing: Freshness): Promise<StoredTopic | "no id" | null> {
+    if (!isTopicFolderName(name)) return null;
+    const { disk, dataFolder } = this.#options;
+    const folder = `${dataFolder}/${name}`;
+    try {
+      // Saves the search for each file of a topic that does not exist.
+      if (listing === "current") await disk.stat(folder);
+      if (listing === "current" && await this.#isOtherCase(name)) return null;
+      const id = await idFile(disk, folder).read();
+      if (id === "damaged") return "no id";
+      // A folder without an id is a topic if a partition has segments, here or in another data folder.
+      if (id === "missing") {
+        const isOfLog = (entry: Entry) => isSegment(entry) || entry.name === LOCATION;
+        return !name.startsWith(".") && await this.#partitionsHave(folder, isOfLog) ? "no id" : null;
+      }
+      // A full or read-only volume allows only the cached listing.
+      const current = listing === "current" ? await listUncached(disk, folder).catch(ignoreDiskError) : undefined;
+      const entries = current ?? await disk.list(folder);
+      const partitions = partitionsOf(entries);
+      const mayHaveConfig = entries.some(isConfig) ||
+        (current === undefined && await exists(disk, `${folder}/${CONFIG_NAME}`));
+      const content = mayHaveConfig ? await configFile(disk, folder).read() : "missing";
+      if (content === "missing") return { name, ...id.value, partitions };
+      return { name, ...id.value, config: content === "damaged" ? null : content.value, partitions };
+    } catch (error) {
+      if (error instanceof DiskError && error.kind === "not-found") return null;
+      throw error;
+    }
+  }
+
+  /** Reads a topic, or returns null. One without a valid id gets the id that the assignment has for it, or a new one. */
+  async readTopic(fence: Fence, name: string): Promise<StoredTopic | null> {
+    const { disk, dataFolder, random, logger } = this.#options;
+    // Also makes NFS forget the folder of an earlier topic with this name.
+    await fence.listDataFolder();
+    const folder = `${dataFolder}/${name}`;
+    let topic = await this.peekTopic(name, "current");
+    if (topic === "no id") {
+      // NFS may remember that the id file was missing before another process wrote it.
+      await listUncached(disk, folder);
+      topic = await this.peekTopic(name, "current");
+    }
+    if (topic !== "no id") return topic;
+    const file = idFile(disk, folder);
+    const assigned = await this.#assignedId(name);
+    // Partitions in other data folders are found by the topic id.
+    if (assigned === null && await this.#partitionsHave(folder, (entry) => entry.name === LOCATION)) {
+      logger.error("topic is not served: its id is lost", { topic: name, file: file.path });
+      return null;
+    }
+    // What took both id files, such as a backup without dot files, may have taken the settings too.
+    const settings = configFile(disk, folder);
+    if (assigned !== null && await file.read() === "missing" && await settings.read() === "missing") {
+      logger.error("topic settings may be lost; no records are deleted until they are set again", { topic: name });
+      await settings.write(fence, textOf(overridesToJson(KEEP_RECORDS)));
+    }
+    const topicId = assigned ?? random.uuid();
+    logger.warn("topic has no valid id file; writing one", { topic: name, topicId, restored: assigned !== null });
+    await file.write(fence, textOf({ topicId }));
+    return await this.readTopic(fence, name);
+  }
+
+  /** Returns whether a name leads to a folder that is spelled otherwise, as it can on macOS and Windows. */
+  async #isOtherCase(name: string): Promise<boolean> {
+    const { disk, dataFolder } = this.#options;
+    // Every volume has this folder, in lower case.
+    this.#ignoresCase ??= await this.isTaken(`${CLUSTER_FOLDER}/BROKERS`);
+    return this.#ignoresCase && !(await disk.list(dataFolder)).some((entry) => entry.name === name);
+  }
+
+  /**
+   * Returns how many partitions each topic has in the assignment, by topic id. Their folders have all existed. Empty if
+   * it cannot be read, as on NFS just when it is replaced.
+   */
+  async assignedCounts(): Promise<Map<string, number>> {
+    const { topics = [], partitions = [] } = await this.#assignment().catch(ignoreDiskError) ?? {};
+    const counts = new Map<string, number>();
+    for (const entry of partitions) counts.set(entry?.topic, (counts.get(entry?.topic) ?? 0) + 1);
+    return new Map(topics.map(({ name, topicId }) => [topicId, counts.get(name) ?? 0]));
+  }
+
+  async #assignedId(name: string): Promise<string | null> {
+    return (await this.#assignment())?.topics.find((topic) => topic.name === name)?.topicId ?? null;
+  }
+
+  #assignment() {
+    const { disk, dataFolder } = this.#options;
+    const path = `${dataFolder}/${CLUSTER_FOLDER}/assignment.json`;
+    return readJson(disk, path, (json) => assignedSchema.parse(json)).catch(nullIfDamaged);
+  }
+
+  async #partitionsHave(folder: string, matches: (entry: Entry) => boolean): Promise<boolean> {
+    const { disk } = this.#options;
+    for (const partition of partitionsOf(await disk.list(folder))) {
+      if ((await disk.list(`${folder}/${partition}`)).some(matches)) return true;
+    }
+    return false;
+  }
+
+  /** Returns a topic's folder, after checking its topic id. */
+  async #folderOf({ name, topicId }: TopicIdentity): Promise<string> {
+    const folder = `${this.#options.dataFolder}/${name}`;
+    if (!await this.isPresent({ name, topicId })) throw new DiskError("not-found", "find topic", folder);
+    return folder;
+  }
+
+  /** Returns whether anything has this name. Publishing a topic would silently replace an empty foreign folder. */
+  isTaken(name: string): Promise<boolean> {
+    return exists(this.#options.disk, `${this.#options.dataFolder}/${name}`);
+  }
+
+  async #isForgotten(path: string): Promise<boolean> {
+    const { disk, clock } = this.#options;
+    try {
+      return clock.wallMs() - (await disk.stat(path)).modifiedMs > MAKING_MAX_MS;
+    } catch (error) {
+      if (error instanceof DiskError) return false;
+      throw error;
+    }
+  }
+
+  #removeBehind(path: string, isClosed: Promise<void>): void {
+    const removal: Promise<void> = isClosed.then(() => this.#removeTopic(path))
+      .finally(() => this.#removals.delete(removal));
+    this.#removals.add(removal);
+  }
+
+  /** Removes a topic in `.deleted`. Other data folders come first, since the location records are needed for them. */
+  async #removeTopic(path: string): Promise<void> {
+    const { disk, folders, logger } = this.#options;
+    try {
+      const partitions = (await disk.list(path)).filter(({ name }) => PARTITION_NAME.test(name));
+      await folders?.removeTopic(partitions.map(({ name }) => `${path}/${name}`), path.slice(-UUID_LENGTH));
+    } catch (error) {
+      if (!(error instanceof DiskError || error instanceof DamagedFileError)) throw error;
+      if (error instanceof DiskError && error.kind === "not-found" && error.path === path) return;
+      return logger.warn("files of a deleted topic in other data folders could not be removed yet", {
+        folder: path,
+        error: String(error),
+      });
+    }
+    await this.#remove(path);
+  }
+
+  async #remove(path: string): Promise<void> {
+    try {
+      await this.#options.disk.remove(path, { recursive: true });
+    } catch (error) {
+      if (error instanceof DiskError && error.kind === "not-found") return;
+      this.#options.logger.warn("folder could not be removed yet", { folder: path, error: String(error) });
+    }
+  }
+}
+
+function isTopicFolderName(name: string): boolean {
+  return name !== DELETED_FOLDER && name !== CLUSTER_FOLDER && !isInternalTopic(name) && TOPIC_NAME.test(name);
+}
+
+/** Returns a topic's folder name in `.deleted`: as much of its name as fits, plus its id. */
+function asideName({ name, topicId }: TopicIdentity): string {
+  return `${name.slice(0, MAX_NAME_BYTES - 1 - topicId.length)}-${topicId}`;
+}
+
+function lockKey(name: string): string {
+  return `topic ${collisionKey(name).toLowerCase()}`;
+}
+
+function partitionsOf(entries: readonly Entry[]): number[] {
+  return entries.filter(({ isFolder, name }) => isFolder && PARTITION_NAME.test(name))
+    .map(({ name }) => Number(name)).sort((a, b) => a - b);
+}
+
+/** Also matches its copy and its temporary files. */
+function isConfig({ name }: Entry): boolean {
+  return name.includes(CONFIG_NAME);
+}
+
+function isSegment({ name }: Entry): boolean {
+  return parseSegmentFileName(name) !== null;
+}
+
+/** Durably writes the id and settings of a new topic to a folder that no broker serves yet. @throws {DiskError} */
+export async function writeTopicFiles(disk: Disk, folder: string, topic: TopicFacts): Promise<void> {
+  await settleAll(topicFiles(disk, folder, topic).map(({ file, text }) => file.write(disk, text)));
+}
+
+function topicFiles(disk: Disk, folder: string, { topicId, replicationFactor = 1, config }: TopicFacts) {
+  const id = replicationFactor > 1 ? { topicId, replicationFactor } : { topicId };
+  return [
+    { file: idFile(disk, folder), text: textOf(id) },
+    ...Object.keys(config ?? {}).length > 0 ? [{ file: configFile(disk, folder), text: textOf(config) }] : [],
+  ];
+}
+
+/** Returns the file with the id of the topic in `folder`. */
+export function idFile(disk: Disk, folder: string): MirroredFile<z.infer<typeof idSchema>> {
+  return new MirroredFile(disk, `${folder}/${ID_NAME}`, (json) => idSchema.parse(json));
+}
+
+function configFile(disk: Disk, folder: string): MirroredFile<StoredConfig> {
+  return new MirroredFile(disk, `${folder}/${CONFIG_NAME}`, (json, text) => {
+    if (typeof json !== "object" || json === null || Array.isArray(json)) throw new TypeError("not an object");
+    return parseExactJson(text) as StoredConfig;
+  });
+}
+
+function textOf(json: unknown): string {
+  return `${exactJson(json, 2)}\n`;
+}

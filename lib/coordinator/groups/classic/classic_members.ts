@@ -1,0 +1,97 @@
+/**
+ * The members of a classic group, and data derived from them: static members by instance id, common protocols, and
+ * total metadata size.
+ */
+
+import { ErrorCode } from "../../../base/errors.ts";
+import type { GroupMember, MemberFacts } from "./group_member.ts";
+
+/** The member table of one classic group. */
+export class ClassicMembers {
+  readonly byId = new Map<string, GroupMember>();
+  readonly #byInstance = new Map<string, string>();
+  /** Number of members that support each protocol, by protocol name. */
+  readonly #protocolCounts = new Map<string, number>();
+  #metadataBytes = 0;
+
+  /** Returns the total bytes of protocol names and metadata if `facts` replaced `member`. */
+  bytesWith(facts: MemberFacts, member: GroupMember | undefined): number {
+    return this.#metadataBytes - (member === undefined ? 0 : metadataBytes(member.facts)) + metadataBytes(facts);
+  }
+
+  byInstance(instanceId: string): GroupMember | undefined {
+    return this.byId.get(this.#byInstance.get(instanceId) ?? "");
+  }
+
+  /** Returns the error for an unknown or fenced member, or NONE. */
+  problemOf(memberId: string, instanceId: string | null): ErrorCode {
+    if (instanceId !== null) {
+      const holder = this.#byInstance.get(instanceId);
+      if (holder === undefined) return ErrorCode.UNKNOWN_MEMBER_ID;
+      return holder === memberId ? ErrorCode.NONE : ErrorCode.FENCED_INSTANCE_ID;
+    }
+    return this.byId.has(memberId) ? ErrorCode.NONE : ErrorCode.UNKNOWN_MEMBER_ID;
+  }
+
+  enter(member: GroupMember): void {
+    const { memberId, facts } = member;
+    this.byId.set(memberId, member);
+    if (facts.instanceId !== null) this.#byInstance.set(facts.instanceId, memberId);
+    this.#count(facts, 1);
+  }
+
+  drop({ memberId, facts }: GroupMember): void {
+    this.byId.delete(memberId);
+    if (facts.instanceId !== null) this.#byInstance.delete(facts.instanceId);
+    this.#count(facts, -1);
+  }
+
+  update(member: GroupMember, facts: MemberFacts): void {
+    this.#count(member.facts, -1);
+    // A static member stays static even if it omits its instance id.
+    member.facts = { ...facts, instanceId: member.facts.instanceId };
+    this.#count(member.facts, 1);
+  }
+
+  /** Whether all members support the protocol. */
+  isCommon(protocol: string): boolean {
+    return this.#protocolCounts.get(protocol) === this.byId.size;
+  }
+
+  /** Returns the protocol that most members prefer, among those that all support. */
+  electProtocol(): string {
+    const votes = new Map<string, number>();
+    for (const { facts } of this.byId.values()) {
+      const liked = facts.protocols.find(({ name }) => this.isCommon(name))?.name;
+      if (liked !== undefined) votes.set(liked, (votes.get(liked) ?? 0) + 1);
+    }
+    let best = "";
+    for (const [name, count] of votes) if (best === "" || count > votes.get(best)!) best = name;
+    return best;
+  }
+
+  /** Returns the longest rebalance timeout of any member, in ms. */
+  longestRebalanceMs(): number {
+    let longest = 0;
+    for (const { facts } of this.byId.values()) longest = Math.max(longest, facts.rebalanceTimeoutMs);
+    return longest;
+  }
+
+  #count(facts: MemberFacts, step: 1 | -1): void {
+    this.#metadataBytes += step * metadataBytes(facts);
+    for (const name of new Set(facts.protocols.map((protocol) => protocol.name))) {
+      const count = (this.#protocolCounts.get(name) ?? 0) + step;
+      if (count === 0) this.#protocolCounts.delete(name);
+      else this.#protocolCounts.set(name, count);
+    }
+  }
+}
+
+/** Approximate memory of a protocol with an empty name and no metadata. */
+const PROTOCOL_BYTES = 128;
+
+/** Counts names too, because they are retained as long as the metadata. */
+function metadataBytes({ protocols, clientId, instanceId }: MemberFacts): number {
+  const idLength = clientId.length + (instanceId?.length ?? 0);
+  return protocols.reduce((sum, { name, metadata }) => sum + PROTOCOL_BYTES + name.length + metadata.length, idLength);
+}

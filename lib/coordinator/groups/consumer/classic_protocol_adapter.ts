@@ -1,0 +1,205 @@
+/**
+ * Serves classic members of a consumer-protocol group, which allows online migration (KIP-848). They see their epoch as
+ * the generation. There is no leader: the group computes the assignment. JoinGroup and SyncGroup never wait for other
+ * members.
+ *
+ * A member must rejoin when the group has a new target, when it has partitions to revoke, and when partitions of its
+ * target have been released. Its heartbeat then gets REBALANCE_IN_PROGRESS, and its rebalance timeout starts.
+ */
+
+import { ErrorCode } from "../../../base/errors.ts";
+import type { JoinRequest, LeavingMember, SyncRequest } from "../classic/classic_requests.ts";
+import { type AssignmentRules, type ConsumerGroupState } from "./consumer_group_state.ts";
+import { type ConsumerFacts, ConsumerMember } from "./consumer_member.ts";
+import {
+  CONSUMER_PROTOCOL_TYPE,
+  type NamedPartitions,
+  type Subscription,
+  subscriptionOf,
+  writeAssignment,
+} from "../../../protocol/messages/consumer_protocol.ts";
+import { type JoinReply, refusedJoin, refusedSync, type SyncReply } from "../classic/replies.ts";
+import { PartitionsBuilder, type TopicPartitions } from "./topic_partitions.ts";
+import type { TopicView } from "./topic_view.ts";
+
+export interface ClassicAdapterRules extends AssignmentRules {
+  readonly maxSize: number;
+}
+
+/** Handles classic-protocol requests for one consumer-protocol group. */
+export class ClassicProtocolAdapter {
+  constructor(readonly group: ConsumerGroupState, readonly newMemberId: () => string) {}
+
+  join(request: JoinRequest, rules: ClassicAdapterRules, nowMs: number): JoinReply {
+    const { facts: said } = request;
+    const { group } = this;
+    const subscription = subscriptionOf(said.protocols);
+    if (request.protocolType !== CONSUMER_PROTOCOL_TYPE || subscription === null || !this.#shareOne(request)) {
+      return refusedJoin(ErrorCode.INCONSISTENT_GROUP_PROTOCOL);
+    }
+    const facts: ConsumerFacts = {
+      instanceId: said.instanceId,
+      rackId: subscription.rackId,
+      clientId: said.clientId,
+      clientHost: said.clientHost,
+      rebalanceTimeoutMs: said.rebalanceTimeoutMs,
+      topicNames: [...new Set(subscription.topics)],
+      regex: null,
+      assignor: null,
+      classic: { sessionTimeoutMs: said.sessionTimeoutMs, protocols: said.protocols },
+    };
+    const member = this.#memberFor(request, facts, subscription, rules.maxSize);
+    if ("errorCode" in member) return member;
+    const { instanceId, rackId, assignor } = member.facts;
+    group.update(member, { ...facts, instanceId, rackId: facts.rackId || rackId, assignor });
+    group.refreshTarget(rules, nowMs);
+    group.reconcile(member, partitionsOf(subscription.ownedPartitions, group.topics));
+    member.answerDueMs = nowMs + facts.rebalanceTimeoutMs;
+    this.#heard(member, nowMs);
+    return {
+      errorCode: ErrorCode.NONE,
+      generationId: member.current.epoch,
+      protocolType: CONSUMER_PROTOCOL_TYPE,
+      protocolName: said.protocols[0].name,
+      leader: "",
+      memberId: member.memberId,
+      skipAssignment: false,
+      members: [],
+    };
+  }
+
+  sync(request: SyncRequest, nowMs: number): SyncReply {
+    const { memberId, instanceId, generationId, protocolType, protocolName } = request;
+    const member = this.#find(memberId, instanceId, generationId);
+    if (!(member instanceof ConsumerMember)) return refusedSync(member);
+    const { protocols } = member.facts.classic!;
+    const disagrees = (protocolType !== null && protocolType !== CONSUMER_PROTOCOL_TYPE) ||
+      (protocolName !== null && protocolName !== protocols[0].name);
+    if (disagrees) return refusedSync(ErrorCode.INCONSISTENT_GROUP_PROTOCOL);
+    const { current: { epoch, state, assigned } } = member;
+    if (this.#epochToReach > epoch && state !== "unrevoked") {
+      this.#mustJoin(member, nowMs);
+      return refusedSync(ErrorCode.REBALANCE_IN_PROGRESS);
+    }
+    if (state !== "unrevoked") member.answerDueMs = Infinity;
+    this.#heard(member, nowMs);
+    return {
+      errorCode: ErrorCode.NONE,
+      protocolType: CONSUMER_PROTOCOL_TYPE,
+      protocolName: protocols[0].name,
+      assignment: writeAssignment(subscriptionOf(protocols)?.version ?? 0, namedOf(assigned, this.group.topics)),
+    };
+  }
+
+  heartbeat(memberId: string, instanceId: string | null, generationId: number, nowMs: number): ErrorCode {
+    const member = this.#find(memberId, instanceId, generationId);
+    if (!(member instanceof ConsumerMember)) return member;
+    const { epoch, state } = member.current;
+    this.#heard(member, nowMs);
+    const isBehind = this.#epochToReach > epoch || state === "unrevoked" ||
+      (state === "unreleased" && !this.group.waitsForOthers(member));
+    if (!isBehind) return ErrorCode.NONE;
+    this.#mustJoin(member, nowMs);
+    return ErrorCode.REBALANCE_IN_PROGRESS;
+  }
+
+  /** Removes members of either protocol. Returns one code for each. */
+  leave(leaving: readonly LeavingMember[], wallMs: number): ErrorCode[] {
+    const { group } = this;
+    const found = new Set<ConsumerMember>();
+    const codes = leaving.map(({ memberId, groupInstanceId: instanceId }) => {
+      const member = instanceId === null ? group.members.get(memberId) : group.byInstance(instanceId);
+      if (member === undefined) return ErrorCode.UNKNOWN_MEMBER_ID;
+      if (memberId !== "" && memberId !== member.memberId) return ErrorCode.FENCED_INSTANCE_ID;
+      found.add(member);
+      return ErrorCode.NONE;
+    });
+    for (const member of found) group.remove(member, wallMs);
+    return codes;
+  }
+
+  /** Without consumer-protocol members, whose heartbeats compute the next target, a classic member must join for it. */
+  get #epochToReach(): number {
+    const { classicCount, members, targetEpoch, epoch } = this.group;
+    return classicCount < members.size ? targetEpoch : epoch;
+  }
+
+  #memberFor(
+    request: JoinRequest,
+    facts: ConsumerFacts,
+    { ownedPartitions }: Subscription,
+    maxSize: number,
+  ): ConsumerMember | JoinReply {
+    const { group } = this;
+    const { instanceId } = facts;
+    const holder = instanceId === null ? group.members.get(request.memberId) : group.byInstance(instanceId);
+    if (holder !== undefined && (holder.memberId === request.memberId || instanceId === null)) return holder;
+    if (holder !== undefined) {
+      if (request.memberId !== "") return refusedJoin(ErrorCode.FENCED_INSTANCE_ID);
+      return group.replace(holder, this.newMemberId());
+    }
+    const memberId = request.memberId === "" ? this.newMemberId() : request.memberId;
+    // Issued ids are not tracked. But a client that claims partitions is a former member and must give them up first.
+    const wasThrownOut = request.memberId !== "" && (instanceId !== null || ownedPartitions.length > 0);
+    if (wasThrownOut) return refusedJoin(ErrorCode.UNKNOWN_MEMBER_ID);
+    if (group.members.size >= maxSize) return refusedJoin(ErrorCode.GROUP_MAX_SIZE_REACHED);
+    if (request.memberId === "" && instanceId === null && request.needsKnownId) {
+      return refusedJoin(ErrorCode.MEMBER_ID_REQUIRED, memberId);
+    }
+    const member = new ConsumerMember(memberId, facts);
+    group.enter(member);
+    return member;
+  }
+
+  /** Whether the member shares a protocol with all classic members, as a later downgrade requires. */
+  #shareOne({ facts }: JoinRequest): boolean {
+    let common = facts.protocols.map(({ name }) => name);
+    if (this.group.classicCount === 0) return true;
+    for (const other of this.group.members.values()) {
+      const theirs = other.facts.classic?.protocols;
+      if (theirs === undefined) continue;
+      common = common.filter((name) => theirs.some((protocol) => protocol.name === name));
+    }
+    return common.length > 0;
+  }
+
+  #find(memberId: string, instanceId: string | null, generationId: number): ConsumerMember | ErrorCode {
+    const member = instanceId === null ? this.group.members.get(memberId) : this.group.byInstance(instanceId);
+    if (member === undefined) return ErrorCode.UNKNOWN_MEMBER_ID;
+    if (member.memberId !== memberId) return ErrorCode.FENCED_INSTANCE_ID;
+    if (member.facts.classic === null) return ErrorCode.UNKNOWN_MEMBER_ID;
+    return member.current.epoch === generationId ? member : ErrorCode.ILLEGAL_GENERATION;
+  }
+
+  #mustJoin(member: ConsumerMember, nowMs: number): void {
+    if (member.answerDueMs !== Infinity) return;
+    member.answerDueMs = nowMs + member.facts.rebalanceTimeoutMs;
+    this.group.wakeBy(member);
+  }
+
+  #heard(member: ConsumerMember, nowMs: number): void {
+    member.sessionEndMs = nowMs + member.facts.classic!.sessionTimeoutMs;
+    this.group.wakeBy(member);
+  }
+}
+
+/** Converts topic names to ids. Omits partitions that do not exist. */
+export function partitionsOf(named: readonly NamedPartitions[], topics: TopicView): TopicPartitions {
+  const builder = new PartitionsBuilder();
+  for (const { topic, partitions } of named) {
+    const facts = topics.byName(topic);
+    if (facts === undefined) continue;
+    for (const partition of partitions) {
+      if (partition >= 0 && partition < facts.partitionCount) builder.add(facts.topicId, partition);
+    }
+  }
+  return builder.build();
+}
+
+/** Converts topic ids to names. Omits deleted topics. */
+export function namedOf(partitions: TopicPartitions, topics: TopicView): NamedPartitions[] {
+  return Array.from(partitions).flatMap(([topicId, indexes]) => {
+    const topic = topics.byId(topicId)?.name;
+    return topic === undefined ? [] : { topic, partitions: [...indexes].sort((a, b) => a - b) };
+  });
+}

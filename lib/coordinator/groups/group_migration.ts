@@ -1,0 +1,136 @@
+/**
+ * Migrates a group between the classic and the consumer protocol, keeping members and assignments (KIP-848).
+ *
+ * - Upgrade, when the first consumer-protocol member joins: the generation becomes the epoch, and each member's owned
+ *   partitions become its assignment. No partition is reassigned before its owner has rejoined without it.
+ * - Downgrade, when the last consumer-protocol member leaves: the others form a classic group.
+ */
+
+import { ErrorCode } from "../../base/errors.ts";
+import type { ClassicGroup } from "./classic/classic_group.ts";
+import { namedOf, partitionsOf } from "./consumer/classic_protocol_adapter.ts";
+import type { ConsumerGroup } from "./consumer/consumer_group.ts";
+import { ConsumerMember } from "./consumer/consumer_member.ts";
+import {
+  CONSUMER_PROTOCOL_TYPE,
+  hasUserData,
+  readAssignment,
+  readSubscription,
+  writeAssignment,
+} from "../../protocol/messages/consumer_protocol.ts";
+import type { GroupMember } from "./classic/group_member.ts";
+import {
+  PartitionsBuilder,
+  samePartitions,
+  type TopicPartitions,
+  union,
+  withEpochs,
+  without,
+} from "./consumer/topic_partitions.ts";
+import type { TopicView } from "./consumer/topic_view.ts";
+
+export type MigrationPolicy = "disabled" | "downgrade" | "upgrade" | "bidirectional";
+
+export function mayUpgrade(policy: MigrationPolicy): boolean {
+  return policy === "upgrade" || policy === "bidirectional";
+}
+
+export function mayDowngrade(policy: MigrationPolicy): boolean {
+  return policy === "downgrade" || policy === "bidirectional";
+}
+
+/**
+ * Fills the new `group` from `classic`. Returns null if the members are not consumers, their metadata cannot be parsed,
+ * or their assignor needs user data. On success, `classic` fails its pending requests and must no longer be used.
+ */
+export function upgraded(classic: ClassicGroup, group: ConsumerGroup, nowMs: number): ConsumerGroup | null {
+  if (classic.protocolType !== CONSUMER_PROTOCOL_TYPE) return null;
+  const { topics } = group.state;
+  group.state.epoch = group.state.targetEpoch = Math.max(classic.generationId, 1);
+  const converted: {
+    readonly member: ConsumerMember;
+    readonly claimed: TopicPartitions;
+    readonly timeoutMs: number;
+  }[] = [];
+  for (const one of classic.members.values()) {
+    const conversion = asConsumer(one, classic.protocolName, topics);
+    if (conversion === null) return null;
+    converted.push({ ...conversion, timeoutMs: one.facts.sessionTimeoutMs });
+  }
+  const assigned = new PartitionsBuilder();
+  for (const { member } of converted) assigned.addAll(member.current.assigned);
+  let isFinal = classic.state === "Stable";
+  for (const { member, claimed, timeoutMs } of converted) {
+    const has = union(member.current.assigned, without(claimed, assigned.build()));
+    isFinal &&= samePartitions(has, member.current.assigned);
+    const { epoch } = group.state;
+    member.current = {
+      ...member.current,
+      epoch,
+      previousEpoch: epoch,
+      assigned: has,
+      assignedAt: withEpochs(has, () => epoch),
+    };
+    member.target = has;
+    // If two members claim the same partition, the later one must rejoin.
+    if (!group.state.restore(member)) continue;
+    member.sessionEndMs = nowMs + timeoutMs;
+    group.state.wakeBy(member);
+  }
+  group.state.inherit(isFinal);
+  classic.dissolve(ErrorCode.REBALANCE_IN_PROGRESS);
+  return group;
+}
+
+/**
+ * Converts a member with its last assignment, and also returns the partitions it claims. With a cooperative assignor, a
+ * member keeps the partitions it reported on joining until it has received its assignment and rejoined without the
+ * revoked ones.
+ */
+function asConsumer(member: GroupMember, protocolName: string | null, topics: TopicView) {
+  const { facts } = member;
+  const metadata = protocolName === null ? null : member.metadataFor(protocolName);
+  const subscription = readSubscription(
+    metadata?.length ? metadata : facts.protocols[0]?.metadata ?? new Uint8Array(0),
+  );
+  const assigned = readAssignment(member.assignment);
+  if (subscription === null || assigned === null || hasUserData(member.assignment)) return null;
+  const converted = new ConsumerMember(member.memberId, {
+    instanceId: facts.instanceId,
+    rackId: subscription.rackId,
+    clientId: facts.clientId,
+    clientHost: facts.clientHost,
+    rebalanceTimeoutMs: facts.rebalanceTimeoutMs,
+    topicNames: [...new Set(subscription.topics)],
+    regex: null,
+    assignor: null,
+    classic: { sessionTimeoutMs: facts.sessionTimeoutMs, protocols: facts.protocols },
+  });
+  converted.current = { ...converted.current, assigned: partitionsOf(assigned, topics) };
+  return { member: converted, claimed: partitionsOf(subscription.ownedPartitions, topics) };
+}
+
+/**
+ * Fills the new `classic` from a group that has only classic members. The caller must then call {@link
+ * ClassicGroup.begin}.
+ */
+export function downgraded({ state }: ConsumerGroup, classic: ClassicGroup, nowMs: number): ClassicGroup {
+  // Use a generation that members are in, so that they see a normal rebalance and keep their partitions.
+  classic.generationId = state.members.values().reduce((highest, { current }) => Math.max(highest, current.epoch), 1);
+  classic.protocolType = CONSUMER_PROTOCOL_TYPE;
+  classic.state = "Stable";
+  for (const { memberId, facts, current } of state.members.values()) {
+    const { sessionTimeoutMs, protocols } = facts.classic!;
+    const version = readSubscription(protocols[0].metadata)?.version ?? 0;
+    const { instanceId, clientId, clientHost, rebalanceTimeoutMs } = facts;
+    classic.leaderId ??= memberId;
+    classic.restore(
+      memberId,
+      { instanceId, clientId, clientHost, sessionTimeoutMs, rebalanceTimeoutMs, protocols },
+      // Include all partitions it may own, in case the group is upgraded again before it rejoins.
+      writeAssignment(version, namedOf(union(current.assigned, current.revoking), state.topics)),
+      nowMs,
+    );
+  }
+  return classic;
+}

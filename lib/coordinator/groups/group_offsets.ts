@@ -1,0 +1,234 @@
+/**
+ * Committed offsets of all groups in a shard: validates and stores commits, deletes and expires offsets and groups.
+ * `offset_ledger.ts` orders the changes, and `offset_retention.ts` has the rules of expiry.
+ */
+
+import { type Clock, repeat, type Timer } from "../../base/clock.ts";
+import { ErrorCode } from "../../base/errors.ts";
+import type { JournalEntry } from "../../storage/journal/journal.ts";
+import { markerRefusal, type SentMarker } from "../../protocol/records/control.ts";
+import { type GroupEntry, type GroupRegistry, MAX_DELAY_MS, MAX_WAITING_BYTES } from "./group_registry.ts";
+import type { Int64 } from "../../base/int64.ts";
+import { inOrder, type OffsetSelector } from "./offset_ledger.ts";
+import { hasMembers, subscriptionsOf, topicsIn } from "./offset_retention.ts";
+import type { PartitionOffset, TopicPartition } from "./offsets.ts";
+
+export interface OffsetSettings {
+  readonly offsetMetadataMaxBytes: number;
+  readonly offsetRetentionMs: number;
+  readonly expiryIntervalMs: number;
+}
+
+export interface OffsetCommit {
+  /** For a transactional commit: the producer. The offsets become visible when its transaction commits. */
+  readonly producerId?: number;
+  readonly producerEpoch?: number;
+  readonly groupId: string;
+  readonly memberId: string;
+  readonly instanceId: string | null;
+  /** Generation or member epoch; negative for a commit by a non-member. */
+  readonly generationId: number;
+  /** Whether the request version supports consumer-protocol groups. */
+  readonly knowsEpochs?: boolean;
+  /** Retention of the offsets, in ms; negative for the broker's setting. */
+  readonly retentionMs: number;
+  readonly offsets: readonly OffsetToCommit[];
+}
+
+export interface OffsetToCommit {
+  readonly topic: string;
+  readonly topicId?: string;
+  readonly partition: number;
+  readonly offset: Int64;
+  readonly leaderEpoch: number;
+  readonly metadata: string;
+}
+
+/** Approximate memory of an offset, excluding its strings. */
+const OFFSET_BYTES = 128;
+
+/** The offset operations of one group coordinator. */
+export class GroupOffsets {
+  readonly #registry: GroupRegistry;
+  readonly #clock: Clock;
+  readonly #settings: () => OffsetSettings;
+  #timer: Timer | null = null;
+
+  constructor(registry: GroupRegistry, clock: Clock, settings: () => OffsetSettings) {
+    this.#registry = registry;
+    this.#clock = clock;
+    this.#settings = settings;
+  }
+
+  /** Commits offsets. Resolves once durable, with one code per offset or one for the whole request. */
+  async commit(commit: OffsetCommit): Promise<ErrorCode | ErrorCode[]> {
+    const { groupId, retentionMs, producerId } = commit;
+    const refused = this.#registry.writability;
+    if (refused !== ErrorCode.NONE) return refused;
+    if (commit.offsets.length === 0) return [];
+    const maxLength = this.#settings().offsetMetadataMaxBytes;
+    const [committedAtMs, sinceMs] = [this.#clock.wallMs(), this.#clock.monotonicMs()];
+    const expiresAtMs = retentionMs < 0 ? -1 : committedAtMs + retentionMs;
+    const sequence = ++this.#registry.sequence;
+    const taken: PartitionOffset[] = [];
+    let bytes = 0;
+    const codes = commit.offsets.map(({ topic, topicId, partition, offset, leaderEpoch, metadata }) => {
+      // Despite the setting's name, Kafka counts characters.
+      if (metadata.length > maxLength) return ErrorCode.OFFSET_METADATA_TOO_LARGE;
+      taken.push({
+        topic,
+        topicId,
+        partition,
+        offset,
+        leaderEpoch,
+        metadata,
+        committedAtMs,
+        expiresAtMs,
+        sequence,
+        sinceMs,
+      });
+      bytes += OFFSET_BYTES + groupId.length + topic.length + metadata.length;
+      return ErrorCode.NONE;
+    });
+    const problem = this.#commitProblem(commit, taken);
+    if (problem !== ErrorCode.NONE) return problem;
+    if (bytes > MAX_WAITING_BYTES) return ErrorCode.INVALID_COMMIT_OFFSET_SIZE;
+    const kept = this.#registry.keep(groupId);
+    if (producerId !== undefined) void this.#save(this.#registry.producers.note(producerId, commit.producerEpoch ?? 0));
+    const change = producerId === undefined ? kept.offsets.commit(taken) : this.#registry.hold(kept, producerId, taken);
+    return await this.#registry.append(change, bytes) || codes;
+  }
+
+  /**
+   * Publishes (commit) or discards (abort) the producer's pending offsets in all groups, unless the marker is stale.
+   * Resolves once durable. The caller must retry on error.
+   */
+  async applyMarker(marker: SentMarker): Promise<ErrorCode> {
+    const { producerId, producerEpoch, coordinatorEpoch, result } = marker;
+    const registry = this.#registry;
+    const refusal = registry.writability || markerRefusal(marker, registry.producers.standingOf(producerId));
+    if (refusal !== ErrorCode.NONE) return refusal;
+    const groups = [...registry.pendingIn.get(producerId) ?? []].flatMap((groupId) => registry.get(groupId) ?? []);
+    const changes = groups.map((kept) => {
+      if (result !== "commit" && kept.offsets.visible.isEmpty) registry.saveExistence(kept);
+      return kept.offsets.endTransaction(producerId, result === "commit");
+    });
+    registry.pendingIn.delete(producerId);
+    // The epochs come last: if a crash kept them and the pending offsets, the repeated marker would look stale.
+    const entries = registry.producers.note(producerId, producerEpoch, coordinatorEpoch);
+    return await registry.append(inOrder([...changes, { entries, apply() {} }]));
+  }
+
+  #save(entries: readonly JournalEntry[]): Promise<ErrorCode> {
+    return this.#registry.append({ entries, apply() {} });
+  }
+
+  #commitProblem(commit: OffsetCommit, partitions: readonly TopicPartition[]): ErrorCode {
+    const { memberId, instanceId, generationId, producerId, knowsEpochs = false } = commit;
+    // Before KIP-447, producers send no consumer group metadata.
+    const isConsumerGroup = this.#registry.get(commit.groupId)?.group.type === "consumer";
+    const isAnonymous = (isConsumerGroup ? generationId === -1 : generationId < 0) && memberId === "" &&
+      instanceId === null;
+    if (producerId !== undefined && isAnonymous) return ErrorCode.NONE;
+    const problem = this.#membershipProblem(commit, partitions, knowsEpochs || producerId !== undefined);
+    if (producerId === undefined) return problem;
+    switch (problem) {
+      // The generation matches, so a transactional commit is allowed during a rebalance.
+      case ErrorCode.REBALANCE_IN_PROGRESS:
+        return ErrorCode.NONE;
+      case ErrorCode.STALE_MEMBER_EPOCH:
+      case ErrorCode.GROUP_ID_NOT_FOUND:
+        return ErrorCode.ILLEGAL_GENERATION;
+      default:
+        return problem;
+    }
+  }
+
+  #membershipProblem(
+    { groupId, memberId, instanceId, generationId }: OffsetCommit,
+    partitions: readonly TopicPartition[],
+    knowsEpochs: boolean,
+  ): ErrorCode {
+    const kept = this.#registry.get(groupId);
+    if (kept === undefined) {
+      if (generationId < 0) return ErrorCode.NONE;
+      return knowsEpochs ? ErrorCode.GROUP_ID_NOT_FOUND : ErrorCode.ILLEGAL_GENERATION;
+    }
+    return this.#registry.run(kept, (nowMs) => {
+      const { group } = kept;
+      if (group.type === "classic") return group.commitProblem(memberId, instanceId, generationId, nowMs);
+      return group.commitProblem(memberId, generationId, knowsEpochs, partitions);
+    });
+  }
+
+  /** Deletes offsets. Resolves once durable, with one code per partition or one for the whole request. */
+  async delete(groupId: string, partitions: readonly TopicPartition[]): Promise<ErrorCode | ErrorCode[]> {
+    const kept = this.#registry.get(groupId);
+    if (kept === undefined) return ErrorCode.GROUP_ID_NOT_FOUND;
+    const { group } = kept;
+    if (group.type === "classic" && group.state !== "Empty" && group.protocolType !== "consumer") {
+      return ErrorCode.NON_EMPTY_GROUP;
+    }
+    // During a rebalance, the members of the last generation still consume.
+    const subscribed = group.type === "classic" && group.protocolName !== null
+      ? topicsIn(group.protocolType, group.elected)
+      : subscriptionsOf(group);
+    const isInUse = (topic: string) => subscribed === "all" || subscribed.has(topic);
+    const unused = partitions.filter(({ topic }) => !isInUse(topic));
+    const select: OffsetSelector = (offsets) =>
+      Array.from(new Set(unused.flatMap(({ topic, partition }) => offsets.get(topic, partition) ?? [])));
+    const code = await this.#delete(kept, select, partitions.length * OFFSET_BYTES);
+    if (code !== ErrorCode.NONE) return code;
+    return partitions.map(({ topic }) => isInUse(topic) ? ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC : ErrorCode.NONE);
+  }
+
+  /**
+   * Deletes all offsets of a deleted topic. Resolves when that is durable or has failed. The shard's previous owner may
+   * have known of the deletion earlier, and have taken offsets for a new topic of that name. Those stay.
+   */
+  async topicDeleted(topic: string, topicId?: string): Promise<void> {
+    const select: OffsetSelector = (offsets) =>
+      offsets.ofTopic(topic).filter((one) => (one.topicId ?? topicId) === topicId);
+    const removals: Promise<ErrorCode>[] = [];
+    for (const kept of this.#registry.all()) {
+      if (kept.offsets.hasTopic(topic)) removals.push(this.#delete(kept, select));
+    }
+    await Promise.all(removals);
+  }
+
+  /** Starts the periodic expiry check. */
+  start(): void {
+    const intervalMs = () => Math.min(this.#settings().expiryIntervalMs, MAX_DELAY_MS);
+    this.#timer = repeat(this.#clock, intervalMs, () => this.expire());
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+  }
+
+  /** Deletes expired offsets, and empty groups with no offsets left. Resolves when that is durable or has failed. */
+  async expire(): Promise<void> {
+    if (this.#registry.availability !== ErrorCode.NONE) return;
+    const nowMs = this.#clock.monotonicMs();
+    const retentionMs = this.#settings().offsetRetentionMs;
+    const removals = [this.#save(this.#registry.producers.expire())];
+    for (const kept of this.#registry.all()) {
+      const { group, offsets, departures } = kept;
+      const subscribed = subscriptionsOf(group);
+      if (subscribed === "all") continue;
+      const unused = [...offsets.topics().difference(subscribed)].flatMap((topic) => offsets.visible.ofTopic(topic));
+      const gone = unused.filter((one) =>
+        departures.expiryOf(one, retentionMs, hasMembers(group)) <= nowMs && !offsets.isChanging(one)
+      );
+      const isOver = group.isIdle && offsets.isSettled && gone.length === unused.length;
+      if (isOver) removals.push(this.#registry.delete(kept));
+      else if (gone.length > 0) removals.push(this.#registry.append(offsets.remove(gone)));
+    }
+    await Promise.all(removals);
+  }
+
+  #delete(kept: GroupEntry, select: OffsetSelector, bytes = 0): Promise<ErrorCode> {
+    this.#registry.saveExistence(kept);
+    return this.#registry.append(kept.offsets.delete(select), bytes);
+  }
+}

@@ -1,0 +1,392 @@
+/**
+ * All groups of one shard: loads them from the journal, saves changes, runs their timers.
+ *
+ * Invariants:
+ * - no change is acknowledged, and no offset is visible, before it is durable;
+ * - changes are applied in memory in journal order;
+ * - requests fail with COORDINATOR_LOAD_IN_PROGRESS during loading, and with COORDINATOR_NOT_AVAILABLE once the journal
+ *   has failed;
+ * - a group without members and offsets lasts until it is deleted, or until the next expiry check;
+ * - the changes that wait for the journal take bounded memory;
+ * - a group is stored under one protocol. If a crash leaves both, the classic entry wins and the others are removed: an
+ *   upgrade removes the classic entry last, and a downgrade writes it first.
+ */
+
+import type { Clock, Random, Timer } from "../../base/clock.ts";
+import { ErrorCode } from "../../base/errors.ts";
+import { Journal, type JournalEntry, type JournalOptions } from "../../storage/journal/journal.ts";
+import { ClassicGroup } from "./classic/classic_group.ts";
+import type { GroupEffects } from "./classic/classic_requests.ts";
+import { ConsumerGroup } from "./consumer/consumer_group.ts";
+import { changeEntries, consumerGroupRemovals, StoredConsumerMembers } from "./consumer_group_store.ts";
+import {
+  departuresEntry,
+  departuresRemoval,
+  groupEntry,
+  groupRemoval,
+  readEntry,
+  type StoredEntry,
+  type StoredGroup,
+} from "./group_store.ts";
+import type { TopicView } from "./consumer/topic_view.ts";
+import { inOrder, type OffsetChange, OffsetLedger } from "./offset_ledger.ts";
+import { covers, Departures, hasMembers, toMonotonic, topicsIn } from "./offset_retention.ts";
+import type { PartitionOffset } from "./offsets.ts";
+import { hasOffsetsTopicRecord } from "./offsets_topic_records.ts";
+import { ProducerEpochs } from "./producer_epochs.ts";
+
+export interface GroupRegistryOptions {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly topics: TopicView;
+  /** Returns the session timeout of consumer-protocol members, in ms. */
+  sessionTimeoutMs(groupId: string): number;
+  /** Called when the state cannot be loaded or has an invalid entry. */
+  onProblem(problem: string, error: unknown): void;
+}
+
+export interface GroupEntry {
+  readonly groupId: string;
+  group: ClassicGroup | ConsumerGroup;
+  readonly effects: GroupEffects;
+  readonly offsets: OffsetLedger;
+  readonly departures: Departures;
+  /** The group's latest save, while it is in flight. */
+  saving: Promise<void> | null;
+  /** Whether the group itself is in the journal or being written to it. */
+  isSaved: boolean;
+  timer: Timer | null;
+  timerDueMs: number;
+}
+
+/** The longest delay that timers support. */
+export const MAX_DELAY_MS = 2 ** 31 - 1;
+
+/** A member id starts with the client's own id, and must fit into a string of the protocol. */
+const MAX_PREFIX_LENGTH = 10_000;
+/** Requests for changes are refused while those that wait for the journal take more memory than this. */
+export const MAX_WAITING_BYTES = 64 * 1024 * 1024;
+/** Approximate memory of a waiting change, excluding its entries. */
+const CHANGE_BYTES = 2048;
+
+/** The in-memory groups of one shard, backed by its journal. */
+export class GroupRegistry {
+  readonly #options: GroupRegistryOptions;
+  readonly #groups = new Map<string, GroupEntry>();
+  /** By producer id: the groups in which its transaction has pending offsets. */
+  readonly pendingIn = new Map<number, Set<string>>();
+  readonly producers: ProducerEpochs;
+  /** The highest sequence number of any offset. */
+  sequence = 0;
+  #waitingBytes = 0;
+  #journal: Journal | null = null;
+  #refusal: ErrorCode = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS;
+  /** Called after each command, with the group it was for. */
+  afterCommand: (kept: GroupEntry, nowMs: number, wallMs: number) => void = () => {};
+
+  constructor(options: GroupRegistryOptions) {
+    this.#options = options;
+    this.producers = new ProducerEpochs(options.clock, (producerId) => this.pendingIn.has(producerId));
+  }
+
+  /** NONE when requests are served. */
+  get availability(): ErrorCode {
+    if (this.#refusal !== ErrorCode.NONE) return this.#refusal;
+    return this.#journal?.failure == null ? ErrorCode.NONE : ErrorCode.COORDINATOR_NOT_AVAILABLE;
+  }
+
+  /** NONE when requests that change something are served. */
+  get writability(): ErrorCode {
+    const isBehind = this.#waitingBytes > MAX_WAITING_BYTES;
+    return this.availability || (isBehind ? ErrorCode.COORDINATOR_NOT_AVAILABLE : ErrorCode.NONE);
+  }
+
+  /** The journal while requests are served, or else null. */
+  get journal(): Journal | null {
+    return this.availability === ErrorCode.NONE ? this.#journal : null;
+  }
+
+  get(groupId: string): GroupEntry | undefined {
+    return this.#groups.get(groupId);
+  }
+
+  all(): Iterable<GroupEntry> {
+    return this.#groups.values();
+  }
+
+  /** Loads the state once `ready` resolves. Resolves when loading has finished or failed. */
+  async load(options: JournalOptions, ready?: Promise<void>): Promise<void> {
+    try {
+      await ready;
+      const wallMs = () => this.#options.clock.wallMs();
+      const journal = await Journal.open({ ...options, isInFeed: hasOffsetsTopicRecord, wallMs });
+      this.#journal = journal;
+      const consumers = new Map<string, StoredConsumerMembers>();
+      const nowMs = this.#options.clock.monotonicMs();
+      for (const entry of journal.entries()) {
+        const stored = this.#read(entry);
+        if (stored?.kind === "group") this.#restoreClassic(stored.groupId, stored.group, nowMs);
+        else if (stored?.kind === "offset" || stored?.kind === "pending-offset") this.#restoreOffset(stored);
+        else if (stored?.kind === "departures") this.keep(stored.groupId).departures.restore(stored.leftAtMs);
+        else if (stored?.kind === "consumer") {
+          const { groupId } = stored;
+          if (!consumers.has(groupId)) consumers.set(groupId, new StoredConsumerMembers());
+          consumers.get(groupId)!.add(stored);
+        }
+      }
+      for (const [groupId, stored] of consumers) this.#restoreConsumer(groupId, stored, nowMs);
+      this.#refusal = ErrorCode.NONE;
+      for (const kept of this.#groups.values()) {
+        const { group, departures, offsets } = kept;
+        if (group.isIdle && hadMembers(group)) departures.assume(offsets.topics(), group.emptySinceMs);
+        this.#arm(kept);
+      }
+    } catch (error) {
+      this.#refusal = ErrorCode.COORDINATOR_NOT_AVAILABLE;
+      this.#options.onProblem("group coordinator unavailable: group state cannot be read", error);
+      options.onFailure?.();
+    }
+  }
+
+  /** Fails pending requests, flushes changes and stops serving. */
+  async stop(): Promise<void> {
+    this.#refusal = ErrorCode.NOT_COORDINATOR;
+    for (const { group, timer } of this.#groups.values()) {
+      timer?.cancel();
+      if (group.type === "classic") group.dissolve(ErrorCode.NOT_COORDINATOR);
+    }
+    await this.#journal?.close();
+  }
+
+  /** Returns the group, creating an empty classic group if none exists. */
+  keep(groupId: string): GroupEntry {
+    const present = this.#groups.get(groupId);
+    if (present !== undefined) return present;
+    const effects: GroupEffects = {
+      save: () => {
+        if (kept.group.type === "classic") this.save(kept, [groupEntry(kept.group)]);
+      },
+      answer: (give, refuse) => {
+        // A request may have waited for longer than the session lasted.
+        if (this.#journal?.isDeposed) refuse(ErrorCode.NOT_COORDINATOR);
+        else if (kept.saving === null) give();
+        else kept.saving.then(give, () => refuse(ErrorCode.COORDINATOR_NOT_AVAILABLE));
+      },
+      resubscribed: (before, after) => {
+        if (kept.group.type !== "classic" || kept.offsets.isEmpty) return;
+        const { protocolType } = kept.group;
+        const topics = topicsIn(protocolType, before);
+        if (after.length === 0 || !covers(topicsIn(protocolType, after), topics)) kept.departures.note(topics);
+      },
+      newMemberId: (prefix) => `${prefix.slice(0, MAX_PREFIX_LENGTH).toWellFormed()}-${this.#options.random.uuid()}`,
+    };
+    const kept: GroupEntry = {
+      groupId,
+      group: new ClassicGroup(groupId, effects, this.#options.clock.wallMs()),
+      effects,
+      offsets: new OffsetLedger(groupId),
+      departures: new Departures(this.#options.clock),
+      saving: null,
+      isSaved: false,
+      timer: null,
+      timerDueMs: Infinity,
+    };
+    this.#groups.set(groupId, kept);
+    return kept;
+  }
+
+  /** Holds offsets until their transaction ends, and records the group in {@link pendingIn}. */
+  hold(kept: GroupEntry, producerId: number, offsets: readonly PartitionOffset[]): OffsetChange {
+    this.pendingIn.set(producerId, (this.pendingIn.get(producerId) ?? new Set<string>()).add(kept.groupId));
+    return kept.offsets.hold(producerId, offsets);
+  }
+
+  newClassicGroup({ groupId, effects }: GroupEntry): ClassicGroup {
+    return new ClassicGroup(groupId, effects, this.#options.clock.wallMs());
+  }
+
+  newConsumerGroup(groupId: string): ConsumerGroup {
+    const { topics, clock, random } = this.#options;
+    return new ConsumerGroup(groupId, topics, clock.wallMs(), () => random.uuid());
+  }
+
+  /** Appends entries of the group to the journal. Later responses wait until they are durable. */
+  save(kept: GroupEntry, entries: readonly JournalEntry[]): void {
+    if (entries.length > 0) kept.isSaved = true;
+    if (kept.departures.hasChanged) {
+      const leftAtMs = kept.departures.settle(kept.offsets.topics());
+      // First, so that no crash keeps a member's removal without it.
+      if (leftAtMs.size > 0) entries = [departuresEntry(kept.groupId, leftAtMs), ...entries];
+    }
+    if (this.#journal === null || entries.length === 0) return;
+    const bytes = entries.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), CHANGE_BYTES);
+    this.#waitingBytes += bytes;
+    const saving = this.#journal.append(entries);
+    kept.saving = saving;
+    const done = () => {
+      this.#waitingBytes -= bytes;
+      if (kept.saving === saving) kept.saving = null;
+    };
+    saving.then(done, done);
+  }
+
+  /** Saves a group that exists only in memory or through its offsets, so that it outlives them. */
+  saveExistence(kept: GroupEntry): void {
+    if (!kept.isSaved && !hasMembers(kept.group)) kept.effects.save();
+  }
+
+  /** Handles the group's expired deadlines, then runs `command`. */
+  run<T>(kept: GroupEntry, command: (nowMs: number, wallMs: number) => T): T {
+    const { clock } = this.#options;
+    const [nowMs, wallMs] = [clock.monotonicMs(), clock.wallMs()];
+    kept.group.advance(nowMs, wallMs);
+    const result = command(nowMs, wallMs);
+    this.saveChanges(kept);
+    this.afterCommand(kept, nowMs, wallMs);
+    this.#arm(kept);
+    return result;
+  }
+
+  /** Runs `command` and returns its result once its changes are durable, or `refused` if saving fails. */
+  runSaved<T>(kept: GroupEntry, command: (nowMs: number, wallMs: number) => T, refused: T): T | Promise<T> {
+    const result = this.run(kept, command);
+    return kept.saving === null ? result : kept.saving.then(() => result, () => refused);
+  }
+
+  /**
+   * Appends a change, and applies it once it and all earlier ones are durable.
+   * @param bytes the approximate memory that its entries hold until then
+   */
+  async append(change: OffsetChange, bytes = 0): Promise<ErrorCode> {
+    if (this.#journal === null) return ErrorCode.COORDINATOR_NOT_AVAILABLE;
+    this.#waitingBytes += CHANGE_BYTES + bytes;
+    try {
+      await this.#journal.append(change.entries);
+    } catch {
+      return ErrorCode.COORDINATOR_NOT_AVAILABLE;
+    } finally {
+      this.#waitingBytes -= CHANGE_BYTES + bytes;
+    }
+    change.apply();
+    return ErrorCode.NONE;
+  }
+
+  /** Removes an empty group from the journal before it is replaced. Its offsets are kept. */
+  removeFromJournal(kept: GroupEntry): void {
+    if (kept.isSaved) this.save(kept, removalOf(kept));
+    kept.isSaved = false;
+  }
+
+  /** Deletes a group without members, with its offsets and reserved member ids. Resolves once durable. */
+  delete(kept: GroupEntry): Promise<ErrorCode> {
+    const entries = [...(kept.isSaved ? removalOf(kept) : []), departuresRemoval(kept.groupId)];
+    // Whoever joins or commits meanwhile starts a new group, which is saved after the tombstones.
+    const fresh = kept.group = this.newClassicGroup(kept);
+    kept.isSaved = false;
+    const apply = () => {
+      if (kept.group !== fresh || kept.isSaved || !isBlank(kept)) return;
+      kept.timer?.cancel();
+      this.#groups.delete(kept.groupId);
+    };
+    return this.append(inOrder([kept.offsets.delete((offsets) => offsets.all()), { entries, apply }]));
+  }
+
+  /** Saves the changes that the group has accumulated. */
+  saveChanges(kept: GroupEntry): void {
+    if (kept.group.type === "classic") return this.save(kept, []);
+    const changes = kept.group.state.takeChanges();
+    for (const topics of changes.unsubscribed) kept.departures.note(new Set(topics));
+    this.save(kept, changeEntries(kept.group.state, changes));
+  }
+
+  #read(entry: JournalEntry): StoredEntry | null {
+    try {
+      return this.producers.restore(entry) ? null : readEntry(entry);
+    } catch (error) {
+      if (!(error instanceof RangeError)) throw error;
+      this.#options.onProblem("skipped an invalid entry in the group journal", error);
+      return null;
+    }
+  }
+
+  #restoreOffset(stored: Extract<StoredEntry, { offset: unknown }>): void {
+    const { groupId, topic, partition, offset } = stored;
+    const one = { topic, partition, ...offset, sinceMs: toMonotonic(this.#options.clock, offset.committedAtMs) };
+    this.sequence = Math.max(this.sequence, offset.sequence);
+    if (stored.kind === "offset") this.keep(groupId).offsets.visible.set(one);
+    else this.hold(this.keep(groupId), stored.producerId, [one]);
+  }
+
+  #restoreClassic(groupId: string, stored: StoredGroup, nowMs: number): void {
+    const kept = this.keep(groupId);
+    const { group } = kept;
+    if (group.type !== "classic") return;
+    kept.isSaved = true;
+    group.generationId = stored.generationId;
+    group.protocolType = stored.protocolType;
+    group.leaderId = stored.leaderId;
+    group.emptySinceMs = stored.emptySinceMs;
+    group.state = stored.members.length > 0 ? "Stable" : "Empty";
+    for (const { memberId, facts, assignment } of stored.members) group.restore(memberId, facts, assignment, nowMs);
+    if (stored.isRebalancing) group.begin(true, nowMs, this.#options.clock.wallMs());
+    else group.adopt(stored.protocolName);
+  }
+
+  #restoreConsumer(groupId: string, stored: StoredConsumerMembers, nowMs: number): void {
+    const kept = this.keep(groupId);
+    const leftOver = () => this.save(kept, consumerGroupRemovals(groupId, stored.memberIds()));
+    if (kept.isSaved) return leftOver();
+    const group = this.newConsumerGroup(groupId);
+    const { state } = group;
+    if (stored.group !== null) Object.assign(state, stored.group);
+    const members = stored.members();
+    if (stored.group === null && members.length === 0) return leftOver();
+    for (const member of members) {
+      const { classic, rebalanceTimeoutMs } = member.facts;
+      member.sessionEndMs = nowMs + (classic?.sessionTimeoutMs ?? this.#options.sessionTimeoutMs(groupId));
+      if (member.current.state === "unrevoked") member.answerDueMs = nowMs + rebalanceTimeoutMs;
+      if (state.restore(member)) state.wakeBy(member);
+      else {
+        this.#options.onProblem(
+          `a member of group ${groupId} has a conflicting assignment and must rejoin`,
+          member.memberId,
+        );
+      }
+    }
+    state.restored();
+    kept.group = group;
+    kept.isSaved = true;
+    this.saveChanges(kept);
+  }
+
+  #arm(kept: GroupEntry): void {
+    const { wakeMs } = kept.group;
+    if (wakeMs >= kept.timerDueMs) return;
+    kept.timer?.cancel();
+    kept.timerDueMs = wakeMs;
+    const { clock } = this.#options;
+    const delayMs = Math.min(Math.max(0, Math.ceil(wakeMs - clock.monotonicMs())), MAX_DELAY_MS);
+    kept.timer = clock.schedule(delayMs, () => {
+      kept.timer = null;
+      kept.timerDueMs = Infinity;
+      if (this.#refusal !== ErrorCode.NONE) return;
+      const hadReservedIds = !kept.group.isIdle;
+      this.run(kept, () => {});
+      if (hadReservedIds && isBlank(kept)) void this.delete(kept);
+    });
+  }
+}
+
+function hadMembers(group: ClassicGroup | ConsumerGroup): boolean {
+  return group.type === "consumer" || group.protocolType !== null;
+}
+
+/** Whether the group is no more than a name. */
+function isBlank({ group, offsets }: GroupEntry): boolean {
+  return group.isIdle && !hadMembers(group) && offsets.isEmpty;
+}
+
+/** Returns the tombstones for a group without members. */
+function removalOf({ group, groupId }: GroupEntry): JournalEntry[] {
+  return group.type === "classic" ? [groupRemoval(groupId)] : consumerGroupRemovals(groupId, []);
+}

@@ -1,0 +1,142 @@
+/**
+ * One group's offsets in all their stages: pending in a transaction, being written, and visible.
+ *
+ * Invariants:
+ * - the commit or deletion that was written last wins, whenever transactions end;
+ * - a change is decided against all earlier changes, durable or not, but readers see it only once it is durable.
+ */
+
+import type { JournalEntry } from "../../storage/journal/journal.ts";
+import { offsetEntry, offsetRemoval, pendingOffsetEntry, pendingOffsetRemoval } from "./group_store.ts";
+import { CommittedOffsets, isOlder, type PartitionOffset } from "./offsets.ts";
+
+/** A change that must be appended to the journal before the next one is made. */
+export interface OffsetChange {
+  /** Encoded on demand, because there may be very many. */
+  readonly entries: Iterable<JournalEntry>;
+  /** To be called once the entries are durable, in journal order. */
+  apply(): void;
+}
+
+/** Picks offsets from one stage. */
+export type OffsetSelector = (offsets: CommittedOffsets) => PartitionOffset[];
+
+/** The offsets of one group. */
+export class OffsetLedger {
+  /** The durable offsets that clients see. */
+  readonly visible = new CommittedOffsets();
+  readonly #writing = new CommittedOffsets();
+  /** The offsets of open transactions, by producer id. */
+  readonly #pending = new Map<number, CommittedOffsets>();
+  /** Pending offsets whose tombstones are being written. */
+  readonly #closing = new Set<PartitionOffset>();
+
+  constructor(readonly groupId: string) {}
+
+  get isEmpty(): boolean {
+    return this.visible.isEmpty && this.isSettled;
+  }
+
+  /** Whether no commit is being written or waits for its transaction. */
+  get isSettled(): boolean {
+    return this.#writing.isEmpty && this.#pending.size === 0;
+  }
+
+  /** Whether a commit is being written. */
+  get isWriting(): boolean {
+    return !this.#writing.isEmpty;
+  }
+
+  /** Whether the partition's offset may change when a transaction ends. */
+  isUnstable(topic: string, partition: number): boolean {
+    for (const offsets of this.#pending.values()) if (offsets.get(topic, partition) !== undefined) return true;
+    return false;
+  }
+
+  /** Whether another commit for the partition is being written or waits for its transaction. */
+  isChanging({ topic, partition }: PartitionOffset): boolean {
+    return this.#writing.get(topic, partition) !== undefined || this.isUnstable(topic, partition);
+  }
+
+  /** Returns the topics that have offsets in any stage. */
+  topics(): Set<string> {
+    return new Set(this.#stages().flatMap((offsets) => Array.from(offsets.topics(), ([topic]) => topic)));
+  }
+
+  hasTopic(topic: string): boolean {
+    return this.#stages().some((offsets) => offsets.hasTopic(topic));
+  }
+
+  commit(offsets: readonly PartitionOffset[]): OffsetChange {
+    for (const one of offsets) this.#writing.set(one);
+    return {
+      entries: offsets.values().map((one) => offsetEntry(this.groupId, one.topic, one.partition, one)),
+      apply: () => {
+        for (const one of offsets) {
+          this.visible.set(one);
+          this.#writing.delete(one);
+        }
+      },
+    };
+  }
+
+  /** Holds offsets until the producer's transaction ends. Any later marker finds them, even before they are durable. */
+  hold(producerId: number, offsets: readonly PartitionOffset[]): OffsetChange {
+    const pending = this.#pending.get(producerId) ?? new CommittedOffsets();
+    for (const one of offsets) pending.set(one);
+    if (!pending.isEmpty) this.#pending.set(producerId, pending);
+    return { entries: offsets.values().map((one) => pendingOffsetEntry(this.groupId, producerId, one)), apply() {} };
+  }
+
+  /** Discards the producer's pending offsets, or publishes those that no later commit has replaced. */
+  endTransaction(producerId: number, commits: boolean): OffsetChange {
+    const held = this.#pending.get(producerId)?.all().filter((one) => !this.#closing.has(one)) ?? [];
+    const winners = !commits ? [] : held.filter((one) => {
+      const latest = this.#writing.get(one.topic, one.partition) ?? this.visible.get(one.topic, one.partition);
+      return latest === undefined || !isOlder(one, latest);
+    });
+    // The tombstones come last, so that a repeated marker can finish what a crash interrupted.
+    return inOrder([this.commit(winners), this.#close(producerId, held)]);
+  }
+
+  /** Deletes the selected offsets from all stages. */
+  delete(select: OffsetSelector): OffsetChange {
+    const closed = Array.from(this.#pending, ([producerId, offsets]) => this.#close(producerId, select(offsets)));
+    return inOrder([...closed, this.remove([...select(this.visible), ...select(this.#writing)])]);
+  }
+
+  /** Removes offsets. They must include the latest of each of their partitions. */
+  remove(offsets: readonly PartitionOffset[]): OffsetChange {
+    return {
+      entries: offsets.values().map(({ topic, partition }) => offsetRemoval(this.groupId, topic, partition)),
+      apply: () => offsets.forEach((one) => this.visible.delete(one)),
+    };
+  }
+
+  #stages(): CommittedOffsets[] {
+    return [this.visible, this.#writing, ...this.#pending.values()];
+  }
+
+  #close(producerId: number, offsets: readonly PartitionOffset[]): OffsetChange {
+    for (const one of offsets) this.#closing.add(one);
+    return {
+      entries: offsets.values().map((one) => pendingOffsetRemoval(this.groupId, producerId, one)),
+      apply: () => {
+        const pending = this.#pending.get(producerId);
+        for (const one of offsets) {
+          pending?.delete(one);
+          this.#closing.delete(one);
+        }
+        if (pending?.isEmpty) this.#pending.delete(producerId);
+      },
+    };
+  }
+}
+
+/** Combines changes into one. */
+export function inOrder(changes: readonly OffsetChange[]): OffsetChange {
+  return {
+    entries: changes.values().flatMap(({ entries }) => entries),
+    apply: () => changes.forEach((change) => change.apply()),
+  };
+}

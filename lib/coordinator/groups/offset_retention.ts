@@ -1,0 +1,108 @@
+/**
+ * When offsets expire (KIP-211). Offsets of subscribed topics never do. For the others, retention runs from the commit
+ * or from when the topic's last subscriber left, whichever is later. In a group without members, it starts no earlier
+ * than when the last member left. OffsetCommit v2 to v4 can set the retention time.
+ *
+ * Retention counts elapsed time. The wall clock only carries ages from one coordinator to the next.
+ */
+
+import type { Clock } from "../../base/clock.ts";
+import { CONSUMER_PROTOCOL_TYPE, subscribedTopics } from "../../protocol/messages/consumer_protocol.ts";
+import type { ClassicGroup } from "./classic/classic_group.ts";
+import type { MemberProtocol } from "./classic/group_member.ts";
+import type { ConsumerGroup } from "./consumer/consumer_group.ts";
+import type { PartitionOffset } from "./offsets.ts";
+
+/** Topic names, or "all" if they cannot be known. */
+export type Subscribed = ReadonlySet<string> | "all";
+
+/** Stands for the group as a whole. No topic has this name. */
+const WHOLE_GROUP = "";
+
+/** Converts a stored wall-clock time to monotonic ms. A time in the future counts as now. */
+export function toMonotonic(clock: Clock, wallMs: number): number {
+  return clock.monotonicMs() - Math.max(0, clock.wallMs() - wallMs);
+}
+
+/** When a subscriber last left each topic for which one group has offsets. */
+export class Departures {
+  /** In monotonic ms. */
+  readonly #leftAtMs = new Map<string, number>();
+  /** The topics that were left since the last {@link settle}; null if there is nothing to save. */
+  #recent: Set<string> | "all" | null = null;
+
+  constructor(readonly clock: Clock) {}
+
+  /** Whether {@link settle} is due. */
+  get hasChanged(): boolean {
+    return this.#recent !== null;
+  }
+
+  /** Notes that a member has left the group, or these topics. */
+  note(topics: Subscribed): void {
+    if (topics === "all" || this.#recent === "all") this.#recent = "all";
+    else {
+      this.#recent ??= new Set();
+      for (const topic of [WHOLE_GROUP, ...topics]) this.#recent.add(topic);
+    }
+  }
+
+  /** Dates the noted departures, and forgets all but `topics`. Returns the times to store, in wall-clock ms. */
+  settle(topics: ReadonlySet<string>): Map<string, number> {
+    const [nowMs, wallMs] = [this.clock.monotonicMs(), this.clock.wallMs()];
+    const before = new Map(this.#leftAtMs);
+    this.#leftAtMs.clear();
+    for (const topic of topics.size === 0 ? [] : [WHOLE_GROUP, ...topics]) {
+      const leftAtMs = this.#recent === "all" || this.#recent?.has(topic) ? nowMs : before.get(topic);
+      if (leftAtMs !== undefined) this.#leftAtMs.set(topic, leftAtMs);
+    }
+    this.#recent = null;
+    return new Map(Array.from(this.#leftAtMs, ([topic, leftAtMs]) => [topic, Math.ceil(wallMs - nowMs + leftAtMs)]));
+  }
+
+  /** Restores the result of {@link settle}. */
+  restore(stored: Iterable<[topic: string, wallMs: number]>): void {
+    for (const [topic, wallMs] of stored) this.#leftAtMs.set(topic, toMonotonic(this.clock, wallMs));
+  }
+
+  /** Unless departures are known, takes all topics as left at `wallMs`. Earlier versions stored only that time. */
+  assume(topics: ReadonlySet<string>, wallMs: number): void {
+    if (this.#leftAtMs.size > 0) return;
+    this.restore([WHOLE_GROUP, ...topics].map((topic) => [topic, wallMs]));
+    this.#recent ??= new Set();
+  }
+
+  /** Returns when an offset of a topic without subscribers expires, in monotonic ms. */
+  expiryOf(offset: PartitionOffset, retentionMs: number, hasMembers: boolean): number {
+    const isCustom = offset.expiresAtMs >= 0;
+    const leftAtMs = this.#leftAtMs.get(hasMembers || isCustom ? offset.topic : WHOLE_GROUP) ?? -Infinity;
+    return Math.max(offset.sinceMs, leftAtMs) + (isCustom ? offset.expiresAtMs - offset.committedAtMs : retentionMs);
+  }
+}
+
+/** Whether the group has members. Reserved member ids do not count. */
+export function hasMembers(group: ClassicGroup | ConsumerGroup): boolean {
+  return group.type === "consumer" ? !group.isIdle : group.state !== "Empty";
+}
+
+/** Returns the topics that the group's members subscribe to. */
+export function subscriptionsOf(group: ClassicGroup | ConsumerGroup): Subscribed {
+  if (group.type === "consumer") return group.state.consumedTopics();
+  return topicsIn(group.protocolType, [...group.members.values()].flatMap(({ facts }) => facts.protocols));
+}
+
+/** Returns the topics that classic members subscribe to with these protocols. */
+export function topicsIn(protocolType: string | null, protocols: readonly MemberProtocol[]): Subscribed {
+  const topics = new Set<string>();
+  for (const { metadata } of protocols) {
+    const named = protocolType === CONSUMER_PROTOCOL_TYPE ? subscribedTopics(metadata) : null;
+    if (named === null) return "all";
+    for (const topic of named) topics.add(topic);
+  }
+  return topics;
+}
+
+/** Whether `whole` has all topics of `part`. */
+export function covers(whole: Subscribed, part: Subscribed): boolean {
+  return whole === "all" || (part !== "all" && part.isSubsetOf(whole));
+}

@@ -1,0 +1,69 @@
+/**
+ * The epochs of the transactional producers that wrote to a group shard, and of their coordinators. As in a partition,
+ * they fence late writes and markers. There is one journal entry per producer.
+ */
+import { type Clock, inheritedAgeMs } from "../../base/clock.ts";
+import { FieldReader, FieldWriter } from "../../storage/journal/fields.ts";
+import type { JournalEntry } from "../../storage/journal/journal.ts";
+import type { ProducerStanding } from "../../protocol/records/control.ts";
+import { Kind, LAYOUT } from "./group_store.ts";
+
+/** No marker is in flight for this long. */
+const RETENTION_MS = 24 * 3_600_000;
+
+type Epochs = Omit<ProducerStanding, "isOpen">;
+
+/** The epochs by producer id. Changes apply at once, and return the entries that make them durable. */
+export class ProducerEpochs {
+  /** `sinceMs` is the monotonic time of the last change. */
+  readonly #producers = new Map<number, Epochs & { readonly sinceMs: number }>();
+
+  /** @param isOpen whether a producer has pending offsets in the shard */
+  constructor(private readonly clock: Clock, private readonly isOpen: (producerId: number) => boolean) {}
+
+  /** Returns a producer's epochs, and whether it has an open transaction. */
+  standingOf(producerId: number): ProducerStanding | undefined {
+    const epochs = this.#producers.get(producerId);
+    return epochs && { ...epochs, isOpen: this.isOpen(producerId) };
+  }
+
+  /** Records an accepted write, or a marker with its coordinator epoch. */
+  note(producerId: number, producerEpoch: number, markerEpoch?: number): JournalEntry[] {
+    const known = this.#producers.get(producerId);
+    if (markerEpoch === undefined && known?.producerEpoch === producerEpoch) return [];
+    const coordinatorEpoch = markerEpoch ?? known?.coordinatorEpoch ?? -1;
+    this.#producers.set(producerId, { producerEpoch, coordinatorEpoch, sinceMs: this.clock.monotonicMs() });
+    const value = new FieldWriter().int8(LAYOUT).int32(producerEpoch).int32(coordinatorEpoch)
+      .int64(this.clock.wallMs()).finish();
+    return [{ key: keyOf(producerId), value }];
+  }
+
+  /** Forgets idle producers. */
+  expire(): JournalEntry[] {
+    const nowMs = this.clock.monotonicMs();
+    const removals: JournalEntry[] = [];
+    for (const [producerId, { sinceMs }] of this.#producers) {
+      if (nowMs - sinceMs < RETENTION_MS || this.isOpen(producerId)) continue;
+      this.#producers.delete(producerId);
+      removals.push({ key: keyOf(producerId), value: null });
+    }
+    return removals;
+  }
+
+  /** Loads an entry. Returns false for one of another kind. @throws {RangeError} for truncated fields */
+  restore({ key, value }: JournalEntry): boolean {
+    if (key[0] !== LAYOUT || key[1] !== Kind.PRODUCER || value?.[0] !== LAYOUT) return false;
+    const values = new FieldReader(value.subarray(1));
+    this.#producers.set(new FieldReader(key.subarray(-8)).int64(), {
+      producerEpoch: values.int32(),
+      coordinatorEpoch: values.int32(),
+      sinceMs: this.clock.monotonicMs() - inheritedAgeMs(this.clock, values.int64(), RETENTION_MS),
+    });
+    return true;
+  }
+}
+
+/** Every key of the group journal starts with a group id. Here it is null. */
+function keyOf(producerId: number): Uint8Array {
+  return new FieldWriter().int8(LAYOUT).int8(Kind.PRODUCER).string(null).int64(producerId).finish();
+}

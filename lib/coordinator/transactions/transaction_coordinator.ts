@@ -1,0 +1,435 @@
+/**
+ * The entry point for transaction requests. Holds the transactions, saves each change before responding, writes end
+ * markers, and aborts transactions that time out.
+ *
+ * Invariants:
+ * - no change is acknowledged before it is durable; the journal has changes in the order they were applied in memory;
+ * - a transaction may write to a partition only once the partition's addition is durable;
+ * - markers are written only once the decision is durable. The transaction completes only when they are durable in
+ *   every partition. After a crash they are sent again; a second marker ends nothing;
+ * - each attempt to send markers has a higher coordinator epoch than all earlier ones: the shard's epoch plus the id's
+ *   retries. So a marker that was given up on is refused if it arrives during the producer's next transaction;
+ * - a deleted topic stays in a transaction, since its name may belong to a new topic by now. A spare marker ends nothing;
+ * - requests fail with COORDINATOR_LOAD_IN_PROGRESS during loading, and with COORDINATOR_NOT_AVAILABLE once the journal
+ *   has failed.
+ *
+ * The completed state need not be durable before the response: a coordinator that loads the prepared state writes the
+ * markers again, and the producer's next transaction follows the completion in the journal.
+ */
+
+import { type Clock, finishesWithin, inheritedAgeMs, sleep, type Timer } from "../../base/clock.ts";
+import { ErrorCode } from "../../base/errors.ts";
+import { Journal, type JournalEntry, type JournalOptions } from "../../storage/journal/journal.ts";
+import type { SentMarker } from "../../protocol/records/control.ts";
+import {
+  type EndRequest,
+  type InitRequest,
+  NO_PRODUCER,
+  type ProducerIdentity,
+  type TopicPartition,
+  Transaction,
+  type TransitionOutcome,
+} from "./transaction.ts";
+import { readTransaction, transactionEntry, transactionRemoval } from "./transaction_store.ts";
+
+/** Transaction settings, read on every use. */
+export interface TransactionSettings {
+  readonly maxTimeoutMs: number;
+  /** Maximum interval between checks for timed-out transactions. */
+  readonly timeoutIntervalMs: number;
+  readonly idExpirationMs: number;
+  readonly idExpiryIntervalMs: number;
+}
+
+/** The broker services that the coordinator needs. */
+export interface TransactionEnvironment {
+  /** Returns a producer id that was never used, or null if none is available now. */
+  newProducerId(): Promise<number | null>;
+  /**
+   * Writes the end marker to these partitions. Resolves with one code per partition: NONE if the marker is
+   * durable or the partition no longer exists. The coordinator retries on any other code.
+   */
+  endPlaces(places: readonly TopicPartition[], marker: SentMarker): Promise<ErrorCode[]>;
+}
+
+export interface TransactionCoordinatorOptions {
+  readonly journal: JournalOptions;
+  /** Resolves when the journal's folder exists and is not otherwise in use in this process. */
+  readonly ready?: Promise<void>;
+  readonly clock: Clock;
+  readonly environment: TransactionEnvironment;
+  settings(): TransactionSettings;
+  /** Called when the state cannot be loaded, an entry is invalid, or marker writes keep failing. */
+  onProblem(problem: string, error: unknown): void;
+}
+
+/** A response with the producer's current id and epoch. */
+export interface IdentityReply extends ProducerIdentity {
+  readonly errorCode: ErrorCode;
+}
+
+interface TransactionEntry {
+  readonly transaction: Transaction;
+  /** The latest save, while it is in flight. Resolves with an error code and never rejects. */
+  saving: Promise<ErrorCode> | null;
+  /** Partitions whose addition is not yet durable. */
+  readonly unsaved: Set<string>;
+  /** Set while markers are being written. */
+  finishing: Promise<void> | null;
+  /** When the ongoing transaction times out, in monotonic ms. */
+  deadlineMs: number;
+  /** The time of the last change, in monotonic ms. */
+  changedAtMs: number;
+}
+
+/** How long EndTxn and a stop wait for the markers. They then succeed anyway, because the outcome is final. */
+const END_TIMEOUT_MS = 1000;
+/** Initial and maximum backoff for retrying marker writes. */
+const RETRY_MS = 50;
+const MAX_RETRY_MS = 2000;
+/** A problem is reported when the backoff reaches this value. A normal partition move finishes well before. */
+const REPORTED_RETRY_MS = 16 * RETRY_MS;
+/** Minimum interval between checks for timed-out transactions. */
+const MIN_LOOK_MS = 20;
+/** The longest delay that timers support. */
+const MAX_DELAY_MS = 2 ** 31 - 1;
+
+/** The transaction coordinator of one shard. */
+export class TransactionCoordinator {
+  readonly #options: Omit<TransactionCoordinatorOptions, "journal">;
+  readonly #coordinatorEpoch: number;
+  readonly #kept = new Map<string, TransactionEntry>();
+  readonly #stopping = new AbortController();
+  #journal: Journal | null = null;
+  #refusal: ErrorCode = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS;
+  #timeoutTimer: Timer | null = null;
+  #nextLookMs = Infinity;
+  #expiryTimer: Timer | null = null;
+  /** Resolves when loading has finished or failed. */
+  readonly loaded: Promise<void>;
+
+  /** Starts loading the state. */
+  constructor(options: TransactionCoordinatorOptions);
+  /** Without a journal, rejects every request with NOT_COORDINATOR. */
+  constructor(options: Omit<TransactionCoordinatorOptions, "journal">);
+  constructor(options: Omit<TransactionCoordinatorOptions, "journal"> & Partial<TransactionCoordinatorOptions>) {
+    this.#options = options;
+    this.#coordinatorEpoch = options.journal?.epoch ?? -1;
+    if (options.journal === undefined) this.#refusal = ErrorCode.NOT_COORDINATOR;
+    this.loaded = options.journal === undefined ? Promise.resolve() : this.#load(options.journal);
+  }
+
+  /** NONE when requests are served. */
+  get availability(): ErrorCode {
+    if (this.#refusal !== ErrorCode.NONE) return this.#refusal;
+    return this.#journal?.failure == null ? ErrorCode.NONE : ErrorCode.COORDINATOR_NOT_AVAILABLE;
+  }
+
+  /** Flushes changes and stops serving. The shard's next owner completes any prepared transactions. */
+  async stop(): Promise<void> {
+    await this.loaded;
+    this.#refusal = ErrorCode.NOT_COORDINATOR;
+    this.#stopping.abort();
+    this.#timeoutTimer?.cancel();
+    this.#expiryTimer?.cancel();
+    // A marker may wait for a hung partition. The next owner sends it again, under a higher epoch.
+    const finishing = Promise.all(Array.from(this.#kept.values(), ({ finishing }) => finishing));
+    await finishesWithin(this.#options.clock, END_TIMEOUT_MS, finishing);
+    await this.#journal?.close();
+  }
+
+  /** Handles InitProducerId for a transactional id. */
+  async init(transactionalId: string, request: InitRequest): Promise<IdentityReply> {
+    const { maxTimeoutMs } = this.#options.settings();
+    const isInvalid = request.timeoutMs <= 0 || request.timeoutMs > maxTimeoutMs;
+    const refusal = isInvalid ? ErrorCode.INVALID_TRANSACTION_TIMEOUT : this.availability;
+    if (refusal !== ErrorCode.NONE) return refusedIdentity(refusal);
+    return await this.#withProducerId((freshId) => {
+      let kept = this.#kept.get(transactionalId);
+      if (kept === undefined) {
+        if (freshId === null) return null;
+        kept = this.#keep(new Transaction(transactionalId));
+      }
+      const { transaction } = kept;
+      if (transaction.state === "Ongoing" && transaction.mayInit(request)) this.#fence(kept);
+      return this.#reply(kept, transaction.init(request, freshId, this.#options.clock.wallMs()));
+    });
+  }
+
+  /**
+   * Adds partitions to the producer's transaction, starting one if necessary. Resolves once that is durable; returns
+   * synchronously if it already is.
+   */
+  add(
+    transactionalId: string,
+    producer: ProducerIdentity,
+    places: readonly TopicPartition[],
+  ): ErrorCode | Promise<ErrorCode> {
+    const kept = this.#kept.get(transactionalId);
+    const refusal = this.#refusalFor(transactionalId, kept);
+    if (refusal !== ErrorCode.NONE || kept === undefined) return refusal;
+    const { clock } = this.#options;
+    const { transaction } = kept;
+    const wasOngoing = transaction.state === "Ongoing";
+    const outcome = transaction.add(producer, places, clock.wallMs());
+    if (outcome.kind === "refused") return outcome.errorCode;
+    if (outcome.kind === "unchanged") return kept.saving ?? ErrorCode.NONE;
+    if (!wasOngoing) this.#expect(kept, clock.monotonicMs() + transaction.timeoutMs);
+    return this.#saveAdded(kept, places);
+  }
+
+  /** Returns NONE if the transaction may write to these partitions now, or else the error. */
+  verify(transactionalId: string, producer: ProducerIdentity, places: readonly TopicPartition[]): ErrorCode {
+    const kept = this.#kept.get(transactionalId);
+    const refusal = this.#refusalFor(transactionalId, kept);
+    if (refusal !== ErrorCode.NONE || kept === undefined) return refusal;
+    const verdict = kept.transaction.verify(producer, places);
+    if (verdict !== ErrorCode.NONE || kept.unsaved.size === 0) return verdict;
+    return places.some((place) => kept.unsaved.has(keyOf(place))) ? ErrorCode.CONCURRENT_TRANSACTIONS : ErrorCode.NONE;
+  }
+
+  /**
+   * Handles EndTxn. Resolves with the producer's next id and epoch once all markers are written, or at the latest
+   * {@link END_TIMEOUT_MS} after the decision is durable.
+   */
+  end(transactionalId: string, request: EndRequest): Promise<IdentityReply> {
+    return this.#withProducerId((freshId) => {
+      const kept = this.#kept.get(transactionalId);
+      const refusal = this.#refusalFor(transactionalId, kept);
+      if (refusal !== ErrorCode.NONE || kept === undefined) return Promise.resolve(refusedIdentity(refusal));
+      const { clock } = this.#options;
+      const outcome = kept.transaction.end(request, freshId, clock.wallMs());
+      const replying = this.#reply(kept, outcome);
+      if (replying === null || outcome.kind !== "changed" || !kept.transaction.isPrepared) return replying;
+      const finishing = this.#finish(kept);
+      return replying.then(async (reply) => {
+        await finishesWithin(clock, END_TIMEOUT_MS, finishing);
+        return reply;
+      });
+    });
+  }
+
+  /** Yields the state of every transactional id. Call only while {@link availability} is NONE. */
+  *list(): Iterable<Transaction> {
+    for (const { transaction } of this.#kept.values()) yield transaction;
+  }
+
+  /** Returns the state of a transactional id, or undefined. Call only while {@link availability} is NONE. */
+  describe(transactionalId: string): Transaction | undefined {
+    return this.#kept.get(transactionalId)?.transaction;
+  }
+
+  /** Removes expired transactional ids. Resolves when that is durable or has failed. */
+  async expire(): Promise<void> {
+    if (this.availability !== ErrorCode.NONE || this.#journal === null) return;
+    const nowMs = this.#options.clock.monotonicMs();
+    const { idExpirationMs } = this.#options.settings();
+    const removals: JournalEntry[] = [];
+    for (const [id, kept] of this.#kept) {
+      if (kept.saving !== null || kept.finishing !== null) continue;
+      if (!kept.transaction.isIdle || nowMs - kept.changedAtMs < idExpirationMs) continue;
+      this.#kept.delete(id);
+      removals.push(transactionRemoval(id));
+    }
+    // A concurrent InitProducerId for such an id is appended after its tombstone.
+    await this.#journal.append(removals).catch(() => {});
+  }
+
+  #refusalFor(transactionalId: string, kept: TransactionEntry | undefined): ErrorCode {
+    if (transactionalId === "") return ErrorCode.INVALID_REQUEST;
+    if (this.availability !== ErrorCode.NONE) return this.availability;
+    return kept === undefined ? ErrorCode.INVALID_PRODUCER_ID_MAPPING : ErrorCode.NONE;
+  }
+
+  /** Runs `attempt`. If it returns null, runs it again with a new producer id. */
+  async #withProducerId(attempt: (freshId: number | null) => Promise<IdentityReply> | null): Promise<IdentityReply> {
+    let replying = attempt(null);
+    if (replying === null) {
+      const freshId = await this.#options.environment.newProducerId();
+      if (this.availability === ErrorCode.NONE) replying = attempt(freshId);
+    }
+    return await replying ?? refusedIdentity(this.availability || ErrorCode.COORDINATOR_NOT_AVAILABLE);
+  }
+
+  /**
+   * Saves a change, and replies once the state that the reply rests on is durable. Returns null if the transition needs
+   * a producer id.
+   */
+  #reply(kept: TransactionEntry, outcome: TransitionOutcome): Promise<IdentityReply> | null {
+    if (outcome.kind === "needs-producer-id") return null;
+    if (outcome.kind === "changed") this.#save(kept);
+    const reply = outcome.kind === "refused"
+      ? refusedIdentity(outcome.errorCode)
+      : { errorCode: ErrorCode.NONE, ...kept.transaction.identity };
+    return Promise.resolve(kept.saving).then((failure) => failure ? refusedIdentity(failure) : reply);
+  }
+
+  #keep(transaction: Transaction): TransactionEntry {
+    const kept: TransactionEntry = {
+      transaction,
+      saving: null,
+      unsaved: new Set(),
+      finishing: null,
+      deadlineMs: Infinity,
+      changedAtMs: 0,
+    };
+    this.#kept.set(transaction.transactionalId, kept);
+    return kept;
+  }
+
+  #save(kept: TransactionEntry): void {
+    if (this.#journal === null) return;
+    const saving = this.#journal.append([transactionEntry(kept.transaction)]).then(
+      () => ErrorCode.NONE,
+      () => ErrorCode.COORDINATOR_NOT_AVAILABLE,
+    );
+    kept.saving = saving;
+    kept.changedAtMs = this.#options.clock.monotonicMs();
+    void saving.then(() => {
+      if (kept.saving === saving) kept.saving = null;
+    });
+  }
+
+  async #saveAdded(kept: TransactionEntry, places: readonly TopicPartition[]): Promise<ErrorCode> {
+    const keys = places.map(keyOf);
+    for (const key of keys) kept.unsaved.add(key);
+    this.#save(kept);
+    const errorCode = await kept.saving ?? ErrorCode.NONE;
+    if (errorCode === ErrorCode.NONE) { for (const key of keys) kept.unsaved.delete(key); }
+    return errorCode;
+  }
+
+  #fence(kept: TransactionEntry): void {
+    kept.transaction.fence(this.#options.clock.wallMs());
+    this.#save(kept);
+    void this.#finish(kept);
+  }
+
+  #finish(kept: TransactionEntry): Promise<void> {
+    kept.deadlineMs = Infinity;
+    const finishing = this.#carryOut(kept).finally(() => {
+      if (kept.finishing === finishing) kept.finishing = null;
+    });
+    return kept.finishing = finishing;
+  }
+
+  /** Writes the markers once the decision is durable, retrying until all succeed, and completes the transaction. */
+  async #carryOut(kept: TransactionEntry): Promise<void> {
+    const { clock, environment, onProblem } = this.#options;
+    const { transaction } = kept;
+    const { producerId, producerEpoch, transactionalId, endBumpedEpoch: bumpsEpoch } = transaction;
+    const result = transaction.state === "PrepareCommit" ? "commit" : "abort";
+    let delayMs = RETRY_MS;
+    for (;;) {
+      if ((await kept.saving ?? ErrorCode.NONE) !== ErrorCode.NONE) return;
+      const coordinatorEpoch = this.#coordinatorEpoch + transaction.markerRetries;
+      const marker: SentMarker = { result, producerId, producerEpoch, coordinatorEpoch, bumpsEpoch };
+      const places = transaction.participants();
+      const codes = places.length === 0 ? [] : await environment.endPlaces(places, marker);
+      const problem = codes.find((code) => code !== ErrorCode.NONE);
+      if (problem === undefined) break;
+      if (delayMs === REPORTED_RETRY_MS && !this.#stopping.signal.aborted) {
+        onProblem(`failed to write transaction markers for ${transactionalId}; retrying`, problem);
+      }
+      transaction.remove(places.filter((_, at) => codes[at] === ErrorCode.NONE));
+      try {
+        await sleep(clock, delayMs, this.#stopping.signal);
+      } catch {
+        return;
+      }
+      delayMs = Math.min(2 * delayMs, MAX_RETRY_MS);
+      transaction.markerRetries++;
+      this.#save(kept);
+    }
+    if (this.#journal?.failure != null) return;
+    transaction.complete(clock.wallMs());
+    this.#save(kept);
+  }
+
+  async #load(options: JournalOptions): Promise<void> {
+    try {
+      await this.#options.ready;
+      const journal = await Journal.open(options);
+      for (const entry of journal.entries()) {
+        const transaction = this.#read(entry);
+        if (transaction !== null) this.#keep(transaction);
+      }
+      this.#journal = journal;
+      // If the session has ended meanwhile, a successor may have read another state, and no marker must be sent.
+      await journal.append([]);
+      this.#refusal = ErrorCode.NONE;
+      for (const kept of this.#kept.values()) this.#resume(kept);
+      this.#scheduleLook();
+      this.#scheduleExpiry();
+    } catch (error) {
+      this.#refusal = ErrorCode.COORDINATOR_NOT_AVAILABLE;
+      this.#options.onProblem("transaction coordinator unavailable: transaction state cannot be read", error);
+      options.onFailure?.();
+    }
+  }
+
+  #read(entry: JournalEntry): Transaction | null {
+    try {
+      return readTransaction(entry);
+    } catch (error) {
+      if (!(error instanceof RangeError)) throw error;
+      this.#options.onProblem("skipped an invalid entry in the transaction journal", error);
+      return null;
+    }
+  }
+
+  /** Resumes the timeouts and markers of the previous owner. */
+  #resume(kept: TransactionEntry): void {
+    const { transaction } = kept;
+    const { clock, settings } = this.#options;
+    const { updatedAtMs, startedAtMs, timeoutMs } = transaction;
+    const nowMs = clock.monotonicMs();
+    kept.changedAtMs = nowMs - inheritedAgeMs(clock, updatedAtMs, settings().idExpirationMs);
+    if (transaction.isPrepared) void this.#finish(kept);
+    else if (!transaction.isIdle) kept.deadlineMs = nowMs + timeoutMs - inheritedAgeMs(clock, startedAtMs, timeoutMs);
+  }
+
+  /** Sets the transaction's deadline and ensures that a timeout check runs then. */
+  #expect(kept: TransactionEntry, deadlineMs: number): void {
+    kept.deadlineMs = deadlineMs;
+    if (deadlineMs < this.#nextLookMs) this.#scheduleLook(deadlineMs);
+  }
+
+  #scheduleLook(earliestMs = Infinity): void {
+    const { clock, settings } = this.#options;
+    const nowMs = clock.monotonicMs();
+    for (const { deadlineMs } of this.#kept.values()) earliestMs = Math.min(earliestMs, deadlineMs);
+    const delayMs = Math.max(MIN_LOOK_MS, Math.min(earliestMs - nowMs, settings().timeoutIntervalMs, MAX_DELAY_MS));
+    this.#timeoutTimer?.cancel();
+    this.#nextLookMs = nowMs + delayMs;
+    this.#timeoutTimer = clock.schedule(Math.ceil(delayMs), () => {
+      this.#abortTimedOut();
+      if (this.#refusal === ErrorCode.NONE) this.#scheduleLook();
+    });
+  }
+
+  #abortTimedOut(): void {
+    if (this.availability !== ErrorCode.NONE) return;
+    const nowMs = this.#options.clock.monotonicMs();
+    for (const kept of this.#kept.values()) {
+      if (kept.deadlineMs <= nowMs && kept.transaction.state === "Ongoing") this.#fence(kept);
+    }
+  }
+
+  #scheduleExpiry(): void {
+    const delayMs = Math.min(this.#options.settings().idExpiryIntervalMs, MAX_DELAY_MS);
+    this.#expiryTimer = this.#options.clock.schedule(delayMs, () => {
+      void this.expire().finally(() => {
+        if (this.#refusal === ErrorCode.NONE) this.#scheduleExpiry();
+      });
+    });
+  }
+}
+
+function refusedIdentity(errorCode: ErrorCode): IdentityReply {
+  return { errorCode, ...NO_PRODUCER };
+}
+
+function keyOf({ topic, partition }: TopicPartition): string {
+  return `${topic}/${partition}`;
+}

@@ -1,0 +1,156 @@
+/** Routes a client's requests to the leaders of partitions, and follows leaders that move or die. */
+
+import { type Clock, sleep } from "../../base/clock.ts";
+import { ErrorCode, errorName, isRetriable, KafkaError } from "../../base/errors.ts";
+import type { metadataResponse } from "../../protocol/messages/metadata.ts";
+import type { Message, ValueOf } from "../../protocol/schema.ts";
+
+/** A way to reach the brokers of a cluster. Requests carry both topic names and ids, so any recent version will do. */
+export interface Brokers {
+  /** How long a failing request is retried. */
+  readonly timeoutMs: number;
+  metadata(topics: readonly string[]): Promise<ValueOf<typeof metadataResponse>>;
+  /** Sends a request to one broker. Calls for different brokers may overlap. */
+  node<Input, Value>(
+    nodeId: number,
+    request: Message<unknown, Input>,
+    response: Message<Value, unknown>,
+    value: Input,
+  ): Promise<Value>;
+}
+
+export interface PartitionKey {
+  readonly topic: string;
+  readonly partition: number;
+}
+
+/** The partitions of one topic that a broker leads, by index. */
+export interface LedTopic<Key> {
+  readonly name: string;
+  readonly topicId: string;
+  readonly keys: ReadonlyMap<number, Key>;
+}
+
+/** A broker's verdict on one partition. */
+export interface Answer<Key> {
+  readonly key: Key;
+  readonly errorCode: number;
+  readonly errorMessage?: string | null;
+}
+
+interface KnownTopic {
+  readonly topicId: string;
+  /** Node id by partition index; negative for none. */
+  readonly leaders: ReadonlyMap<number, number>;
+  /** When this was read, in monotonic ms. */
+  readonly readMs: number;
+}
+
+const RETRY_PAUSE_MS = 100;
+/** Added partitions are noticed within this time. Until then, keys go to other partitions than from other producers. */
+const MAX_AGE_MS = 30_000;
+
+/** Returns the error for a broker's refusal of `what`. */
+export function refusalOf(what: string, errorCode: number, message: string | null = null): KafkaError {
+  return new KafkaError(errorCode as ErrorCode, `${what}: ${message ?? errorName(errorCode)}`);
+}
+
+/** Returns the keys of the topic that a response names, by name or by id. */
+export function keysOf<Key>(led: readonly LedTopic<Key>[], name: string, topicId?: string): ReadonlyMap<number, Key> {
+  return led.find((topic) => name ? topic.name === name : topic.topicId === topicId)!.keys;
+}
+
+/** Remembers who leads which partition, until a request fails. */
+export class Leaders {
+  readonly #topics = new Map<string, KnownTopic>();
+
+  constructor(readonly brokers: Brokers, readonly clock: Clock) {}
+
+  /** Returns all partitions of a topic, in order. @throws {KafkaError} */
+  async partitionsOf(topic: string): Promise<PartitionKey[]> {
+    const known = this.#topics.get(topic);
+    if (known === undefined) await this.#refresh([topic]);
+    else if (this.clock.monotonicMs() - known.readMs > MAX_AGE_MS) await this.#refreshIfReachable([topic]);
+    return Array.from({ length: this.#topics.get(topic)!.leaders.size }, (_, partition) => ({ topic, partition }));
+  }
+
+  /**
+   * Calls `ask` for all leaders of these partitions at once, and again for the partitions that met a retriable error or
+   * an unreachable broker.
+   * @throws {KafkaError} for other errors; after the timeout, the last failure
+   */
+  async ask<Key extends PartitionKey>(
+    keys: readonly Key[],
+    ask: (nodeId: number, led: readonly LedTopic<Key>[]) => Promise<readonly Answer<Key>[]>,
+  ): Promise<void> {
+    let deadlineMs: number | undefined;
+    const names = [...new Set(keys.map(({ topic }) => topic))];
+    if (keys.some(({ topic, partition }) => !this.#topics.get(topic)?.leaders.has(partition))) {
+      await this.#refresh(names);
+    }
+    for (let left = keys;;) {
+      const failures = new Map<Key, unknown>();
+      await Promise.all(Array.from(Map.groupBy(left, (key) => this.#leaderOf(key)), async ([nodeId, led]) => {
+        try {
+          if (nodeId < 0) throw refusalOf(nameOf(led[0]), ErrorCode.LEADER_NOT_AVAILABLE);
+          for (const { key, errorCode, errorMessage } of await ask(nodeId, this.#byTopic(led))) {
+            if (errorCode !== ErrorCode.NONE) failures.set(key, refusalOf(nameOf(key), errorCode, errorMessage));
+          }
+        } catch (error) {
+          for (const key of led) failures.set(key, error);
+        }
+      }));
+      if (failures.size === 0) return;
+      // From the first failure on: that may itself be the timeout of a broker that hangs.
+      deadlineMs ??= this.clock.monotonicMs() + this.brokers.timeoutMs;
+      const isLate = this.clock.monotonicMs() > deadlineMs;
+      for (const error of failures.values()) {
+        if (isLate || (error instanceof KafkaError && !isRetriable(error.code))) throw error;
+      }
+      left = [...failures.keys()];
+      await sleep(this.clock, RETRY_PAUSE_MS);
+      await this.#refreshIfReachable(names);
+    }
+  }
+
+  #leaderOf({ topic, partition }: PartitionKey): number {
+    const leader = this.#topics.get(topic)!.leaders.get(partition);
+    if (leader !== undefined) return leader;
+    throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `topic ${topic} has no partition ${partition}`);
+  }
+
+  #byTopic<Key extends PartitionKey>(keys: readonly Key[]): LedTopic<Key>[] {
+    return Array.from(Map.groupBy(keys, ({ topic }) => topic), ([name, keys]) => ({
+      name,
+      topicId: this.#topics.get(name)!.topicId,
+      keys: new Map(keys.map((key) => [key.partition, key])),
+    }));
+  }
+
+  async #refreshIfReachable(names: readonly string[]): Promise<void> {
+    await this.#refresh(names).catch((error) => {
+      // Otherwise no broker answers at the moment, as during a restart.
+      if (error instanceof KafkaError) throw error;
+    });
+  }
+
+  async #refresh(names: readonly string[]): Promise<void> {
+    for (const { name, topicId, errorCode, partitions } of (await this.brokers.metadata(names)).topics) {
+      if (errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION) {
+        throw new KafkaError(errorCode, `there is no topic ${name}`);
+      }
+      if (errorCode !== ErrorCode.NONE) throw refusalOf(`topic ${name}`, errorCode);
+      // Offsets and sequence numbers mean nothing in another topic of the same name.
+      if ((this.#topics.get(name!)?.topicId ?? topicId) !== topicId) {
+        throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_ID, `topic ${name} was deleted and created again`);
+      }
+      const leaders = new Map(partitions.map((one) => [one.partitionIndex, one.leaderId]));
+      this.#topics.set(name!, { topicId, leaders, readMs: this.clock.monotonicMs() });
+    }
+  }
+}
+
+/** Formats a partition: `orders/0`. */
+export function nameOf({ topic, partition }: PartitionKey): string {
+  return `${topic}/${partition}`;
+}

@@ -1,0 +1,221 @@
+/**
+ * Reads records over the Kafka protocol.
+ *
+ *     const leaders = new Leaders(brokers, clock);
+ *     const reader = new RecordReader(leaders, "read_committed");
+ *     await reader.assign(await leaders.partitionsOf("orders"), { last: 10 }, "end");
+ *     while (!reader.isDone) for (const record of await reader.poll()) show(record);
+ *
+ * Memory is bounded by one response from each broker and one decompressed batch.
+ */
+
+import { ErrorCode } from "../../base/errors.ts";
+import { fetchRequest, fetchResponse } from "../../protocol/messages/fetch.ts";
+import type { ValueOf } from "../../protocol/schema.ts";
+import {
+  checkBatch,
+  isControl,
+  isTransactional,
+  nextOffset,
+  producerId,
+  sizeInBytes,
+} from "../../protocol/records/batch.ts";
+import { readEndTransactionMarker } from "../../protocol/records/control.ts";
+import { RecordsFault } from "../../protocol/records/fault.ts";
+import { type BatchRecord, openRecords } from "../../protocol/records/record.ts";
+import { keysOf, type Leaders, nameOf, type PartitionKey, refusalOf } from "./leaders.ts";
+import { EARLIEST, LATEST, offsetsAt } from "./offsets.ts";
+
+/** A place in a partition. `last` counts offsets back from the end, `timeMs` is in ms since 1970. */
+export type Position =
+  | "start"
+  | "end"
+  | { readonly offset: number }
+  | { readonly last: number }
+  | { readonly timeMs: number };
+
+/** `read_committed` hides the records of open and aborted transactions. */
+export type Isolation = "read_committed" | "read_uncommitted";
+
+/** A record and where it is from. Its bytes are views into the response. */
+export interface ReadRecord extends BatchRecord, PartitionKey {}
+
+/** What is left to read of a partition. */
+export interface Range extends PartitionKey {
+  offset: number;
+  /** Exclusive; `Infinity` when following. */
+  readonly endOffset: number;
+}
+
+type Fetched = ValueOf<typeof fetchResponse>["responses"][number]["partitions"][number];
+
+/** A poll waits for all brokers, so an idle one delays the records of the others by this much at most. */
+const IDLE_WAIT_MS = 200;
+const PARTITION_BYTES = 1024 * 1024;
+const RESPONSE_BYTES = 4 * PARTITION_BYTES;
+
+/** Reads some partitions, each in order. Its methods throw what {@link Leaders.ask} throws. */
+export class RecordReader {
+  readonly #isolationLevel: number;
+  /** In the order of fetching. Those served last come last, so that none starves. */
+  readonly #ranges = new Set<Range>();
+  #isIdle = false;
+
+  /**
+   * @param partitionBytes how much one poll fetches of each partition
+   * @param maxHeaders further headers of a record are left out. A small compressed batch can hold millions
+   */
+  constructor(
+    private readonly leaders: Leaders,
+    isolation: Isolation,
+    private readonly partitionBytes = PARTITION_BYTES,
+    private readonly maxHeaders = Infinity,
+  ) {
+    this.#isolationLevel = isolation === "read_committed" ? 1 : 0;
+  }
+
+  /** The assigned partitions, each with the offset after the last record that was taken. */
+  get ranges(): readonly Readonly<Range>[] {
+    return [...this.#ranges];
+  }
+
+  /** How many offsets are left to read. */
+  get remaining(): number {
+    return this.ranges.reduce((sum, { offset, endOffset }) => sum + Math.max(0, endOffset - offset), 0);
+  }
+
+  get isDone(): boolean {
+    return this.remaining === 0;
+  }
+
+  /**
+   * Adds partitions, to be read up to but not including `until`, or for ever if that is null. A partition's own `offset`
+   * takes precedence over `from`. Positions outside the log are moved to its nearer end.
+   */
+  async assign(
+    keys: readonly (PartitionKey & { readonly offset?: number | undefined })[],
+    from: Position,
+    until: Position | null,
+  ): Promise<void> {
+    const starts = await this.#offsetsAt(keys, EARLIEST);
+    const ends = await this.#offsetsAt(keys, LATEST);
+    // An offset behind an open transaction is in the log, and must not be moved back.
+    const logEnds = this.#isolationLevel === 0 ? ends : await offsetsAt(this.leaders, keys, LATEST);
+    const resolve = async (position: Position): Promise<number[]> => {
+      if (typeof position === "string") return position === "start" ? starts : ends;
+      if ("offset" in position) return keys.map(() => position.offset);
+      if ("last" in position) return ends.map((end) => end - position.last);
+      const found = await this.#offsetsAt(keys, Math.max(0, position.timeMs));
+      return found.map((offset, at) => offset < 0 ? ends[at] : offset);
+    };
+    const firsts = await resolve(from);
+    const lasts = until === null ? null : await resolve(until);
+    keys.forEach(({ topic, partition, offset }, at) => {
+      const inLog = (wanted: number) => Math.max(starts[at], Math.min(wanted, logEnds[at]));
+      const endOffset = lasts === null ? Infinity : inLog(Math.min(lasts[at], ends[at]));
+      this.#ranges.add({ topic, partition, offset: inLog(offset ?? firsts[at]), endOffset });
+    });
+  }
+
+  /** Adds a partition whose offsets are already known. */
+  add(range: Range): void {
+    this.#ranges.add(range);
+  }
+
+  /** Stops reading one of {@link ranges}. */
+  unassign(range: Readonly<Range>): void {
+    this.#ranges.delete(range);
+  }
+
+  /**
+   * Fetches once, and waits briefly if there is nothing. Records are decoded as they are taken; those that are not
+   * taken come again with the next poll. Records that retention deletes before they are read are skipped.
+   */
+  async poll(): Promise<Iterable<ReadRecord>> {
+    const fetched = new Map<Range, Fetched>();
+    const overtaken: Range[] = [];
+    const open = [...this.#ranges].filter(({ offset, endOffset }) => offset < endOffset);
+    await this.leaders.ask(open, async (nodeId, led) => {
+      const { brokers } = this.leaders;
+      const reply = await brokers.node(nodeId, fetchRequest, fetchResponse, {
+        maxWaitMs: this.#isIdle ? IDLE_WAIT_MS : 0,
+        minBytes: 1,
+        maxBytes: RESPONSE_BYTES,
+        isolationLevel: this.#isolationLevel,
+        topics: led.map(({ name, topicId, keys }) => ({
+          topic: name,
+          topicId,
+          partitions: Array.from(keys.values(), ({ partition, offset }) => (
+            { partition, fetchOffset: offset, partitionMaxBytes: this.partitionBytes }
+          )),
+        })),
+        forgottenTopicsData: [],
+      });
+      if (reply.errorCode) throw refusalOf(`broker ${nodeId}`, reply.errorCode);
+      return reply.responses.flatMap(({ topic, topicId, partitions }) =>
+        partitions.flatMap((one) => {
+          const key = keysOf(led, topic, topicId).get(one.partitionIndex)!;
+          if (one.errorCode === ErrorCode.OFFSET_OUT_OF_RANGE) overtaken.push(key);
+          else if (one.errorCode !== ErrorCode.NONE) return [{ key, errorCode: one.errorCode }];
+          else if (one.records?.length) fetched.set(key, one);
+          return [];
+        })
+      );
+    });
+    await this.#skipDeleted(overtaken);
+    this.#isIdle = fetched.size === 0;
+    const served = open.filter((range) => fetched.has(range));
+    return served.values().flatMap((range) => {
+      // It goes to the back only now, so that those that the caller does not get to come first next time.
+      if (this.#ranges.delete(range)) this.#ranges.add(range);
+      return recordsIn(range, fetched.get(range)!, this.maxHeaders);
+    });
+  }
+
+  async #skipDeleted(ranges: readonly Range[]): Promise<void> {
+    for (const [at, start] of (await this.#offsetsAt(ranges, EARLIEST)).entries()) {
+      if (start <= ranges[at].offset) throw refusalOf(nameOf(ranges[at]), ErrorCode.OFFSET_OUT_OF_RANGE);
+      ranges[at].offset = start;
+    }
+  }
+
+  #offsetsAt(keys: readonly PartitionKey[], timestamp: number): Promise<number[]> {
+    return offsetsAt(this.leaders, keys, timestamp, this.#isolationLevel);
+  }
+}
+
+/** Yields the visible records within `range`, and advances it. @throws {KafkaError} at a damaged batch */
+function* recordsIn(
+  range: Range,
+  { records, abortedTransactions }: Fetched,
+  maxHeaders: number,
+): Generator<ReadRecord> {
+  const bytes = records!;
+  const { topic, partition, endOffset } = range;
+  const damage = (why: string) =>
+    refusalOf(`${nameOf(range)} at offset ${range.offset}`, ErrorCode.CORRUPT_MESSAGE, why);
+  const upcoming = (abortedTransactions ?? []).toSorted((a, b) => b.firstOffset - a.firstOffset);
+  const aborting = new Set<number>();
+  for (let at = 0; range.offset < endOffset; at += sizeInBytes(bytes, at)) {
+    const check = checkBatch(bytes, at);
+    if (check === "incomplete") return;
+    if (check === "corrupt") throw damage("the batch is damaged");
+    const next = nextOffset(bytes, at);
+    while (upcoming.length > 0 && upcoming.at(-1)!.firstOffset < next) aborting.add(upcoming.pop()!.producerId);
+    if (isControl(bytes, at)) {
+      if (readEndTransactionMarker(bytes, at)?.result === "abort") aborting.delete(producerId(bytes, at));
+    } else if (!isTransactional(bytes, at) || !aborting.has(producerId(bytes, at))) {
+      const cursor = openRecords(bytes, at);
+      if (cursor instanceof RecordsFault) throw damage(cursor.message);
+      while (cursor.next() && cursor.offset < endOffset) {
+        const { offset, timestamp } = cursor;
+        if (offset < range.offset) continue;
+        range.offset = offset + 1;
+        const headers = cursor.headers(maxHeaders);
+        yield { topic, partition, offset, timestamp, key: cursor.key(), value: cursor.value(), headers };
+      }
+      if (cursor.fault !== null) throw damage(cursor.fault.message);
+    }
+    range.offset = Math.min(Math.max(range.offset, next), endOffset);
+  }
+}

@@ -1,0 +1,131 @@
+/**
+ * Writes records over the Kafka protocol, as an idempotent producer with `acks=all`: a retry never duplicates or reorders
+ * records, and they are durable when `write` resolves.
+ */
+
+import type { Random } from "../../base/clock.ts";
+import { ErrorCode } from "../../base/errors.ts";
+import { initProducerIdRequest, initProducerIdResponse } from "../../protocol/messages/init_producer_id.ts";
+import { produceRequest, produceResponse } from "../../protocol/messages/produce.ts";
+import { Compression, incrementSequence, recordsCount } from "../../protocol/records/batch.ts";
+import { batchAround, type RecordInput, RecordsWriter } from "../../protocol/records/record.ts";
+import { keysOf, type Leaders, type PartitionKey } from "./leaders.ts";
+import { partitionOfKey } from "./partitioner.ts";
+
+/** A record to write. The timestamp defaults to now. */
+export interface NewRecord extends Omit<RecordInput, "offsetDelta"> {
+  /** By default, the key decides. Records without a key go to one random partition for each `write`. */
+  readonly partition?: number | undefined;
+}
+
+/** Where a record was stored. */
+export interface Written {
+  readonly partition: number;
+  readonly offset: number;
+}
+
+interface Producer {
+  readonly producerId: number;
+  readonly producerEpoch: number;
+  /** The next sequence number, by partition. */
+  readonly sequences: number[];
+}
+
+interface Batch extends PartitionKey {
+  readonly bytes: Uint8Array;
+  /** Indexes of the partition's records that are not yet written. The batch holds the first of them. */
+  readonly queue: number[];
+}
+
+/** For `max.message.bytes` and for `segment.bytes`. */
+const TOO_LARGE: readonly number[] = [ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE];
+
+/** Writes to one topic. One `write` at a time. */
+export class RecordWriter {
+  /** How many records were acknowledged, including those of a `write` that failed halfway. */
+  acknowledged = 0;
+  #producer: Producer | null = null;
+  /** A batch is closed at this size, before compression. Shrinks if the topic refuses such batches. */
+  #batchBytes = 512 * 1024;
+
+  constructor(
+    private readonly leaders: Leaders,
+    private readonly random: Random,
+    private readonly topic: string,
+    private readonly compression: Compression = Compression.none,
+  ) {}
+
+  /** Returns where each record was stored. @throws what {@link Leaders.ask} throws; some may have been written */
+  async write(records: readonly NewRecord[]): Promise<Written[]> {
+    const { topic } = this;
+    const partitions = await this.leaders.partitionsOf(topic);
+    const keyless = Math.floor(this.random.next() * partitions.length);
+    const queues = Map.groupBy(records.keys(), (at) => {
+      const { partition, key = null } = records[at];
+      return partition ?? (key === null ? keyless : partitionOfKey(key, partitions.length));
+    });
+    const written = new Array<Written>(records.length);
+    while (queues.size > 0) {
+      const producer = this.#producer ?? await this.#register({ topic, partition: [...queues.keys()][0] });
+      // After a failure the sequence numbers are unknown, and the next write needs a new producer id.
+      this.#producer = null;
+      const batches = Array.from(queues, ([partition, queue]) => (
+        { topic, partition, queue, bytes: this.#encode(producer, partition, queue.values().map((at) => records[at])) }
+      ));
+      await this.#send(batches, ({ partition, queue, bytes }, offset) => {
+        const count = recordsCount(bytes);
+        for (const at of queue.splice(0, count)) written[at] = { partition, offset: offset++ };
+        if (queue.length === 0) queues.delete(partition);
+        producer.sequences[partition] = incrementSequence(producer.sequences[partition] ?? 0, count);
+        this.acknowledged += count;
+      });
+      this.#producer = producer;
+    }
+    return written;
+  }
+
+  /** Gets a producer id. Any broker gives one; this asks the leader of `key`. */
+  async #register(key: PartitionKey): Promise<Producer> {
+    let producer: Producer;
+    await this.leaders.ask([key], async (nodeId) => {
+      const request = { transactionalId: null, transactionTimeoutMs: -1 };
+      const reply = await this.leaders.brokers.node(nodeId, initProducerIdRequest, initProducerIdResponse, request);
+      producer = { producerId: reply.producerId, producerEpoch: reply.producerEpoch, sequences: [] };
+      return [{ key, errorCode: reply.errorCode }];
+    });
+    return producer!;
+  }
+
+  /** Builds one batch from the first of `records`. */
+  #encode({ sequences, ...identity }: Producer, partition: number, records: Iterable<NewRecord>): Uint8Array {
+    const nowMs = this.leaders.clock.wallMs();
+    const writer = new RecordsWriter();
+    for (const record of records) {
+      writer.add(record, record.timestamp ?? nowMs);
+      if (writer.written().length >= this.#batchBytes) break;
+    }
+    return batchAround(writer, { ...identity, compression: this.compression, baseSequence: sequences[partition] ?? 0 });
+  }
+
+  /** Calls `stored` for each batch, except for those that have to be split. */
+  async #send(batches: readonly Batch[], stored: (batch: Batch, baseOffset: number) => void): Promise<void> {
+    const { brokers } = this.leaders;
+    const halfBytes = this.#batchBytes / 2;
+    await this.leaders.ask(batches, async (nodeId, led) => {
+      const { responses: [reply] } = await brokers.node(nodeId, produceRequest, produceResponse, {
+        acks: -1,
+        timeoutMs: brokers.timeoutMs,
+        topicData: led.map(({ name, topicId, keys }) => (
+          { name, topicId, partitionData: Array.from(keys, ([index, { bytes }]) => ({ index, records: bytes })) }
+        )),
+      });
+      return reply.partitionResponses.flatMap(({ index, errorCode, errorMessage, baseOffset }) => {
+        const key = keysOf(led, this.topic).get(index)!;
+        if (errorCode === ErrorCode.NONE) stored(key, baseOffset);
+        else if (TOO_LARGE.includes(errorCode) && recordsCount(key.bytes) > 1) this.#batchBytes = halfBytes;
+        else return [{ key, errorCode, errorMessage }];
+        return [];
+      });
+    });
+  }
+}

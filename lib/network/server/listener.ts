@@ -1,0 +1,137 @@
+/**
+ * Accepts clients on one address. Binding and serving are separate steps, so the port is known, and clients can queue
+ * in the backlog, before the broker is ready.
+ *
+ * A failed accept never stops the listener. If the process is out of file descriptors, for example, it retries with
+ * backoff until closed connections free some.
+ */
+
+import { type Clock, othersTurn, sleep } from "../../base/clock.ts";
+import type { Logger } from "../../base/observability/logger.ts";
+import type { Socket } from "./connection.ts";
+import type { ConnectionRegistry } from "./connection_registry.ts";
+import type { ListenerInfo } from "./handler.ts";
+import { listenOn } from "./listener_sockets.ts";
+
+const FIRST_PAUSE_MS = 10;
+const LONGEST_PAUSE_MS = 1000;
+/** Accept failures are logged at most this often. */
+const COMPLAINT_EVERY_MS = 10_000;
+/** In a burst of connections, the open ones get their turn after this many. */
+const ACCEPTS_PER_TURN = 4;
+
+/** A listener's bind and advertised addresses. */
+export interface ListenerAddress {
+  readonly name: string;
+  readonly hostname: string;
+  /** 0 for any free port. */
+  readonly port: number;
+  readonly advertisedHost: string;
+  /** Null for the port that is bound. */
+  readonly advertisedPort: number | null;
+}
+
+/** The subset of a listening socket that is used here. */
+export interface Acceptor {
+  readonly addr: { readonly port: number };
+  accept(): Promise<AcceptedSocket>;
+  close(): void;
+}
+
+/** A socket that has just been accepted. */
+export interface AcceptedSocket extends Socket, Partial<Pick<Deno.TcpConn, "setNoDelay" | "setKeepAlive">> {
+  readonly remoteAddr: { readonly hostname: string; readonly port?: number };
+}
+
+type AcceptServices = { readonly clock: Clock; readonly logger: Logger };
+
+/** The sockets of one listener and their accept loops. */
+export class BrokerListener {
+  readonly info: ListenerInfo;
+  /** The address that is bound. */
+  readonly hostname: string;
+  readonly port: number;
+  readonly #acceptors: readonly Acceptor[];
+  readonly #stop = new AbortController();
+
+  /** `acceptors` must already be bound to `address`. */
+  constructor(address: ListenerAddress, ...acceptors: Acceptor[]) {
+    this.#acceptors = acceptors;
+    this.hostname = address.hostname;
+    this.port = acceptors[0].addr.port;
+    this.info = {
+      name: address.name,
+      advertisedHost: address.advertisedHost,
+      advertisedPort: address.advertisedPort ?? this.port,
+    };
+  }
+
+  /**
+   * Binds the address. `backlog` is how many clients may wait to be accepted (socket.listen.backlog.size).
+   *
+   * @throws {Deno.errors.AddrInUse} or another OS error, if binding fails
+   */
+  static bind(address: ListenerAddress, backlog?: number): BrokerListener {
+    const { hostname, port } = address;
+    return new BrokerListener(address, ...listenOn(hostname, port, backlog));
+  }
+
+  /** Accepts clients until {@link close}; resolves then. */
+  async serve(registry: ConnectionRegistry, services: AcceptServices): Promise<void> {
+    await Promise.all(this.#acceptors.map((acceptor) => this.#acceptAll(acceptor, registry, services)));
+  }
+
+  async #acceptAll(acceptor: Acceptor, registry: ConnectionRegistry, { clock, logger }: AcceptServices) {
+    const { signal } = this.#stop;
+    let pauseMs = 0;
+    let accepted = 0;
+    let complainedAtMs = -Infinity;
+    while (!signal.aborted) {
+      let socket: AcceptedSocket;
+      try {
+        socket = await acceptor.accept();
+      } catch (error) {
+        if (signal.aborted) return;
+        if (error instanceof Deno.errors.ConnectionAborted || error instanceof Deno.errors.ConnectionReset) continue;
+        if (clock.monotonicMs() >= complainedAtMs + COMPLAINT_EVERY_MS) {
+          complainedAtMs = clock.monotonicMs();
+          logger.error("connections cannot be accepted", { listener: this.info.name, error });
+        }
+        pauseMs = Math.min(Math.max(pauseMs * 2, FIRST_PAUSE_MS), LONGEST_PAUSE_MS);
+        await sleep(clock, pauseMs, signal).catch(() => {});
+        continue;
+      }
+      pauseMs = 0;
+      const waitMs = this.#admit(socket, registry);
+      accepted = waitMs > 0 ? 0 : accepted + 1;
+      if (waitMs > 0) await sleep(clock, waitMs, signal).catch(() => {});
+      else if (accepted % ACCEPTS_PER_TURN === 0) await othersTurn();
+    }
+  }
+
+  /** Stops accepting. Existing connections stay open. */
+  close(): void {
+    if (this.#stop.signal.aborted) return;
+    this.#stop.abort();
+    for (const acceptor of this.#acceptors) acceptor.close();
+  }
+
+  #admit(socket: AcceptedSocket, registry: ConnectionRegistry): number {
+    try {
+      socket.setNoDelay?.(true);
+      socket.setKeepAlive?.(true);
+    } catch {
+      // The client has already disconnected; the first read will detect it.
+    }
+    return registry.admit(socket, {
+      listener: this.info,
+      clientHost: hostOf(socket.remoteAddr),
+      clientPort: socket.remoteAddr.port,
+    });
+  }
+}
+
+/** Returns the host of an address, with IPv4-mapped IPv6 addresses converted to IPv4. */
+function hostOf({ hostname }: AcceptedSocket["remoteAddr"]): string {
+  return hostname.replace(/^::ffff:(?=\d+\.\d+\.\d+\.\d+$)/, "");
+}

@@ -1,0 +1,60 @@
+/** What a connection needs to know about authentication. `lib/security/authentication/` implements it. */
+
+import type { ErrorCode } from "../../base/errors.ts";
+import type { Principal } from "../../base/principal.ts";
+
+/** The server name that a broker sends to another one, to say that it will log in without a certificate. */
+export const BROKER_SERVER_NAME = "kaas-broker.invalid";
+
+/** Another broker's certificate was not accepted. */
+export class UntrustedBroker extends Error {
+  override readonly name = "UntrustedBroker";
+  override readonly message = "the TLS handshake failed; on Deno 2.6, the other broker's certificate must be valid, " +
+    "and its issuer must be in the key store or trust store of the inter-broker listener";
+}
+
+/** The outcome of a TLS handshake. Certificates are DER. */
+export interface TlsSession {
+  /** The client's certificates, its own first. They have not been validated. */
+  readonly clientChain: readonly Uint8Array[];
+  readonly serverCertificate: Uint8Array;
+  readonly serverName: string | null;
+}
+
+/** Runs a TLS handshake. It awaits `turn` before each step that may be expensive. */
+export type TlsHandshake = (turn: () => Promise<void>) => Promise<TlsSession>;
+
+/** The body of a SaslAuthenticate response. */
+export interface SaslReply {
+  readonly errorCode: ErrorCode;
+  readonly errorMessage: string | null;
+  readonly authBytes: Uint8Array;
+  readonly sessionLifetimeMs: number;
+}
+
+/** The authentication state of one connection. It ends the connection when the client fails or loses its right. */
+export interface Login {
+  /** Whether the next frame is a SASL token without a request header, as after SaslHandshake v0. */
+  readonly expectsBareToken: boolean;
+  /** Whether the client has proved who it is, by SASL or with a certificate. */
+  readonly isAuthenticated: boolean;
+  /** Whether the client has yet to log in before it is served. */
+  readonly isPending: boolean;
+  /** Runs the TLS handshake and judges its outcome. Never rejects. */
+  secure(handshake: TlsHandshake): Promise<void>;
+  /** Returns whether a frame of this length may be received now. */
+  admitsFrame(bytes: number): boolean;
+  /** Returns the principal of the next request; null if it must not be served. */
+  principalFor(apiKey: number): Principal | null;
+  /** Answers SaslHandshake. */
+  chooseMechanism(
+    mechanism: string,
+    apiVersion: number,
+  ): Promise<{ errorCode: ErrorCode; mechanisms: readonly string[] }>;
+  /** Answers SaslAuthenticate. */
+  authenticate(token: Uint8Array): Promise<SaslReply>;
+  /** Logs that the client began a TLS handshake on a listener without TLS. */
+  sawTls(): void;
+  /** Called when the connection has closed. */
+  close(): void;
+}

@@ -1,0 +1,187 @@
+/**
+ * Kafka's four compression codecs, applied to whole buffers.
+ *
+ * Compressed input is untrusted. The output grows as the input is decoded and is limited to `maxBytes`, whatever size
+ * the input declares. Malformed or oversized input returns a fault and never throws.
+ *
+ * gzip and zstd come from the runtime. zstd is decoded frame by frame, because the runtime decodes only the first frame
+ * and does not detect truncation. `snappy.ts` and `lz4.ts` explain why those codecs are implemented here.
+ */
+import { Buffer } from "node:buffer";
+import { constants, createGunzip, createZstdDecompress, gzipSync, zstdCompressSync } from "node:zlib";
+import { ErrorCode, unreachable } from "../../base/errors.ts";
+import { Compression } from "./batch.ts";
+import { concatenate } from "./concatenate.ts";
+import { type CompressionName, malformed, RecordsFault, tooLarge } from "./fault.ts";
+import { lz4Compress, lz4Decompress } from "./codecs/lz4.ts";
+import type { Scratch } from "./scratch.ts";
+import { snappyCompress, snappyDecompress } from "./codecs/snappy.ts";
+import { zstdFrames } from "./codecs/zstd_frames.ts";
+
+/** Default limit on the decompressed size of one batch: 128 MiB. */
+export const MAX_UNPACKED_BYTES = 128 * 1024 * 1024;
+
+const names: readonly CompressionName[] = ["none", "gzip", "snappy", "lz4", "zstd"];
+
+/** Returns the name of a codec, or null for an unknown id. */
+export function compressionName(kind: number): CompressionName | null {
+  return names[kind] ?? null;
+}
+
+/** Whether `kind` (from the batch attributes) is a valid codec id. */
+export function isKnownCompression(kind: number): kind is Compression {
+  return kind >= Compression.none && kind <= Compression.zstd;
+}
+
+/** Options of {@link compress} and {@link decompress}. */
+export interface CompressionOptions {
+  /** Magic 0 clients compute the LZ4 frame's header checksum over too many bytes (KIP-57). */
+  lz4BrokenHeaderChecksum?: boolean;
+  /** Level for gzip (1–9) and zstd (−131072–22). Defaults to the library's level. The lz4 encoder has only one. */
+  level?: number;
+  /** Scratch memory that may back the result. */
+  scratch?: Scratch | undefined;
+  /** Called by {@link decompress} for input that it reads, but that the Java consumer or librdkafka does not. */
+  onUnportable?: () => void;
+}
+
+/** Compresses `bytes` as Kafka's own clients do. */
+export function compress(kind: Compression, bytes: Uint8Array, options: CompressionOptions = {}): Uint8Array {
+  switch (kind) {
+    case Compression.none:
+      return bytes;
+    case Compression.gzip:
+      return plain(gzipSync(bytes, options.level === undefined ? {} : { level: options.level }));
+    case Compression.snappy:
+      return snappyCompress(bytes);
+    case Compression.lz4:
+      return lz4Compress(bytes, options.lz4BrokenHeaderChecksum ?? false, options.scratch);
+    case Compression.zstd:
+      return plain(zstdCompressSync(bytes, zstdOptions(options.level)));
+    default:
+      return unreachable(kind);
+  }
+}
+
+/**
+ * Decompresses `bytes` to at most `maxBytes`. Uncompressed input is returned without copying. Faults are
+ * UNSUPPORTED_COMPRESSION_TYPE for an unknown codec, otherwise INVALID_RECORD.
+ */
+export function decompress(
+  kind: number,
+  bytes: Uint8Array,
+  maxBytes: number,
+  options: CompressionOptions = {},
+): Uint8Array | RecordsFault {
+  if (!isKnownCompression(kind)) {
+    return new RecordsFault(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, `Unknown compression type ${kind}`);
+  }
+  const { scratch, onUnportable } = options;
+  switch (kind) {
+    case Compression.none:
+      return bytes;
+    case Compression.gzip:
+      return gzipDecompress(bytes, maxBytes, options);
+    case Compression.snappy:
+      return snappyDecompress(bytes, maxBytes, scratch, onUnportable);
+    case Compression.lz4:
+      return lz4Decompress(bytes, maxBytes, options.lz4BrokenHeaderChecksum ?? false, scratch, onUnportable);
+    case Compression.zstd:
+      return zstdDecompress(bytes, maxBytes, scratch);
+    default:
+      return unreachable(kind);
+  }
+}
+
+function zstdOptions(level: number | undefined): { params?: Record<number, number> } {
+  return level === undefined ? {} : { params: { [constants.ZSTD_c_compressionLevel]: level } };
+}
+
+/** Bytes by which the runtime's decoders grow their output. */
+const CHUNK_BYTES = 64 * 1024;
+/** Scratch memory that a decoder starts with: enough for a typical batch. */
+const SCRATCH_CHUNK_BYTES = 1152 * 1024;
+
+/** The undocumented members of a zlib stream that `gunzipSync` and its siblings are built on. */
+interface ZlibEngine {
+  _outBuffer: Uint8Array;
+  _chunkSize: number;
+  readonly _finishFlushFlag: number;
+  _processChunk(input: Uint8Array, flushFlag: number): Uint8Array;
+}
+
+/**
+ * Like `gunzipSync`, but decodes into scratch memory, which the documented functions cannot. Allocating the output of
+ * every produced batch makes V8 collect the whole heap many times a second.
+ */
+function decodeAll(
+  create: (options: object) => unknown,
+  bytes: Uint8Array,
+  limits: object,
+  scratch?: Scratch,
+): Uint8Array {
+  const engine = create({ ...limits, chunkSize: scratch ? constants.Z_MIN_CHUNK : CHUNK_BYTES }) as ZlibEngine;
+  if (scratch !== undefined) {
+    const { buffer, byteOffset, length } = scratch.take(SCRATCH_CHUNK_BYTES);
+    engine._outBuffer = Buffer.from(buffer, byteOffset, length);
+    engine._chunkSize = length;
+  }
+  return engine._processChunk(bytes, engine._finishFlushFlag);
+}
+
+function gzipDecompress(bytes: Uint8Array, maxBytes: number, options: CompressionOptions): Uint8Array | RecordsFault {
+  const limits = { maxOutputLength: maxBytes };
+  const unpacked = catching("gzip", maxBytes, () => decodeAll(createGunzip, bytes, limits, options.scratch));
+  if (unpacked instanceof RecordsFault) return unpacked;
+  // A member ends with its size (RFC 1952). librdkafka reads only the first member, and skips the records of others.
+  const lastSize = bytes.subarray(-4).reduceRight((size, byte) => 256 * size + byte, 0);
+  if (lastSize !== unpacked.length) options.onUnportable?.();
+  return unpacked;
+}
+
+function zstdDecompress(bytes: Uint8Array, maxBytes: number, scratch?: Scratch): Uint8Array | RecordsFault {
+  const frames = zstdFrames(bytes);
+  if (frames instanceof RecordsFault) return frames;
+  if (frames.length > MAX_ZSTD_FRAMES) return malformed("zstd", `more than ${MAX_ZSTD_FRAMES} frames`);
+  const parts: Uint8Array[] = [];
+  let total = 0;
+  for (const frame of frames) {
+    const maxOutputLength = Math.max(1, maxBytes - total);
+    const limits = { maxOutputLength, params: { [constants.ZSTD_d_windowLogMax]: MAX_ZSTD_WINDOW_LOG } };
+    const part = catching(
+      "zstd",
+      maxBytes,
+      () => decodeAll(createZstdDecompress, frame.bytes, limits, frames.length === 1 ? scratch : undefined),
+    );
+    if (part instanceof RecordsFault) return part;
+    if (frame.contentBytes !== null && frame.contentBytes !== part.length) return malformed("zstd", "short content");
+    total += part.length;
+    if (total > maxBytes) return tooLarge(maxBytes);
+    parts.push(part);
+  }
+  return concatenate(parts);
+}
+
+/**
+ * Clients write one frame, or one per flush. Even an empty frame costs a chunk of memory and about 50 µs, and 1 MB can
+ * hold 100,000 of them.
+ */
+const MAX_ZSTD_FRAMES = 1024;
+
+/** Largest accepted zstd window (log₂ of its size): zstd's default limit, 128 MiB. */
+const MAX_ZSTD_WINDOW_LOG = 27;
+
+function catching(codec: CompressionName, maxBytes: number, run: () => Uint8Array): Uint8Array | RecordsFault {
+  try {
+    return plain(run());
+  } catch (error) {
+    if (!(error instanceof Error)) throw error;
+    const isBomb = (error as Error & { code?: unknown }).code === "ERR_BUFFER_TOO_LARGE";
+    return isBomb ? tooLarge(maxBytes) : malformed(codec, error.message);
+  }
+}
+
+/** Returns a plain Uint8Array view, because `slice` on a Node Buffer does not copy. */
+function plain(bytes: Uint8Array): Uint8Array {
+  return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+}

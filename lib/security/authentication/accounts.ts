@@ -1,0 +1,134 @@
+/** Checks passwords against users and delegation tokens. An unknown name takes the same steps as a known one. */
+
+import type { Clock } from "../../base/clock.ts";
+import { Turns } from "../../base/async/turns.ts";
+import { KeyedQueue } from "../../base/async/keyed_queue.ts";
+import { type Principal, userPrincipal } from "../../base/principal.ts";
+import {
+  credentialOf,
+  digest,
+  hmac,
+  isPasswordOf,
+  isSameSecret,
+  MIN_ITERATIONS,
+  randomText,
+  saltFrom,
+  saltPassword,
+  saslPrep,
+  type ScramCredential,
+  type ScramMechanism,
+} from "../sasl/scram.ts";
+import { LoginFailure, type ScramAccount } from "../sasl/server.ts";
+import type { TokenStore } from "./token_store.ts";
+import type { UserStore } from "./user_store.ts";
+
+/** What a client has proved. */
+export interface Proof {
+  readonly principal: Principal;
+  /** Wall-clock time at which its token expires. */
+  readonly expiresMs?: number;
+  /** Returns false once the credential has been changed, removed or revoked. */
+  isValid?(): boolean;
+}
+
+export interface AccountsOptions {
+  readonly clock: Clock;
+  readonly users: UserStore;
+  readonly tokens: TokenStore | null;
+}
+
+/** A client that is logging in. */
+export interface Applicant {
+  readonly clientHost: string;
+  /** Aborted when it has left. */
+  readonly signal?: AbortSignal;
+}
+
+/** Beyond this, a password is refused if another from the same address is waiting. */
+const MAX_WAITING_HASHES = 4096;
+/** Of name and password together, which stay in memory while they wait. */
+const MAX_PLAIN_LENGTH = 8192;
+
+export class Accounts {
+  /** The key of made-up salts. Where clients see them, it must not differ between brokers or restarts. */
+  saltKey: Uint8Array | string = randomText();
+  /** One at a time, because hashing shares its threads with the volume. */
+  readonly #hashes = new Turns();
+  /** Addresses take turns, so that a flood delays only its own. */
+  readonly #byHost = new KeyedQueue();
+  #waitingHashes = 0;
+
+  constructor(private readonly options: AccountsOptions) {}
+
+  /** Returns the account of a user. */
+  user(mechanism: ScramMechanism, given: string): ScramAccount<Proof> {
+    const { users } = this.options;
+    const prepared = saslPrep(given);
+    const name = users.credential(given, mechanism) === null ? prepared : given;
+    const madeUp = this.#madeUp(mechanism, prepared);
+    const credential = users.credential(name, mechanism);
+    if (credential === null) return { credential: madeUp, proof: null };
+    const isValid = () => users.credential(name, mechanism)?.storedKey === credential.storedKey;
+    return { credential, proof: { principal: userPrincipal(name), isValid } };
+  }
+
+  /** Returns the account of a delegation token. @throws {LoginFailure} */
+  async token(mechanism: ScramMechanism, id: string, applicant: Applicant): Promise<ScramAccount<Proof>> {
+    const { tokens, clock } = this.options;
+    const token = tokens?.get(id);
+    // With a user's made-up salt here, a stranger could compare the two and so find out which users exist.
+    const label = `\0token ${id}`;
+    if (!tokens || !token) return { credential: this.#madeUp(mechanism, label), proof: null };
+    const password = tokens.hmacOf(id).toString("base64");
+    const salted = await this.#hash(() => saltPassword(mechanism, password, this.#saltOf(mechanism, label)), applicant);
+    const principal = userPrincipal(token.owner.slice("User:".length), true);
+    const isValid = () => (tokens.get(id)?.expiresMs ?? 0) > clock.wallMs();
+    return { credential: credentialOf(mechanism, salted), proof: { principal, expiresMs: token.expiresMs, isValid } };
+  }
+
+  /**
+   * Checks a password that was sent as it is.
+   * @param configured the passwords that the settings have for this name
+   * @param only the one mechanism whose credentials count, if not all do
+   * @throws {LoginFailure}
+   */
+  async checkPassword(
+    name: string,
+    password: string,
+    configured: readonly string[],
+    applicant: Applicant,
+    only?: ScramMechanism,
+  ): Promise<Proof> {
+    if (name.length + password.length > MAX_PLAIN_LENGTH) throw new LoginFailure("the name or password is too long");
+    const hashed = (text: string) => digest("SCRAM-SHA-256", text);
+    if (configured.some((one) => isSameSecret(hashed(one), hashed(password)))) {
+      return { principal: userPrincipal(name) };
+    }
+    const [strong, weak] = [this.user("SCRAM-SHA-512", name), this.user("SCRAM-SHA-256", name)];
+    const mechanism = only ?? (weak.proof && !strong.proof ? "SCRAM-SHA-256" : "SCRAM-SHA-512");
+    const { credential, proof } = mechanism === "SCRAM-SHA-256" ? weak : strong;
+    for (const spelling of new Set([password, saslPrep(password)])) {
+      const isRight = await this.#hash(() => isPasswordOf(mechanism, credential, spelling), applicant);
+      if (isRight && proof?.isValid?.()) return proof;
+    }
+    throw proof || configured.length > 0 ? new LoginFailure("wrong password", name) : new LoginFailure("unknown user");
+  }
+
+  #hash<T>(hash: () => Promise<T>, { clientHost, signal }: Applicant): Promise<T> {
+    if (this.#waitingHashes >= MAX_WAITING_HASHES && this.#byHost.isBusy(clientHost)) {
+      throw new LoginFailure("too many log-ins at once");
+    }
+    this.#waitingHashes++;
+    const unlessGone = () => signal?.aborted ? Promise.reject(new LoginFailure("the client left")) : hash();
+    return this.#byHost.run(clientHost, () => this.#hashes.run(unlessGone)).finally(() => this.#waitingHashes--);
+  }
+
+  #saltOf(mechanism: ScramMechanism, name: string) {
+    return saltFrom(hmac(mechanism, this.saltKey, name));
+  }
+
+  #madeUp(mechanism: ScramMechanism, name: string): ScramCredential {
+    const salt = this.#saltOf(mechanism, name).toString("base64");
+    return { salt, storedKey: salt, serverKey: salt, iterations: MIN_ITERATIONS };
+  }
+}

@@ -1,0 +1,239 @@
+/** Finds out who the clients of a process are, on its Kafka listeners and its HTTP endpoints. */
+
+import { repeat, sleep, type Timer } from "../../base/clock.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
+import { listenerSecurities, type ListenerSecurity } from "../../config/listener_security.ts";
+import { realDisk } from "../../volume/disk/real_disk.ts";
+import type { Login } from "../../network/server/login.ts";
+import type { Audit } from "../../base/observability/audit.ts";
+import { ANONYMOUS_PRINCIPAL, type Principal, userPrincipal } from "../../base/principal.ts";
+import { jaasOptions } from "../sasl/jaas.ts";
+import { credentialOf, fromBase64, isScramMechanism } from "../sasl/scram.ts";
+import {
+  checkAuthorizationId,
+  LoginFailure,
+  parseBearer,
+  parsePlain,
+  type SaslExchange,
+  scramExchange,
+} from "../sasl/server.ts";
+import type { StateOptions } from "../../volume/state/state_file.ts";
+import type { ListenerTls } from "../tls/listener_tls.ts";
+import { Accounts, type Applicant, type Proof } from "./accounts.ts";
+import { BROKER_MECHANISM, BROKER_SCRAM, type ClusterSecret, principalOfBrokerLogin } from "./cluster_secret.ts";
+import { ConnectionLogin, type ListenerLogins } from "./connection_login.ts";
+import type { OAuthValidator } from "./oauth.ts";
+import type { Connection } from "../../network/server/connection.ts";
+import { PendingLogins } from "./pending_logins.ts";
+import { TokenStore } from "./token_store.ts";
+import { UserStore } from "./user_store.ts";
+
+/** With the polling of files, a change reaches open connections within a second. */
+const RECHECK_MS = 250;
+/** Thousands at once would hold up requests for milliseconds. */
+const RECHECKS_PER_TURN = 500;
+const RELOAD_MS = 500;
+
+export interface AuthenticationOptions extends StateOptions {
+  readonly config: BrokerConfig;
+  readonly audit: Audit;
+  readonly secret: ClusterSecret;
+  /** The TLS files of the listeners that have TLS. */
+  readonly tls: readonly ListenerTls[];
+  /** Returns whether a live broker that knows no secret calls this listener. */
+  hasOldBrokers(listener: string): boolean;
+}
+
+/** A part of a process. Nobody can log in before it has started. */
+export class Authentication {
+  readonly users: UserStore;
+  /** Null unless `delegation.token.secret.key` is set. */
+  readonly tokens: TokenStore | null;
+  readonly #securities: readonly ListenerSecurity[];
+  readonly #listeners: ReadonlyMap<string, ListenerLogins>;
+  readonly #oauth = new Map<ListenerSecurity, OAuthValidator>();
+  readonly #revocable = new Set<ConnectionLogin>();
+  readonly #accounts: Accounts;
+  readonly #timers: Timer[] = [];
+
+  constructor(private readonly options: AuthenticationOptions) {
+    const { config, clock } = options;
+    const secretKey = config.get("delegation.token.secret.key");
+    this.users = new UserStore(options);
+    this.tokens = secretKey ? new TokenStore(options, secretKey) : null;
+    this.#accounts = new Accounts({ clock, users: this.users, tokens: this.tokens });
+    this.#securities = listenerSecurities(config);
+    this.#listeners = new Map(this.#securities.map((security) => [security.name, this.#loginsOf(security)]));
+  }
+
+  /** Whether some listener asks its clients who they are. HTTP endpoints must then ask too. */
+  get isSecured(): boolean {
+    return this.#securities.some(({ hasSasl, clientAuth }) => hasSasl || clientAuth !== "none");
+  }
+
+  /** Reads users, tokens and keys, and starts to follow them. @throws {Error} if the volume cannot be used */
+  async start(): Promise<void> {
+    const { clock, logger, secret, tls } = this.options;
+    await Promise.all([this.users.reload(), this.tokens?.file.load()]);
+    if (this.#securities.some(({ hasSasl }) => hasSasl)) this.#accounts.saltKey = await secret.derive("salts");
+    for (const security of this.#securities) {
+      if (security.hasTls && security.clientAuth === "none" && security.get("ssl.client.auth") !== "none") {
+        logger.warn("ssl.client.auth applies to a SASL_SSL listener only if set for it by name", {
+          listener: security.name,
+        });
+      }
+      if (!security.mechanisms.includes("OAUTHBEARER")) continue;
+      const { OAuthValidator } = await import("./oauth.ts");
+      this.#oauth.set(security, new OAuthValidator(security, { ...this.options, disk: realDisk }));
+    }
+    for (const part of this.#parts()) part.start();
+    this.#timers.push(...tls.map((one) => repeat(clock, RELOAD_MS, () => one.reload())));
+    if (this.isSecured) {
+      this.#timers.push(repeat(clock, RECHECK_MS, () => this.#recheck()));
+    }
+  }
+
+  stop(): void {
+    for (const timer of this.#timers) timer.cancel();
+    for (const part of this.#parts()) part.stop();
+  }
+
+  /** Creates the authentication state of a new connection. */
+  loginOf(connection: Connection): Login {
+    return new ConnectionLogin(connection, this.#listeners.get(connection.listener.name)!);
+  }
+
+  /** Returns the TLS files of a listener; by default, of the first that has TLS. */
+  tlsOf(listener?: string): ListenerTls | undefined {
+    return this.options.tls.find(({ security }) => listener === undefined || security.name === listener);
+  }
+
+  /** Reads all TLS files now. Resolves to the problems of those that were refused. */
+  async reloadTls(): Promise<string[]> {
+    return (await Promise.all(this.options.tls.map((one) => one.reload()))).flat();
+  }
+
+  /**
+   * Checks an HTTP Authorization header: Basic against the users, Bearer like OAUTHBEARER. Resolves to null if it is
+   * missing, or after a delay if it is wrong. Only failures are audited.
+   */
+  async httpPrincipal(authorization: string | null, clientHost: string): Promise<Principal | null> {
+    return authorization ? (await this.httpLogin(authorization, clientHost))?.principal ?? null : null;
+  }
+
+  /** Like {@link httpPrincipal}. The proof also says how long a session may last. Only these listeners count. */
+  async httpLogin(authorization: string, clientHost: string, listeners = this.#securities): Promise<Proof | null> {
+    const { audit, clock, config } = this.options;
+    try {
+      return await this.#httpProof(authorization, clientHost, listeners);
+    } catch (error) {
+      if (!(error instanceof LoginFailure)) throw error;
+      audit.denied("authentication failed", { clientHost }, {
+        mechanism: "HTTP",
+        user: error.user ?? undefined,
+        reason: error.message,
+      });
+      await sleep(clock, config.get("connection.failed.authentication.delay.ms"));
+      return null;
+    }
+  }
+
+  async #httpProof(authorization: string, clientHost: string, listeners: readonly ListenerSecurity[]): Promise<Proof> {
+    const [, scheme = "", value] = /^(basic|bearer) +([\w.~+/-]+=*)$/i.exec(authorization) ?? [];
+    if (scheme.toLowerCase() === "bearer") {
+      const validators = [...this.#oauth].filter(([own]) => listeners.some(({ name }) => name === own.name));
+      return await Promise.any(validators.map(([, validator]) => validator.validate(value))).catch(
+        ({ errors }) => {
+          throw errors[0] ?? new LoginFailure("no listener has OAUTHBEARER");
+        },
+      );
+    }
+    const [, name, password] = /^([^:]+):(.+)$/s.exec(fromBase64(value ?? "").toString()) ?? [];
+    if (name === undefined) throw new LoginFailure("malformed Authorization header");
+    const configured = listeners.flatMap((security) => configuredPasswords(security, name));
+    // PLAIN accepts any stored credential. Without it, one of a disabled mechanism opens no listener.
+    const enabled = new Set(listeners.flatMap(({ mechanisms }) => mechanisms));
+    const scram = [...enabled].filter(isScramMechanism);
+    const only = scram.length === 1 && !enabled.has("PLAIN") ? scram[0] : undefined;
+    return await this.#accounts.checkPassword(name, password, configured, { clientHost }, only);
+  }
+
+  async #recheck(): Promise<void> {
+    let count = 0;
+    for (const login of this.#revocable) {
+      login.recheck();
+      if (++count % RECHECKS_PER_TURN === 0) await sleep(this.options.clock, 1);
+    }
+  }
+
+  #parts() {
+    return [this.users, ...this.tokens ? [this.tokens.file] : [], ...this.#oauth.values()];
+  }
+
+  #loginsOf(security: ListenerSecurity): ListenerLogins {
+    const { clock, config, audit, hasOldBrokers } = this.options;
+    return {
+      ...{ clock, config, audit, security },
+      pending: new PendingLogins(
+        clock,
+        config.get("max.unauthenticated.connections"),
+        security.get("sasl.server.max.receive.size"),
+      ),
+      revocable: this.#revocable,
+      hasOldBrokers: () => !security.hasTls && hasOldBrokers(security.name),
+      certify: (chain) => this.#certify(security, chain),
+      exchange: (...given) => this.#exchange(security, ...given),
+    };
+  }
+
+  #certify(security: ListenerSecurity, chain: readonly Uint8Array[]): Proof {
+    const { name, certificate: { subject, commonName }, isValid } = this.tlsOf(security.name)!.verify(chain);
+    // With SASL, the certificate does not name the user.
+    if (security.hasSasl) return { principal: ANONYMOUS_PRINCIPAL, isValid };
+    if (name === null) throw new Error(`ssl.principal.mapping.rules give no name for ${subject}`);
+    const userOf = () => this.users.userOfCommonName(commonName ?? "") ?? name;
+    const principal = userPrincipal(userOf());
+    return { principal, isValid: () => isValid() && userOf() === principal.name };
+  }
+
+  async *#exchange(
+    security: ListenerSecurity,
+    mechanism: string,
+    first: string,
+    serverCertificate: Uint8Array | null,
+    applicant: Applicant,
+  ): SaslExchange<Proof> {
+    const accounts = this.#accounts;
+    if (mechanism === BROKER_MECHANISM) {
+      return yield* scramExchange(BROKER_SCRAM, first, async (name) => ({
+        credential: credentialOf(BROKER_SCRAM, await this.options.secret.brokerKey(serverCertificate)),
+        proof: { principal: principalOfBrokerLogin(name) },
+      }));
+    }
+    if (isScramMechanism(mechanism)) {
+      return yield* scramExchange(
+        mechanism,
+        first,
+        async (name, isToken) =>
+          isToken ? await accounts.token(mechanism, name, applicant) : accounts.user(mechanism, name),
+      );
+    }
+    if (mechanism === "PLAIN") {
+      const { name, password } = parsePlain(first);
+      return {
+        proof: await accounts.checkPassword(name, password, configuredPasswords(security, name), applicant),
+        reply: "",
+      };
+    }
+    const { authorizationId, token } = parseBearer(first);
+    const proof = await this.#oauth.get(security)!.validate(token);
+    checkAuthorizationId(authorizationId, proof.principal.name);
+    return { proof, reply: "" };
+  }
+}
+
+/** Returns the password, if any, that `sasl.jaas.config` has for a user. */
+function configuredPasswords(security: ListenerSecurity, name: string): string[] {
+  const password = jaasOptions(security.get("sasl.jaas.config", "PLAIN") ?? "").get(`user_${name}`);
+  return password && security.mechanisms.includes("PLAIN") ? [password] : [];
+}

@@ -1,0 +1,130 @@
+/**
+ * The secret by which brokers and controllers know one another: `DATA/__cluster/secret.json`. The first process that needs
+ * it creates it. They log in with SCRAM, so the secret is never sent and both sides prove that they have it.
+ *
+ * Over TLS, the SCRAM key also depends on the server's certificate. A man in the middle presents another one and fails, so
+ * brokers need neither a trust store nor matching host names.
+ */
+
+import * as z from "zod";
+import { finishesWithin } from "../../base/clock.ts";
+import { readJson } from "../../volume/disk/atomic_replace.ts";
+import { type Disk, ignoreDiskError } from "../../volume/disk/disk.ts";
+import type { BrokerConnection } from "../../network/client/broker_connection.ts";
+import { errorText } from "../../base/observability/logger.ts";
+import { BROKER_PRINCIPAL, type Principal, userPrincipal } from "../../base/principal.ts";
+import { saslAuthenticateRequest, saslAuthenticateResponse } from "../../protocol/messages/sasl_authenticate.ts";
+import { saslHandshakeRequest, saslHandshakeResponse } from "../../protocol/messages/sasl_handshake.ts";
+import { type SaslCredentials, scramLogIn } from "../sasl/client.ts";
+import { hmac, isSameSecret, MIN_ITERATIONS, randomText, type SaltedPassword } from "../sasl/scram.ts";
+import { StateFile, type StateOptions } from "../../volume/state/state_file.ts";
+
+/** The SASL mechanism of brokers. It is never listed, and shares no names with users. */
+export const BROKER_MECHANISM = "KAAS-BROKER";
+export const BROKER_SCRAM = "SCRAM-SHA-256";
+
+/** On a slower volume, a log-in goes ahead with the secret that is known. */
+const REREAD_MS = 100;
+
+const fileSchema = z.looseObject({ secret: z.string().min(32) });
+
+/** Not worth a log line: brokers stop and restart. */
+class Disconnected extends Error {}
+
+function connectionKey(brokersKey: Uint8Array, serverCertificate: Uint8Array | null): SaltedPassword {
+  const saltedPassword = hmac(BROKER_SCRAM, brokersKey, serverCertificate ?? "");
+  return { saltedPassword, salt: new Uint8Array(), iterations: MIN_ITERATIONS };
+}
+
+/** Returns a log-in with the secret that has only the rights of a user at an address. The console uses it. */
+export function credentialsOnBehalf(
+  user: string,
+  clientHost: string,
+  brokersKey: Uint8Array,
+  serverCertificate: Uint8Array | null,
+): SaslCredentials {
+  const key = connectionKey(brokersKey, serverCertificate);
+  return { mechanism: BROKER_MECHANISM, scram: BROKER_SCRAM, user: `${clientHost} ${user}`, key };
+}
+
+/** Returns who logs in with the secret under this SCRAM name: a broker, or the user that it acts for. */
+export function principalOfBrokerLogin(name: string): Principal {
+  const [clientHost, ...user] = name.split(" ");
+  return user.length === 0 ? BROKER_PRINCIPAL : { ...userPrincipal(user.join(" ")), clientHost };
+}
+
+export class ClusterSecret {
+  readonly #file: StateFile<{ secret: string | null }>;
+  #secret: string | null = null;
+  #isFailing = false;
+  #reading: Promise<void> | null = null;
+
+  constructor(private readonly options: StateOptions) {
+    this.#file = new StateFile<{ secret: string | null }>(options, {
+      name: "secret.json",
+      isPrivate: true,
+      initial: { secret: null },
+      fallback: { secret: null },
+      parse: (json) => fileSchema.parse(json),
+      apply: ({ secret }) => this.#secret = secret,
+    });
+  }
+
+  /** Returns a key for one purpose. The file is read again, since it may have been replaced. @throws {Error} */
+  async derive(purpose: string): Promise<Uint8Array> {
+    const reading = this.#reading ??= this.#readOrCreate().catch(ignoreDiskError).finally(() => this.#reading = null);
+    await (this.#secret === null ? reading : finishesWithin(this.options.clock, REREAD_MS, reading));
+    if (this.#secret === null) throw new Error("__cluster/secret.json can neither be read nor created");
+    return hmac(BROKER_SCRAM, this.#secret, purpose);
+  }
+
+  /** Returns the SCRAM key of brokers for a connection. The certificate is null without TLS. @throws {Error} */
+  async brokerKey(serverCertificate: Uint8Array | null): Promise<SaltedPassword> {
+    return connectionKey(await this.derive("brokers"), serverCertificate);
+  }
+
+  /** Returns whether an Authorization header is that of {@link healthHeader}. @throws {Error} */
+  async isHealthHeader(authorization: string): Promise<boolean> {
+    if (!/^Kaas [0-9a-f]{64}$/.test(authorization)) return false;
+    return isSameSecret(Uint8Array.fromHex(authorization.slice("Kaas ".length)), await this.derive("health"));
+  }
+
+  /** Logs in at another broker. @throws {Error} */
+  async logIn(connection: BrokerConnection): Promise<void> {
+    try {
+      await this.#logIn(connection);
+      this.#isFailing = false;
+    } catch (error) {
+      if (!this.#isFailing && !(error instanceof Disconnected)) {
+        this.#isFailing = true;
+        this.options.logger.warn("cannot log in at another broker", { error: errorText(error) });
+      }
+      throw error;
+    }
+  }
+
+  async #logIn(connection: BrokerConnection): Promise<void> {
+    const key = await this.brokerKey(connection.serverCertificate);
+    await connection.call(saslHandshakeRequest, saslHandshakeResponse, 1, { mechanism: BROKER_MECHANISM });
+    await scramLogIn(BROKER_SCRAM, "broker", async (message) => {
+      const authBytes = new TextEncoder().encode(message);
+      const reply = await connection.call(saslAuthenticateRequest, saslAuthenticateResponse, 2, { authBytes });
+      if (reply === null) throw new Disconnected("the other broker closed the connection");
+      if (reply.errorCode !== 0) throw new Error("the other broker refused the log-in");
+      return new TextDecoder().decode(reply.authBytes);
+    }, () => key);
+  }
+
+  async #readOrCreate(): Promise<void> {
+    await this.#file.load();
+    if (this.#secret === null) await this.#file.alter(({ secret }) => ({ secret: secret ?? randomText() }));
+  }
+}
+
+/** Returns the Authorization header that opens health listeners, and nothing else; null if the secret cannot be read. */
+export async function healthHeader(disk: Disk, dataFolder: string): Promise<string | null> {
+  const file = await readJson(disk, `${dataFolder}/__cluster/secret.json`, (json) => fileSchema.parse(json)).catch(() =>
+    null
+  );
+  return file && `Kaas ${hmac(BROKER_SCRAM, file.secret, "health").toString("hex")}`;
+}

@@ -1,0 +1,119 @@
+/**
+ * Validates the OAuth tokens of one listener (KIP-768): JWTs signed with one of the issuer's published keys.
+ *
+ * The keys are read periodically, and at once for a token with an unknown key, but not for each such token.
+ */
+
+import { fileURLToPath } from "node:url";
+import { createLocalJWKSet, errors, jwtVerify, type JWTVerifyGetKey } from "jose";
+import { repeat, type Timer } from "../../base/clock.ts";
+import type { ListenerSecurity } from "../../config/listener_security.ts";
+import { errorText } from "../../base/observability/logger.ts";
+import { userPrincipal } from "../../base/principal.ts";
+import { LoginFailure } from "../sasl/server.ts";
+import type { TlsEnvironment } from "../tls/listener_tls.ts";
+import type { Proof } from "./accounts.ts";
+
+const FETCH_TIMEOUT_MS = 10_000;
+/** How long keys stay in use after their renewal was due. */
+const GRACE_MS = 24 * 3_600_000;
+const MECHANISM = "OAUTHBEARER";
+
+export class OAuthValidator {
+  readonly #url: URL;
+  readonly #refreshMs: number;
+  readonly #backoffMs: number;
+  #keys: { readonly find: JWTVerifyGetKey; readonly readMs: number } | null = null;
+  #reading: Promise<void> | null = null;
+  #fetching: AbortController | null = null;
+  #demandedMs = -Infinity;
+  #timer: Timer | null = null;
+
+  constructor(private readonly security: ListenerSecurity, private readonly environment: TlsEnvironment) {
+    this.#url = new URL(security.get("sasl.oauthbearer.jwks.endpoint.url", MECHANISM)!);
+    this.#refreshMs = security.get("sasl.oauthbearer.jwks.endpoint.refresh.ms", MECHANISM);
+    this.#backoffMs = security.get("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", MECHANISM);
+  }
+
+  /** Starts to read the keys. An issuer that is down does not keep the broker from starting. */
+  start(): void {
+    void this.#refresh();
+    const intervalMs = Math.min(this.#refreshMs, this.#backoffMs);
+    this.#timer = repeat(this.environment.clock, intervalMs, () => this.#ageMs() >= this.#refreshMs && this.#refresh());
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+    this.#fetching?.abort();
+  }
+
+  /** @throws {LoginFailure} */
+  async validate(token: string): Promise<Proof> {
+    const { security } = this;
+    const { payload } = await jwtVerify(token, this.#keyFor, {
+      issuer: security.get("sasl.oauthbearer.expected.issuer", MECHANISM)!,
+      audience: [...security.get("sasl.oauthbearer.expected.audience", MECHANISM)],
+      clockTolerance: security.get("sasl.oauthbearer.clock.skew.seconds", MECHANISM),
+      currentDate: new Date(this.environment.clock.wallMs()),
+      requiredClaims: ["exp"],
+    }).catch((error) => {
+      // The library's messages can quote the token.
+      throw new LoginFailure(`invalid token: ${error.code ?? error.name} ${error.claim ?? ""}`.trim());
+    });
+    const name = payload[security.get("sasl.oauthbearer.sub.claim.name", MECHANISM)];
+    if (typeof name !== "string" || name.trim() === "") throw new LoginFailure("the token names no user");
+    const claimed = payload[security.get("sasl.oauthbearer.scope.claim.name", MECHANISM)];
+    const scopes = typeof claimed === "string" ? claimed.split(" ") : Array.isArray(claimed) ? claimed : [];
+    const missing = security.get("sasl.oauthbearer.expected.scope", MECHANISM).find((one) => !scopes.includes(one));
+    if (missing !== undefined) throw new LoginFailure(`the token lacks the scope ${missing}`, name);
+    return { principal: userPrincipal(name), expiresMs: payload.exp! * 1000 };
+  }
+
+  readonly #keyFor: JWTVerifyGetKey = async (header, token) => {
+    const find = () => {
+      if (this.#keys === null || this.#ageMs() > this.#refreshMs + GRACE_MS) throw new errors.JWKSNoMatchingKey();
+      return this.#keys.find(header, token);
+    };
+    try {
+      return await find();
+    } catch (error) {
+      if (!(error instanceof errors.JWKSNoMatchingKey)) throw error;
+    }
+    const nowMs = this.environment.clock.monotonicMs();
+    if (this.#reading === null && nowMs - this.#demandedMs >= this.#backoffMs) {
+      this.#demandedMs = nowMs;
+      void this.#refresh();
+    }
+    await this.#reading;
+    return await find();
+  };
+
+  #ageMs(): number {
+    return this.environment.clock.monotonicMs() - (this.#keys?.readMs ?? -Infinity);
+  }
+
+  #refresh(): Promise<void> {
+    const { clock, logger } = this.environment;
+    return this.#reading ??= this.#read().then((text) => {
+      this.#keys = { find: createLocalJWKSet(JSON.parse(text)), readMs: clock.monotonicMs() };
+    }).catch((error) => {
+      const problem = error instanceof SyntaxError ? "not JSON" : errorText(error);
+      logger.error("cannot read the OAuth issuer's keys", { listener: this.security.name, problem });
+    }).finally(() => this.#reading = null);
+  }
+
+  async #read(): Promise<string> {
+    const { disk, clock } = this.environment;
+    if (this.#url.protocol === "file:") return new TextDecoder().decode(await disk.readFile(fileURLToPath(this.#url)));
+    const fetching = this.#fetching = new AbortController();
+    const timeout = clock.schedule(FETCH_TIMEOUT_MS, () => fetching.abort());
+    try {
+      const response = await fetch(this.#url, { signal: fetching.signal, redirect: "error" });
+      const text = await response.text();
+      if (!response.ok) throw new Error(`HTTP status ${response.status}`);
+      return text;
+    } finally {
+      timeout.cancel();
+    }
+  }
+}

@@ -1,0 +1,109 @@
+/** Bounds what the clients of one listener can cost before they have logged in. */
+
+import { type Clock, nextTurn, sleep } from "../../base/clock.ts";
+
+/** Enough for everything but an unusually large OAuth token. With its length, it fits the connection's own buffer. */
+const SMALL_FRAME_BYTES = 16 * 1024 - 4;
+/** How many clients may send larger frames at once. */
+const MAX_LARGE_SENDERS = 64;
+/** The pause between turns, so that log-ins never take the whole event loop. */
+const REST_MS = 2;
+/** A busy broker rests longer. It then takes a step for each such time, or a whole burst would miss its deadline. */
+const MS_PER_STEP = 4;
+const MAX_STEPS_PER_TURN = 32;
+
+interface Pending {
+  readonly clientHost: string;
+  close(reason: string): void;
+}
+
+export class PendingLogins {
+  readonly #byHost = new Map<string, Set<Pending>>();
+  readonly #largeSenders = new Set<Pending>();
+  /** Log-ins that wait for their first step, and those that wait for a later one. */
+  readonly #beginning = new Map<Pending, () => void>();
+  readonly #continuing = new Map<Pending, () => void>();
+  #count = 0;
+  #isPacing = false;
+
+  constructor(
+    private readonly clock: Clock,
+    private readonly maxCount: number,
+    private readonly maxFrameBytes: number,
+  ) {}
+
+  /**
+   * Adds a connection. If there are too many, the address with the most loses the one that has been without progress
+   * longest, so a flood locks nobody else out.
+   */
+  add(connection: Pending): void {
+    if (this.#count >= this.maxCount) {
+      const [oldest] = this.#byHost.values().reduce((most, own) => own.size > most.size ? own : most);
+      oldest.close("max.unauthenticated.connections is reached");
+    }
+    const { clientHost } = connection;
+    this.#byHost.set(clientHost, (this.#byHost.get(clientHost) ?? new Set<Pending>()).add(connection));
+    this.#count++;
+  }
+
+  /** Removes a connection that has logged in or closed, and ends its wait for a turn. */
+  delete(connection: Pending): void {
+    const own = this.#byHost.get(connection.clientHost);
+    if (own?.delete(connection)) this.#count--;
+    if (own?.size === 0) this.#byHost.delete(connection.clientHost);
+    this.#largeSenders.delete(connection);
+    this.#release(connection);
+  }
+
+  admitsFrame(connection: Pending, bytes: number): boolean {
+    if (bytes > this.maxFrameBytes) return false;
+    if (bytes <= SMALL_FRAME_BYTES) return true;
+    if (this.#largeSenders.size < MAX_LARGE_SENDERS) this.#largeSenders.add(connection);
+    return this.#largeSenders.has(connection);
+  }
+
+  /**
+   * Resolves when the connection may take its next step. Log-ins that have begun come first, so that those of a burst
+   * end one after the other, and not all together at its end.
+   */
+  turn(connection: Pending, hasBegun = false): Promise<void> {
+    return new Promise((resolve) => {
+      (hasBegun ? this.#continuing : this.#beginning).set(connection, resolve);
+      if (!this.#isPacing) void this.#pace();
+    });
+  }
+
+  async #pace(): Promise<void> {
+    this.#isPacing = true;
+    for (let steps = 1; this.#beginning.size + this.#continuing.size > 0;) {
+      // Most later steps are cheap, so two count as one.
+      const continuing = this.#continuing.keys().take(2 * steps).toArray();
+      const beginning = this.#beginning.keys().take(steps - (continuing.length >> 1));
+      for (const connection of [...continuing, ...beginning]) {
+        this.#progressed(connection);
+        this.#release(connection);
+      }
+      const startMs = this.clock.monotonicMs();
+      // The steps must end before the rest begins. Otherwise its timer is due at once, and no socket is polled.
+      await nextTurn();
+      await sleep(this.clock, REST_MS);
+      steps = Math.min(Math.floor((this.clock.monotonicMs() - startMs) / MS_PER_STEP) || 1, MAX_STEPS_PER_TURN);
+    }
+    this.#isPacing = false;
+  }
+
+  /** Makes a connection the last to lose its place. In a large burst, each would otherwise lose it before its last step. */
+  #progressed(connection: Pending): void {
+    const own = this.#byHost.get(connection.clientHost);
+    if (!own?.delete(connection)) return;
+    this.#byHost.delete(connection.clientHost);
+    this.#byHost.set(connection.clientHost, own.add(connection));
+  }
+
+  #release(connection: Pending): void {
+    for (const queue of [this.#continuing, this.#beginning]) {
+      queue.get(connection)?.();
+      queue.delete(connection);
+    }
+  }
+}

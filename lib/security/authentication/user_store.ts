@@ -1,0 +1,129 @@
+/**
+ * Stores users in `DATA/__cluster/credentials.json`, in the format of the Rust implementation:
+ * `{"version": 1, "users": [{"username": "alice", "authType": "scram-sha-512", "scram": {…}}]}`. `scram` is for
+ * SCRAM-SHA-512 and `scramSha256` for SCRAM-SHA-256. Unknown keys are preserved. If the file is lost, there are no users.
+ */
+
+import * as z from "zod";
+import type { Refusal } from "../../base/errors.ts";
+import type { ScramCredential, ScramMechanism } from "../sasl/scram.ts";
+import { StateFile, type StateOptions } from "../../volume/state/state_file.ts";
+
+const credentialSchema = z.looseObject({
+  salt: z.string(),
+  storedKey: z.string(),
+  serverKey: z.string(),
+  iterations: z.int().positive(),
+}).nullish();
+const userSchema = z.looseObject({
+  username: z.string(),
+  scram: credentialSchema,
+  scramSha256: credentialSchema,
+  tlsCN: z.string().nullish(),
+});
+const fileSchema = z.looseObject({ users: z.array(userSchema).nullable() });
+
+type StoredUser = z.infer<typeof userSchema>;
+
+const NO_USERS = { version: 1, users: [] };
+const quotaNames = new Map([
+  ["producerMaxByteRatePerBroker", "producer_byte_rate"],
+  ["consumerMaxByteRatePerBroker", "consumer_byte_rate"],
+  ["requestPercentage", "request_percentage"],
+]);
+const keyOf = { "SCRAM-SHA-256": "scramSha256", "SCRAM-SHA-512": "scram" } as const;
+
+/** Sets one credential of a user, or removes it if `credential` is null. */
+export interface CredentialChange {
+  readonly name: string;
+  readonly mechanism: ScramMechanism;
+  readonly credential: ScramCredential | null;
+}
+
+/** Keeps the users in sync with their file. */
+export class UserStore {
+  readonly #file: StateFile<z.infer<typeof fileSchema>>;
+  #users = new Map<string, StoredUser>();
+  #byCommonName = new Map<string, string>();
+
+  /** The store is empty until {@link reload} or {@link alter} is called. */
+  constructor(options: StateOptions) {
+    this.#file = new StateFile<z.infer<typeof fileSchema>>(options, {
+      name: "credentials.json",
+      isPrivate: true,
+      initial: NO_USERS,
+      fallback: NO_USERS,
+      parse: (json) => fileSchema.parse(json),
+      apply: ({ users }) => {
+        this.#users = new Map(users?.map((user) => [user.username, user]));
+        this.#byCommonName = new Map(users?.flatMap(({ tlsCN, username }) => tlsCN ? [[tlsCN, username]] : []));
+      },
+    });
+  }
+
+  /** Reads the file. @throws {DiskError} */
+  reload(): Promise<void> {
+    return this.#file.load();
+  }
+
+  /** See {@link StateFile.isLost}. */
+  get isLost(): boolean {
+    return this.#file.isLost;
+  }
+
+  /** Returns the names of the users that have a SCRAM credential. */
+  names(): string[] {
+    return this.#users.values().filter(hasCredential).map(({ username }) => username).toArray();
+  }
+
+  credential(name: string, mechanism: ScramMechanism): ScramCredential | null {
+    return this.#users.get(name)?.[keyOf[mechanism]] ?? null;
+  }
+
+  /** Returns the quotas that the Rust implementation has stored with its users, under Kafka's names. */
+  quotas(): { user: string; values: Record<string, number> }[] {
+    return [...this.#users.values()].flatMap(({ username, quotas }) => {
+      // There, 0 means no limit.
+      const values = Object.entries(quotas ?? {}).filter(([name, value]) => quotaNames.has(name) && Number(value) > 0)
+        .map(([name, value]) => [quotaNames.get(name), Number(value)]);
+      return values.length > 0 ? [{ user: username, values: Object.fromEntries(values) }] : [];
+    });
+  }
+
+  /** Returns the user to whom the Rust implementation has assigned certificates with this common name. */
+  userOfCommonName(commonName: string): string | null {
+    return this.#byCommonName.get(commonName) ?? null;
+  }
+
+  /**
+   * Applies the changes that `plan` returns. It is called when this store has the latest users. Resolves to null when
+   * the changes are durable and in effect in this process.
+   */
+  alter(plan: () => CredentialChange[] | Refusal): Promise<Refusal | null> {
+    return this.#file.alter((stored) => {
+      const changes = plan();
+      if (!Array.isArray(changes)) return changes;
+      const users = new Map(this.#users);
+      for (const { name, mechanism, credential } of changes) {
+        const before = users.get(name) ?? { username: name, authType: "scram-sha-512" };
+        const user: StoredUser = { ...before, [keyOf[mechanism]]: credential ?? undefined };
+        if (hasCredential(user) || user.tlsCN || user.serviceAccount || user.quotas) users.set(name, user);
+        else users.delete(name);
+      }
+      return { ...stored, users: [...users.values()] };
+    });
+  }
+
+  /** Starts polling for changes by other processes. */
+  start(): void {
+    this.#file.start();
+  }
+
+  stop(): void {
+    this.#file.stop();
+  }
+}
+
+function hasCredential({ scram, scramSha256 }: StoredUser): boolean {
+  return Boolean(scram ?? scramSha256);
+}

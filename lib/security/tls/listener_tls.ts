@@ -1,0 +1,179 @@
+/**
+ * The key, trusted authorities and revocation lists of one listener. Each follows its files independently. Content that
+ * is not valid fails the start; later it is logged, and the previous content stays in use.
+ */
+
+import { Buffer } from "node:buffer";
+import type { Clock } from "../../base/clock.ts";
+import type { ListenerSecurity } from "../../config/listener_security.ts";
+import type { Disk } from "../../volume/disk/disk.ts";
+import { Turns } from "../../base/async/turns.ts";
+import { errorText, type Logger } from "../../base/observability/logger.ts";
+import { Certificate, isStillTrusted, revokedIds, trustedPart, verifiedPath } from "./certificates.ts";
+import { certificatesIn, type Identity, identityIn, storeAsPem } from "./key_stores.ts";
+import { type PrincipalMapper, principalMapper } from "./principal_names.ts";
+
+export interface TlsEnvironment {
+  readonly disk: Pick<Disk, "readFile">;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** A client whose certificate was accepted. */
+export interface CertifiedClient {
+  /** The result of the mapping rules. */
+  readonly name: string | null;
+  readonly certificate: Certificate;
+  /** Returns false once the certificate is revoked, or its authority is no longer trusted. */
+  isValid(): boolean;
+}
+
+/** Something that is read from files. */
+interface Source {
+  readonly title: string;
+  readonly paths: readonly string[];
+  /** Puts the files' content into effect. @throws {Error} if it is invalid */
+  apply(files: Uint8Array[]): void;
+  applied?: Buffer;
+  problem?: string | undefined;
+}
+
+export class ListenerTls {
+  /** Both are replaced, never changed. */
+  identity!: Identity;
+  authorities: readonly Certificate[] = [];
+  revoked: ReadonlySet<string> = new Set();
+  readonly #sources: Source[];
+  readonly #nameOf: PrincipalMapper;
+  readonly #reloads = new Turns();
+  readonly #renewalListeners: (() => void)[] = [];
+
+  private constructor(
+    readonly security: ListenerSecurity,
+    private readonly environment: TlsEnvironment,
+    validatesBrokers: boolean,
+  ) {
+    const hasTrustStore = security.get("ssl.truststore.location") || security.get("ssl.truststore.certificates");
+    this.#nameOf = principalMapper(security.get("ssl.principal.mapping.rules"));
+    this.#sources = [this.#keyStore()];
+    if (security.clientAuth !== "none") this.#sources.push(this.#trustStore(), this.#revocations());
+    else if (validatesBrokers && hasTrustStore) this.#sources.push(this.#trustStore());
+  }
+
+  /**
+   * Reads the files.
+   * @param validatesBrokers whether {@link knownIssuers} is needed
+   * @throws {Error} if a file or setting is not usable
+   */
+  static async load(
+    security: ListenerSecurity,
+    environment: TlsEnvironment,
+    validatesBrokers = false,
+  ): Promise<ListenerTls> {
+    const tls = new ListenerTls(security, environment, validatesBrokers);
+    const problems = await tls.reload();
+    if (problems.length > 0) throw new Error(problems.join("; "));
+    return tls;
+  }
+
+  /** The certificates of both stores, in PEM. */
+  get knownIssuers(): string[] {
+    return [this.identity.cert, ...this.authorities.map(({ pem }) => pem)];
+  }
+
+  /** Puts changed files into effect. Resolves to the problems of those that were refused. */
+  reload(): Promise<string[]> {
+    return this.#reloads.run(async () => {
+      for (const source of this.#sources) await this.#reload(source);
+      return this.#sources.flatMap(({ problem }) => problem ?? []);
+    });
+  }
+
+  /** Calls `listener` whenever {@link identity} has been replaced. */
+  onRenewal(listener: () => void): void {
+    this.#renewalListeners.push(listener);
+  }
+
+  /** Validates the certificates that a client has presented, in DER. @throws {Error} with the reason */
+  verify(chain: readonly Uint8Array[]): CertifiedClient {
+    const presented = chain.map((der) => new Certificate(der));
+    const path = verifiedPath(presented, this, this.environment.clock.wallMs());
+    const needed = trustedPart(path, presented);
+    return {
+      name: this.#nameOf(path[0].subject),
+      certificate: path[0],
+      isValid: () => isStillTrusted(path, needed, this),
+    };
+  }
+
+  async #reload(source: Source): Promise<void> {
+    const { disk, logger } = this.environment;
+    const listener = this.security.name;
+    try {
+      const files = await Promise.all(source.paths.map((path) => disk.readFile(path)));
+      const content = Buffer.concat(files);
+      if (!source.applied?.equals(content)) {
+        source.apply(files);
+        if (source.applied) logger.info("TLS files reloaded", { listener, files: source.paths.join() });
+      }
+      source.applied = content;
+      source.problem = undefined;
+    } catch (error) {
+      const problem = `listener ${listener}: ${[source.title, ...source.paths].join(" ")}: ${
+        errorText(error, { forPeople: true })
+      }`;
+      if (source.applied && problem !== source.problem) {
+        logger.error("TLS files refused; keeping the previous ones", { problem });
+      }
+      source.problem = problem;
+    }
+  }
+
+  #keyStore(): Source {
+    const { security, environment: { clock } } = this;
+    const isInline = security.prefers("ssl.keystore.key", "ssl.keystore.location");
+    const paths = [security.get("ssl.keystore.location"), security.get("ssl.keystore.key.location")];
+    return {
+      title: "key store",
+      paths: isInline ? [] : paths.filter((path): path is string => Boolean(path)),
+      apply: (files) => {
+        const texts = isInline
+          ? [security.get("ssl.keystore.certificate.chain"), security.get("ssl.keystore.key")]
+          : files.map((file) => storeAsPem(file, security.get("ssl.keystore.password")));
+        const identity = identityIn(texts.join("\n"), security.get("ssl.key.password"), clock.wallMs());
+        // The runtime would not check that whoever presents it to a broker has its key.
+        if (security.isInterBroker && !identity.certificate.isVersion3) {
+          throw new Error(
+            "the inter-broker listener needs a certificate of X.509 version 3; issue it with a subjectAltName",
+          );
+        }
+        this.identity = identity;
+        for (const listener of this.#renewalListeners) listener();
+      },
+    };
+  }
+
+  #trustStore(): Source {
+    const { security } = this;
+    const isInline = security.prefers("ssl.truststore.certificates", "ssl.truststore.location");
+    return {
+      title: "trust store",
+      paths: isInline ? [] : [security.get("ssl.truststore.location")!],
+      apply: ([file]) =>
+        this.authorities = certificatesIn(
+          isInline
+            ? security.get("ssl.truststore.certificates")!
+            : storeAsPem(file, security.get("ssl.truststore.password")),
+        ),
+    };
+  }
+
+  #revocations(): Source {
+    const path = this.security.get("ssl.crl.location");
+    return {
+      title: "revocation list",
+      paths: path ? [path] : [],
+      apply: ([file]) => this.revoked = path ? revokedIds(file) : new Set(),
+    };
+  }
+}

@@ -1,0 +1,157 @@
+/**
+ * Runs compaction on a low-priority helper thread, so that it does not slow down clients. The main thread keeps the
+ * log, its segment list and all durable state. The thread only gets the files to read and write.
+ *
+ * Invariants:
+ * - When a task is reported as finished, the thread has none of its files open.
+ * - The thread serves only the latest pass. An earlier one, left behind while its partition hung, is interrupted.
+ * - A cancellation takes effect within a few ms, unless the machine is too busy to run low-priority threads.
+ */
+
+import type { Clock } from "../../base/clock.ts";
+import { DiskError, type DiskErrorKind } from "../../volume/disk/disk.ts";
+import { CleaningInterrupted, UncleanableError } from "./cleaner_pace.ts";
+import type { CleaningExecutor, CleaningOrder, CleaningParts, CleaningTask } from "./cleaning_task.ts";
+import { CleanerThrottle } from "./cleaner_throttle.ts";
+import { textOfFailure, Thread } from "../../base/async/thread.ts";
+
+/** Interval between checks for cancellation. */
+const LOOK_MS = 5;
+/** The broker counts as serving clients for this long after a request. */
+const SERVING_MS = 50;
+
+/** The thread is terminated after being idle this long. Starting one blocks the main thread for a few ms. */
+const IDLE_MS = 60_000;
+
+/** Messages to the thread. Only calls get a response. */
+export type ToCleaner =
+  /** `conditions` is the shared memory of a {@link CleanerThrottle}. */
+  | { readonly kind: "begin"; readonly order: CleaningOrder; readonly conditions: SharedArrayBuffer }
+  | { readonly kind: "call"; readonly id: number; readonly method: keyof CleaningTask; readonly parameters: unknown[] };
+
+/** A serialized error. Error classes are lost between threads. */
+export type Failure =
+  | { readonly kind: "disk"; readonly error: DiskErrorKind; readonly operation: string; readonly path: string }
+  | { readonly kind: "uncleanable" | "interrupted" | "other"; readonly message: string };
+
+/** Serializes an error for the main thread. */
+export function failureOf(error: unknown): Failure {
+  if (error instanceof DiskError) {
+    const { kind, operation, path } = error;
+    return { kind: "disk", error: kind, operation, path };
+  }
+  if (error instanceof UncleanableError) return { kind: "uncleanable", message: error.message };
+  if (error instanceof CleaningInterrupted) return { kind: "interrupted", message: error.message };
+  return { kind: "other", message: textOfFailure(error) };
+}
+
+function errorOf(failure: Failure): Error {
+  if (failure.kind === "disk") return new DiskError(failure.error, failure.operation, failure.path);
+  if (failure.kind === "uncleanable") return new UncleanableError(failure.message);
+  if (failure.kind === "interrupted") return new CleaningInterrupted(failure.message);
+  return new Error(`on the cleaner thread: ${failure.message}`);
+}
+
+export interface CleanerThreadOptions {
+  /** The program's main module. When evaluated in a thread, it runs that thread. */
+  readonly module: string;
+  readonly clock: Clock;
+  /** Returns the current I/O limit. Polled, since it may change. */
+  bytesPerSecond(): number;
+  /** Returns the number of requests so far. While it grows, compaction sleeps more than it works. */
+  requests(): number;
+}
+
+/** Runs cleaning tasks on the helper thread, which starts with the first pass. */
+export class CleanerThread implements CleaningExecutor {
+  readonly #options: CleanerThreadOptions;
+  readonly #thread: Thread<ToCleaner, Failure>;
+  /** When the thread was last called, monotonic ms. */
+  #usedMs = -Infinity;
+  /** The throttle of the current pass. */
+  #conditions = new CleanerThrottle();
+  #requests = 0;
+  /** When the latest request was seen, monotonic ms. */
+  #requestedMs = -Infinity;
+
+  constructor(options: CleanerThreadOptions) {
+    this.#options = options;
+    this.#thread = new Thread({ name: "cleaner", module: options.module, errorOf });
+  }
+
+  /** Starts a pass, and interrupts the one before. */
+  begin(order: CleaningOrder, { goOn }: CleaningParts): CleaningTask {
+    this.#conditions.isEnding = true;
+    const conditions = this.#conditions = new CleanerThrottle();
+    this.#updateConditions();
+    this.#thread.send({ kind: "begin", order, conditions: conditions.memory });
+    // With the keys of another pass, this one would drop the latest values of its own.
+    const ifCurrent = <T>(call: () => Promise<T>) =>
+      conditions.isEnding ? Promise.reject(new CleaningInterrupted("the cleaner has moved on")) : call();
+    return {
+      gather: (...parameters) => ifCurrent(() => this.#watched("gather", parameters, goOn)),
+      write: (...parameters) => ifCurrent(() => this.#watched("write", parameters, goOn)),
+      finish: (...parameters) => this.#call("finish", parameters),
+      findings: () => ifCurrent(() => this.#call("findings", [])),
+    };
+  }
+
+  rest(): void {
+    if (this.#thread.isRunning && this.#options.clock.monotonicMs() - this.#usedMs >= IDLE_MS) this.close();
+  }
+
+  close(): void {
+    this.#conditions.isEnding = true;
+    this.#thread.end();
+  }
+
+  #updateConditions(): void {
+    const { clock, bytesPerSecond, requests } = this.#options;
+    const nowMs = clock.monotonicMs();
+    if (this.#requests !== requests()) {
+      this.#requests = requests();
+      this.#requestedMs = nowMs;
+    }
+    this.#conditions.bytesPerSecond = bytesPerSecond();
+    this.#conditions.isServing = nowMs - this.#requestedMs < SERVING_MS;
+  }
+
+  #call<M extends keyof CleaningTask>(
+    method: M,
+    parameters: Parameters<CleaningTask[M]>,
+  ): ReturnType<CleaningTask[M]> {
+    if (!this.#thread.isRunning) return Promise.reject(new Error("the cleaner thread is not running")) as never;
+    this.#usedMs = this.#options.clock.monotonicMs();
+    return this.#thread.call((id) => ({ kind: "call", id, method, parameters })) as ReturnType<CleaningTask[M]>;
+  }
+
+  /** Calls the thread and polls `goOn`. If that throws, cancels the call and rethrows the error. */
+  async #watched<M extends "gather" | "write">(
+    method: M,
+    parameters: Parameters<CleaningTask[M]>,
+    goOn: () => void,
+  ): Promise<Awaited<ReturnType<CleaningTask[M]>>> {
+    const { clock } = this.#options;
+    const conditions = this.#conditions;
+    let reason: unknown = null;
+    const look = () => {
+      timer = clock.schedule(LOOK_MS, look);
+      this.#updateConditions();
+      if (reason !== null) return;
+      try {
+        goOn();
+      } catch (error) {
+        reason = error;
+        conditions.isEnding = true;
+      }
+    };
+    let timer = clock.schedule(LOOK_MS, look);
+    try {
+      return await this.#call(method, parameters) as Awaited<ReturnType<CleaningTask[M]>>;
+    } catch (error) {
+      throw reason ?? error;
+    } finally {
+      timer.cancel();
+    }
+  }
+}

@@ -1,0 +1,59 @@
+/** The cleaner thread: executes the calls of `cleaner_thread.ts` on the real disk. */
+
+import { systemClock } from "../../base/clock.ts";
+import type { FileHandle } from "../../volume/disk/disk.ts";
+import { makeThreadGiveWay, napThread } from "../../volume/disk/machine.ts";
+import { realDisk } from "../../volume/disk/real_disk.ts";
+import { CleaningInterrupted } from "./cleaner_pace.ts";
+import { type CleaningTask, InlineCleaningTask } from "./cleaning_task.ts";
+import { CleanerPace } from "./cleaner_thread_pace.ts";
+import { CleanerThrottle } from "./cleaner_throttle.ts";
+import { type Failure, failureOf, type ToCleaner } from "./cleaner_thread.ts";
+import type { FromThread } from "../../base/async/thread.ts";
+
+/**
+ * How long the thread runs before it yields the CPU, in ms. Linux does not preempt a running thread for several ms,
+ * even if another one wakes up. On a busy machine, a request would wait that long at each thread it passes through.
+ * Each pause costs about 60 µs.
+ */
+const RUN_MS = { whileServing: 0.2, otherwise: 0.5 };
+/** Sleep between runs while clients are being served. */
+const REST_MS = 0.6;
+
+/** The thread's global scope. */
+declare const self: {
+  onmessage: (event: MessageEvent<ToCleaner>) => void;
+  postMessage(message: FromThread<Failure>): void;
+};
+
+/** Serves calls from the main thread until this thread is terminated. */
+export function serveAsCleaner(): void {
+  makeThreadGiveWay();
+  // Kept until the next pass: V8 discards optimized code for an object shape once no such object is left.
+  let work: CleaningTask | null = null;
+  // An interrupted pass may still have a file to finish.
+  const unfinished = new Map<string, FileHandle>();
+  self.onmessage = ({ data }) => {
+    if (data.kind === "begin") {
+      const conditions = new CleanerThrottle(data.conditions);
+      const goOn = () => {
+        if (conditions.isEnding) throw new CleaningInterrupted("compaction was cancelled");
+      };
+      const pace = new CleanerPace({
+        clock: systemClock,
+        bytesPerSecond: () => conditions.bytesPerSecond,
+        runMs: () => conditions.isServing ? RUN_MS.whileServing : RUN_MS.otherwise,
+        giveWay: (owedMs) => napThread(Math.max(owedMs, conditions.isServing ? REST_MS : 0)),
+      });
+      work = new InlineCleaningTask(data.order, { disk: realDisk, goOn, pace }, unfinished);
+    } else {
+      const { id, method, parameters } = data;
+      const run = work![method] as (...parameters: unknown[]) => Promise<unknown>;
+      run.apply(work, parameters).then(
+        (value) => self.postMessage({ id, value }),
+        (error) => self.postMessage({ id, failure: failureOf(error) }),
+      );
+    }
+  };
+  self.postMessage("ready");
+}

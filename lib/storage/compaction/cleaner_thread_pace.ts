@@ -1,0 +1,62 @@
+/** Throttles compaction to the configured bytes per second, and yields after each short run of work. */
+
+import { type Clock, othersTurn, sleep } from "../../base/clock.ts";
+import type { Pace } from "./cleaner_pace.ts";
+
+/** Longest run without yielding, in ms. */
+const RUN_MS = 5;
+/** Shorter debts are not waited for, in ms. */
+const SHORTEST_WAIT_MS = 1;
+/** Longest single sleep, so that a cancellation is noticed in between. */
+const LONGEST_REST_MS = 100;
+
+export interface CleanerPaceOptions {
+  readonly clock: Clock;
+  /** Returns the current I/O limit. Polled, since it may change. */
+  bytesPerSecond(): number;
+  /** Returns how long to work before yielding. */
+  runMs?(): number;
+  /** Yields and waits `owedMs`. The default yields to the calling thread's event loop. */
+  giveWay?(owedMs: number): Promise<void> | void;
+}
+
+export class CleanerPace implements Pace {
+  readonly #options: CleanerPaceOptions;
+  #runEndsMs = -Infinity;
+  /** Bytes transferred in excess of the limit, as of {@link #settledMs}. */
+  #owedBytes = 0;
+  #settledMs = -Infinity;
+
+  constructor(options: CleanerPaceOptions) {
+    this.#options = options;
+  }
+
+  moved(bytes: number): void {
+    this.#debtMs();
+    this.#owedBytes += bytes;
+  }
+
+  isDue(): boolean {
+    return this.#options.clock.monotonicMs() >= this.#runEndsMs || this.#debtMs() >= SHORTEST_WAIT_MS;
+  }
+
+  async rest(): Promise<void> {
+    const { clock, runMs = () => RUN_MS, giveWay = (owedMs) => owedMs === 0 ? othersTurn() : sleep(clock, owedMs) } =
+      this.#options;
+    const debtMs = this.#debtMs();
+    await giveWay(debtMs < SHORTEST_WAIT_MS ? 0 : Math.min(debtMs, LONGEST_REST_MS));
+    this.#runEndsMs = clock.monotonicMs() + runMs();
+  }
+
+  /** Returns the time needed to pay off the debt at the current limit. */
+  #debtMs(): number {
+    const { clock, bytesPerSecond } = this.#options;
+    const nowMs = clock.monotonicMs();
+    const bytesPerMs = bytesPerSecond() / 1000;
+    if (nowMs > this.#settledMs) {
+      this.#owedBytes = Math.max(0, this.#owedBytes - (nowMs - this.#settledMs) * bytesPerMs);
+      this.#settledMs = nowMs;
+    }
+    return this.#owedBytes / bytesPerMs;
+  }
+}

@@ -1,0 +1,234 @@
+/**
+ * A durable key-value store. Changes are appended to a log. When the log has grown large, a snapshot of the live
+ * entries replaces it. There is one writer at a time, identified by its epoch.
+ *
+ * `journal_files.ts` has the format. Invariants:
+ * - the state is the newest snapshot plus the log of the same name; no other file is ever read;
+ * - an owner starts with a snapshot under its own, higher epoch, so late writes of a previous owner are never read;
+ * - a snapshot gets its name once it is complete and durable; its log's directory entry is durable before first use;
+ * - an append resolves when a sync that started after it returns; appends queued meanwhile share the next sync;
+ * - a log is never appended to after a failure or restart: a torn tail is ignored, not repaired;
+ * - files are closed before they are removed.
+ */
+
+import { DiskError, type FileHandle } from "../../volume/disk/disk.ts";
+import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
+import type { ChangeFeed, JournalRecord } from "./change_feed.ts";
+import {
+  batchesOf,
+  begin,
+  type JournalPlace,
+  markOf,
+  readState,
+  removeOthers,
+  snapshotOf,
+  type StoredEntry,
+  survey,
+} from "./journal_files.ts";
+import { ErrorCode, KafkaError } from "../../base/errors.ts";
+import { concatenate } from "../../protocol/records/concatenate.ts";
+import { HEADER_BYTES, NO_TIMESTAMP } from "../../protocol/records/batch.ts";
+import { type FeedFilter, type JournalState } from "./journal_state.ts";
+
+/** One change: the value under a key, or null to remove it. */
+export type JournalEntry = StoredEntry;
+
+export interface JournalOptions extends JournalPlace {
+  /** Selects the entries of {@link Journal.feed}; none by default. Every owner must select the same. */
+  readonly isInFeed?: FeedFilter;
+  /** Returns the timestamp for new entries. */
+  wallMs?(): number;
+  /** Minimum log size that triggers a snapshot, in bytes. */
+  readonly minDeadBytes?: number;
+  /** Whether this process still owns the journal. Checked before appends are acknowledged. */
+  mayAcknowledge?(): boolean | Promise<boolean>;
+  /** Called for each damaged file that a takeover has replaced. */
+  onRepaired?(path: string): void;
+  /** Called when nothing more can be read or written under this epoch. */
+  onFailure?(): void;
+}
+
+const MIN_DEAD_BYTES = 4 * 1024 * 1024;
+/** A snapshot is due when the log is this many times the size of the live entries. */
+const DEAD_PER_LIVE = 3;
+
+/** A longer append is written in several rounds, so that the event loop runs in between. */
+const ROUND_ENTRIES = 4096;
+
+interface Queued {
+  readonly entries: Iterator<JournalEntry>;
+  resolve(): void;
+  reject(error: KafkaError): void;
+}
+
+/** An open journal, owned under one epoch. */
+export class Journal {
+  readonly #options: JournalOptions;
+  readonly #live: JournalState;
+  readonly #mark: number;
+  #logBytes = HEADER_BYTES;
+  #sequence: number;
+  #log: FileHandle;
+  #queue: Queued[] = [];
+  #loop: Promise<void> | null = null;
+  #failure: KafkaError | null = null;
+  #nextTryBytes = 0;
+  /** Called when entries have become durable, and when the journal fails or closes. */
+  onChange: (() => void) | null = null;
+
+  private constructor(options: JournalOptions, live: JournalState, sequence: number, log: FileHandle) {
+    this.#options = options;
+    this.#live = live;
+    this.#mark = markOf(options.disk);
+    this.#sequence = sequence;
+    this.#log = log;
+  }
+
+  /**
+   * Takes over the journal: reads the state and writes a durable snapshot under this owner's epoch.
+   * @throws {DiskError}
+   * @throws {KafkaError} NOT_COORDINATOR if a later epoch owns it, KAFKA_STORAGE_ERROR if entries were lost to damage
+   */
+  static async open(options: JournalOptions): Promise<Journal> {
+    const { disk, folder, epoch } = options;
+    await makeDurableFolder(disk, folder);
+    let found = await survey(options);
+    for (;;) {
+      const state = await readState(disk, folder, found.newest, options.isInFeed);
+      const before = found.newest?.name;
+      found = await survey(options);
+      // The previous owner may have switched to a new snapshot meanwhile and removed the files just read.
+      if (found.newest?.name !== before) continue;
+      if (state === null) throw new DiskError("not-found", "read file", `${folder}/${before}`);
+      const { live, damaged, consent } = state;
+      if (consent?.isGiven === false) {
+        throw new KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, `${damaged.at(-1)} is damaged: run kaas admin repair`);
+      }
+      const sequence = found.highest?.epoch === epoch ? found.highest.sequence + 1 : 1;
+      const log = await begin(options, sequence, live);
+      await removeOthers(options, sequence);
+      for (const path of damaged) options.onRepaired?.(path);
+      return new Journal(options, live, sequence, log);
+    }
+  }
+
+  /** Returns the live, durable entries. The bytes must not be modified. */
+  entries(): Iterable<JournalEntry> {
+    return this.#live.values();
+  }
+
+  /** The owner's epoch. */
+  get epoch(): number {
+    return this.#options.epoch;
+  }
+
+  /** The durable changes. They keep their offsets through snapshots and takeovers. */
+  get feed(): ChangeFeed {
+    return this.#live.feed;
+  }
+
+  /** Whether another process may own the journal by now. */
+  get isDeposed(): boolean {
+    return (this.#options.mayAcknowledge?.() ?? true) !== true;
+  }
+
+  /** The error that prevents further appends, or null. */
+  get failure(): KafkaError | null {
+    return this.#failure;
+  }
+
+  /**
+   * Resolves when these entries, if any, and all earlier ones are durable. They are iterated when their turn comes, and
+   * must not be modified after the call. A crash may keep only the first entries of a long append.
+   * @throws {KafkaError}
+   */
+  append(entries: Iterable<JournalEntry>): Promise<void> {
+    if (this.#failure !== null) return Promise.reject(this.#failure);
+    return new Promise((resolve, reject) => {
+      this.#queue.push({ entries: entries[Symbol.iterator](), resolve, reject });
+      this.#loop ??= this.#run();
+    });
+  }
+
+  /** Flushes pending appends and closes the log. Later appends are rejected. */
+  async close(): Promise<void> {
+    while (this.#loop !== null) await this.#loop;
+    this.#fail(new KafkaError(ErrorCode.NOT_COORDINATOR, "the journal is closed"));
+    await this.#log.close();
+  }
+
+  async #run(): Promise<void> {
+    // Yield, so that appends made synchronously after this one share the first write.
+    await null;
+    while (this.#queue.length > 0) {
+      try {
+        const { entries, finished } = this.#nextRound();
+        if (entries.length > 0) {
+          const batches = concatenate([...batchesOf(entries, this.#options.epoch, this.#mark)]);
+          await this.#log.write(this.#logBytes, batches);
+          this.#logBytes += batches.length;
+          await this.#log.sync();
+        }
+        if (await this.#options.mayAcknowledge?.() === false) throw new Error("journal ownership may have been lost");
+        for (const entry of entries) this.#live.apply(entry);
+        this.onChange?.();
+        for (const { resolve } of this.#queue.splice(0, finished)) resolve();
+        if (this.#isSnapshotDue()) await this.#compact();
+      } catch (error) {
+        this.#fail(
+          new KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, `${this.#options.folder} cannot be written`, { cause: error }),
+        );
+        this.#options.onFailure?.();
+      }
+    }
+    this.#loop = null;
+  }
+
+  /** Takes the entries of the next write, and counts the queued appends that end with it. */
+  #nextRound(): { entries: JournalRecord[]; finished: number } {
+    const entries: JournalRecord[] = [];
+    const { endOffset } = this.feed;
+    const timestamp = this.#options.wallMs?.() ?? NO_TIMESTAMP;
+    let finished = 0;
+    for (; finished < this.#queue.length && entries.length < ROUND_ENTRIES; finished++) {
+      const source = this.#queue[finished].entries;
+      const limit = entries.length + ROUND_ENTRIES;
+      for (let next = source.next(); !next.done; next = source.next()) {
+        const { key, value } = next.value;
+        entries.push({ key, value, offset: endOffset + entries.length, timestamp, isReplaced: false });
+        if (entries.length === limit) return { entries, finished };
+      }
+    }
+    return { entries, finished };
+  }
+
+  #isSnapshotDue(): boolean {
+    const enough = Math.max(this.#options.minDeadBytes ?? MIN_DEAD_BYTES, DEAD_PER_LIVE * this.#live.bytes);
+    return this.#logBytes >= Math.max(enough, this.#nextTryBytes);
+  }
+
+  /** Switches to a new snapshot and log. If disk space is short, retries once the log has doubled. */
+  async #compact(): Promise<void> {
+    const { disk, folder, epoch } = this.#options;
+    const bytes = snapshotOf(this.#live, epoch);
+    const { freeBytes } = await disk.space(folder);
+    if (freeBytes < 3 * bytes.length) {
+      this.#nextTryBytes = 2 * this.#logBytes;
+      return;
+    }
+    const old = this.#log;
+    this.#log = await begin(this.#options, this.#sequence + 1, this.#live, bytes);
+    this.#sequence++;
+    this.#logBytes = HEADER_BYTES;
+    this.#nextTryBytes = 0;
+    await old.close();
+    await removeOthers(this.#options, this.#sequence);
+  }
+
+  #fail(failure: KafkaError): void {
+    this.#failure ??= failure;
+    for (const { reject } of this.#queue) reject(this.#failure);
+    this.#queue = [];
+    this.onChange?.();
+  }
+}

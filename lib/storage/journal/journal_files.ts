@@ -1,0 +1,242 @@
+/**
+ * The files of a journal. Their common stem is `<epoch, 8 hex digits>-<sequence, 20 digits>`.
+ *
+ *     .snapshot   the change feed and all other live entries at its creation, and then an empty batch
+ *     .copy       the same bytes, read if the snapshot is damaged
+ *     .log        an empty batch, and then later changes
+ *     .salvage    an operator's consent to go on with what is readable
+ *
+ * They hold record batches, one record per entry; a null value is a tombstone. The empty batches show that a file has
+ * not been cut or emptied. Earlier versions wrote no copy, and no empty batch in the log.
+ *
+ * The first batch of each write to a log has the log's *mark* as its producer ID. A write begins when all earlier ones
+ * are synced, so an invalid batch before a marked one is damage, and not an unfinished write. Earlier versions wrote no
+ * marks.
+ */
+
+import { readIfExists, replaceFiles } from "../../volume/disk/atomic_replace.ts";
+import { type Disk, DiskError, type Entry, type FileHandle } from "../../volume/disk/disk.ts";
+import { listUncached } from "../../volume/disk/list_uncached.ts";
+import { settleAll } from "../../base/async/settle_all.ts";
+import { ErrorCode, KafkaError } from "../../base/errors.ts";
+import { concatenate } from "../../protocol/records/concatenate.ts";
+import { buildBatch, type RecordInput, recordsOf } from "../../protocol/records/record.ts";
+import {
+  checkBatch,
+  HEADER_BYTES,
+  MAX_OFFSET_DELTA,
+  NO_PRODUCER_ID,
+  producerId,
+  recordsCount,
+  sizeInBytes,
+} from "../../protocol/records/batch.ts";
+import { crc32c } from "../../protocol/records/crc32c.ts";
+import { RecordsFault } from "../../protocol/records/fault.ts";
+import { isTemporaryName } from "../../partition_state.ts";
+import type { JournalRecord } from "./change_feed.ts";
+import { bytesOf, type FeedFilter, JournalState } from "./journal_state.ts";
+
+/** A key and its value, or null for a tombstone. */
+export interface StoredEntry {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array | null;
+}
+
+/** A journal's folder and its owner. */
+export interface JournalPlace {
+  readonly disk: Disk;
+  readonly folder: string;
+  /** The owner's epoch; higher than that of every earlier owner. */
+  readonly epoch: number;
+}
+
+/** Offsets have no checksum. One above this is damaged. */
+const MAX_OFFSET = 2 ** 52;
+/** A batch is closed once it reaches this size. */
+const MAX_BATCH_BYTES = 512 * 1024;
+
+interface FileName {
+  readonly name: string;
+  readonly epoch: number;
+  readonly sequence: number;
+  readonly isSnapshot: boolean;
+}
+
+function stem(epoch: number, sequence: number): string {
+  return `${epoch.toString(16).padStart(8, "0")}-${String(sequence).padStart(20, "0")}`;
+}
+
+function parseName(name: string): FileName | null {
+  const parts = /^([0-9a-f]{8})-(\d{20})\.(snapshot|copy|log|salvage)$/.exec(name);
+  if (parts === null) return null;
+  const isSnapshot = parts[3] === "snapshot" || parts[3] === "copy";
+  return { name, epoch: parseInt(parts[1], 16), sequence: Number(parts[2]), isSnapshot };
+}
+
+/** Finds the newest snapshot and the last file. @throws {KafkaError} NOT_COORDINATOR if a later epoch owns them */
+export async function survey({ disk, folder, epoch }: JournalPlace) {
+  const files = (await listUncached(disk, folder)).flatMap(({ name }) => parseName(name) ?? []);
+  const newest = files.findLast(({ isSnapshot }) => isSnapshot);
+  if (newest !== undefined && newest.epoch > epoch) {
+    throw new KafkaError(ErrorCode.NOT_COORDINATOR, `${folder} belongs to epoch ${newest.epoch}`);
+  }
+  return { newest, highest: files.at(-1) };
+}
+
+/** Returns the mark of this process's logs. It is hard to guess for a client that plants a batch in a value. */
+export function markOf({ writerId }: Disk): number {
+  return crc32c(new TextEncoder().encode(writerId));
+}
+
+/** Creates the snapshot and log of a sequence number and returns the log. All are durable, the log first. */
+export async function begin(
+  { disk, folder, epoch }: JournalPlace,
+  sequence: number,
+  live: JournalState,
+  bytes = snapshotOf(live, epoch),
+): Promise<FileHandle> {
+  const path = `${folder}/${stem(epoch, sequence)}`;
+  const log = await disk.open(`${path}.log`, "create");
+  try {
+    await replaceFiles(disk, [{ path: `${path}.snapshot`, bytes }, { path: `${path}.copy`, bytes }], async () => {
+      await log.write(0, buildBatch({ records: [], leaderEpoch: epoch, producerId: markOf(disk) }));
+      await settleAll([log.sync(), disk.syncFolder(folder)]);
+    });
+    return log;
+  } catch (error) {
+    await log.close();
+    throw error;
+  }
+}
+
+/** Removes the files made obsolete by this snapshot. Failed removals are retried next time. */
+export async function removeOthers({ disk, folder, epoch }: JournalPlace, sequence: number): Promise<void> {
+  let entries: Entry[];
+  try {
+    entries = await disk.list(folder);
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    return;
+  }
+  for (const { name } of entries) {
+    // A temporary name contains its target's name, so temporary files of a later owner are left alone.
+    const file = parseName(
+      isTemporaryName(name) ? name.split(".").slice(1, 3).join(".") : name,
+    );
+    const isOld = file !== null && (file.epoch < epoch || (file.epoch === epoch && file.sequence < sequence));
+    if (!isOld) continue;
+    try {
+      await disk.remove(`${folder}/${name}`);
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+    }
+  }
+}
+
+/** Encodes a snapshot. A final empty batch marks it as complete. */
+export function snapshotOf(live: JournalState, epoch: number): Uint8Array {
+  const end = buildBatch({ records: [], baseOffset: live.size, leaderEpoch: epoch });
+  return concatenate([...batchesOf(live.snapshot(), epoch), end]);
+}
+
+/** Encodes records with increasing offsets as batches. The first one gets `mark`. */
+export function* batchesOf(
+  all: readonly JournalRecord[],
+  leaderEpoch: number,
+  mark = NO_PRODUCER_ID,
+): Generator<Uint8Array> {
+  for (let at = 0; at < all.length; mark = NO_PRODUCER_ID) {
+    const baseOffset = all[at].offset;
+    const records: RecordInput[] = [];
+    for (let bytes = 0; at < all.length && bytes < MAX_BATCH_BYTES; bytes += bytesOf(all[at++])) {
+      const { key, value, timestamp, offset } = all[at];
+      if (offset - baseOffset > MAX_OFFSET_DELTA) break;
+      records.push({ key, value, timestamp, offsetDelta: offset - baseOffset });
+    }
+    yield buildBatch({ records, baseOffset, leaderEpoch, producerId: mark });
+  }
+}
+
+/** What a snapshot and its log hold. */
+interface StoredState {
+  readonly live: JournalState;
+  /** Paths of the files that are damaged. */
+  readonly damaged: readonly string[];
+  /** Set if entries may be lost: the path of the file that permits going on, and whether it exists. */
+  readonly consent: { readonly path: string; readonly isGiven: boolean } | null;
+}
+
+/** Reads a snapshot and its log. Returns null if the snapshot was removed. @throws {DiskError} */
+export async function readState(
+  disk: Disk,
+  folder: string,
+  newest: FileName | undefined,
+  isInFeed?: FeedFilter,
+): Promise<StoredState | null> {
+  if (newest === undefined) return { live: new JournalState(isInFeed), damaged: [], consent: null };
+  const path = `${folder}/${stem(newest.epoch, newest.sequence)}`;
+  const read = (kind: string) => readIfExists(disk, `${path}.${kind}`);
+  const damaged: string[] = [];
+  let snapshot = decodeSnapshot(await read("snapshot"), isInFeed);
+  if (!snapshot?.isWhole) {
+    const copy = decodeSnapshot(await read("copy"), isInFeed);
+    if (snapshot !== null) damaged.push(`${path}.snapshot`);
+    if (copy?.isWhole === false) damaged.push(`${path}.copy`);
+    if (copy !== null && copy.live.size >= (snapshot?.live.size ?? 0)) snapshot = copy;
+  }
+  if (snapshot === null) return null;
+  const { live } = snapshot;
+  const log = await read("log");
+  const outcome = log === null ? "empty" : replayLog(log, live);
+  // Versions that wrote no copy could leave no log, or an empty one.
+  const isLogDamaged = outcome === "damaged" || (outcome === "empty" && await read("copy") !== null);
+  if (isLogDamaged) damaged.push(`${path}.log`);
+  if (snapshot.isWhole && !isLogDamaged) return { live, damaged, consent: null };
+  return { live, damaged, consent: { path: `${path}.salvage`, isGiven: await read("salvage") !== null } };
+}
+
+function decodeSnapshot(bytes: Uint8Array | null, isInFeed?: FeedFilter) {
+  if (bytes === null) return null;
+  const live = new JournalState(isInFeed);
+  const last = bytes.length - HEADER_BYTES;
+  return { live, isWhole: replay(bytes, live) === bytes.length && last >= 0 && recordsCount(bytes, last) === 0 };
+}
+
+/**
+ * Applies what is readable of a log. An unfinished last write leaves it whole. It is empty if its first batch is
+ * invalid.
+ */
+function replayLog(bytes: Uint8Array, live: JournalState): "whole" | "damaged" | "empty" {
+  const end = replay(bytes, live);
+  if (end === 0) return "empty";
+  const mark = producerId(bytes);
+  let outcome: "whole" | "damaged" = "whole";
+  for (let at = end + 1; mark !== NO_PRODUCER_ID && at + HEADER_BYTES <= bytes.length; at++) {
+    if (producerId(bytes, at) !== mark || checkBatch(bytes, at) !== "whole") continue;
+    outcome = "damaged";
+    at = replay(bytes, live, at);
+  }
+  return outcome;
+}
+
+/** Applies the intact batches from position `at` on. Returns the position after them. */
+function replay(bytes: Uint8Array, live: JournalState, at = 0): number {
+  while (at < bytes.length && checkBatch(bytes, at) === "whole") {
+    const end = at + sizeInBytes(bytes, at);
+    const records = recordsOf(bytes.subarray(at, end));
+    if (records instanceof RecordsFault) break;
+    for (const { key, value, offset, timestamp } of records) {
+      if (key === null) continue;
+      live.apply({
+        key: key.slice(),
+        value: value?.slice() ?? null,
+        // Earlier versions started every batch at 0.
+        offset: Math.max(offset < MAX_OFFSET ? offset : 0, live.feed.endOffset),
+        timestamp: Number(timestamp),
+        isReplaced: false,
+      });
+    }
+    at = end;
+  }
+  return at;
+}

@@ -1,0 +1,34 @@
+import { isTemporaryName } from "../../partition_state.ts";
+import { temporaryName } from "./atomic_replace.ts";
+import { type Disk, DiskError, type Entry, ignoreNotFound } from "./disk.ts";
+
+const LOOK = "look";
+const ATTEMPTS = 10;
+
+/** Whether a read may be answered from a network volume's cache, or has to see what other machines did. */
+export type Freshness = "cached" | "current";
+
+/**
+ * Lists a folder, including recent changes by other machines. Network file systems serve {@link Disk.list} from a cache
+ * for up to a minute, but a local change invalidates it. So this creates an empty file for a moment.
+ * @throws {DiskError} `"not-found"` if the folder does not exist
+ */
+export async function listUncached(disk: Disk, folder: string): Promise<Entry[]> {
+  for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
+    const change = temporaryName(disk, LOOK);
+    await (await disk.open(`${folder}/${change}`, "create")).close();
+    const entries = await disk.list(folder).finally(() => disk.remove(`${folder}/${change}`).catch(ignoreNotFound));
+    // Remove such files left by crashed processes. A live process can do without its file.
+    for (const { name } of entries.filter(isLook)) {
+      if (name !== change) await disk.remove(`${folder}/${name}`).catch(ignoreNotFound);
+    }
+    // Another process has removed the file, or the folder cannot be read: Deno 2.6 then reports it as empty.
+    if (entries.length > 0) return entries.filter((entry) => !isLook(entry));
+  }
+  throw new DiskError("io", "list", folder);
+}
+
+/** A folder with such a name is a topic. */
+function isLook({ name, isFolder }: Entry): boolean {
+  return !isFolder && name.startsWith(`.${LOOK}.`) && isTemporaryName(name);
+}

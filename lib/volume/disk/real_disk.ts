@@ -1,0 +1,253 @@
+/**
+ * The {@link Disk} implementation for a local folder or a network file system, based on `Deno.FsFile`.
+ *
+ * Invariants:
+ * - No descriptor leaks: a call that returns no handle leaves nothing open, whatever failed.
+ * - Short reads and writes are continued. A read ends early only at the end of the file.
+ * - Every failure is a {@link DiskError}, with its kind derived from errno and the original error as `cause`.
+ * - The calling thread does not block on an unresponsive volume. Seeks only change kernel memory. Deno's synchronous
+ *   path resolution and close run only if the volume responded a moment ago.
+ */
+
+import { statfs } from "node:fs/promises";
+import { assert } from "../../base/errors.ts";
+import { type Disk, DiskError, type Entry, type FileHandle, type FileStat, type OpenMode } from "./disk.ts";
+import { asDiskError, systemCodeOf } from "./system_errors.ts";
+import { Turns } from "../../base/async/turns.ts";
+
+const OPEN_OPTIONS: Readonly<Record<OpenMode, Deno.OpenOptions>> = {
+  read: { read: true },
+  write: { read: true, write: true },
+  create: { read: true, write: true, createNew: true },
+  "create-private": { read: true, write: true, createNew: true, mode: 0o600 },
+};
+
+/** A volume that responded this recently is assumed to still be responsive. */
+const FRESH_ANSWER_MS = 50;
+
+const IS_WINDOWS = Deno.build.os === "windows";
+const RENAME_TRIES = 40;
+
+/**
+ * Resolves when `path` responds. Await it before an open, or the stat of an open file: Deno resolves symlinks on the
+ * calling thread, and Deno 2.6 also opens the file there, which blocks while the volume is unresponsive.
+ */
+async function responds(path: string): Promise<void> {
+  await Deno.stat(path).catch(() => {}); // the open will report any error
+}
+
+class RealFileHandle implements FileHandle {
+  readonly path: string;
+  readonly #file: Deno.FsFile;
+  /** The descriptor's file position; −1 if unknown. Saves a seek on sequential access. */
+  #cursor = 0;
+  readonly #turns = new Turns();
+  /** When the volume last responded on this handle, monotonic ms. */
+  #answeredMs = performance.now();
+  #closing: Promise<void> | null = null;
+
+  constructor(path: string, file: Deno.FsFile) {
+    this.path = path;
+    this.#file = file;
+  }
+
+  read(position: number, into: Uint8Array): Promise<number> {
+    return this.#inTurn("read", async () => {
+      let done = 0;
+      this.#seek(position);
+      while (done < into.byteLength) {
+        const count = await this.#file.read(done === 0 ? into : into.subarray(done));
+        if (count === null || count === 0) break;
+        done += count;
+      }
+      this.#cursor = position + done;
+      return done;
+    });
+  }
+
+  write(position: number, bytes: Uint8Array): Promise<void> {
+    return this.#inTurn("write", async () => {
+      let done = 0;
+      this.#seek(position);
+      while (done < bytes.byteLength) done += await this.#file.write(done === 0 ? bytes : bytes.subarray(done));
+      this.#cursor = position + done;
+    });
+  }
+
+  sync(): Promise<void> {
+    return this.#inTurn("sync", () => this.#file.syncData());
+  }
+
+  truncate(size: number): Promise<void> {
+    return this.#inTurn("truncate", () => this.#file.truncate(size));
+  }
+
+  size(): Promise<number> {
+    return this.#inTurn("size", async () => (await this.#stat()).size);
+  }
+
+  identity(): Promise<string> {
+    return this.#inTurn("identify", async () => {
+      // Inode numbers are reused.
+      const { ino, birthtime } = await this.#stat();
+      return `${ino} ${birthtime?.getTime()}`;
+    });
+  }
+
+  close(): Promise<void> {
+    return this.#closing ??= this.#turns.settled.then(async () => {
+      // Closing is synchronous and would block on an unresponsive network volume, so wait for a response first.
+      if (performance.now() - this.#answeredMs > FRESH_ANSWER_MS) await this.#stat().catch(() => {});
+      this.#file.close();
+    });
+  }
+
+  #inTurn<T>(operation: string, run: () => Promise<T>): Promise<T> {
+    if (this.#closing !== null) return Promise.reject(new DiskError("closed", operation, this.path));
+    return this.#turns.run(() => this.#alone(operation, run));
+  }
+
+  async #alone<T>(operation: string, run: () => Promise<T>): Promise<T> {
+    try {
+      return await run();
+    } catch (error) {
+      this.#cursor = -1;
+      throw asDiskError(operation, this.path, error);
+    } finally {
+      this.#answeredMs = performance.now();
+    }
+  }
+
+  async #stat(): Promise<Deno.FileInfo> {
+    if (performance.now() - this.#answeredMs > FRESH_ANSWER_MS) await responds(this.path);
+    return await this.#file.stat();
+  }
+
+  #seek(position: number): void {
+    assert(Number.isSafeInteger(position) && position >= 0, `${this.path}: impossible position ${position}`);
+    if (this.#cursor !== position) this.#file.seekSync(position, Deno.SeekMode.Start);
+    this.#cursor = -1;
+  }
+}
+
+/** The machine's file systems. */
+export const realDisk: Disk = {
+  writerId: crypto.randomUUID().replaceAll("-", "").slice(0, 12),
+
+  async open(path: string, mode: OpenMode): Promise<FileHandle> {
+    await responds(path);
+    try {
+      return new RealFileHandle(path, await Deno.open(path, OPEN_OPTIONS[mode]));
+    } catch (error) {
+      throw asDiskError("open", path, error);
+    }
+  },
+
+  async list(path: string): Promise<Entry[]> {
+    const entries: Entry[] = [];
+    try {
+      for await (const { name, isFile, isDirectory } of Deno.readDir(path)) {
+        entries.push(isFile || isDirectory ? { name, isFile, isFolder: isDirectory } : await entryByStat(path, name));
+      }
+    } catch (error) {
+      throw asDiskError("list", path, error);
+    }
+    return entries.sort((a, b) => a.name < b.name ? -1 : 1);
+  },
+
+  async stat(path: string): Promise<FileStat> {
+    try {
+      const { size, mtime, isDirectory } = await Deno.stat(path);
+      return { size, modifiedMs: mtime?.getTime() ?? 0, isFolder: isDirectory };
+    } catch (error) {
+      throw asDiskError("stat", path, error);
+    }
+  },
+
+  async readFile(path: string): Promise<Uint8Array> {
+    await responds(path);
+    try {
+      return await Deno.readFile(path);
+    } catch (error) {
+      throw asDiskError("read", path, error);
+    }
+  },
+
+  async makeFolder(path: string, options?: { parents?: boolean }): Promise<void> {
+    try {
+      await Deno.mkdir(path, { recursive: options?.parents ?? true });
+    } catch (error) {
+      throw asDiskError("make folder", path, error);
+    }
+  },
+
+  async rename(from: string, to: string): Promise<void> {
+    try {
+      await (IS_WINDOWS ? renameWhenClosed(from, to) : Deno.rename(from, to));
+    } catch (error) {
+      throw asDiskError("rename", from, error);
+    }
+  },
+
+  async remove(path: string, options: { recursive?: boolean } = {}): Promise<void> {
+    try {
+      await Deno.remove(path, { recursive: options.recursive ?? false });
+    } catch (error) {
+      throw asDiskError("remove", path, error);
+    }
+  },
+
+  async syncFolder(path: string): Promise<void> {
+    // Windows cannot open a folder as a file.
+    if (IS_WINDOWS) return;
+    await responds(path);
+    try {
+      const folder = await Deno.open(path, { read: true });
+      try {
+        await folder.sync();
+      } finally {
+        folder.close();
+      }
+    } catch (error) {
+      // Some file systems, such as SMB, cannot fsync a folder. There the rename alone has to do.
+      const code = systemCodeOf(error);
+      if (code === "EINVAL" || code === "ENOTSUP" || code === "EOPNOTSUPP") return;
+      throw asDiskError("sync folder", path, error);
+    }
+  },
+
+  async space(path: string): Promise<{ freeBytes: number; totalBytes: number }> {
+    try {
+      const { bsize, bavail, blocks } = await statfs(path);
+      return { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
+    } catch (error) {
+      throw asDiskError("space", path, error);
+    }
+  },
+};
+
+/** Windows refuses a rename while a reader, such as a virus scanner, has a file open. This tries for about a second. */
+async function renameWhenClosed(from: string, to: string): Promise<void> {
+  for (let tries = 1;; tries++) {
+    try {
+      return await Deno.rename(from, to);
+    } catch (error) {
+      if (!(error instanceof Deno.errors.PermissionDenied) || tries === RENAME_TRIES) throw error;
+      await new Promise((resolve) => setTimeout(resolve, tries));
+    }
+  }
+}
+
+/**
+ * Finds the type of a symbolic link, or of an entry whose type the listing lacks: Deno hides a failure to look it up. A
+ * dangling link is neither file nor folder.
+ */
+async function entryByStat(folder: string, name: string): Promise<Entry> {
+  try {
+    const { isFile, isDirectory } = await Deno.stat(`${folder}/${name}`);
+    return { name, isFile, isFolder: isDirectory };
+  } catch (error) {
+    if (asDiskError("stat", name, error).kind !== "not-found") throw error;
+    return { name, isFile: false, isFolder: false };
+  }
+}

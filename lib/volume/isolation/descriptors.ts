@@ -1,0 +1,144 @@
+/**
+ * Shares the process's file descriptors between log files, client connections, and a reserve for everything else.
+ *
+ * The limit cannot be read with the permissions that kaas has. A low one is found by {@link Descriptors.probe}, and any
+ * other from the first EMFILE. Until then nothing is restricted.
+ */
+
+import { type Clock, repeat, type Timer } from "../../base/clock.ts";
+import { DiskError } from "../disk/disk.ts";
+import type { Logger } from "../../base/observability/logger.ts";
+
+/** For listings and whole-file reads in flight, helper threads, and connections to other brokers. */
+const RESERVE = 64;
+/** Enough for the journals and a few logs. */
+const MIN_FILES = 32;
+/** Enough for a full cache of segment handles. */
+const MAX_FILES = 6000;
+/** The most common low limit. Probing further would slow every start. */
+const PROBED = 1024;
+/** After an EMFILE, this long is allowed for closing descriptors before another one lowers the limit again. */
+export const SETTLE_MS = 1000;
+/** Interval between evictions while opens are waiting. */
+const EVICT_INTERVAL_MS = 10;
+
+/** The threads that use the same descriptors. */
+export interface DescriptorSharers {
+  readonly size: number;
+  /** Holds the limit that one of them has found, or 0. */
+  readonly limit: Int32Array<SharedArrayBuffer>;
+  /** Adds to a count that they share. Returns the sum. */
+  count(key: string, added: number): number;
+}
+
+/** Counts open files, and makes opens wait while their share is used up. */
+export class Descriptors {
+  /** The cache of segment handles, once there is one. */
+  cache: { shrinkTo(maxOpen: number): void } | null = null;
+  /** The client connections, once they are served. */
+  clients: { total(): number; limitTo(maxOpen: number): void } | null = null;
+  /** The broker's workers, if it has several. They are in one process, and get equal shares of its limit. */
+  workers: DescriptorSharers | null = null;
+  #limit = 0;
+  #opening = 0;
+  #openFiles = 0;
+  #probes = 0;
+  #maxFiles = Infinity;
+  #learnedAtMs = -Infinity;
+  readonly #waiting: (() => void)[] = [];
+  #evictions: Timer | null = null;
+
+  constructor(private readonly clock: Clock, private readonly logger: Logger) {}
+
+  /** Runs `open` when a descriptor is free, or at once if it is urgent. The file counts until {@link closed}. */
+  async open<T>(open: () => Promise<T>, isUrgent: boolean): Promise<T> {
+    if (isUrgent || this.#hasRoom()) this.#opening++;
+    else {
+      this.#evictions ??= repeat(this.clock, EVICT_INTERVAL_MS, () => this.#evict());
+      await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    }
+    try {
+      const file = await open();
+      this.#openFiles++;
+      this.workers?.count("files", 1);
+      return file;
+    } finally {
+      this.#opening--;
+      this.#admit();
+    }
+  }
+
+  /** Records that a file was closed. */
+  closed(): void {
+    this.#openFiles--;
+    this.workers?.count("files", -1);
+    this.#admit();
+  }
+
+  /** Records an EMFILE: what is open now is the limit. Closes idle files, and connections if they leave too little. */
+  exhausted(): void {
+    const nowMs = this.clock.monotonicMs();
+    if (nowMs - this.#learnedAtMs < SETTLE_MS) return this.#evict();
+    const files = this.workers?.count("files", 0) ?? this.#openFiles + this.#probes;
+    const limit = files + (this.clients?.total() ?? 0);
+    if (this.workers) Atomics.store(this.workers.limit, 0, limit);
+    this.#divide(limit);
+  }
+
+  /** Applies a limit that another worker has found. */
+  followWorkers(): void {
+    const limit = this.workers && Atomics.load(this.workers.limit, 0);
+    if (limit && limit !== this.#limit) this.#divide(limit);
+  }
+
+  #divide(limit: number): void {
+    this.#limit = limit;
+    this.#learnedAtMs = this.clock.monotonicMs();
+    const workers = this.workers?.size ?? 1;
+    const connections = (this.clients?.total() ?? 0) / workers;
+    const usable = Math.max(2 * MIN_FILES, Math.floor(limit / workers) - RESERVE);
+    // Connections that exist are worth more than cached handles.
+    const files = Math.min(usable / 2, Math.max(usable / 8, usable - connections));
+    this.#maxFiles = Math.floor(Math.min(MAX_FILES, Math.max(MIN_FILES, files)));
+    this.#evict();
+    this.clients?.limitTo(usable - this.#maxFiles);
+    this.logger.warn("the limit of open files is low; raise it with ulimit -n, LimitNOFILE or --ulimit nofile", {
+      maxFiles: this.#maxFiles,
+      maxConnections: usable - this.#maxFiles,
+    });
+  }
+
+  /** Finds out whether the limit is low, by opening descriptors. */
+  async probe(open: () => Promise<{ close(): void }>): Promise<void> {
+    const opened = [];
+    try {
+      while (this.#probes < PROBED && this.#maxFiles === Infinity) {
+        this.#probes = opened.push(await open());
+        this.workers?.count("files", 1);
+      }
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+      if (error.kind === "no-descriptor") this.exhausted();
+    } finally {
+      for (const descriptor of opened) descriptor.close();
+      this.workers?.count("files", -this.#probes);
+      this.#probes = 0;
+    }
+  }
+
+  #hasRoom(): boolean {
+    return this.#openFiles + this.#opening < this.#maxFiles;
+  }
+
+  #admit(): void {
+    for (; this.#waiting.length > 0 && this.#hasRoom(); this.#opening++) this.#waiting.shift()!();
+  }
+
+  #evict(): void {
+    // The rest is for journals, and for the side files of takeovers and checkpoints.
+    this.cache?.shrinkTo(Math.floor(0.75 * this.#maxFiles - MIN_FILES / 2));
+    if (this.#waiting.length > 0) return;
+    this.#evictions?.cancel();
+    this.#evictions = null;
+  }
+}

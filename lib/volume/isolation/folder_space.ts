@@ -1,0 +1,202 @@
+/**
+ * Keeps room in a data folder for everything but new records: sessions, offsets, transaction markers and takeovers.
+ *
+ * Producers are refused in two states:
+ * - *Low*: the reported free space has shrunk to the reserve. It is measured every second, and sooner under load.
+ * - *Exhausted*: an operation found no space, whatever was reported, as with NFS quotas. The ballast is then released.
+ *   This state ends only when the ballast has been written again, with room to spare.
+ *
+ * So every broker that accepts records has a ballast, and the room that the last one releases is not filled by records.
+ */
+
+import { type Clock, finishesWithin, onBeats, type Timer } from "../../base/clock.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
+import { type Disk, ignoreDiskError } from "../disk/disk.ts";
+import { Turns } from "../../base/async/turns.ts";
+import type { Logger } from "../../base/observability/logger.ts";
+import { Ballast } from "./ballast.ts";
+
+const MIB = 1024 * 1024;
+const CHECK_INTERVAL_MS = 1000;
+/** An attempt to write the ballast may fill the folder for a moment, so failed attempts back off up to this. */
+const MAX_FILL_PAUSE_MS = 16_000;
+/** Space is measured again when this part of the headroom is used, since other brokers use it too. */
+const REMEASURE_SHARE = 1 / 16;
+/** Writing resumes with this part of the reserve or the ballast to spare, so that it does not stop again at once. */
+const RESUME_MARGIN = 1 / 4;
+const MIN_SPARE_BYTES = 16 * 1024;
+/** The ballast takes at most this part of a small volume. */
+const MAX_BALLAST_SHARE = 1 / 32;
+
+export interface FolderSpaceOptions {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly config: BrokerConfig;
+  readonly folder: string;
+}
+
+/** The broker that writes records to the folder. */
+export interface FolderWriter {
+  readonly nodeId: number;
+  /** Returns false if the folder is only a mount point now. */
+  isMounted(): Promise<boolean>;
+  /** Returns the bytes that it has accepted but not written yet. */
+  unwrittenBytes(): number;
+  /** Resolves when those are written, or have failed. */
+  flush(): Promise<unknown>;
+}
+
+/** The space of one data folder, as one process sees it. */
+export class FolderSpace {
+  readonly folder: string;
+  /** Why producers are refused; null if they are not. */
+  refusal: string | null = null;
+  #writer: FolderWriter | null = null;
+  #isLow = false;
+  #isExhausted = false;
+  #freeBytes = Infinity;
+  #totalBytes = Infinity;
+  /** Free bytes above the reserve at the last measurement, and the bytes admitted since. */
+  #headroomBytes = Infinity;
+  #admittedBytes = 0;
+  #measuring: Promise<void> | null = null;
+  #releasing: Promise<void> | null = null;
+  readonly #ballastTurns = new Turns();
+  #fillAtMs = -Infinity;
+  #fillPauseMs = CHECK_INTERVAL_MS;
+  #timer: Timer | null = null;
+  readonly #stopping = new AbortController();
+
+  constructor(private readonly options: FolderSpaceOptions) {
+    this.folder = options.folder;
+  }
+
+  /** The last measurement; null if the volume did not tell. */
+  get size(): { readonly totalBytes: number; readonly freeBytes: number } | null {
+    return this.#freeBytes === Infinity ? null : { totalBytes: this.#totalBytes, freeBytes: this.#freeBytes };
+  }
+
+  /** Whether only the room of the ballast is left. */
+  get isExhausted(): boolean {
+    return this.#isExhausted;
+  }
+
+  /** Starts measuring, and keeps a ballast for `writer`. Waits briefly to learn whether the folder is full. */
+  async start(writer: FolderWriter): Promise<void> {
+    const { disk, clock, folder } = this.options;
+    const ballast = Ballast.of(disk, folder, writer.nodeId);
+    const tend = () => this.#ballastTurns.run(() => this.#tend(ballast)).catch(ignoreDiskError);
+    this.#writer = writer;
+    this.#timer = onBeats(clock, CHECK_INTERVAL_MS, () => this.#measure().then(tend));
+    const first = this.#measure().then(async () => {
+      const wasFull = await ballast.size().catch(ignoreDiskError) === 0;
+      const tending = tend();
+      if (wasFull) await tending;
+    });
+    await finishesWithin(clock, CHECK_INTERVAL_MS, first);
+  }
+
+  /** Stops, and waits briefly for the ballast to be closed. */
+  async stop(): Promise<void> {
+    this.#stopping.abort();
+    this.#timer?.cancel();
+    const idle = Promise.all([this.#measuring, this.#ballastTurns.settled]);
+    await finishesWithin(this.options.clock, CHECK_INTERVAL_MS, idle);
+  }
+
+  /** Counts a producer's batch. Returns null if it may be appended, otherwise {@link refusal}. */
+  admit(bytes: number): string | null {
+    if (this.refusal !== null) return this.refusal;
+    if (this.#admittedBytes + bytes > this.#headroomBytes) {
+      this.#isLow = true;
+      this.#publish();
+      return this.refusal;
+    }
+    if (this.#admittedBytes > this.#headroomBytes * REMEASURE_SHARE) void this.#measure();
+    this.#admittedBytes += bytes;
+    return null;
+  }
+
+  /** Records that an operation found no space. Resolves when the ballast has been released, if there is one. */
+  exhausted(): Promise<void> {
+    if (this.#writer !== null) {
+      this.#isExhausted = true;
+      this.#publish();
+    }
+    return this.#releasing ??= this.#ballastTurns.run(() => this.#release()).catch(ignoreDiskError)
+      .finally(() => this.#releasing = null);
+  }
+
+  async #release(): Promise<void> {
+    const { disk, clock, config, folder } = this.options;
+    const writer = this.#writer;
+    // A controller has no ballast, and a starting broker does not know its node id yet.
+    const ballast = writer === null ? await Ballast.any(disk, folder) : Ballast.of(disk, folder, writer.nodeId);
+    if (!await ballast?.size()) return;
+    // Records that were accepted earlier must not take the room.
+    if (writer !== null) await finishesWithin(clock, config.get("broker.session.timeout.ms") / 4, writer.flush());
+    await ballast?.release();
+  }
+
+  /** Brings the ballast to its size, if there is room. */
+  async #tend(ballast: Ballast): Promise<void> {
+    const { clock, config } = this.options;
+    const { signal } = this.#stopping;
+    if (signal.aborted) return;
+    const size = await ballast.size();
+    if (size === 0) this.#isExhausted = true;
+    this.#publish();
+    const ofBroker = Math.min(config.get("log.dir.ballast.bytes"), this.#totalBytes * MAX_BALLAST_SHARE);
+    const wanted = Math.floor(ofBroker / config.workers);
+    // Some file systems report a total size that varies.
+    const isRight = !this.#isExhausted && Math.abs((size ?? 0) - wanted) <= wanted / 8;
+    if (isRight || this.#freeBytes < 2 * wanted || clock.monotonicMs() < this.#fillAtMs) return;
+    this.#fillAtMs = clock.monotonicMs() + this.#fillPauseMs;
+    this.#fillPauseMs = Math.min(2 * this.#fillPauseMs, MAX_FILL_PAUSE_MS);
+    if (!await this.#writer?.isMounted()) return;
+    const spareBytes = this.#isExhausted ? Math.max(MIN_SPARE_BYTES, Math.floor(wanted * RESUME_MARGIN)) : 0;
+    await ballast.fill(wanted, spareBytes, signal);
+    if (this.#releasing !== null || signal.aborted) return;
+    this.#fillPauseMs = CHECK_INTERVAL_MS;
+    this.#isExhausted = false;
+    this.#publish();
+  }
+
+  #measure(): Promise<void> {
+    return this.#measuring ??= this.#readSpace().finally(() => this.#measuring = null);
+  }
+
+  async #readSpace(): Promise<void> {
+    const { disk, config, folder } = this.options;
+    const admittedBytes = this.#admittedBytes;
+    const unwrittenBytes = this.#writer?.unwrittenBytes() ?? 0;
+    const space = await disk.space(folder).catch(ignoreDiskError);
+    const isKnown = space !== undefined && space.totalBytes > 0;
+    const reserveBytes = isKnown ? reserveOf(config, space.totalBytes) : 0;
+    if (isKnown) this.#totalBytes = space.totalBytes;
+    this.#freeBytes = isKnown ? space.freeBytes : Infinity;
+    this.#admittedBytes -= admittedBytes;
+    this.#headroomBytes = this.#freeBytes - unwrittenBytes - reserveBytes;
+    this.#isLow = this.#headroomBytes <= (this.#isLow ? Math.min(reserveBytes * RESUME_MARGIN, 64 * MIB) : 0);
+    this.#publish();
+  }
+
+  #publish(): void {
+    const { logger, folder } = this.options;
+    const reason = this.#isExhausted ? "a write found no space" : this.#isLow ? "only its reserve is left" : null;
+    const refusal = reason && `data folder ${folder} is full: ${reason}`;
+    if (refusal === this.refusal) return;
+    this.refusal = refusal;
+    if (reason === null) logger.info("data folder has room again", { folder });
+    else logger.error("data folder is full: refusing producers", { folder, reason, freeBytes: this.#freeBytes });
+  }
+}
+
+/** Returns the larger of the configured reserves, or a default that suits the volume's size. */
+function reserveOf(config: BrokerConfig, totalBytes: number): number {
+  const bytes = config.get("log.dir.reserve.bytes");
+  const percent = config.get("log.dir.reserve.percent");
+  if (bytes !== null || percent !== null) return Math.max(bytes ?? 0, totalBytes * (percent ?? 0) / 100);
+  return Math.min(Math.max(totalBytes / 20, 64 * MIB), 1024 * MIB, totalBytes / 4);
+}

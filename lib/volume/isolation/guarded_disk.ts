@@ -1,0 +1,207 @@
+/**
+ * The {@link Disk} of a broker or controller. It confines trouble to the files that have it, by sharing out what all
+ * file operations compete for: threads (`thread_share.ts`), descriptors (`descriptors.ts`) and space (`folder_space.ts`).
+ *
+ * Sessions, the other control files, and each data folder have threads of their own. Files below `__cluster` never wait
+ * for a descriptor, and their writes are retried while room is being made.
+ */
+
+import { type Clock, finishesWithin, sleep } from "../../base/clock.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
+import { dataFoldersOf } from "../../config/data_folder_settings.ts";
+import { type Disk, DiskError, type Entry, type FileHandle, type FileStat, type OpenMode } from "../disk/disk.ts";
+import type { Logger } from "../../base/observability/logger.ts";
+import { Descriptors, SETTLE_MS } from "./descriptors.ts";
+import { FolderSpace } from "./folder_space.ts";
+import { GuardedHandle, type HandleGuard } from "./guarded_handle.ts";
+import { type Operation, POOL_THREADS, ThreadShare } from "./thread_share.ts";
+
+/** Threads for sessions, and as many again for the other control files. */
+const CONTROL_THREADS = 3;
+/** Pauses before the retries of an operation that found no space. */
+const SPACE_PAUSES_MS = [10, 40, 150, 300, 500];
+/** The same for no descriptor. If the limit was overestimated, it is corrected only after `SETTLE_MS`. */
+const DESCRIPTOR_PAUSES_MS = [...SPACE_PAUSES_MS, SETTLE_MS / 2, SETTLE_MS / 2];
+/** How long a shutdown goes on with the healthy files after it has met a hung one. */
+const STOP_GRACE_MS = 8000;
+const STOP_POLL_MS = 250;
+
+export interface GuardedDiskOptions {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly config: BrokerConfig;
+  /** Returns `disk` behind threads of its own. Without it, a share that is all hung has to wait. */
+  readonly sparePool?: () => Disk;
+}
+
+/** Where a path belongs. */
+interface Route {
+  readonly threads: ThreadShare;
+  readonly space: FolderSpace;
+  /** The partition, shard or single file. */
+  readonly scope: string;
+  readonly isClusterState: boolean;
+}
+
+/** Operations fail with `"hung"` in a scope where one has not returned for the session timeout. */
+export class GuardedDisk implements Disk {
+  readonly writerId: string;
+  readonly descriptors: Descriptors;
+  /** The space of each data folder. */
+  readonly spaces: readonly FolderSpace[];
+  /** Longest path first, since one folder may be mounted inside another. */
+  readonly #folders: readonly Pick<Route, "threads" | "space">[];
+  readonly #sessions: ThreadShare;
+  readonly #control: ThreadShare;
+  readonly #hung = new Set<Operation<unknown>>();
+
+  constructor(private readonly options: GuardedDiskOptions) {
+    const { disk, clock, logger, config } = options;
+    const hungMs = config.get("broker.session.timeout.ms");
+    const share = (threads: number, isQuiet = false) =>
+      new ThreadShare({ ...options, threads, isQuiet, hungMs, onHung: this.#onHung });
+    this.writerId = disk.writerId;
+    this.descriptors = new Descriptors(clock, logger);
+    this.spaces = dataFoldersOf(config).map((folder) => new FolderSpace({ disk: this, clock, logger, config, folder }));
+    this.#sessions = share(CONTROL_THREADS, true);
+    this.#control = share(CONTROL_THREADS, true);
+    const threads = Math.max(1, Math.floor((POOL_THREADS - 2 * CONTROL_THREADS) / this.spaces.length));
+    this.#folders = this.spaces.toSorted((a, b) => b.folder.length - a.folder.length)
+      .map((space) => ({ space, threads: share(threads) }));
+  }
+
+  /** Describes the operations that are hung; null if there are none. */
+  get hang(): string | null {
+    const [first] = this.#hung;
+    if (first === undefined) return null;
+    const more = this.#hung.size > 1 ? `, and ${this.#hung.size - 1} more` : "";
+    return `the volume does not respond: ${first.name} ${first.path}${more}`;
+  }
+
+  /** Returns whether the partition at `place` is hung. */
+  isHung(place: string): boolean {
+    if (this.#hung.size === 0) return false;
+    const { threads, scope } = this.#routeOf(place);
+    return threads.isHung(scope);
+  }
+
+  /** Returns the statistics of the threads that serve `path`. */
+  threadsAt(path: string): Pick<ThreadShare, "waits" | "times" | "hungCount"> {
+    return this.#routeOf(path).threads;
+  }
+
+  /** Returns the space of the data folder that contains `path`. */
+  spaceAt(path: string): FolderSpace {
+    return this.#routeOf(path).space;
+  }
+
+  /**
+   * Waits for the shutdown of the process.
+   * @throws {Error} if it fails, or the volume hangs. The next leader recovers the logs that were not closed.
+   */
+  async awaitShutdown(stopping: Promise<void>): Promise<void> {
+    try {
+      for (let hungMs = 0; !await finishesWithin(this.options.clock, STOP_POLL_MS, stopping);) {
+        const { hang } = this;
+        if (hang !== null && (hungMs += STOP_POLL_MS) > STOP_GRACE_MS) throw new Error(hang);
+      }
+    } finally {
+      for (const share of [this.#sessions, this.#control, ...this.#folders.map(({ threads }) => threads)]) share.rest();
+    }
+  }
+
+  open(path: string, mode: OpenMode): Promise<FileHandle> {
+    const route = this.#routeOf(path);
+    const { descriptors } = this;
+    const guard: HandleGuard = {
+      scope: route.scope,
+      run: (operation, mayRepeat) => this.#retrying(route, mayRepeat, () => route.threads.run(operation)),
+      closed: () => descriptors.closed(),
+    };
+    const run = async (pool: Disk) => new GuardedHandle(await pool.open(path, mode), pool, mode, guard);
+    const open = () => route.threads.run({ name: "open", path, scope: route.scope, ifHung: "refuse", run });
+    return this.#retrying(route, true, () => descriptors.open(open, route.isClusterState));
+  }
+
+  list(path: string): Promise<Entry[]> {
+    return this.#call("list", path, "abandon", (pool) => pool.list(path));
+  }
+
+  stat(path: string): Promise<FileStat> {
+    return this.#call("stat", path, "abandon", (pool) => pool.stat(path));
+  }
+
+  readFile(path: string): Promise<Uint8Array> {
+    return this.#call("read", path, "abandon", (pool) => pool.readFile(path));
+  }
+
+  makeFolder(path: string, options?: { parents?: boolean }): Promise<void> {
+    return this.#call("make folder", path, "refuse", (pool) => pool.makeFolder(path, options));
+  }
+
+  rename(from: string, to: string): Promise<void> {
+    return this.#call("rename", from, "refuse", (pool) => pool.rename(from, to));
+  }
+
+  remove(path: string, options?: { recursive?: boolean }): Promise<void> {
+    return this.#call("remove", path, "refuse", (pool) => pool.remove(path, options));
+  }
+
+  syncFolder(path: string): Promise<void> {
+    return this.#call("sync folder", path, "refuse", (pool) => pool.syncFolder(path), false);
+  }
+
+  space(path: string): ReturnType<Disk["space"]> {
+    return this.#call("space", path, "abandon", (pool) => pool.space(path));
+  }
+
+  #call<T>(name: string, path: string, ifHung: Operation<T>["ifHung"], run: Operation<T>["run"], mayRepeat = true) {
+    const route = this.#routeOf(path);
+    return this.#retrying(route, mayRepeat, () => route.threads.run({ name, path, scope: route.scope, ifHung, run }));
+  }
+
+  async #retrying<T>({ space, isClusterState }: Route, mayRepeat: boolean, run: () => Promise<T>): Promise<T> {
+    for (let attempt = 0;; attempt++) {
+      try {
+        return await run();
+      } catch (error) {
+        const kind = error instanceof DiskError ? error.kind : null;
+        if (kind === "no-space") {
+          const madeRoom = space.exhausted();
+          if (!mayRepeat || !isClusterState) throw error;
+          await madeRoom;
+        } else if (kind === "no-descriptor") this.descriptors.exhausted();
+        else throw error;
+        const pauseMs = (kind === "no-space" ? SPACE_PAUSES_MS : DESCRIPTOR_PAUSES_MS).at(attempt);
+        if (pauseMs === undefined) throw error;
+        await sleep(this.options.clock, pauseMs);
+      }
+    }
+  }
+
+  #routeOf(path: string): Route {
+    const { threads, space } =
+      this.#folders.find(({ space: { folder } }) =>
+        path.startsWith(folder) && (path.length === folder.length || path[folder.length] === "/")
+      ) ?? this.#folders[0];
+    const [top, second = "", third = ""] = path.slice(space.folder.length + 1).split("/", 3);
+    if (top !== "__cluster") return { threads, space, scope: `${top}/${second}`, isClusterState: false };
+    // Journals are written as often as partitions are, so they need as many threads.
+    const isJournal = second === "groups" || second === "transactions";
+    const isSession = second === "brokers" || second === "controllers";
+    const share = isJournal ? threads : isSession ? this.#sessions : this.#control;
+    return { threads: share, space, scope: `${top}/${second}/${third}`, isClusterState: true };
+  }
+
+  readonly #onHung = (operation: Operation<unknown>, isHung: boolean): void => {
+    const { logger } = this.options;
+    if (isHung) {
+      this.#hung.add(operation);
+      logger.error("the volume does not respond", { operation: operation.name, path: operation.path });
+    } else {
+      this.#hung.delete(operation);
+      if (this.#hung.size === 0) logger.info("the volume responds again");
+    }
+  };
+}

@@ -1,0 +1,126 @@
+/**
+ * An open file whose operations can run in any thread pool. A descriptor belongs to one pool, so the file is opened again
+ * when it moves to another. That fails with `"stale"` if the path names another file by then.
+ *
+ * Invariant: a descriptor with unsynced writes stays open until a sync has succeeded. That sync may use another
+ * descriptor: it covers all writes to the file, and reports errors that no descriptor has reported yet.
+ */
+
+import { type Disk, DiskError, type FileHandle, ignoreDiskError, type OpenMode } from "../disk/disk.ts";
+import { Turns } from "../../base/async/turns.ts";
+import type { Operation } from "./thread_share.ts";
+
+/** What a handle needs from the disk that opened it. */
+export interface HandleGuard {
+  readonly scope: string;
+  /** @param mayRepeat whether the operation may be retried after it found no space */
+  run<T>(operation: Operation<T>, mayRepeat: boolean): Promise<T>;
+  closed(): void;
+}
+
+/** The handle that `GuardedDisk.open` returns. */
+export class GuardedHandle implements FileHandle {
+  readonly path: string;
+  readonly #handles = new Map<Disk, FileHandle>();
+  readonly #turns = new Turns();
+  #isUnsynced = false;
+  #closing: Promise<void> | null = null;
+
+  /** `handle` was opened in `pool`. */
+  constructor(
+    handle: FileHandle,
+    private pool: Disk,
+    private readonly mode: OpenMode,
+    private readonly guard: HandleGuard,
+  ) {
+    this.path = handle.path;
+    this.#handles.set(pool, handle);
+  }
+
+  read(position: number, into: Uint8Array): Promise<number> {
+    return this.#use("read", (handle) => handle.read(position, into));
+  }
+
+  write(position: number, bytes: Uint8Array): Promise<void> {
+    return this.#use("write", (handle) => {
+      this.#isUnsynced = true;
+      return handle.write(position, bytes);
+    });
+  }
+
+  sync(): Promise<void> {
+    return this.#use("sync", async (handle) => {
+      await handle.sync();
+      this.#isUnsynced = false;
+    });
+  }
+
+  truncate(size: number): Promise<void> {
+    return this.#use("truncate", (handle) => handle.truncate(size));
+  }
+
+  size(): Promise<number> {
+    return this.#use("size", (handle) => handle.size());
+  }
+
+  identity(): Promise<string> {
+    return this.#use("identify", (handle) => handle.identity());
+  }
+
+  close(): Promise<void> {
+    return this.#closing ??= this.#inTurn("close", async (pool) => {
+      // If the file hangs, it must do so here, and not in a pool that has no thread to spare.
+      await this.#handleIn(pool).catch(ignoreDiskError);
+      await this.#closeAllBut(null);
+      this.guard.closed();
+    });
+  }
+
+  #use<T>(name: string, run: (handle: FileHandle) => Promise<T>): Promise<T> {
+    if (this.#closing !== null) return Promise.reject(new DiskError("closed", name, this.path));
+    return this.#inTurn(name, (pool) => {
+      const handle = this.#handles.get(pool);
+      return handle !== undefined && this.#handles.size === 1 ? run(handle) : this.#moveTo(pool, run);
+    });
+  }
+
+  #inTurn<T>(name: string, run: (pool: Disk) => Promise<T>): Promise<T> {
+    const { path, guard } = this;
+    return this.#turns.run(() => {
+      // On NFS, a write may report the failure of an earlier one. Repeating it would hide that loss.
+      const mayRepeat = name === "write" && !this.#isUnsynced;
+      return guard.run({ name, path, scope: guard.scope, ifHung: "wait", preferred: this.pool, run }, mayRepeat);
+    });
+  }
+
+  async #moveTo<T>(pool: Disk, run: (handle: FileHandle) => Promise<T>): Promise<T> {
+    const result = await run(await this.#handleIn(pool));
+    this.pool = pool;
+    if (!this.#isUnsynced) await this.#closeAllBut(pool);
+    return result;
+  }
+
+  async #handleIn(pool: Disk): Promise<FileHandle> {
+    const present = this.#handles.get(pool);
+    if (present !== undefined) return present;
+    const handle = await pool.open(this.path, this.mode === "read" ? "read" : "write");
+    try {
+      // The new descriptor is asked first, in case the file hangs.
+      const isSame = await handle.identity() === await this.#handles.get(this.pool)!.identity();
+      if (!isSame) throw new DiskError("stale", "reopen", this.path);
+    } catch (error) {
+      await handle.close();
+      throw error;
+    }
+    this.#handles.set(pool, handle);
+    return handle;
+  }
+
+  async #closeAllBut(kept: Disk | null): Promise<void> {
+    for (const [pool, handle] of this.#handles) {
+      if (pool === kept) continue;
+      this.#handles.delete(pool);
+      await handle.close();
+    }
+  }
+}

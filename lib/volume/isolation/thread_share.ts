@@ -1,0 +1,213 @@
+/**
+ * A share of the runtime's threads for file operations, and the queue for it.
+ *
+ * An operation that hangs keeps its thread, and cannot be cancelled. Invariants:
+ * - A share never uses more of the main pool than its own threads, so it cannot hold up another share.
+ * - One scope, such as a partition, has at most {@link PER_SCOPE} operations running or ready to run.
+ * - While slow operations occupy half of the share, spare pools make up for them, so other scopes go on.
+ * - A scope is *hung* while one of its operations has run for `hungMs`. Only time in which this process ran counts.
+ */
+
+import { type Clock, repeat, type Timer } from "../../base/clock.ts";
+import { type Disk, DiskError } from "../disk/disk.ts";
+import { NamedTimings, Timings } from "../../base/observability/timings.ts";
+
+/** Threads of a pool that shares may use. The runtime has 32 for each JavaScript thread, and needs a few itself. */
+export const POOL_THREADS = 30;
+const PER_SCOPE = 8;
+const MAX_SPARE_POOLS = 4;
+const TICK_MS = 100;
+/** An operation is slow after this many ticks. */
+const SLOW_TICKS = 2;
+
+/** One call to the volume. */
+export interface Operation<T> {
+  readonly name: string;
+  readonly path: string;
+  readonly scope: string;
+  /**
+   * What happens once its scope is hung. `wait`: nothing. `refuse`: it fails unless it has started. `abandon`: it fails
+   * even then, which suits operations that change nothing.
+   */
+  readonly ifHung: "wait" | "refuse" | "abandon";
+  /** The pool to stay in while spare pools are in use. */
+  readonly preferred?: Disk;
+  run(pool: Disk): Promise<T>;
+}
+
+export interface ThreadShareOptions {
+  /** The main pool. */
+  readonly disk: Disk;
+  readonly clock: Clock;
+  /** How many threads of the main pool it may use. */
+  readonly threads: number;
+  readonly hungMs: number;
+  /** Whether operations are rare. Stopping the timer after each then costs less than the wake-up for its last tick. */
+  readonly isQuiet?: boolean;
+  /** Returns the same volume behind threads of its own. */
+  readonly sparePool?: () => Disk;
+  /** Called when an operation has become hung, and when it has returned after all. */
+  onHung(operation: Operation<unknown>, isHung: boolean): void;
+}
+
+interface Pool {
+  readonly disk: Disk;
+  free: number;
+}
+
+interface Scope {
+  /** Tasks that are running or ready. */
+  admitted: number;
+  hung: number;
+  readonly waiting: Task[];
+}
+
+interface Task {
+  readonly operation: Operation<unknown>;
+  readonly scope: Scope;
+  resolve(value: unknown): void;
+  reject(error: unknown): void;
+  readonly queuedMs: number;
+  ticks: number;
+  isRefused: boolean;
+}
+
+/** Runs operations in the order of arrival, as threads and scopes allow. */
+export class ThreadShare {
+  /** How long operations waited for a thread, and how long those of each name then took. */
+  readonly waits: Timings;
+  readonly times: NamedTimings;
+  readonly #pools: Pool[];
+  #scopes = new Map<string, Scope>();
+  readonly #ready: Task[] = [];
+  #running = new Set<Task>();
+  readonly #hungTicks: number;
+  #slow = 0;
+  #hung = 0;
+  #ticker: Timer | null = null;
+
+  constructor(private readonly options: ThreadShareOptions) {
+    this.waits = new Timings(options.clock);
+    this.times = new NamedTimings(options.clock);
+    this.#pools = [{ disk: options.disk, free: options.threads }];
+    this.#hungTicks = Math.max(SLOW_TICKS, Math.ceil(options.hungMs / TICK_MS));
+  }
+
+  /** The number of hung operations. */
+  get hungCount(): number {
+    return this.#hung;
+  }
+
+  /** Returns whether a scope is hung, or cannot get a thread because all are hung. */
+  isHung(scope: string): boolean {
+    if (this.#hung === 0) return false;
+    const { threads, sparePool } = this.options;
+    return this.#hung === threads + (sparePool ? MAX_SPARE_POOLS * POOL_THREADS : 0) ||
+      (this.#scopes.get(scope)?.hung ?? 0) > 0;
+  }
+
+  /** Runs an operation when it is its turn. @throws {DiskError} its own, or `"hung"` */
+  run<T>(operation: Operation<T>): Promise<T> {
+    if (operation.ifHung !== "wait" && this.isHung(operation.scope)) return Promise.reject(hungError(operation));
+    return new Promise((resolve, reject) => {
+      let scope = this.#scopes.get(operation.scope);
+      if (scope === undefined) this.#scopes.set(operation.scope, scope = { admitted: 0, hung: 0, waiting: [] });
+      const queuedMs = this.options.clock.monotonicMs();
+      const task: Task = { operation, scope, resolve, reject, queuedMs, ticks: 0, isRefused: false };
+      if (scope.admitted === PER_SCOPE) return void scope.waiting.push(task);
+      scope.admitted++;
+      this.#ready.push(task);
+      this.#dispatch();
+    });
+  }
+
+  /** Stops the timer. A later operation starts it again. */
+  rest(): void {
+    this.#ticker?.cancel();
+    this.#ticker = null;
+  }
+
+  #dispatch(): void {
+    while (this.#ready.length > 0) {
+      const pool = this.#poolFor(this.#ready[0].operation);
+      if (pool === undefined) return;
+      const task = this.#ready.shift()!;
+      if (task.isRefused) this.#leave(task);
+      else void this.#execute(task, pool);
+    }
+  }
+
+  #poolFor({ preferred }: Operation<unknown>): Pool | undefined {
+    const { threads, sparePool } = this.options;
+    const pools = this.#pools;
+    if (this.#running.size - this.#slow >= threads) return;
+    if (2 * this.#slow < threads) return pools[0].free > 0 ? pools[0] : undefined;
+    const usable = pools.filter(({ free }) => free > 0);
+    if (usable.length > 0) return usable.find(({ disk }) => disk === preferred) ?? usable[0];
+    if (sparePool === undefined || pools.length > MAX_SPARE_POOLS) return;
+    pools.push({ disk: sparePool(), free: POOL_THREADS });
+    return pools.at(-1);
+  }
+
+  async #execute(task: Task, pool: Pool): Promise<void> {
+    const startMs = this.waits.recordSince(task.queuedMs);
+    pool.free--;
+    this.#running.add(task);
+    this.#ticker ??= repeat(this.options.clock, TICK_MS, () => this.#tick());
+    try {
+      task.resolve(await task.operation.run(pool.disk));
+    } catch (error) {
+      task.reject(error);
+    }
+    this.times.of(task.operation.name).recordSince(startMs);
+    pool.free++;
+    this.#running.delete(task);
+    if (task.ticks >= SLOW_TICKS) this.#slow--;
+    if (task.ticks >= this.#hungTicks) this.#countHung(task, -1);
+    this.#leave(task);
+    this.#dispatch();
+  }
+
+  /** Passes a task's place in its scope on to the next one. */
+  #leave({ scope, operation }: Task): void {
+    const next = scope.waiting.shift();
+    if (next !== undefined) this.#ready.push(next);
+    else if (--scope.admitted === 0) this.#scopes.delete(operation.scope);
+    if (this.#scopes.size > 0) return;
+    // A collection that has grown old keeps its deleted entries alive through minor collections, which makes those slow.
+    this.#scopes = new Map();
+    this.#running = new Set();
+    if (this.options.isQuiet) this.rest();
+  }
+
+  #tick(): void {
+    if (this.#running.size === 0) return this.rest();
+    const hungBefore = this.#hung;
+    for (const task of this.#running) {
+      if (++task.ticks === SLOW_TICKS) this.#slow++;
+      if (task.ticks !== this.#hungTicks) continue;
+      this.#countHung(task, 1);
+      if (task.operation.ifHung === "abandon") task.reject(hungError(task.operation));
+    }
+    if (this.#hung > hungBefore) this.#refuseQueued();
+    this.#dispatch();
+  }
+
+  #countHung({ scope, operation }: Task, change: 1 | -1): void {
+    this.#hung += change;
+    scope.hung += change;
+    this.options.onHung(operation, change === 1);
+  }
+
+  #refuseQueued(): void {
+    for (const task of [...this.#ready, ...this.#scopes.values().flatMap(({ waiting }) => waiting)]) {
+      if (task.operation.ifHung === "wait" || !this.isHung(task.operation.scope)) continue;
+      task.isRefused = true;
+      task.reject(hungError(task.operation));
+    }
+  }
+}
+
+function hungError({ name, path }: Operation<unknown>): DiskError {
+  return new DiskError("hung", name, path);
+}

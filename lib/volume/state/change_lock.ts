@@ -1,0 +1,274 @@
+/**
+ * Serializes the changes of cluster state (topics, settings, quotas) across all processes on a volume.
+ *
+ * A process creates a *claim*, a folder with a unique name in `DATA/__cluster/changes/`, and then lists the claims. It
+ * holds the lock if its own is the only one. Of two processes, the later one always sees the claim of the earlier.
+ *
+ * A change reads the current state, and commits with a rename that passes through the claim ({@link Fence}). Once the
+ * claim is removed, the volume itself refuses that rename, however late it arrives. So removing a claim is always safe,
+ * and clocks affect only how long a change waits. Claims have no content that could be damaged, and need not be durable.
+ */
+
+import { type Clock, finishesWithin, type Random, sleep, type Timer } from "../../base/clock.ts";
+import { type Disk, DiskError, type Entry, ignoreDiskError } from "../disk/disk.ts";
+import { listUncached } from "../disk/list_uncached.ts";
+import { ErrorCode, type Refusal, refuse } from "../../base/errors.ts";
+import type { Logger } from "../../base/observability/logger.ts";
+import { KeyedQueue } from "../../base/async/keyed_queue.ts";
+
+/** The folder in the data folder whose content awaits removal. */
+export const DELETED_FOLDER = ".deleted";
+/** How long a change may wait if its request has no timeout. */
+export const DEFAULT_CHANGE_TIMEOUT_MS = 30_000;
+/** Most changes that run under one claim. After them, other processes get their turn. */
+const CHANGES_PER_CLAIM = 64;
+const MIN_POLL_MS = 2;
+const MAX_POLL_MS = 100;
+
+/** A change did not get the lock in time, or lost it. It writes nothing more. */
+export class ChangeTimeoutError extends DiskError {
+  constructor(path: string) {
+    super("io", "hold the change lock", path);
+  }
+}
+
+/** A `catch` handler that turns the {@link DiskError} of a change into a response. Rethrows other errors. */
+export function refusalOfChange(error: unknown): Refusal {
+  if (!(error instanceof DiskError)) throw error;
+  return error instanceof ChangeTimeoutError
+    ? refuse(ErrorCode.REQUEST_TIMED_OUT, "the change timed out waiting for the volume or for another broker")
+    : refuse(ErrorCode.KAFKA_STORAGE_ERROR, `volume error: ${error.message}`);
+}
+
+/** The only way in which a change may modify shared state. */
+export interface Fence {
+  /**
+   * Like {@link Disk.rename}, but only while the lock is held. If it is interrupted, `from` may end up in
+   * {@link DELETED_FOLDER}, under a name that ends with `label`.
+   * @throws {ChangeTimeoutError} @throws {DiskError}
+   */
+  rename(from: string, to: string, label?: string): Promise<void>;
+  /** Lists the data folder, with all changes made before the lock was acquired. @throws {DiskError} */
+  listDataFolder(): Promise<readonly Entry[]>;
+}
+
+export interface ChangeLockOptions {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly dataFolder: string;
+  /** This process's name. Claims that it or a predecessor left under this name are removed without waiting. */
+  readonly holder: string;
+  /** Time without progress after which a claim is removed. */
+  readonly expiryMs: number;
+}
+
+interface Claim {
+  readonly path: string;
+  renames: number;
+  listing?: Promise<Entry[]>;
+}
+
+interface WaitingChange {
+  readonly key: string;
+  readonly timeout: Timer;
+  /** Runs the change and passes on its outcome. Never rejects. */
+  run(claim: Claim): Promise<void>;
+  reject(error: unknown): void;
+}
+
+/** When a claim of another process was last seen to make progress. */
+interface Progress {
+  readonly modifiedMs: number;
+  readonly seenMs: number;
+}
+
+/** One process's access to the lock. */
+export class ChangeLock {
+  readonly #folder: string;
+  readonly #waiting = new Set<WaitingChange>();
+  #progress = new Map<string, Progress>();
+  #serving: Promise<void> | null = null;
+
+  constructor(private readonly options: ChangeLockOptions) {
+    this.#folder = `${options.dataFolder}/__cluster/changes`;
+  }
+
+  /**
+   * Runs `change` while no other process changes anything. It must not call `run` itself.
+   * @param key names what is changed. This process runs changes with different keys concurrently.
+   * @param timeoutMs a change that has not begun to commit by then never does
+   * @throws {ChangeTimeoutError} @throws {DiskError}
+   */
+  run<T>(key: string, change: (fence: Fence) => Promise<T>, timeoutMs = DEFAULT_CHANGE_TIMEOUT_MS): Promise<T> {
+    const { clock } = this.options;
+    const deadlineMs = clock.monotonicMs() + timeoutMs;
+    return new Promise((resolve, reject) => {
+      const waiting: WaitingChange = {
+        key,
+        timeout: clock.schedule(Math.max(0, timeoutMs), () => this.#fail([waiting])),
+        run: (claim) => Promise.resolve(this.#fence(claim, deadlineMs)).then(change).then(resolve, reject),
+        reject,
+      };
+      this.#waiting.add(waiting);
+      this.#serving ??= this.#serve();
+    });
+  }
+
+  /** Fails the changes that wait. Resolves when the lock is released. */
+  async stop(): Promise<void> {
+    this.#fail(this.#waiting);
+    await this.#serving;
+  }
+
+  async #serve(): Promise<void> {
+    while (this.#waiting.size > 0) {
+      try {
+        const path = await this.#acquire();
+        if (path !== null) await this.#runWaiting({ path, renames: 0 });
+      } catch (error) {
+        this.#fail(this.#waiting, error);
+      }
+    }
+    this.#serving = null;
+  }
+
+  #fail(changes: Iterable<WaitingChange>, error: unknown = new ChangeTimeoutError(this.#folder)): void {
+    for (const change of changes) {
+      this.#dequeue(change);
+      change.reject(error);
+    }
+  }
+
+  #dequeue(change: WaitingChange): void {
+    this.#waiting.delete(change);
+    change.timeout.cancel();
+  }
+
+  /** Returns the path of the winning claim, or null once no change waits for it. */
+  async #acquire(): Promise<string | null> {
+    const { disk, clock, random, dataFolder, holder } = this.options;
+    const startMs = clock.monotonicMs();
+    // Claims sort by arrival. The earliest contender keeps claiming and the others stand back, so none starves.
+    const ticket = `${String(clock.wallMs()).padStart(15, "0")}-${random.uuid()}`;
+    const isFirst = (others: readonly string[]) => others.every((other) => other > ticket);
+    const pause = () => sleep(clock, Math.min(MAX_POLL_MS, MIN_POLL_MS + (clock.monotonicMs() - startMs) / 16));
+    // Fail if the data folder is gone; a claim would recreate it.
+    await disk.stat(dataFolder);
+    let others: string[] = [];
+    for (let attempt = 0; this.#waiting.size > 0; attempt++) {
+      if (!isFirst(others)) {
+        await pause();
+        others = await this.#withoutExpired(claimsOf(await listUncached(disk, this.#folder)));
+        continue;
+      }
+      const name = `${ticket}-${attempt}@${holder}`;
+      const path = `${this.#folder}/${name}`;
+      let isHeld = false;
+      try {
+        // This also invalidates a cached listing.
+        await disk.makeFolder(path);
+        const claims = claimsOf(await disk.list(this.#folder));
+        // Deno 2.6 reports a folder that cannot be read as empty.
+        if (claims.length === 0) throw new DiskError("io", "list", this.#folder);
+        others = await this.#withoutExpired(claims.filter((other) => other !== name));
+        isHeld = others.length === 0;
+        if (isHeld) return path;
+        if (isFirst(others)) await pause();
+      } finally {
+        if (!isHeld) await this.#remove(path);
+      }
+    }
+    return null;
+  }
+
+  /** Removes the claims of dead and hung processes, and returns the rest. */
+  async #withoutExpired(names: readonly string[]): Promise<string[]> {
+    const { disk, clock, logger, dataFolder, holder, expiryMs } = this.options;
+    const live = new Map<string, Progress>();
+    for (const name of names) {
+      const path = `${this.#folder}/${name}`;
+      // Each rename through a claim changes its modification time.
+      const modifiedMs = (await disk.stat(path).catch(ignoreDiskError))?.modifiedMs ?? 0;
+      const before = this.#progress.get(name);
+      const progress = before?.modifiedMs === modifiedMs ? before : { modifiedMs, seenMs: clock.monotonicMs() };
+      if (!name.endsWith(`@${holder}`) && clock.monotonicMs() - progress.seenMs < expiryMs) {
+        live.set(name, progress);
+        continue;
+      }
+      logger.warn("taking over the change lock", { from: name.slice(name.indexOf("@") + 1) });
+      await this.#remove(path);
+      // Its holder may have created a topic and not synced the name.
+      await disk.syncFolder(dataFolder);
+    }
+    this.#progress = live;
+    return [...live.keys()];
+  }
+
+  /** Runs the next changes and releases the lock. Changes that hang are fenced and left behind. */
+  async #runWaiting(claim: Claim): Promise<void> {
+    const { clock, expiryMs } = this.options;
+    const changes = this.#waiting.values().take(CHANGES_PER_CLAIM).toArray();
+    const queue = new KeyedQueue();
+    for (const change of changes) this.#dequeue(change);
+    const running = Promise.all(changes.map((change) => queue.run(change.key, () => change.run(claim))));
+    for (let renames = -1; renames !== claim.renames;) {
+      renames = claim.renames;
+      if (await finishesWithin(clock, expiryMs, running)) break;
+    }
+    // If this fails, the next contender removes the claim.
+    await this.#remove(claim.path).catch(ignoreDiskError);
+    this.#fail(changes);
+  }
+
+  #fence(claim: Claim, deadlineMs: number): Fence {
+    const { disk, clock, random, dataFolder } = this.options;
+    return {
+      listDataFolder: () => claim.listing ??= listUncached(disk, dataFolder),
+      async rename(from, to, label = "") {
+        if (clock.monotonicMs() > deadlineMs) throw new ChangeTimeoutError(claim.path);
+        deadlineMs = Infinity;
+        const transit = `${claim.path}/${random.uuid()}${label}`;
+        try {
+          await disk.rename(from, transit);
+          await disk.rename(transit, to);
+        } catch (error) {
+          throw isMissing(error) ? new ChangeTimeoutError(claim.path) : error;
+        }
+        claim.renames++;
+      },
+    };
+  }
+
+  /** Removes a claim. Renaming it would not fence an NFS client, which addresses folders by handle. */
+  async #remove(path: string): Promise<void> {
+    const { disk, dataFolder } = this.options;
+    const deleted = `${dataFolder}/${DELETED_FOLDER}`;
+    for (;;) {
+      try {
+        return await disk.remove(path);
+      } catch (error) {
+        if (isMissing(error)) return;
+        if (!(error instanceof DiskError && (error.kind === "not-empty" || error.kind === "exists"))) throw error;
+      }
+      // A recursive removal could empty a topic that its holder is still able to rename into place.
+      await disk.makeFolder(deleted);
+      try {
+        for (const { name } of await listUncached(disk, path)) {
+          await disk.rename(`${path}/${name}`, `${deleted}/${name}`);
+        }
+      } catch (error) {
+        if (!isMissing(error)) throw error;
+      }
+    }
+  }
+}
+
+function claimsOf(entries: readonly Entry[]): string[] {
+  return entries.filter(({ isFolder }) => isFolder).map(({ name }) => name);
+}
+
+function isMissing(error: unknown): boolean {
+  return error instanceof DiskError && (error.kind === "not-found" || error.kind === "stale");
+}

@@ -1,0 +1,111 @@
+import assert from "node:assert/strict";
+import { DiskError } from "../../../../lib/volume/disk/disk.ts";
+import { probeLocks } from "../../../../lib/volume/disk/machine.ts";
+import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
+import {
+  deletionCheck,
+  lockCheck,
+  replacementCheck,
+  roomCheck,
+} from "../../../../lib/admin/check_volume/machine_checks.ts";
+import { hasSillyVolumes, sillyVolume } from "../../../support/volumes/silly_volume.ts";
+import { faultyDisk, folderTest, runOne } from "./support.ts";
+
+folderTest("On a real folder a removed file leaves nothing, and locks keep others out", async (folder) => {
+  for (const check of [deletionCheck, replacementCheck, lockCheck(probeLocks), roomCheck]) {
+    await Deno.mkdir(`${folder}/${check.name}`);
+    const { verdict, finding } = await runOne(check, `${folder}/${check.name}`, realDisk);
+    if (check !== roomCheck) assert.equal(verdict, "pass", finding);
+    else assert.match(finding, /GiB are free/);
+  }
+});
+
+Deno.test("Hidden names of removed open files are a warning that says what kaas does about it", {
+  ignore: !hasSillyVolumes,
+}, async () => {
+  const { folder, unmount } = await sillyVolume();
+  try {
+    const { verdict, finding, counts } = await runOne(deletionCheck, folder, realDisk);
+    assert.deepEqual([verdict, counts], ["warn", { hidden: 1 }]);
+    assert.match(finding, /^a file that is removed while open stays as \.fuse_hidden\w+, in a folder/);
+    assert.match(
+      finding,
+      /; kaas closes a file before it removes it, and retries busy folders later$/,
+    );
+    assert.deepEqual([...Deno.readDirSync(folder)], []);
+    const replaced = await runOne(replacementCheck, folder, realDisk);
+    assert.deepEqual([replaced.verdict, replaced.counts], ["warn", { hidden: 1 }]);
+    assert.match(replaced.finding, /^a file that is open is renamed to \.fuse_hidden\w+ before it is replaced: /);
+  } finally {
+    await unmount();
+  }
+});
+
+folderTest("A file that cannot be removed while it is open is a warning", async (folder) => {
+  const open = new Set<string>();
+  const disk = faultyDisk({
+    async open(path, mode) {
+      const handle = await realDisk.open(path, mode);
+      open.add(path);
+      return { ...handle, write: () => Promise.resolve(), close: () => (open.delete(path), handle.close()) };
+    },
+    remove(path, options) {
+      if (open.has(path)) throw new DiskError("io", "remove", path);
+      return realDisk.remove(path, options);
+    },
+  });
+  const { verdict, finding } = await runOne(deletionCheck, folder, disk);
+  assert.equal(verdict, "warn");
+  assert.match(finding, /^an open file cannot be removed \(remove failed: io\); kaas closes/);
+});
+
+folderTest("Folders that can never be removed are a failure", async (folder) => {
+  const disk = faultyDisk({
+    remove(path, options) {
+      if (!path.endsWith("/file")) throw new DiskError("not-empty", "remove", path);
+      return realDisk.remove(path, options);
+    },
+  });
+  const { verdict, finding } = await runOne(deletionCheck, folder, disk);
+  assert.deepEqual([verdict, finding], [
+    "fail",
+    "a folder whose only file was closed and removed could not be removed",
+  ]);
+});
+
+folderTest("A name that leads to the old file after a rename is a failure", async (folder) => {
+  const disk = faultyDisk({ rename: (from) => realDisk.remove(from) });
+  const { verdict, finding } = await runOne(replacementCheck, folder, disk);
+  assert.deepEqual([verdict, finding], [
+    "fail",
+    "an open file was renamed over, and its name still leads to the old one",
+  ]);
+});
+
+folderTest("Locks are information: none of their findings is a failure", async (folder) => {
+  for (const found of ["shared", "unsupported"] as const) {
+    const { verdict, finding } = await runOne(lockCheck(() => Promise.resolve(found)), folder, realDisk);
+    assert.equal(verdict, "warn");
+    assert.match(finding, /kaas needs n/);
+  }
+});
+
+folderTest("Two different files do not share a lock, which the probe calls by its name", async (folder) => {
+  await Deno.writeFile(`${folder}/b`, new Uint8Array());
+  assert.equal(await probeLocks(`${folder}/a`, `${folder}/b`), "shared");
+  await assert.rejects(probeLocks(`${folder}/a`, `${folder}/none`), DiskError);
+});
+
+folderTest("Room for less than a segment is a warning, and no word on it is not tested", async (folder) => {
+  const space = (freeBytes: number, totalBytes: number) =>
+    faultyDisk({ space: () => Promise.resolve({ freeBytes, totalBytes }) });
+  const little = await runOne(roomCheck, folder, space(500 * 2 ** 20, 20 * 2 ** 30));
+  assert.deepEqual([little.verdict, little.finding], [
+    "warn",
+    "0.49 of 20 GiB are free: not enough for one full segment of 1 GiB",
+  ]);
+  assert.equal((await runOne(roomCheck, folder, space(5 * 2 ** 30, 20 * 2 ** 30))).verdict, "pass");
+  assert.equal((await runOne(roomCheck, folder, space(0, 0))).verdict, "not-tested");
+  const silent = faultyDisk({ space: (path) => Promise.reject(new DiskError("permission", "space", path)) });
+  assert.equal((await runOne(roomCheck, folder, silent)).verdict, "not-tested");
+});

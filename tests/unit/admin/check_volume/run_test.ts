@@ -1,0 +1,96 @@
+import assert from "node:assert/strict";
+import { DiskError } from "../../../../lib/volume/disk/disk.ts";
+import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
+import { OtherVolumeError } from "../../../../lib/admin/check_volume/run.ts";
+import { checkAll, diskWithHandles, faultyDisk, folderTest } from "./support.ts";
+
+const namesIn = (folder: string) => [...Deno.readDirSync(folder)].map((entry) => entry.name);
+
+folderTest("A real folder passes all checks and is left as it was", async (folder) => {
+  await Deno.writeTextFile(`${folder}/mine`, "x");
+  const begun: string[] = [];
+  const report = await checkAll(folder, { onBegin: (name) => begun.push(name) });
+  const notPassed = report.checks.filter((one) => one.verdict !== "pass" && one.name !== "free-space");
+  assert.deepEqual(notPassed, []);
+  assert.deepEqual([report.usable, report.twoMounts, report.leftover], [true, false, null]);
+  assert.match(report.verdict, /^this volume can be used; .*sharing it between machines was not tested/);
+  assert.deepEqual(begun, [...report.checks.slice(1), ...report.latencies].map((one) => one.name));
+  assert.deepEqual(namesIn(folder), ["mine"]);
+});
+
+folderTest("Two mounts are named as such, and count as one when they share a cache", async (folder) => {
+  const second = { disk: faultyDisk({}), folder: `${folder}/.` };
+  const apart = await checkAll(folder, { second: { ...second, sharesCache: false } });
+  assert.deepEqual([apart.twoMounts, apart.secondMount], [true, `${folder}/.`]);
+  assert.match(apart.verdict, /^this volume can be used/);
+  assert.doesNotMatch(apart.verdict, /--second-mount/);
+  assert.match(apart.checks[1].finding, /\(through two mounts\)$/);
+  const shared = await checkAll(folder, { second: { ...second, sharesCache: true } });
+  assert.equal(shared.twoMounts, false);
+  assert.match(shared.verdict, /--second-mount/);
+});
+
+folderTest("A second folder that shows nothing of the first is another volume", async (folder) => {
+  await Deno.mkdir(`${folder}/a`);
+  await Deno.mkdir(`${folder}/b`);
+  const second = { disk: realDisk, folder: `${folder}/b`, sharesCache: false };
+  await assert.rejects(checkAll(`${folder}/a`, { second }), OtherVolumeError);
+  assert.deepEqual([namesIn(`${folder}/a`), namesIn(`${folder}/b`)], [[], []]);
+});
+
+folderTest("A volume that cannot be written to must not be used, and nothing else is tested", async (folder) => {
+  const cause = new Error("Read-only file system (os error 30): mkdir '/x/y'");
+  const disk = faultyDisk({
+    makeFolder: (path) => Promise.reject(new DiskError("permission", "make folder", path, { cause })),
+  });
+  const report = await checkAll(folder, { disk });
+  assert.deepEqual([report.usable, report.verdict], [false, "this volume must not be used: writable"]);
+  assert.equal(report.checks[0].finding, "make folder failed: Read-only file system (os error 30)");
+  assert.ok(report.checks.slice(1).every((one) => one.verdict === "not-tested"));
+  assert.ok(report.checks.length > 10);
+});
+
+folderTest("A full volume gets warnings, so that brokers can start and make room", async (folder) => {
+  const full = (path: string) => Promise.reject(new DiskError("no-space", "write", path));
+  const disks = [
+    faultyDisk({ makeFolder: full }),
+    faultyDisk({ open: full }),
+    diskWithHandles((handle) => ({ write: () => full(handle.path) })),
+  ];
+  for (const disk of disks) {
+    const report = await checkAll(folder, { disk });
+    assert.match(report.verdict, /^this volume can be used; see the warnings/);
+    assert.match(report.checks.find((one) => one.verdict === "warn")!.finding, /the volume is full/);
+    assert.deepEqual(namesIn(folder), []);
+  }
+});
+
+folderTest("A volume whose syncs fail is named with every check that failed, and cleaned up", async (folder) => {
+  const disk = diskWithHandles((handle) => ({
+    sync: () => Promise.reject(new DiskError("io", "sync", handle.path)),
+  }));
+  const report = await checkAll(folder, { disk });
+  assert.equal(report.usable, false);
+  assert.match(report.verdict, /^this volume must not be used: fsync, .*write-sync/);
+  assert.deepEqual(namesIn(folder), []);
+});
+
+folderTest("An abort ends the checks at any point, with nothing left", async (folder) => {
+  for (const moment of ["atomic-rename", "exclusive-create", "close-to-open", "append", "list"]) {
+    const stop = new AbortController();
+    const onBegin = (name: string) => void (name === moment && stop.abort(new Error("enough")));
+    await assert.rejects(checkAll(folder, { signal: stop.signal, onBegin }), /enough/);
+    assert.deepEqual(namesIn(folder), [], moment);
+  }
+});
+
+folderTest("What cannot be removed is named", async (folder) => {
+  const disk = faultyDisk({
+    remove(path, options) {
+      if (/~\w+$/.test(path)) throw new DiskError("io", "remove", path);
+      return realDisk.remove(path, options);
+    },
+  });
+  const { leftover, usable } = await checkAll(folder, { disk });
+  assert.deepEqual([leftover, usable], [`${folder}/${namesIn(folder)[0]}`, true]);
+});

@@ -1,0 +1,50 @@
+import assert from "node:assert/strict";
+import { DiskError } from "../../../../lib/volume/disk/disk.ts";
+import { Coalesced } from "../../../../lib/base/async/coalesced.ts";
+
+/** A folder whose syncs end when the test says so. */
+function slowFolder() {
+  const syncs: PromiseWithResolvers<void>[] = [];
+  const syncFolder = () => {
+    syncs.push(Promise.withResolvers<void>());
+    return syncs.at(-1)!.promise;
+  };
+  return { syncs, shared: new Coalesced(syncFolder) };
+}
+
+/** Everything that can happen without the volume has happened. */
+async function settle(): Promise<void> {
+  for (let i = 0; i < 10; i++) await null;
+}
+
+Deno.test("A sync answers those who asked before it began; who comes later shares the next", async () => {
+  const { syncs, shared } = slowFolder();
+  const answered: string[] = [];
+  const ask = (name: string) => shared.run("/folder").then(() => answered.push(name));
+  ask("a");
+  ask("b");
+  await settle();
+  assert.equal(syncs.length, 1);
+  ask("c");
+  ask("d");
+  await settle();
+  assert.deepEqual([syncs.length, answered.length], [1, 0], "the one that runs may have missed their names");
+  syncs[0].resolve();
+  await settle();
+  assert.deepEqual([syncs.length, answered], [2, ["a", "b"]]);
+  syncs[1].resolve();
+  await settle();
+  assert.deepEqual(answered, ["a", "b", "c", "d"]);
+});
+
+Deno.test("A failed sync fails those who shared it, not those behind", async () => {
+  const { syncs, shared } = slowFolder();
+  const first = [shared.run("/folder"), shared.run("/folder")];
+  await settle();
+  const second = shared.run("/folder");
+  syncs[0].reject(new DiskError("io", "sync folder", "/folder"));
+  for (const one of first) await assert.rejects(one, DiskError);
+  await settle();
+  syncs[1].resolve();
+  await second;
+});

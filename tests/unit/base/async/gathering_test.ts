@@ -1,0 +1,44 @@
+import assert from "node:assert/strict";
+import { nextTurn } from "../../../../lib/base/clock.ts";
+import { Gathering } from "../../../../lib/base/async/gathering.ts";
+import { ManualClock } from "../../storage/support.ts";
+
+function tasks() {
+  const clock = new ManualClock();
+  const gathering = new Gathering(clock);
+  const passed: string[] = [];
+  return {
+    clock,
+    start(name: string) {
+      const approach = Promise.withResolvers<void>();
+      gathering.after(() => approach.promise).then(() => passed.push(name), () => passed.push(`${name} failed`));
+      return approach;
+    },
+    /** Returns the tasks that have gone on since the last call. */
+    passed: () => nextTurn().then(() => passed.splice(0).sort()),
+  };
+}
+
+Deno.test("Tasks go on when the last has arrived or failed", async () => {
+  const { start, passed } = tasks();
+  const [a, b, c] = ["a", "b", "c"].map(start);
+  a.resolve();
+  b.reject(new Error("no space"));
+  assert.deepEqual(await passed(), ["b failed"]);
+  c.resolve();
+  assert.deepEqual(await passed(), ["a", "c"]);
+});
+
+Deno.test("A task that hangs delays the others once, and does not wait when it arrives", async () => {
+  const { clock, start, passed } = tasks();
+  const hung = start("hung");
+  start("a").resolve();
+  assert.deepEqual(await passed(), []);
+  clock.advance(200);
+  assert.deepEqual(await passed(), ["a"]);
+  start("b").resolve();
+  assert.deepEqual(await passed(), ["b"]);
+  start("c");
+  hung.resolve();
+  assert.deepEqual(await passed(), ["hung"]);
+});

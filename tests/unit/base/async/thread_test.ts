@@ -1,0 +1,26 @@
+import assert from "node:assert/strict";
+
+const program = `
+  import { Thread } from "${import.meta.resolve("../../../../lib/base/async/thread.ts")}";
+  const module = "${import.meta.resolve("../../../support/processes/thread.ts")}";
+  const thread = new Thread({ name: "disk", module, errorOf: ({ kind }) => new Error(kind) });
+  const stat = () => thread.call((id) => ({ id, method: "stat", args: ["/"] })).then(() => "ok", ({ kind }) => kind);
+  const files = [];
+  try {
+    for (;;) files.push(Deno.openSync("/dev/null"));
+  } catch {
+    console.log(await stat());
+  }
+  for (const file of files) file.close();
+  console.log(await stat());
+  thread.end();`;
+
+Deno.test(
+  "Without free descriptors a call fails, and the thread starts later",
+  { ignore: Deno.build.os === "windows" },
+  async () => {
+    const args = ["-c", 'ulimit -n 256 && exec "$0" eval "$1"', Deno.execPath(), program];
+    const { stdout } = await new Deno.Command("sh", { args, stderr: "inherit" }).output();
+    assert.equal(new TextDecoder().decode(stdout), "no-descriptor\nok\n");
+  },
+);

@@ -1,0 +1,126 @@
+import assert from "node:assert/strict";
+import { Yielder, YieldingItems } from "../../../../lib/base/async/yielding.ts";
+import { ErrorCode } from "../../../../lib/base/errors.ts";
+import { fetchRequest, fetchResponse } from "../../../../lib/protocol/messages/fetch.ts";
+import { produceRequest, produceResponse } from "../../../../lib/protocol/messages/produce.ts";
+import { ZERO_UUID } from "../../../../lib/protocol/schema.ts";
+import { type SimulatedBroker, withSimulatedBroker } from "../../../support/brokers/simulated_broker.ts";
+import { batchOf, fetchOf } from "../../../support/brokers/wire_broker.ts";
+
+Deno.test("Short work does not yield until it adds up to a long run", async () => {
+  let turns = 0;
+  const work = new Yielder(() => Promise.resolve(void turns++));
+  work.worked(4);
+  assert.equal(work.beforeNext(), null);
+  work.worked(1);
+  await work.beforeNext();
+  assert.equal(turns, 1);
+  assert.equal(work.beforeNext(), null);
+});
+
+Deno.test("Of several that wait one goes on at a time, each after a turn of its own", async () => {
+  const log: string[] = [];
+  const work = new Yielder(() => Promise.resolve(void log.push("turn")));
+  work.worked(100);
+  await Promise.all(["a", "b", "c"].map(async (name) => {
+    await work.beforeNext();
+    log.push(name);
+    work.worked(100);
+  }));
+  assert.deepEqual(log, ["turn", "a", "turn", "b", "turn", "c"]);
+});
+
+/** Notes `count` whenever others have their turn. */
+function watching(count: () => number): { end(): number[] } {
+  const seen = new Set<number>();
+  let isOver = false;
+  const look = () => {
+    seen.add(count());
+    if (!isOver) setImmediate(look);
+  };
+  setImmediate(look);
+  return {
+    end() {
+      isOver = true;
+      return [...seen];
+    },
+  };
+}
+
+Deno.test("Whatever a request names many of is begun in turns with others, and answered in order", async () => {
+  const items = Array.from({ length: 2500 }, (_, at) => at);
+  let begun = 0;
+  const others = watching(() => begun);
+  const outcomes = await new YieldingItems().map(items, (item) => {
+    begun++;
+    return item % 2 === 0 ? Promise.resolve(2 * item) : 2 * item;
+  });
+  const seen = others.end();
+  assert.deepEqual(outcomes, items.map((item) => 2 * item));
+  assert.ok(seen.some((count) => count > 0 && count < items.length), seen.join());
+});
+
+Deno.test("Lists inside lists are begun in turns, too", async () => {
+  let begun = 0;
+  const others = watching(() => begun);
+  const inner = Array.from({ length: 900 }, (_, at) => at);
+  const all = new YieldingItems();
+  const outcomes = await all.map([1, 2, 3, 4, 5, 6], (factor) =>
+    all.map(inner, (item) => {
+      begun++;
+      return factor * item;
+    }));
+  const seen = others.end();
+  assert.deepEqual(outcomes[5], inner.map((item) => 6 * item));
+  assert.ok(seen.some((count) => count > 0 && count < 6 * 900), seen.join());
+});
+
+Deno.test("An item that fails before the last one has begun fails them all, once", async () => {
+  const items = Array.from({ length: 2500 }, (_, at) => at);
+  const failing = new YieldingItems().map(items, (item) => item === 3 ? Promise.reject(new Error("three")) : item);
+  await assert.rejects(failing, /three/);
+});
+
+/** Counts the turns that a broker gives to others, as if each piece of its work were long. */
+function countTurns(broker: SimulatedBroker): { turns: number } {
+  const count = { turns: 0 };
+  const yielder = new Yielder(() => Promise.resolve(void count.turns++));
+  yielder.worked = () => Yielder.prototype.worked.call(yielder, Infinity);
+  (broker.broker as { yielder: Yielder }).yielder = yielder;
+  return count;
+}
+
+const three = [0, 0, 0];
+
+Deno.test("A Produce request for many batches that take long to check lets others have their turn in between", async () => {
+  await withSimulatedBroker(async (broker) => {
+    const count = countTurns(broker);
+    const records = batchOf(["x"], { timestamp: broker.clock.wallMs() });
+    const { responses } = await broker.call(produceRequest, produceResponse, 10, {
+      acks: -1,
+      timeoutMs: 1000,
+      topicData: [{ name: "t", topicId: ZERO_UUID, partitionData: three.map((index) => ({ index, records })) }],
+    });
+    const replies = responses[0].partitionResponses;
+    assert.deepEqual(replies.map(({ errorCode }) => errorCode), three.map(() => ErrorCode.NONE));
+    assert.deepEqual(replies.map(({ baseOffset }) => baseOffset), [0, 1, 2]);
+    assert.equal(count.turns, 5, "between three preparations and three appends");
+  });
+});
+
+Deno.test("A Fetch request that has many batches converted lets others have their turn in between", async () => {
+  await withSimulatedBroker(async (broker) => {
+    for (const value of ["a", "b", "c"]) {
+      const records = batchOf([value], { timestamp: broker.clock.wallMs() });
+      await broker.call(produceRequest, produceResponse, 10, {
+        acks: -1,
+        timeoutMs: 1000,
+        topicData: [{ name: "t", topicId: ZERO_UUID, partitionData: [{ index: 0, records }] }],
+      });
+    }
+    const count = countTurns(broker);
+    const { responses } = await broker.call(fetchRequest, fetchResponse, 3, fetchOf("t", 0, 3));
+    assert.equal(responses[0].partitions[0].errorCode, ErrorCode.NONE);
+    assert.equal(count.turns, 2);
+  });
+});

@@ -1,0 +1,19 @@
+import assert from "node:assert/strict";
+import { metricsResponse } from "../../../../lib/base/observability/exposition.ts";
+import { metricsOver } from "../../../../lib/base/observability/metric.ts";
+
+Deno.test("A large metric has one head and all its series, and other work runs while it is written", async () => {
+  const rows = Array.from({ length: 30_000 }, (_, row) => row);
+  const metric = metricsOver(rows, (row) => ({ row })).counter("rows_total", "Rows.", (row) => row || null);
+  const lines = rows.slice(1).map((row) => `rows_total{row="${row}"} ${row}\n`).join("");
+  let hasYielded = false;
+  setImmediate(() => hasYielded = true);
+  const text = await metricsResponse([metric], "application/openmetrics-text;version=1.0.0,*/*;q=0.1").text();
+  assert.ok(text === `# HELP rows Rows.\n# TYPE rows counter\n${lines}# EOF\n`);
+  assert.ok(hasYielded);
+});
+
+Deno.test("A scrape says which worker did not answer", async () => {
+  const text = await metricsResponse([], null, () => Promise.resolve([null, new Map()])).text();
+  assert.deepEqual(text.match(/^\w.*/gm), [1, 0, 1].map((isUp, at) => `kaas_worker_up{worker="${at}"} ${isUp}`));
+});

@@ -1,0 +1,87 @@
+import assert from "node:assert/strict";
+import {
+  type BrokerHealthFacts,
+  brokerIsAlive,
+  brokerIsHealthy,
+  brokerIsReady,
+  type ControllerFacts,
+  controllerIsHealthy,
+  controllerIsReady,
+} from "../../../../lib/base/observability/health.ts";
+
+const well: BrokerHealthFacts = {
+  superseded: null,
+  isStarted: true,
+  hasSession: true,
+  sinceRenewalMs: 500,
+  sessionMs: 6000,
+  toOpen: 0,
+  isStopping: false,
+  duties: 5,
+  isDraining: false,
+  stalled: [],
+  volumeProblems: [],
+};
+
+/** Alive, ready, healthy. */
+function answers(facts: Partial<BrokerHealthFacts>): boolean[] {
+  return [brokerIsAlive, brokerIsReady, brokerIsHealthy].map((ask) => ask({ ...well, ...facts }).ok);
+}
+
+Deno.test("A broker that serves all that it was given is alive, ready and healthy", () => {
+  assert.deepEqual(answers({}), [true, true, true]);
+});
+
+Deno.test("A broker is not ready before it serves, nor before all that it was given is open", () => {
+  assert.deepEqual(answers({ isStarted: false, hasSession: false }), [true, false, false]);
+  assert.deepEqual(answers({ toOpen: 3 }), [true, false, false]);
+  assert.deepEqual(brokerIsReady({ ...well, toOpen: 3 }).reasons, ["3 partitions to be opened"]);
+});
+
+Deno.test("A partition that the volume refuses makes a broker unhealthy, not unready: a roll-out goes on", () => {
+  const stalled = ["a/0 is stalled: no space"];
+  assert.deepEqual(answers({ stalled }), [true, true, false]);
+  assert.deepEqual(brokerIsHealthy({ ...well, stalled }).reasons, stalled);
+  const many = Array.from({ length: 25 }, (_, i) => `a/${i} is stalled`);
+  const { reasons } = brokerIsHealthy({ ...well, stalled: many });
+  assert.deepEqual([reasons.length, reasons.at(-1)], [11, "and 15 partitions more"]);
+});
+
+Deno.test("A volume that hangs is reported before it costs the session; without a session nothing is served", () => {
+  assert.deepEqual(answers({ sinceRenewalMs: 2900 }), [true, true, true]);
+  assert.deepEqual(answers({ sinceRenewalMs: 3100 }), [true, true, false]);
+  const { reasons } = brokerIsHealthy({ ...well, hasSession: false, sinceRenewalMs: 12_000 });
+  assert.deepEqual(reasons, [
+    "no session: leading no partitions until a new session is written to the volume",
+    "volume: no renewal for 12.0 s",
+  ]);
+});
+
+Deno.test("A broker that leaves is ready until everything was handed over; one that is drained by order stays so", () => {
+  assert.deepEqual(answers({ isStopping: true, isDraining: true }), [true, true, true]);
+  assert.deepEqual(answers({ isStopping: true, isDraining: true, duties: 0 }), [true, false, false]);
+  assert.deepEqual(answers({ isDraining: true, duties: 0 }), [true, true, true]);
+});
+
+Deno.test("Only a process that can never serve again is not alive", () => {
+  const superseded = "node id 2 was taken";
+  assert.deepEqual(answers({ superseded }), [false, false, false]);
+  assert.deepEqual(brokerIsAlive({ ...well, superseded }).reasons, [superseded]);
+});
+
+Deno.test("A controller that stands by is as ready as the active one", () => {
+  const facts: ControllerFacts = {
+    isStopping: false,
+    isActive: false,
+    isPresent: true,
+    sinceRenewalMs: 100,
+    sessionMs: 6000,
+  };
+  const ask = (change: Partial<ControllerFacts>) =>
+    [controllerIsReady, controllerIsHealthy].map((question) => question({ ...facts, ...change }).ok);
+  assert.deepEqual(ask({}), [true, true]);
+  assert.deepEqual(ask({ isActive: true }), [true, true]);
+  assert.deepEqual(ask({ sinceRenewalMs: 4000 }), [true, false]);
+  assert.deepEqual(ask({ isPresent: false }), [false, false]);
+  assert.deepEqual(ask({ isStopping: true }), [false, false]);
+});

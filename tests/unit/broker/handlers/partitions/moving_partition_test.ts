@@ -1,0 +1,64 @@
+import assert from "node:assert/strict";
+import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
+import { ErrorCode } from "../../../../../lib/base/errors.ts";
+import { fetchRequest, fetchResponse } from "../../../../../lib/protocol/messages/fetch.ts";
+import { produceRequest, produceResponse } from "../../../../../lib/protocol/messages/produce.ts";
+import { ZERO_UUID } from "../../../../../lib/protocol/schema.ts";
+import { type SimulatedBroker, withSimulatedBroker } from "../../../../support/brokers/simulated_broker.ts";
+import { batchOf, fetchOf } from "../../../../support/brokers/wire_broker.ts";
+
+const moving = { topic: "t", partition: 0 };
+
+async function produce(broker: SimulatedBroker): Promise<number> {
+  const records = batchOf(["x"], { timestamp: broker.clock.wallMs() });
+  const { responses } = await broker.call(produceRequest, produceResponse, 10, {
+    acks: -1,
+    timeoutMs: 1000,
+    topicData: [{ name: "t", topicId: ZERO_UUID, partitionData: [{ index: 0, records }] }],
+  });
+  return responses[0].partitionResponses[0].errorCode;
+}
+
+async function fetch(broker: SimulatedBroker): Promise<number> {
+  const { responses } = await broker.call(fetchRequest, fetchResponse, 12, fetchOf("t", 0, 12));
+  return responses[0].partitions[0].errorCode;
+}
+
+/** Lets requests for partitions that are not led here wait until `settle` is called. */
+function betweenLeaders(broker: SimulatedBroker) {
+  const { promise, resolve: settle } = Promise.withResolvers<void>();
+  const asked: string[] = [];
+  const settled = (topic: string, index: number) => {
+    asked.push(`${topic}/${index}`);
+    return asked.length === 1 ? promise : null;
+  };
+  (broker.broker as { handovers: Broker["handovers"] }).handovers = { settled };
+  return { settle, asked };
+}
+
+for (const [name, send] of Object.entries({ Produce: produce, Fetch: fetch })) {
+  Deno.test(`${name} waits for a partition that moves to this broker, and is served`, async () => {
+    await withSimulatedBroker(async (broker, { pass }) => {
+      await broker.resign(moving);
+      const { settle, asked } = betweenLeaders(broker);
+      const reply = send(broker);
+      await pass(50);
+      assert.deepEqual(asked, ["t/0"]);
+      broker.lead(moving, 2);
+      settle();
+      assert.equal(await reply, ErrorCode.NONE);
+    });
+  });
+
+  Deno.test(`${name} is refused when the partition has moved to another broker`, async () => {
+    await withSimulatedBroker(async (broker, { pass }) => {
+      await broker.resign(moving);
+      const { settle, asked } = betweenLeaders(broker);
+      const reply = send(broker);
+      await pass(50);
+      assert.deepEqual(asked, ["t/0"]);
+      settle();
+      assert.equal(await reply, ErrorCode.NOT_LEADER_OR_FOLLOWER);
+    });
+  });
+}

@@ -1,0 +1,71 @@
+import assert from "node:assert/strict";
+import type { BrokerHealth } from "../../../../lib/broker/broker_health.ts";
+import { startBroker } from "../../../../lib/broker/start_broker.ts";
+import { healthOfAll } from "../../../../lib/broker/workers_part.ts";
+import { keepAlive, systemClock, systemRandom } from "../../../../lib/base/clock.ts";
+import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
+import { silentLogger } from "../../../../lib/base/observability/logger.ts";
+import { OtherWorkers } from "../../../../lib/broker/workers/other_workers.ts";
+import type { WorkerSetup } from "../../../../lib/broker/workers/worker_calls.ts";
+
+function setupOf(code: string): WorkerSetup {
+  const module = `data:text/javascript,${encodeURIComponent(code)}`;
+  return { module, log: { level: "info", format: "json" }, environment: {} };
+}
+
+/** Returns a worker that answers no call after `last`, and runs `onCall` for each. From then on, timeouts end at once. */
+async function brokenWorker(onCall: string, last: "load" | "started" = "started"): Promise<OtherWorkers> {
+  let isBroken = false;
+  const code = `self.postMessage("ready");
+    self.onmessage = ({ data: { id } }) => {
+      self.onmessage = ({ data: { method } }) => { ${onCall} };
+      self.postMessage({ id });
+    };`;
+  const workers = new OtherWorkers({
+    config: BrokerConfig.of({ "num.workers": "2", listeners: "PLAINTEXT://127.0.0.1:0" }),
+    clock: { ...systemClock, schedule: (ms, fire) => systemClock.schedule(isBroken ? 1 : ms, fire) },
+    random: systemRandom,
+    setup: setupOf(code),
+  });
+  await workers[last]();
+  isBroken = true;
+  return workers;
+}
+
+const options = { sanitizeOps: false, sanitizeResources: false };
+
+Deno.test("A worker that hangs fails the liveness check, and does not hold up the shutdown", options, async () => {
+  const workers = await brokenWorker(`if (method === "stop") self.close();`);
+  const first = { livez: () => ({ ok: true, reasons: [] }) } as unknown as BrokerHealth;
+  assert.deepEqual(await healthOfAll(first, workers).livez(), { ok: false, reasons: ["worker 1: does not respond"] });
+  await assert.rejects(keepAlive(workers.stop()), /worker 1 hangs/);
+});
+
+Deno.test("A worker that hangs while it starts fails the start", options, async () => {
+  const workers = await brokenWorker(`if (method === "load") self.close();`, "load");
+  await assert.rejects(keepAlive(workers.started()), /worker 1 hangs/);
+});
+
+Deno.test("A start that fails stops the other workers", options, async () => {
+  const folder = await Deno.makeTempDir();
+  for (const step of ["join", "started"]) {
+    const config = BrokerConfig.of({ "log.dirs": folder, listeners: "PLAINTEXT://127.0.0.1:0" });
+    const calls: string[] = [];
+    const call = (name: string) => () => {
+      calls.push(name);
+      return name === step ? Promise.reject(new Error("broken")) : Promise.resolve();
+    };
+    const workers = Object.assign(
+      new OtherWorkers({ config, clock: systemClock, random: systemRandom, setup: setupOf("") }),
+      { join: call("join"), started: call("started"), stop: call("stop") },
+    );
+    await assert.rejects(startBroker(config, silentLogger, { workers }), /broken/);
+    assert.deepEqual(calls.slice(-2), [step, "stop"]);
+  }
+  await Deno.remove(folder, { recursive: true });
+});
+
+Deno.test("A worker whose thread dies fails the broker", options, async () => {
+  const workers = await brokenWorker(`throw new Error("broken");`);
+  assert.match(await workers.failed, /thread failed.*broken/);
+});

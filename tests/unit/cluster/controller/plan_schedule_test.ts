@@ -1,0 +1,34 @@
+import assert from "node:assert/strict";
+import type { Assignment } from "../../../../lib/cluster/membership/assignment.ts";
+import { type PlanBasis, PlanSchedule } from "../../../../lib/cluster/controller/plan_schedule.ts";
+
+const [first, second] = [1, 2].map((assignmentVersion) => ({ assignmentVersion }) as Assignment);
+const basis: PlanBasis = { facts: "", requests: new Set(["a"]), previous: first, isBehind: true, atMs: 0 };
+
+/** Returns whether a plan is due at once, and a second later. */
+function dueAfter(next: Assignment | null, changes: Partial<PlanBasis>, awaitsBrokers = false): boolean[] {
+  const schedule = new PlanSchedule();
+  schedule.planned(basis, next, awaitsBrokers);
+  return [1, 1000].map((atMs) => schedule.isDue({ ...basis, ...changes, atMs }));
+}
+
+Deno.test("News are planned at once", () => {
+  assert.deepEqual(dueAfter(null, { facts: "a broker died" }), [true, true]);
+  assert.deepEqual(dueAfter(null, { requests: new Set(["b"]) }), [true, true]);
+  assert.deepEqual(dueAfter(null, { previous: second }), [true, true]);
+  assert.deepEqual(dueAfter(null, { isBehind: false }, true), [true, true]);
+});
+
+Deno.test("A plan that was not written is made again at once", () => {
+  assert.deepEqual(dueAfter(second, {}), [true, true]);
+});
+
+Deno.test("A written plan and a withdrawn request are followed up a moment later", () => {
+  assert.deepEqual(dueAfter(second, { previous: second }), [false, true]);
+  assert.deepEqual(dueAfter(null, { requests: new Set() }), [false, true]);
+});
+
+Deno.test("A plan that changed nothing is not repeated", () => {
+  assert.deepEqual(dueAfter(null, {}, true), [false, false]);
+  assert.deepEqual(dueAfter(null, { isBehind: false }), [false, false]);
+});

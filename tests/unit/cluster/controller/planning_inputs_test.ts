@@ -1,0 +1,123 @@
+import assert from "node:assert/strict";
+import type { Assignment } from "../../../../lib/cluster/membership/assignment.ts";
+import { readBalancePolicy, writeBalancePolicy } from "../../../../lib/cluster/membership/balance_policy.ts";
+import { readLoads, writeLoads } from "../../../../lib/cluster/membership/broker_load.ts";
+import { cancelDrain, readDrainRequests, requestDrain } from "../../../../lib/cluster/controller/drain_requests.ts";
+import { PlanningInputs } from "../../../../lib/cluster/controller/planning_inputs.ts";
+import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
+import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
+import { SimulatedDisk } from "../../../simulation/machine/simulated_disk.ts";
+import { replaceFile, replaceJson } from "../../../../lib/volume/disk/atomic_replace.ts";
+
+async function world() {
+  const clock = new SimulatedClock();
+  const disk = new SimulatedDisk({ random: new SeededRandom(1), clock, syncTurns: 1 });
+  await disk.makeFolder("/data/__cluster");
+  const orders = new PlanningInputs({
+    clock,
+    orders: async () => ({
+      drains: await readDrainRequests(disk, "/data"),
+      balance: await readBalancePolicy(disk, "/data"),
+    }),
+    loads: () => readLoads(disk, "/data", [0, 1, 2]),
+  });
+  return { clock, disk, orders };
+}
+
+function moving(broker: string): Assignment {
+  const entry = { topic: "a", partition: 0, broker, epoch: 3, role: "leader", moveTo: "kaas-9" };
+  return {
+    controllerEpoch: 1,
+    assignmentVersion: 1,
+    generatedAt: "",
+    controller: "kaas-0",
+    brokers: [],
+    partitions: [entry],
+  };
+}
+
+Deno.test("Orders are followed from the next look on, until they are taken back", async () => {
+  const { disk, orders } = await world();
+  await orders.refresh();
+  assert.deepEqual([orders.isDrained(2), orders.balance.by], [false, "count"]);
+  await requestDrain(disk, "/data", 2);
+  await writeBalancePolicy(disk, "/data", { by: "load", releases: 1 });
+  await orders.refresh();
+  assert.deepEqual([orders.isDrained(2), orders.balance.by, orders.balance.releases], [true, "load", 1]);
+  assert.equal(await cancelDrain(disk, "/data", 2), true);
+  assert.equal(await cancelDrain(disk, "/data", 2), false);
+  await orders.refresh();
+  assert.equal(orders.isDrained(2), false);
+});
+
+Deno.test("A damaged policy is taken from the assignment, and holds up no drain", async () => {
+  const { disk, orders } = await world();
+  await replaceJson(disk, "/data/__cluster/assignment.json", {
+    ...moving("kaas-0"),
+    balance: { by: "load", releases: 1 },
+  });
+  await requestDrain(disk, "/data", 2);
+  await replaceFile(disk, "/data/__cluster/balance.json", new TextEncoder().encode(`{"by": "moon"}`));
+  await orders.refresh();
+  assert.equal(orders.balance.by, "load");
+  assert.ok(orders.isDrained(2));
+  await replaceFile(disk, "/data/__cluster/drains/2.json", new TextEncoder().encode("{"));
+  assert.deepEqual(
+    [...await readDrainRequests(disk, "/data")],
+    [[2, {}]],
+    "an order to drain counts without its terms",
+  );
+});
+
+Deno.test("A move is stuck after the time that the order to drain its broker says, or half a minute", async () => {
+  const { clock, disk, orders } = await world();
+  await requestDrain(disk, "/data", 2, { partitionTimeoutMs: 5_000 });
+  await orders.refresh();
+  const [ordered, other] = [moving("kaas-2"), moving("kaas-1")];
+  orders.observe(ordered);
+  const mark = orders.mark;
+  await clock.advance(4_999);
+  orders.observe(ordered);
+  assert.deepEqual([orders.isStuck(ordered.partitions[0]), orders.mark === mark], [false, true]);
+  await clock.advance(1);
+  orders.observe(ordered);
+  assert.deepEqual([orders.isStuck(ordered.partitions[0]), orders.mark === mark], [true, false]);
+  assert.equal(orders.sawMoves, false, "the controller stops polling for it");
+  orders.observe(null);
+  orders.observe(other);
+  await clock.advance(29_999);
+  orders.observe(other);
+  assert.equal(orders.isStuck(other.partitions[0]), false);
+  await clock.advance(1);
+  orders.observe(other);
+  assert.equal(orders.isStuck(other.partitions[0]), true);
+});
+
+Deno.test("How busy partitions are is looked at now and then, and only while it matters", async () => {
+  const { clock, disk, orders } = await world();
+  await writeLoads(disk, "/data", 0, new Map([["a/0", 64 * 1024], ["a/1", 128 * 1024]]));
+  await writeLoads(disk, "/data", 1, new Map([["a/1", 1024]]));
+  await orders.refresh();
+  assert.equal(orders.costOf("a", 0), 1, "by count, each is as much as another");
+  await writeBalancePolicy(disk, "/data", { by: "load", releases: 0 });
+  await orders.refresh();
+  assert.deepEqual([0, 1, 2].map((partition) => orders.costOf("a", partition)), [2, 3, 1]);
+  await writeLoads(disk, "/data", 0, new Map([["a/0", 0]]));
+  await replaceFile(disk, "/data/__cluster/loads/1.json", new TextEncoder().encode("no JSON"));
+  await orders.refresh();
+  assert.equal(orders.costOf("a", 0), 2, "not yet");
+  await clock.advance(10_000);
+  await orders.refresh();
+  assert.deepEqual([0, 1].map((partition) => orders.costOf("a", partition)), [1, 1]);
+});
+
+Deno.test("A broker is gone for good 15 minutes after its last session", () => {
+  const clock = new SimulatedClock();
+  const inputs = new PlanningInputs({ clock });
+  const after = (minutes: number, epoch: number, alive: boolean) => {
+    clock.advance(minutes * 60_000);
+    return inputs.isGone({ nodeId: 1, epoch }, alive);
+  };
+  assert.deepEqual([after(0, 1, false), after(14, 1, false), after(1, 1, false)], [false, false, true]);
+  assert.deepEqual([after(1, 2, false), after(20, 3, true), after(20, 3, false)], [false, false, false]);
+});

@@ -1,0 +1,101 @@
+import assert from "node:assert/strict";
+import type { Assignment, PartitionAssignment } from "../../../../lib/cluster/membership/assignment.ts";
+import { AssignmentFile } from "../../../../lib/cluster/membership/assignment_file.ts";
+import { indexOf } from "../../../../lib/cluster/membership/partition_index.ts";
+import { DamagedFileError } from "../../../../lib/volume/disk/atomic_replace.ts";
+import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
+import { numbers, storageTest } from "../../storage/support.ts";
+
+const NAME = "assignment.json";
+
+function topic(name: string, count: number): PartitionAssignment[] {
+  return numbers(0, count).map((partition) => ({ topic: name, partition, broker: "kaas-0", epoch: 0, role: "leader" }));
+}
+
+function assignmentOf(partitions: PartitionAssignment[]): Assignment {
+  return { controllerEpoch: 1, assignmentVersion: 1, generatedAt: "\n]", controller: ",\n", brokers: [], partitions };
+}
+
+storageTest("Every version is plain JSON, and is read as it was written", async (bench) => {
+  const [writer, reader] = [0, 1].map(() => new AssignmentFile(bench.disk, bench.folder));
+  const all = [...topic("a", 200), ...topic("b", 1), ...topic("c", 64)];
+  const moved = all.with(70, { ...all[70], moveTo: "kaas-1", unknown: { kept: true } });
+  for (const partitions of [[], all, moved, all, all.slice(0, -1), all, all.slice(3), [], all.slice(200, 201)]) {
+    const written = assignmentOf(partitions);
+    await writer.write(written);
+    assert.deepEqual([bench.json(NAME), await reader.read()], [written, written]);
+  }
+});
+
+storageTest("Only the partitions near a change are encoded and parsed again", async (bench) => {
+  const [writer, reader] = [0, 1].map(() => new AssignmentFile(bench.disk, bench.folder));
+  let encoded = 0;
+  const all: PartitionAssignment[] = topic("b", 1000).map((entry) => ({ ...entry, toJSON: () => (encoded++, entry) }));
+  await writer.write(assignmentOf(all));
+  const before = new Set((await reader.read())!.partitions);
+  encoded = 0;
+  const moved = { ...topic("b", 501)[500], epoch: 1 };
+  await writer.write(assignmentOf([...topic("a", 3), ...all.with(500, moved)]));
+  const parsed = (await reader.read())!.partitions.filter((entry) => !before.has(entry)).length;
+  assert.deepEqual([encoded, parsed], [63, 3 + 64]);
+});
+
+storageTest("After a deleted topic, only one line is parsed again", async (bench) => {
+  const [writer, reader] = [0, 1].map(() => new AssignmentFile(bench.disk, bench.folder));
+  await writer.write(assignmentOf([...topic("a", 200), ...topic("b", 1000)]));
+  const before = new Set((await reader.read())!.partitions);
+  await writer.write(assignmentOf(topic("b", 1000)));
+  assert.equal((await reader.read())!.partitions.filter((entry) => !before.has(entry)).length, 64);
+});
+
+storageTest("Whatever changes and is skipped, each version and its index are as if read afresh", async (bench) => {
+  const [writer, reader] = [0, 1].map(() => new AssignmentFile(bench.disk, bench.folder));
+  const random = new SeededRandom(1);
+  const topics: PartitionAssignment[][] = [[], [], [], []];
+  let earlier = indexOf([]);
+  for (let step = 0; step < 300; step++) {
+    const at = random.below(topics.length);
+    const entries = topics[at];
+    if (entries.length === 0 || random.chance(0.3)) {
+      topics[at] = topic(`t${at}`, random.pick([0, 1, 2, 64, 65, 130])).map((one) => entries[one.partition] ?? one);
+    } else {
+      const { moveTo, ...entry } = random.pick(entries);
+      entries[entry.partition] = moveTo ? { ...entry, epoch: entry.epoch + 1 } : { ...entry, moveTo: "kaas-1" };
+    }
+    const written = assignmentOf(topics.flat());
+    await writer.write(written);
+    if (random.chance(0.3)) continue;
+    const read = (await reader.read())!;
+    assert.deepEqual(read, written);
+    for (const { partitions } of [written, read]) {
+      const index = indexOf(partitions);
+      assert.ok(partitions.every((entry) => index.get(entry.topic, entry.partition) === entry));
+      assert.ok(topics.every(({ length }, at) => index.get(`t${at}`, length) === undefined));
+      assert.deepEqual(index.moving(), partitions.filter(({ moveTo }) => moveTo));
+    }
+    const index = indexOf(read.partitions);
+    const changed = read.partitions.filter((entry) => earlier.get(entry.topic, entry.partition) !== entry);
+    const isAlike = earlier.entries.length === index.entries.length &&
+      changed.every((entry) => earlier.get(entry.topic, entry.partition));
+    assert.deepEqual(index.changesSince(earlier), isAlike ? changed : null);
+    earlier = index;
+  }
+});
+
+storageTest("A file in another layout is read, and a damaged line is noticed", async (bench) => {
+  const written = assignmentOf([...topic("a", 2), ...topic("b", 2)]);
+  const file = new AssignmentFile(bench.disk, bench.folder);
+  await file.write(written);
+  const text = Deno.readTextFileSync(bench.path(NAME)).trimEnd(); // without the checksum
+  const read = (changed: string) => {
+    Deno.writeTextFileSync(bench.path(NAME), changed);
+    return file.read();
+  };
+  for (
+    const layout of [JSON.stringify(written), JSON.stringify(written, null, 2), text.replace(',"epoch"', ',\n"epoch"')]
+  ) {
+    assert.deepEqual(await read(layout), written);
+  }
+  const damages = [text.slice(0, 100), text.replace('"epoch":0', '"epoch":-1'), text.replace("},\n", "},\n,\n")];
+  for (const damaged of damages) await assert.rejects(read(damaged), DamagedFileError);
+});

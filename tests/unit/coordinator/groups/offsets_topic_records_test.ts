@@ -1,0 +1,20 @@
+import assert from "node:assert/strict";
+import { offsetEntry } from "../../../../lib/coordinator/groups/group_store.ts";
+import { offsetsTopicRecord } from "../../../../lib/coordinator/groups/offsets_topic_records.ts";
+
+function recordOf(groupId: string, expiresAtMs: number) {
+  const offset = { offset: 5, leaderEpoch: 6, metadata: "m", committedAtMs: 7, expiresAtMs, sequence: 1 };
+  const entry = offsetEntry(groupId, "t", 4, offset);
+  const { key, value } = offsetsTopicRecord({ ...entry, offset: 0, timestamp: 0, isReplaced: false });
+  return [key, value].map((bytes) => bytes && Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join(""));
+}
+
+Deno.test("An offset has value version 3, or 1 if it has its own retention time", () => {
+  const key = "0001" + "000167" + "000174" + "00000004";
+  assert.deepEqual(recordOf("g", -1), [key, "0003" + "0000000000000005" + "00000006" + "00016d" + "0000000000000007"]);
+  assert.equal(recordOf("g", 8)[1], "0001" + "0000000000000005" + "00016d" + "0000000000000007" + "0000000000000008");
+});
+
+Deno.test("An entry that Kafka's format cannot carry becomes a tombstone without effect", () => {
+  assert.deepEqual(recordOf("\ufffd".repeat(20_000), -1), ["00020000", null]);
+});

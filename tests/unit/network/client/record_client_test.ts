@@ -1,0 +1,80 @@
+/** The record reader and writer, when responses are lost or the log changes under them. */
+
+import assert from "node:assert/strict";
+import { type Brokers, Leaders } from "../../../../lib/network/client/leaders.ts";
+import { RecordReader } from "../../../../lib/network/client/record_reader.ts";
+import { RecordWriter } from "../../../../lib/network/client/record_writer.ts";
+import { systemClock, systemRandom } from "../../../../lib/base/clock.ts";
+import {
+  createPartitionsRequest,
+  createPartitionsResponse,
+} from "../../../../lib/protocol/messages/create_partitions.ts";
+import { metadataRequest, metadataResponse } from "../../../../lib/protocol/messages/metadata.ts";
+import { ZERO_UUID } from "../../../../lib/protocol/schema.ts";
+import { WireBroker } from "../../../support/brokers/wire_broker.ts";
+import { ManualClock } from "../../storage/support.ts";
+
+/** Loses the first response of each API. */
+function lossy({ client }: WireBroker): Brokers {
+  const lost = new Set<number>();
+  return {
+    timeoutMs: 30_000,
+    metadata: (names) =>
+      client.call(metadataRequest, metadataResponse, 12, {
+        topics: names.map((name) => ({ name, topicId: ZERO_UUID })),
+        allowAutoTopicCreation: false,
+        includeTopicAuthorizedOperations: false,
+      }),
+    async node(_, request, response, value) {
+      const reply = await client.call(request, response, request.maxVersion, value);
+      if (lost.has(request.apiKey)) return reply;
+      lost.add(request.apiKey);
+      throw new Error("connection lost");
+    },
+  };
+}
+
+Deno.test("A retry duplicates nothing, deleted records are skipped, and a new topic is not taken for the old", async () => {
+  await using wire = await WireBroker.start();
+  await wire.createTopic("t");
+  const leaders = new Leaders(lossy(wire), systemClock);
+  const written = await new RecordWriter(leaders, systemRandom, "t").write([..."abcd"].map((value) => ({ value })));
+  assert.deepEqual(written.map(({ offset }) => offset), [0, 1, 2, 3]);
+
+  const reader = new RecordReader(leaders, "read_committed");
+  await reader.assign(await leaders.partitionsOf("t"), "start", null);
+  const [first] = await reader.poll();
+  await wire.deleteRecords("t", 2);
+  assert.deepEqual([first, ...await reader.poll(), ...await reader.poll()].map(({ offset }) => offset), [0, 2, 3]);
+
+  await wire.deleteTopic("t");
+  await wire.createTopic("t");
+  await assert.rejects(reader.poll(), /deleted and created again/);
+});
+
+Deno.test("A client notices partitions that were added", async () => {
+  await using wire = await WireBroker.start();
+  await wire.createTopic("t");
+  const clock = new ManualClock();
+  const leaders = new Leaders(lossy(wire), clock);
+  await leaders.partitionsOf("t");
+  const topics = [{ name: "t", count: 3, assignments: null }];
+  await wire.client.call(createPartitionsRequest, createPartitionsResponse, 3, {
+    topics,
+    timeoutMs: 30_000,
+    validateOnly: false,
+  });
+  clock.advance(31_000);
+  assert.equal((await leaders.partitionsOf("t")).length, 3);
+});
+
+Deno.test("Partitions take turns if only the first record of each poll is taken", async () => {
+  await using wire = await WireBroker.start();
+  await wire.createTopic("t", {}, 2);
+  const leaders = new Leaders(lossy(wire), systemClock);
+  await new RecordWriter(leaders, systemRandom, "t").write([0, 0, 1, 1].map((partition) => ({ partition })));
+  const reader = new RecordReader(leaders, "read_committed");
+  await reader.assign(await leaders.partitionsOf("t"), "start", null);
+  const [[first], [second]] = [await reader.poll().then(([one]) => [one]), await reader.poll()];
+  assert.deepEqual([first.partition, second.partition], [0, 1]);
+});

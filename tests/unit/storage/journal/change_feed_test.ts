@@ -1,0 +1,84 @@
+import assert from "node:assert/strict";
+import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
+import { Journal } from "../../../../lib/storage/journal/journal.ts";
+import { JournalState } from "../../../../lib/storage/journal/journal_state.ts";
+import { concatenate } from "../../../../lib/protocol/records/concatenate.ts";
+import { buildBatch } from "../../../../lib/protocol/records/record.ts";
+import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
+import { SimulatedDisk } from "../../../simulation/machine/simulated_disk.ts";
+
+async function opener(random: SeededRandom): Promise<() => Promise<Journal>> {
+  let disk = new SimulatedDisk({ random });
+  let epoch = 0;
+  await disk.makeFolder("data");
+  await disk.syncFolder("");
+  return () => {
+    disk = disk.restart();
+    return Journal.open({
+      disk,
+      folder: "data/j",
+      epoch: ++epoch,
+      minDeadBytes: 100_000,
+      isInFeed: ([key]) => key < 20,
+    });
+  };
+}
+
+/** Applies the records from `offset` on, as a reader does. */
+function follow({ feed }: Journal, offset: number, values = new Map<number, number>()): Map<number, number> {
+  for (const record of feed.records.slice(feed.indexOf(offset))) {
+    assert.ok(record.offset >= offset);
+    offset = record.offset + 1;
+    if (record.value === null) values.delete(record.key[0]);
+    else values.set(record.key[0], record.value.length);
+  }
+  assert.equal(offset, feed.endOffset);
+  return values;
+}
+
+Deno.test("Old and new readers arrive at the live entries, through snapshots and crashes", async () => {
+  const random = new SeededRandom(1);
+  const reopen = await opener(random);
+  let journal = await reopen();
+  const [expected, seen] = [new Map<number, number>(), new Map<number, number>()];
+  let position = 0;
+  for (let step = 0; step < 400; step++) {
+    await journal.append(Array.from({ length: random.between(1, 4) }, () => {
+      const key = random.below(30);
+      const value = random.chance(0.3) ? null : new Uint8Array(random.below(10_000));
+      if (value === null) expected.delete(key);
+      else if (key < 20) expected.set(key, value.length);
+      return { key: Uint8Array.of(key), value };
+    }));
+    const { endOffset } = journal.feed;
+    if (random.chance(0.03)) journal = await reopen();
+    assert.equal(journal.feed.endOffset, endOffset);
+    assert.deepEqual(follow(journal, 0), expected);
+    if (random.chance(0.95)) continue;
+    assert.deepEqual(follow(journal, position, seen), expected);
+    position = endOffset;
+  }
+});
+
+Deno.test("The feed takes bounded memory, and a dropped tombstone brings no value back", () => {
+  const state = new JournalState(() => true);
+  for (let offset = 0; offset < 200_000; offset++) {
+    const key = new TextEncoder().encode(`${offset >> 1}`);
+    state.apply({ key, value: offset % 2 === 0 ? key : null, offset, timestamp: 0, isReplaced: false });
+  }
+  const { records, endOffset } = state.feed;
+  assert.equal(endOffset, 200_000);
+  assert.ok(records.length < 60_000);
+  assert.ok(records.every(({ value, offset }, at) => value === null || records[at + 1].offset === offset + 1));
+});
+
+Deno.test("Files of the previous version, whose batches all start at 0, get increasing offsets", async () => {
+  const disk = new SimulatedDisk({ random: new SeededRandom(1) });
+  const batchOf = (...keys: string[]) => buildBatch({ records: keys.map((key) => ({ key, value: "v" })) });
+  const stem = "data/j/00000001-00000000000000000001";
+  await disk.makeFolder("data/j");
+  await replaceFile(disk, `${stem}.snapshot`, concatenate([batchOf("a", "b"), batchOf()]));
+  await replaceFile(disk, `${stem}.log`, concatenate([batchOf("c"), batchOf("a")]));
+  const { feed } = await Journal.open({ disk, folder: "data/j", epoch: 2, isInFeed: () => true });
+  assert.deepEqual(feed.records.map(({ offset }) => offset), [0, 1, 2, 3]);
+});

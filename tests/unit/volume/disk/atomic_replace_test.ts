@@ -1,0 +1,239 @@
+import assert from "node:assert/strict";
+import {
+  DamagedFileError,
+  JsonFile,
+  MAX_NAME_BYTES,
+  readJson,
+  replaceFile,
+  replaceFiles,
+  replaceJson,
+  temporaryName,
+} from "../../../../lib/volume/disk/atomic_replace.ts";
+import { type Disk, DiskError } from "../../../../lib/volume/disk/disk.ts";
+import { isTemporaryName } from "../../../../lib/partition_state.ts";
+import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
+import { SimulatedDisk } from "../../../simulation/machine/simulated_disk.ts";
+import { HookedDisk, ManualClock } from "../../storage/support.ts";
+import { NO_FAULTS } from "../../../simulation/machine/simulated_handle.ts";
+
+const encoder = new TextEncoder();
+
+async function diskWith(content: string | null, seed: number): Promise<SimulatedDisk> {
+  const disk = new SimulatedDisk({ random: new SeededRandom(seed) });
+  await disk.makeFolder("/data");
+  await disk.syncFolder("/");
+  if (content !== null) await replaceFile(disk, "/data/state", encoder.encode(content));
+  return disk;
+}
+
+async function contentOf(disk: SimulatedDisk): Promise<string | null> {
+  try {
+    return new TextDecoder().decode(await disk.readFile("/data/state"));
+  } catch (error) {
+    if (error instanceof DiskError && error.kind === "not-found") return null;
+    throw error;
+  }
+}
+
+Deno.test("Temporary names are hidden, known as such, at most 255 bytes long and never the same", () => {
+  const disk = new SimulatedDisk({ random: new SeededRandom(1) });
+  const seen = new Set<string>();
+  for (const name of ["a", "manifest.json", "x".repeat(255), "ä".repeat(127), `${"a".repeat(230)}€€€€€€€€`]) {
+    for (let i = 0; i < 2; i++) {
+      const temporary = temporaryName(disk, name);
+      assert.ok(isTemporaryName(temporary), temporary);
+      assert.ok(encoder.encode(temporary).byteLength <= MAX_NAME_BYTES, temporary);
+      assert.ok(!temporary.includes("\ufffd"), temporary);
+      seen.add(temporary);
+    }
+  }
+  assert.equal(seen.size, 10);
+});
+
+Deno.test("A crash after any call of a replacement leaves the old content or the new", async () => {
+  for (const old of [null, "old content"]) {
+    for (let calls = 0, isLast = false; !isLast; calls++) {
+      for (let seed = 0; seed < 40; seed++) {
+        const disk = await diskWith(old, seed);
+        disk.crashAfter(disk.operations + calls);
+        if (calls === 0) disk.crash();
+        const outcome = await replaceFile(disk, "/data/state", encoder.encode("the new content")).then(
+          () => "done",
+          (error) => {
+            if (!(error instanceof DiskError)) throw error;
+            return "failed";
+          },
+        );
+        isLast = !disk.crashed;
+        const left = await contentOf(disk.restart());
+        if (outcome === "done") assert.equal(left, "the new content");
+        else assert.ok(left === old || left === "the new content", `${left} after ${calls} calls, seed ${seed}`);
+      }
+    }
+  }
+});
+
+Deno.test("A replacement that fails leaves old or new content, no handle and, where it can, no temporary file", async () => {
+  let failures = 0;
+  for (let seed = 0; seed < 200; seed++) {
+    const disk = await diskWith("old", seed);
+    disk.faults = { ...NO_FAULTS, write: 0.2, sync: 0.2, open: 0.1, names: 0.1, noSpace: 0.1 };
+    const failed = await replaceFile(disk, "/data/state", encoder.encode("new")).then(() => false, () => true);
+    disk.faults = NO_FAULTS;
+    assert.equal(disk.openHandles, 0);
+    const left = await contentOf(disk);
+    if (failed) failures++;
+    assert.ok(failed ? left === "old" || left === "new" : left === "new", `${left}, seed ${seed}`);
+    const after = await contentOf(disk.restart());
+    assert.ok(failed ? after === "old" || after === "new" : after === "new", `${after} after restart, seed ${seed}`);
+  }
+  assert.ok(failures > 20, "the faults did not strike");
+});
+
+Deno.test("readJson gives null for no file, and what parse makes of one that is there", async () => {
+  const disk = await diskWith(null, 1);
+  assert.equal(await readJson(disk, "/data/state", (json) => json), null);
+  await replaceJson(disk, "/data/state", { epoch: 3 });
+  assert.equal(await readJson(disk, "/data/state", (json) => (json as { epoch: number }).epoch), 3);
+});
+
+Deno.test("readJson names the file that is damaged", async () => {
+  const invalid = new Uint8Array([0x22, 0xff, 0x22]);
+  for (const content of [encoder.encode(""), encoder.encode('{"epoch":'), encoder.encode("\0\0\0"), invalid]) {
+    const disk = await diskWith(null, 1);
+    await replaceFile(disk, "/data/state", content);
+    await assert.rejects(readJson(disk, "/data/state", (json) => json), (error) => {
+      assert.ok(error instanceof DamagedFileError);
+      assert.equal(error.path, "/data/state");
+      assert.ok(error.cause instanceof Error);
+      return true;
+    });
+  }
+  const disk = await diskWith("{}", 1);
+  const refuse = () => {
+    throw new Error("no epoch");
+  };
+  await assert.rejects(readJson(disk, "/data/state", refuse), DamagedFileError);
+});
+
+Deno.test("readJson passes on what the volume says", async () => {
+  const disk = await diskWith("{}", 1);
+  disk.faults = { ...NO_FAULTS, read: 1 };
+  await assert.rejects(readJson(disk, "/data/state", (json) => json), DiskError);
+});
+
+Deno.test("readJson finds a file that is out of sight while it is replaced, and believes that one is gone that leaves no sign", async () => {
+  for (const sign of ["state", ".nfs00000000004", ".fuse_hidden0001", null]) {
+    const disk = await diskWith('{"epoch": 3}', 5);
+    let hiddenReads = 3;
+    const hiding: Disk = new Proxy(disk, {
+      get(target, key) {
+        if (key === "readFile") {
+          return (path: string) =>
+            hiddenReads-- > 0 ? Promise.reject(new DiskError("not-found", "read", path)) : target.readFile(path);
+        }
+        if (key === "list" && sign !== "state") {
+          return () => Promise.resolve(sign === null ? [] : [{ name: sign, isFolder: false }]);
+        }
+        const value = Reflect.get(target, key);
+        return typeof value === "function" ? value.bind(target) : value;
+      },
+    });
+    const read = await readJson(hiding, "/data/state", (json) => (json as { epoch: number }).epoch);
+    assert.equal(read, sign === null ? null : 3, String(sign));
+  }
+});
+
+Deno.test("readJson gives up on a file that only a crash's leftover speaks of", async () => {
+  const disk = await diskWith(null, 6);
+  (await disk.open(`/data/${temporaryName(disk, "state")}`, "create")).close();
+  assert.equal(await readJson(disk, "/data/state", (json) => json), null);
+});
+
+Deno.test("A crash after any call of a replacement of several files leaves each of them old or new", async () => {
+  const names = ["a", "b", "c"];
+  const seen = new Set<string>();
+  for (let calls = 1, isLast = false; !isLast; calls++) {
+    for (let seed = 0; seed < 40; seed++) {
+      const disk = await diskWith(null, seed);
+      const filesOf = (content: string) =>
+        names.map((name) => ({ path: `/data/${name}`, bytes: encoder.encode(content) }));
+      await replaceFiles(disk, filesOf("old"));
+      disk.crashAfter(disk.operations + calls);
+      const done = await replaceFiles(disk, filesOf("new")).then(() => true, () => false);
+      isLast = !disk.crashed;
+      const restarted = disk.restart();
+      const left = await Promise.all(names.map((name) => restarted.readFile(`/data/${name}`)));
+      const contents = left.map((bytes) => new TextDecoder().decode(bytes));
+      assert.ok(contents.every((content) => content === "new" || (!done && content === "old")), `${contents}`);
+      seen.add(contents.join());
+    }
+  }
+  // Nobody may count on their order.
+  assert.ok(seen.has("old,new,old") && seen.has("new,old,new"), [...seen].join(" "));
+});
+
+Deno.test("Nothing is replaced when what goes on meanwhile fails", async () => {
+  const disk = await diskWith("old", 1);
+  const fail = () => Promise.reject(new Error("no"));
+  await assert.rejects(replaceFiles(disk, [{ path: "/data/state", bytes: encoder.encode("new") }], fail), /no/);
+  assert.equal(await contentOf(disk), "old");
+  assert.deepEqual((await disk.list("/data")).map(({ name }) => name), ["state"]);
+});
+
+Deno.test("A JSON file that is read again is parsed again only when its text has changed", async () => {
+  const disk = await diskWith('{"x":1}', 1);
+  const file = new JsonFile(disk, "/data/state", (json) => ({ of: json }));
+  const first = await file.read();
+  await replaceFile(disk, "/data/state", encoder.encode('{"x":1}'));
+  assert.equal(await file.read(), first);
+  await replaceFile(disk, "/data/state", encoder.encode("{"));
+  await assert.rejects(file.read(), DamagedFileError);
+  await replaceFile(disk, "/data/state", encoder.encode('{"x":2}'));
+  assert.deepEqual(await file.read(), { of: { x: 2 } });
+  await disk.remove("/data/state");
+  assert.equal(await file.read(), null);
+});
+
+Deno.test("A large JSON file is no longer read once it has settled, and every change is still seen at once", async () => {
+  const text = (version: number) => JSON.stringify({ version, padding: "x".repeat(300_000) });
+  const disk = new HookedDisk(await diskWith(text(1), 1));
+  const clock = new ManualClock();
+  const file = new JsonFile(disk, "/data/state", (json) => (json as { version: number }).version, clock);
+  const readsOf = async (version: number) => {
+    disk.operations.length = 0;
+    assert.equal(await file.read(), version);
+    return disk.operations.filter((operation) => operation.startsWith("readFile")).length;
+  };
+  assert.equal(await readsOf(1), 1);
+  clock.advance(500);
+  assert.deepEqual([await readsOf(1), await readsOf(1)], [1, 1]);
+  // The disk's clock stands still, so this write changes no attribute.
+  const handle = await disk.open("/data/state", "write");
+  await handle.write(0, encoder.encode(text(2))).finally(() => handle.close());
+  assert.deepEqual([await readsOf(2), await readsOf(2)], [1, 1]);
+  assert.equal(disk.operations.length, 1, "right after a change, it is read without a look at its attributes");
+  clock.advance(500);
+  assert.equal(await readsOf(2), 1);
+  clock.advance(3000);
+  assert.deepEqual([await readsOf(2), await readsOf(2)], [1, 0]);
+  await replaceFile(disk, "/data/state", encoder.encode(text(3)));
+  assert.equal(await readsOf(3), 1);
+  await disk.remove("/data/state");
+  assert.equal(await file.read(), null);
+});
+
+Deno.test("A large JSON file that cannot be opened in time is read, so that a hung volume is reported", async () => {
+  const disk = new HookedDisk(await diskWith(JSON.stringify("x".repeat(300_000)), 1));
+  const clock = new ManualClock();
+  const file = new JsonFile(disk, "/data/state", (json) => json, clock);
+  await file.read();
+  clock.advance(500);
+  disk.hook = (operation, path) => {
+    if (operation === "readFile") throw new DiskError("hung", operation, path);
+    return new Promise<void>(() => {});
+  };
+  const reading = file.read();
+  clock.advance(1000);
+  await assert.rejects(reading, { kind: "hung" });
+});

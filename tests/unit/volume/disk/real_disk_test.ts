@@ -1,0 +1,106 @@
+import assert from "node:assert/strict";
+import { DiskError } from "../../../../lib/volume/disk/disk.ts";
+import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
+import { openBelow } from "../../../support/processes/open_descriptors.ts";
+
+async function inFolder(run: (folder: string) => Promise<void>): Promise<void> {
+  const folder = await Deno.makeTempDir({ prefix: "kaas-disk-" });
+  try {
+    await run(folder);
+  } finally {
+    await Deno.remove(folder, { recursive: true });
+  }
+}
+
+Deno.test("A full device is no-space, and the handle can be closed after it", () => {
+  // Deno lets a process touch devices with all rights only; the test itself runs with fewer.
+  const script = new URL("../../../support/volumes/full_device.ts", import.meta.url).pathname;
+  const { stdout } = new Deno.Command(Deno.execPath(), { args: ["run", "--allow-all", "--no-check", script] })
+    .outputSync();
+  assert.equal(new TextDecoder().decode(stdout), "no-space, 0 open\n");
+});
+
+Deno.test("Opens that fail leave no descriptor and no handle behind", () =>
+  inFolder(async (folder) => {
+    await Deno.writeTextFile(`${folder}/a`, "x");
+    for (let i = 0; i < 10; i++) {
+      await assert.rejects(realDisk.open(`${folder}/a`, "create"), DiskError);
+      await assert.rejects(realDisk.open(`${folder}/none`, "write"), DiskError);
+      await assert.rejects(realDisk.open(folder, "write"), DiskError);
+      await assert.rejects(realDisk.syncFolder(`${folder}/none`), DiskError);
+    }
+    assert.deepEqual(openBelow(folder), []);
+  }));
+
+Deno.test("Closing gives the descriptor back to the system", () =>
+  inFolder(async (folder) => {
+    const handle = await realDisk.open(`${folder}/a`, "create");
+    assert.deepEqual(openBelow(folder), [`${folder}/a`]);
+    await handle.close();
+    assert.deepEqual(openBelow(folder), []);
+    await realDisk.syncFolder(folder);
+    assert.deepEqual(openBelow(folder), []);
+  }));
+
+Deno.test("A sync under way ends well though the handle is closed meanwhile", () =>
+  inFolder(async (folder) => {
+    const handle = await realDisk.open(`${folder}/a`, "create");
+    await handle.write(0, new Uint8Array(100_000));
+    const sync = handle.sync();
+    await handle.close();
+    await sync;
+    assert.deepEqual(openBelow(folder), []);
+  }));
+
+Deno.test("Sequential and random access may alternate", () =>
+  inFolder(async (folder) => {
+    const handle = await realDisk.open(`${folder}/a`, "create");
+    const content = Uint8Array.from({ length: 1000 }, (_, i) => i % 256);
+    await handle.write(0, content.subarray(0, 400));
+    const into = new Uint8Array(10);
+    assert.equal(await handle.read(100, into), 10);
+    await handle.write(400, content.subarray(400));
+    assert.equal(await handle.read(0, into), 10);
+    await handle.write(10, content.subarray(10, 20));
+    await handle.close();
+    assert.deepEqual(await realDisk.readFile(`${folder}/a`), content);
+  }));
+
+Deno.test("A failed operation does not move later ones", () =>
+  inFolder(async (folder) => {
+    await Deno.writeTextFile(`${folder}/a`, "0123456789");
+    const handle = await realDisk.open(`${folder}/a`, "read");
+    const into = new Uint8Array(5);
+    await handle.read(0, into);
+    await assert.rejects(handle.write(5, new Uint8Array(1)), DiskError);
+    assert.equal(await handle.read(5, into), 5);
+    assert.equal(new TextDecoder().decode(into), "56789");
+    await handle.close();
+  }));
+
+Deno.test("Links are listed as what they lead to", () =>
+  inFolder(async (folder) => {
+    await Deno.mkdir(`${folder}/real`);
+    await Deno.symlink(`${folder}/real`, `${folder}/link`);
+    await Deno.symlink(`${folder}/none`, `${folder}/nowhere`);
+    assert.deepEqual(await realDisk.list(folder), [
+      { name: "link", isFile: false, isFolder: true },
+      { name: "nowhere", isFile: false, isFolder: false },
+      { name: "real", isFile: false, isFolder: true },
+    ]);
+  }));
+
+Deno.test("writerId is fit for file names", () => {
+  assert.match(realDisk.writerId, /^[0-9a-z]{8,}$/);
+});
+
+Deno.test("An entry that is listed without its type is looked up", () =>
+  inFolder(async (folder) => {
+    await Deno.writeTextFile(`${folder}/a.log`, "");
+    const { readDir } = Deno;
+    Deno.readDir = async function* () {
+      yield { name: "a.log", isFile: false, isDirectory: false, isSymlink: false };
+    };
+    const entries = await realDisk.list(folder).finally(() => Deno.readDir = readDir);
+    assert.deepEqual(entries, [{ name: "a.log", isFile: true, isFolder: false }]);
+  }));
