@@ -1,8 +1,7 @@
 /**
  * Holds every declared message against the facts of Apache Kafka 4.3, version by version and field by field.
  *
- * The facts are not part of this repository: they are looked for at `KAAS_TEST_SHARED`, or else beside the
- * repository. The versions below those that Kafka 4.3 knows are held by bytes instead, in `golden_test.ts`.
+ * The versions below those that Kafka 4.3 knows are held by bytes instead, in `golden_test.ts`.
  */
 
 import assert from "node:assert/strict";
@@ -13,28 +12,8 @@ import {
   type MemberSpec,
   ZERO_UUID,
 } from "../../../lib/protocol/schema.ts";
+import { type Fact, type FactField, factsFile } from "../../support/clients/protocol_facts.ts";
 import { allMessages } from "./support/all_messages.ts";
-
-interface FactField {
-  readonly name: string;
-  readonly type: string;
-  readonly versions: string;
-  readonly nullableVersions?: string;
-  readonly tag?: number;
-  readonly taggedVersions?: string;
-  readonly default?: unknown;
-  readonly fields?: readonly FactField[];
-}
-
-interface Fact {
-  readonly apiKey?: number;
-  readonly type: string;
-  readonly name: string;
-  readonly validVersions: string;
-  readonly flexibleVersions?: string;
-  readonly fields: readonly FactField[];
-  readonly commonStructs?: readonly FactField[];
-}
 
 /** What both sides are brought to: a field as one version sees it. */
 interface Layout {
@@ -64,20 +43,7 @@ const OLDER_THAN_FACTS: Record<string, number> = {
   WriteTxnMarkers: 0,
 };
 
-const shared = Deno.env.get("KAAS_TEST_SHARED") ?? new URL("../../../../shared", import.meta.url).pathname;
-const path = `${shared}/protocol/messages.json`;
-const facts = readFacts();
-
-function readFacts(): Map<string, Fact> | null {
-  try {
-    const list: Fact[] = JSON.parse(Deno.readTextFileSync(path));
-    return new Map(list.map((fact) => [fact.name, fact]));
-  } catch (error) {
-    if (!(error instanceof Deno.errors.NotFound)) throw error;
-    console.warn(`SKIPPED: the declared messages are not held against Kafka's, because ${path} is not there`);
-    return null;
-  }
-}
+const facts: Fact[] = JSON.parse(Deno.readTextFileSync(factsFile));
 
 function inRange(range: string | undefined, version: number): boolean {
   if (range === undefined || range === "none") return false;
@@ -167,14 +133,10 @@ function hold(message: AnyMessage, fact: Fact): void {
 
 // The keys from 900 on are kaas's own.
 for (const message of allMessages.filter(({ apiKey }) => apiKey < 900)) {
-  Deno.test({
-    name: `${message.name} is declared as Kafka has it`,
-    ignore: facts === null,
-    fn() {
-      const fact = facts!.get(message.name);
-      assert.ok(fact, `Kafka has no ${message.name}`);
-      hold(message, fact);
-    },
+  Deno.test(`${message.name} is declared as Kafka has it`, () => {
+    const fact = facts.find(({ name }) => name === message.name);
+    assert.ok(fact, `Kafka has no ${message.name}`);
+    hold(message, fact);
   });
 }
 
