@@ -5,7 +5,7 @@ WORKDIR /build
 COPY deno.json deno.lock main.ts ./
 COPY cli cli
 COPY lib lib
-COPY deploy/notices.ts deploy/trim_source_maps.ts deploy/
+COPY deploy/build deploy/build
 RUN deno task compile && mkdir data
 
 # With --target testcontainers: an image for Testcontainers' Kafka modules, which bring their own start script.

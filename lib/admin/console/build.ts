@@ -1,12 +1,10 @@
 /**
  * Turns `web/` into the files that a browser loads: one ES module for each source file and each package. A checkout does
- * this when the console is first opened, so it needs no build step. A bundle carries the result beside its modules:
- *
- *     deno run --allow-read --allow-write=dist lib/admin/console/build.ts dist
+ * this when the console is first opened, so it needs no build step. A bundle carries the result beside its modules.
  */
 
 import type * as Sucrase from "sucrase";
-import { BUNDLED_FILES, type WebFiles } from "./server/files.ts";
+import type { WebFiles } from "./server/files.ts";
 
 // Imported by its name, Deno would ask the registry about it when the console is first opened.
 const { transform }: typeof Sucrase = await import(import.meta.resolve("sucrase"));
@@ -63,5 +61,3 @@ export function buildWebFiles(): WebFiles {
   }
   return files;
 }
-
-if (import.meta.main) Deno.writeTextFileSync(`${Deno.args[0]}/${BUNDLED_FILES}`, JSON.stringify(buildWebFiles()));

@@ -1,13 +1,15 @@
 /**
- * The compiled executable, made once for a test run by the very command of the `compile` task, but into a folder of its own.
+ * The compiled executable, made by the script of the `compile` task, in a temporary folder.
  *
- * `deno compile` takes the runtime that it puts into the executable from the network. Where that cannot be had, a
- * toolchain can bring one: a program that prints `export DENO=… DENORT_BIN=…` for a shell, found beside the checkout or
- * named by `KAAS_TEST_COMPILE_TOOLCHAIN`. Without either, the tests of the executable are ignored, and said to be; with
- * `KAAS_TEST_CLIENTS=required` that is an error.
+ * `deno compile` downloads the runtime that it puts into the executable. Without network access, `DENORT_BIN` can name
+ * that runtime, and `DENO` a Deno of the same version. With no runtime at all, the tests of the executable are skipped,
+ * even if clients are required: no package provides it.
  */
 
 import { repositoryFolder } from "../source/source_files.ts";
+
+/** The Deno whose runtime the executable has. */
+export const compilingDeno = Deno.env.get("DENO") || Deno.execPath();
 
 export interface Executable {
   /** The file, alone in a folder that only root may write to. */
@@ -18,15 +20,12 @@ export interface Executable {
   remove(): Promise<void>;
 }
 
-/** Compiles; null, with a word on stderr, where that cannot be done here. */
+/** Compiles. Returns null, and says why, if there is no runtime. @throws at any other failure */
 export async function compileExecutable(): Promise<Executable | null> {
   const folder = await Deno.makeTempDir({ prefix: "kaas-binary-" });
   const path = `${folder}/kaas`;
-  const task: string = JSON.parse(Deno.readTextFileSync(`${repositoryFolder}deno.json`)).tasks.compile.command;
-  const command = task.replace(" --output kaas ", ` --output ${path} `).replaceAll("deno ", '"$DENO" ');
-  const toolchain = findToolchain();
-  const { success, stdout, stderr } = await new Deno.Command("bash", {
-    args: ["-c", `${setUpOf(toolchain)}; ${command}`],
+  const { success, stdout, stderr } = await new Deno.Command(compilingDeno, {
+    args: ["run", "-A", "deploy/build/compile.ts", path],
     cwd: repositoryFolder,
     env: { NO_COLOR: "1" },
     stdin: "null",
@@ -42,20 +41,10 @@ export async function compileExecutable(): Promise<Executable | null> {
     return { path, folder, sources: await bundledSources(), remove };
   }
   await Deno.remove(folder, { recursive: true });
-  const message = `the executable cannot be compiled, so its tests cannot run: ${command}\n${compilerOutput}`;
-  if (toolchain !== null || Deno.env.get("KAAS_TEST_CLIENTS") === "required") throw new Error(message);
-  console.error(`tests: IGNORED: ${message}`);
+  const lacksRuntime = !Deno.env.get("DENORT_BIN") && compilerOutput.includes("Setting up base binary");
+  if (!lacksRuntime) throw new Error(`deno task compile failed:\n${compilerOutput}`);
+  console.error("tests: IGNORED: the executable: deno compile cannot download its runtime; set DENO and DENORT_BIN");
   return null;
-}
-
-/** Returns the path of the Deno whose runtime the executable has. */
-export function executablesDeno(): string {
-  const args = ["-c", `${setUpOf(findToolchain())}; printf %s "$DENO"`];
-  return new TextDecoder().decode(new Deno.Command("bash", { args }).outputSync().stdout);
-}
-
-function setUpOf(toolchain: string | null): string {
-  return toolchain === null ? `DENO=${Deno.execPath()}` : `eval "$("${toolchain}")"`;
 }
 
 async function bundledSources(): Promise<string> {
@@ -63,15 +52,4 @@ async function bundledSources(): Promise<string> {
   const texts: string[] = [];
   for await (const { name } of Deno.readDir(folder)) texts.push(await Deno.readTextFile(`${folder}/${name}`));
   return texts.join("\n");
-}
-
-function findToolchain(): string | null {
-  const named = Deno.env.get("KAAS_TEST_COMPILE_TOOLCHAIN");
-  if (named) return named;
-  const beside = `${repositoryFolder}../shared/tools/compile-toolchain`;
-  try {
-    return Deno.statSync(beside).isFile ? beside : null;
-  } catch {
-    return null;
-  }
 }

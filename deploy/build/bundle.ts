@@ -1,0 +1,33 @@
+/** What the executable and the npm package share: the bundled program and its flags. Runs in the repository's root. */
+
+import project from "../../deno.json" with { type: "json" };
+import { buildWebFiles } from "../../lib/admin/console/build.ts";
+import { BUNDLED_FILES } from "../../lib/admin/console/server/files.ts";
+import { noticesOf } from "./notices.ts";
+import { trimSourceMaps } from "./trim_source_maps.ts";
+
+/** A bundle runs with the permissions and V8 flags of the `broker` task. */
+export const runtimeFlags = [
+  "--no-check",
+  "--no-lock",
+  ...project.tasks.broker.command.split(" ").filter((word) => word.startsWith("--")),
+];
+
+/** Runs a subcommand of the Deno that runs this script. @throws if it fails */
+export function deno(...args: string[]): void {
+  const { success } = new Deno.Command(Deno.execPath(), { args, stdout: "inherit", stderr: "inherit" }).outputSync();
+  if (!success) throw new Error(`deno ${args[0]} failed`);
+}
+
+/** Writes `main.js` and all that it loads into `folder`. Returns the paths of the files that are not modules. */
+export async function bundle(folder: string): Promise<string[]> {
+  deno("cache", "--frozen", "main.ts");
+  deno("bundle", "--quiet", "--check", "--code-splitting", "--sourcemap=inline", "--outdir", folder, "main.ts");
+  trimSourceMaps(folder);
+  const assets = {
+    [`${folder}/NOTICES.txt`]: await noticesOf("main.ts"),
+    [`${folder}/${BUNDLED_FILES}`]: JSON.stringify(buildWebFiles()),
+  };
+  for (const [path, text] of Object.entries(assets)) Deno.writeTextFileSync(path, text);
+  return Object.keys(assets);
+}

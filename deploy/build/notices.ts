@@ -1,0 +1,56 @@
+/** Collects the licences of the npm packages in a bundle, which holds their code without the files that came with it. */
+
+import { existsSync, readdirSync } from "node:fs";
+
+/** The console's pages import these, and the program carries them as text. */
+const FOR_BROWSER = ["preact", "uplot"];
+
+interface Package {
+  readonly name: string;
+  readonly version: string;
+  readonly dependencies: readonly string[];
+}
+
+/** What `deno info` says, of a program or of Deno's cache. */
+async function info(...program: string[]) {
+  const { stdout } = await new Deno.Command(Deno.execPath(), { args: ["info", "--json", ...program] }).output();
+  return JSON.parse(new TextDecoder().decode(stdout));
+}
+
+async function packagesOf(program: string): Promise<Package[]> {
+  // `npmPackages` has all of the lock file, also what only tests use.
+  const { modules, npmPackages }: { modules: { npmPackage?: string }[]; npmPackages: Record<string, Package> } =
+    await info(program);
+  const used = new Set([
+    ...modules.flatMap(({ npmPackage }) => npmPackage ?? []),
+    ...Object.keys(npmPackages).filter((id) => FOR_BROWSER.includes(npmPackages[id].name)),
+  ]);
+  for (const id of used) for (const needed of npmPackages[id].dependencies) used.add(needed);
+  const packages = Array.from(used, (id) => npmPackages[id]).filter(({ name }) => !name.startsWith("@types/"));
+  return packages.sort((a, b) => a.name < b.name ? -1 : 1);
+}
+
+/** Finds a package in Deno's cache, which has a folder for each registry. */
+function folderOf({ name, version }: Package, npmCache: string): string {
+  const found = readdirSync(npmCache).map((registry) => `${npmCache}/${registry}/${name}/${version}`).find((folder) =>
+    existsSync(folder)
+  );
+  if (found === undefined) throw new Error(`${name} ${version} is not in ${npmCache}`);
+  return found;
+}
+
+/** Returns the licence texts of the packages that `program` uses. */
+export async function noticesOf(program: string): Promise<string> {
+  const { npmCache } = await info();
+  const notices: string[] = [];
+  for (const used of await packagesOf(program)) {
+    const folder = folderOf(used, npmCache);
+    const files = [...Deno.readDirSync(folder)].filter((entry) =>
+      entry.isFile && /^(licen[cs]e|notice|copying)/i.test(entry.name)
+    );
+    const texts = files.map((file) => Deno.readTextFileSync(`${folder}/${file.name}`).trim());
+    const { license } = JSON.parse(Deno.readTextFileSync(`${folder}/package.json`));
+    notices.push([`${used.name} ${used.version} (${license})`, ...texts].join("\n\n"));
+  }
+  return `${notices.join(`\n\n${"-".repeat(80)}\n\n`)}\n`;
+}
