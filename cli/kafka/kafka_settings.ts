@@ -57,7 +57,7 @@ const harmless: Reasons = [
 /** Values that name Kafka's default implementation, which kaas follows. */
 const standard = /^(PKIX|org\.apache\.kafka\.[\w.]+\.Default\w+)$/;
 
-/** Explanations for the settings of earlier versions, and for variables that are not settings. */
+/** Explanations for the settings that Kafka has removed, and for variables that are not settings. */
 const reasons: Reasons = [
   ...harmless,
   [/^cfg\./, "only Bitnami's image has such names; remove CFG_"],

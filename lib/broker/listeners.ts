@@ -3,7 +3,6 @@
  */
 
 import { type BrokerFacts, type BrokerRecord, listenerForBrokers } from "../cluster/membership/broker_record.ts";
-import type { Assignment } from "../cluster/membership/assignment.ts";
 import type { LeaseWatch } from "../cluster/membership/lease_watch.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
 import { interBrokerListener, listenerSecurities } from "../config/listener_security.ts";
@@ -80,20 +79,4 @@ export function addressOfBroker(
   const address = listener && cluster.addresses(listener.name).find(({ nodeId }) => nodeId === id);
   const authorities = tls.find(({ security }) => security.name === listener?.name)?.knownIssuers;
   return address ? { ...address, interBroker: listener.interBroker, authorities } : null;
-}
-
-/** Returns whether a live broker of a version without the secret calls the others at this listener. */
-export function hasOldBrokers(
-  brokers: Pick<LeaseWatch<BrokerRecord>, "sightings">,
-  assignment: Assignment | null,
-  name: string,
-): boolean {
-  return brokers.sightings().some(({ record, alive }) => {
-    const listener = listenerForBrokers(record);
-    if (!alive || listener?.name !== name || listener.interBroker) return false;
-    // To a process that has just started, the lease that a crash left behind long ago seems alive.
-    return !assignment?.brokers.some(({ id, health, tenure }) =>
-      id === record.holder && health === "dead" && (tenure ?? record.epoch) === record.epoch
-    );
-  });
 }

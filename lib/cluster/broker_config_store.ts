@@ -163,7 +163,6 @@ function parseStored({ settings }: StoredSettings): { values: Values; foreign: R
   const values = new Map<BrokerSettingName, SettingValue>();
   const foreign: Record<string, string> = {};
   for (const [name, text] of Object.entries(settings)) {
-    // A broker of an earlier version lets clients store any name that it does not know.
     const isDynamic = isBrokerSettingName(name) && brokerSettings[name].update !== "read-only";
     const parsed = isDynamic ? parseSetting(brokerSettings[name] as never, text) : null;
     if (isDynamic && parsed?.ok) values.set(name, parsed.value);

@@ -3,11 +3,8 @@
 import assert from "node:assert/strict";
 import { ClusterSecret } from "../../lib/security/authentication/cluster_secret.ts";
 import { keepAlive, systemClock } from "../../lib/base/clock.ts";
-import { Membership } from "../../lib/cluster/membership/membership.ts";
-import { machineIdentity, machineLocks } from "../../lib/volume/disk/machine.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { BrokerConnection } from "../../lib/network/client/broker_connection.ts";
-import { silentLogger } from "../../lib/base/observability/logger.ts";
 import {
   createAclsRequest,
   createAclsResponse,
@@ -192,17 +189,8 @@ securityTest("Who passes as a broker", async (pki, t) => {
     await broker.logged(/User:CN=alice.*KAAS-BROKER.*wrong password/);
     await relaying;
   });
-  await t.step("an anonymous client, only while a broker without the secret is alive", async () => {
+  await t.step("not an anonymous client", async () => {
     using client = await broker.connect("PLAINTEXT");
     assert.ok(!await passesAsBroker(client));
-    const old = await keepAlive(Membership.join({
-      ...{ disk: realDisk, clock: systemClock, logger: silentLogger, machine: machineIdentity(), locks: machineLocks },
-      ...{ dataFolder, nodeId: 1, preferredNodeId: null, rack: null, durationMs: 10_000 },
-      listeners: [{ name: "PLAINTEXT", host: "127.0.0.1", port: 1 }],
-      newIncarnation: () => crypto.randomUUID(),
-    }));
-    await until(() => passesAsBroker(client), "the old broker to be seen");
-    await old.leave();
-    await until(async () => !await passesAsBroker(client), "the old broker to be gone");
   });
 });

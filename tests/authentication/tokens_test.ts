@@ -137,7 +137,6 @@ async function startAuthentication(
     audit: new Audit(systemClock, silentLogger, "off"),
     secret: new ClusterSecret(state),
     tls: [],
-    hasOldBrokers: () => false,
   });
   stack.defer(inOrder(state.lock, authentication).stop);
   await keepAlive(authentication.start());

@@ -5,9 +5,8 @@ import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/m
 import { ErrorCode } from "../../lib/base/errors.ts";
 import { OFFSETS_TOPIC } from "../../lib/cluster/topics/topic_name.ts";
 import { admin } from "../support/brokers/wire_admin.ts";
-import { batchOf, fetchedValues, WireBroker } from "../support/brokers/wire_broker.ts";
+import { batchOf, WireBroker } from "../support/brokers/wire_broker.ts";
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";
-import { until } from "../support/processes/broker_process.ts";
 
 for (const name of ["__consumer_offsets", "__transaction_state"]) {
   Deno.test(`${name} cannot be created, written, grown or deleted`, async () => {
@@ -33,23 +32,3 @@ for (const name of ["__consumer_offsets", "__transaction_state"]) {
     await assert.rejects(Deno.stat(`${wire.folder}/${name}`), Deno.errors.NotFound);
   });
 }
-
-Deno.test("A topic that was set aside is served again after its folder is renamed", async () => {
-  await using wire = await WireBroker.start();
-  await wire.createTopic("t");
-  await wire.append("t", batchOf(["kept"]));
-  await wire.restart(async () => {
-    await Deno.rename(`${wire.folder}/t`, `${wire.folder}/__consumer_offsets`);
-    const assignment = `${wire.folder}/__cluster/assignment.json`;
-    await Deno.writeTextFile(
-      assignment,
-      // Without the checksum.
-      (await Deno.readTextFile(assignment)).trimEnd().replaceAll('"t"', '"__consumer_offsets"'),
-    );
-  });
-  assert.deepEqual(fetchedValues((await wire.fetch("__consumer_offsets", 0)).records), []);
-  const aside = [...Deno.readDirSync(wire.folder)].find(({ name }) => name.startsWith("__consumer_offsets@"))!;
-  await wire.restart(() => Deno.rename(`${wire.folder}/${aside.name}`, `${wire.folder}/rescued`));
-  await until(async () => (await wire.fetch("rescued", 0)).errorCode === ErrorCode.NONE, "a leader");
-  assert.deepEqual(fetchedValues((await wire.fetch("rescued", 0)).records), ["kept"]);
-});

@@ -1,7 +1,4 @@
-/**
- * The life of an installation, with helm, kubectl and the commands of deploy/README.md. The previous version is
- * tests/golden/previous_deploy.tar.gz, an archive of deploy/.
- */
+/** The life of an installation, with helm, kubectl and the commands of deploy/README.md. */
 import assert from "node:assert/strict";
 import { parse } from "yaml";
 import {
@@ -28,7 +25,6 @@ import { applyResource, conditionOf, objectWhen, says } from "../support/kuberne
 import { hasKubeTools, outputOf } from "../support/kubernetes/tools.ts";
 import { brokerIsKaas, brokersAreOwned, until } from "../support/processes/broker_process.ts";
 import { healthSays } from "../support/processes/health_checks.ts";
-import { repositoryFolder } from "../support/source/source_files.ts";
 
 const options = {
   ignore: !hasKubeTools() || !brokersAreOwned || !brokerIsKaas,
@@ -59,12 +55,12 @@ Deno.test("An installation by the guide", options, async (t) => {
   await story(t, await bareKube("kaas"), (world) => {
     const guide = new Guide(world.kube, world.folder);
     return {
-      "Helm: install the previous version, scale, upgrade": () => upgradeRelease(world, guide),
+      "Helm: install, scale, upgrade": () => upgradeRelease(world, guide),
       "Helm: what cannot work is refused before anything changes": () => refuseReleases(world),
       "Helm: uninstall, delete a topic's resource, install again": () => reinstall(world, guide),
       "Helm: scale and upgrade a KafkaCluster": () => scaleOperated(world, guide),
       "resources from Strimzi": () => comeFromStrimzi(world, guide),
-      "manifests: install the previous version, upgrade, scale, remove": () => useManifests(world, guide),
+      "manifests: install, upgrade, scale, remove": () => useManifests(world, guide),
       "deleting the CRDs deletes no topic": () => deleteCrds(world),
       "no command of the guide is left out": () => assert.deepEqual(guide.untried, []),
     };
@@ -103,13 +99,10 @@ async function clear(kube: KubeServer): Promise<void> {
 
 async function upgradeRelease(world: World, guide: Guide): Promise<void> {
   const { kube, folder } = world;
-  const archive = `${repositoryFolder}tests/golden/previous_deploy.tar.gz`;
-  await outputOf(kube.run(["tar", "xf", archive, "--one-top-level=previous"], { cwd: folder }));
   await outputOf(kube.run(["cp", "-R", deployFolder, folder]));
   // The test server is built without a version number.
-  const charts = [".", "previous"].map((tree) => `${folder}/${tree}/deploy/helm/kaas/Chart.yaml`);
-  await outputOf(kube.run(["sed", "-i", "/^kubeVersion:/d", ...charts]));
-  await guide.run(/helm install.*nfs/s, `${folder}/previous`);
+  await outputOf(kube.run(["sed", "-i", "/^kubeVersion:/d", `${folder}/deploy/helm/kaas/Chart.yaml`]));
+  await guide.run(/helm install.*nfs/s);
   await guide.run(/scale statefulset|rollout restart/);
   await guide.run(/deploy\/crds/);
   await upgrade(world, "image.tag=faulty");
@@ -155,8 +148,10 @@ async function reinstall(world: World, guide: Guide): Promise<void> {
   const left = await kube.kubectl(["get", "all,pvc,lease,kaast,role,sa,netpol,pdb", "-o", "jsonpath={.items[*].kind}"]);
   assert.equal(left, "PersistentVolumeClaim Lease KafkaTopic");
   await kube.kubectl(["delete", "kaast", "greetings", "--timeout=20s"]);
-  // The previous version left its finalizer on such a resource.
-  await applyResource(kube, "KafkaTopic", "stuck", { topicName: "greetings" }, { finalizers: ["kaas.dev/topic"] });
+  // A resource that was exported from Strimzi outlasts its deletion until a controller runs.
+  await applyResource(kube, "KafkaTopic", "stuck", { topicName: "greetings" }, {
+    finalizers: ["strimzi.io/topic-operator"],
+  });
   await patchObject(kube, "kaast/stuck", { status });
   await kube.kubectl(["delete", "kaast", "stuck", "--wait=false"]);
 
@@ -256,21 +251,19 @@ async function useManifests({ kube, cluster, folder }: World, guide: Guide): Pro
 
   const own = parse(guide.example("kustomization.yaml"));
   await Deno.mkdir(`${folder}/my-overlay`);
-  const apply = (newTag: string, deploy?: string, base = "three-brokers-nfs") => {
-    writeOverlay(`${folder}/my-overlay`, base, { ...own, images: [{ ...own.images[0], newTag }] }, deploy);
+  const apply = (newTag: string, base = "three-brokers-nfs") => {
+    writeOverlay(`${folder}/my-overlay`, base, { ...own, images: [{ ...own.images[0], newTag }] });
     return guide.run(/apply .* my-overlay/);
   };
-  await apply("old", `${folder}/previous/deploy`);
-  await guide.run(/--field-manager=scaling/);
   await apply("new");
-  await brokersAre(kube, 3, "new");
   await using controller = await deployedController(kube, "kaas", cluster.dataFolder);
+  await brokersAre(kube, 3, "new");
   for (const replicas of [5, 0, 1]) {
     await kube.kubectl(["scale", "sts/kaas-broker", `--replicas=${replicas}`]);
     await apply(`v${replicas}`);
     await brokersAre(kube, replicas, `v${replicas}`);
   }
-  await apply("operated", deployFolder, "operated-nfs");
+  await apply("operated", "operated-nfs");
   await says(kube, kafkaClusters, "kaas", "Accepted", "NotOwned");
   await brokersAre(kube, 1, "v1");
   await controller.end();

@@ -21,10 +21,10 @@ rules:
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, create, update, delete]
-  # Users: finalizers of earlier versions are removed.
+  # Users: only their status is written.
   - apiGroups: [kaas.dev]
     resources: [kafkausers]
-    verbs: [list, watch, update]
+    verbs: [list, watch]
   - apiGroups: [kaas.dev]
     resources: [kafkatopics/status, kafkausers/status]
     verbs: [update]

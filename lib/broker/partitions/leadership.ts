@@ -176,8 +176,7 @@ export class Leadership implements TopicListener, MembershipListener {
       this.#follow(known, before);
       this.#followShards(assignment.coordinators ?? []);
       if (this.options.assignment.isDrained(membership.nodeId)) this.#releaseUnused(assignment.partitions);
-      const { assignmentVersion: version, controllerEpoch } = assignment;
-      const acted = { version, controllerEpoch, changesSeen };
+      const acted = { version: assignment.assignmentVersion, changesSeen };
       membership.assigned(acted, (released) => this.#isSettled(released), (wish) => {
         const entry = this.options.assignment.entryOf(wish.topic, wish.partition);
         const isGranted = entry !== undefined && hasChoice(entry, wish.replicas ?? [wish.broker]);

@@ -35,7 +35,7 @@ export class PartitionMoves {
     this.#unavailable = new NamedTimings(clock, CAUSES);
   }
 
-  /** Records that a partition of broker `from` has been opened here. Earlier versions report no vacancy. */
+  /** Records that a partition of broker `from` has been opened here. */
   finished({ topic, index: partition, leaderEpoch }: Partition, from: string, vacancy: Vacancy | undefined): void {
     const atMs = Math.round(this.clock.wallMs());
     const cause = vacancy?.cause ?? "unknown";

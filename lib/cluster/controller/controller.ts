@@ -8,8 +8,8 @@
  * - If brokers or topics cannot be read, the assignment stays as it is.
  *
  * Each term begins by fencing the write of a paused predecessor (`disk/fence.ts`). A plan from that stale file could
- * give out a leader epoch twice. Earlier versions cannot always be fenced; their file has a lower controller epoch, so
- * brokers ignore it (see `assignment_follower.ts`) and the holder replaces it.
+ * give out a leader epoch twice. If a file of a lower controller epoch appears anyway, brokers ignore that file (see
+ * `assignment_follower.ts`) and the holder replaces it.
  */
 
 import { atNextBeat, type Clock, sleep } from "../../base/clock.ts";

@@ -110,7 +110,7 @@ export function createController(options: CreateControllerOptions): Controller {
           options.remembered?.()?.controllerEpoch ?? 0,
         ),
       onRepaired: (file) => logger.warn("replaced a damaged file", { file }),
-      facts: () => ({ marksExpiry: true, election: election?.name }),
+      facts: () => ({ election: election?.name }),
       async holderIsGone(lease) {
         // We won this election, so its previous winner is no longer active.
         if (election !== undefined && lease.election === election.name && election.isCertain) return true;

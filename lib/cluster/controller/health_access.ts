@@ -50,7 +50,7 @@ export function controllerAccess(
   const { clock, logger, config } = state;
   const audit = new Audit(clock, logger, config.get("audit.log.level"));
   const authorizer = new Authorizer(config, audit);
-  const authentication = new Authentication({ ...state, audit, tls: [], hasOldBrokers: () => false });
+  const authentication = new Authentication({ ...state, audit, tls: [] });
   let acls: AclStore | undefined;
   const followAcls = async () => {
     if (authorizer.mode !== "off") acls = await AclStore.load(state, (all) => authorizer.use(all));

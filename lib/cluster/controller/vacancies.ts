@@ -11,7 +11,7 @@ export class Vacancies {
 
   constructor(private readonly previous: Assignment | null, private readonly wallMs: number) {}
 
-  /** Notes that the leadership of `entry` ended at `sinceMs`. Brokers of earlier versions do not tell that time. */
+  /** Notes that the leadership of `entry` ended at `sinceMs`, if that time is known. */
   add(
     entry: PartitionAssignment,
     cause: "handover" | "failover" | "stall",

@@ -11,7 +11,7 @@ const partitionAt = z.object({
   topic: z.string(),
   partition: z.int(),
   epoch: z.int(),
-  /** The epochs of a topic that is created anew start again. Absent for shards, and from earlier versions. */
+  /** The epochs of a topic that is created anew start again. Absent for shards. */
   topicId: z.string().nullish(),
   /** When it stopped being served, in wall-clock ms. Only for metrics. */
   endedMs: z.number().optional(),
@@ -26,7 +26,7 @@ const recordSchema = z.looseObject({
     name: z.string(),
     host: z.string(),
     port: z.int(),
-    /** Marks the listener at which other brokers log in. Earlier versions have none. */
+    /** Marks the listener at which other brokers log in. */
     interBroker: z.enum(["plain", "tls"]).optional(),
   })),
   /** How many workers its broker has, each with a record of its own; 1 if absent. */
@@ -89,7 +89,7 @@ export function brokerIdByName(name: string): number {
 
 /** Returns the listener at which other brokers reach a broker. */
 export function listenerForBrokers(record: BrokerFacts | undefined): BrokerFacts["listeners"][number] | null {
-  return record?.listeners.find(({ interBroker }) => interBroker) ?? record?.listeners[0] ?? null;
+  return record?.listeners.find(({ interBroker }) => interBroker) ?? null;
 }
 
 /** Returns whether a release is about an earlier topic than `assigned`, which has its name now. */

@@ -82,8 +82,6 @@ export interface LeaseOptions {
   epochFloor?(): number;
   /** Returns the last epoch that other files show. Called if the lease is missing or damaged. @throws {DiskError} */
   recordedEpoch?(): Promise<number>;
-  /** Returns whether all who may act on this holder's silence leave a mark. The default is true. @throws {DiskError} */
-  isSilenceMarked?(): Promise<boolean>;
   /** Called when a damaged file was replaced. */
   onRepaired?(path: string): void;
   /** Returns additional keys for the file. Called at each renewal. */
@@ -248,9 +246,8 @@ export class HeldLease {
       this.#lease = { ...this.#lease, ...facts?.(), renewals };
       await replaceJson(disk, path, this.#lease);
       if (found === "damaged") this.options.onRepaired?.(path);
-      if (this.#standing() === "in doubt") {
-        const isProven = await this.options.isSilenceMarked?.() !== false && !await marks.isChallenged(this.epoch);
-        if (!isProven) return this.#lose({ kind: "lapsed" });
+      if (this.#standing() === "in doubt" && await marks.isChallenged(this.epoch)) {
+        return this.#lose({ kind: "lapsed" });
       }
       // A renewal that completes after expiry does not count.
       if (this.#standing() !== "over") this.#markRenewed(startedAt);

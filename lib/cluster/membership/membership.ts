@@ -76,7 +76,6 @@ export class Membership implements Session {
   #stopped = false;
   #draining = false;
   #assignmentVersion = 0;
-  #controllerEpoch = -1;
   #released: BrokerFacts["given"] = [];
   /** By partition. */
   readonly #wishes = new Map<string, BrokerFacts["wishes"][number]>();
@@ -191,12 +190,11 @@ export class Membership implements Session {
    * @param changesSeen the number of topic changes that the controller has seen
    */
   assigned(
-    { version, controllerEpoch, changesSeen }: { version: number; controllerEpoch: number; changesSeen: number },
+    { version, changesSeen }: { version: number; changesSeen: number },
     isSettled: (given: PartitionAt) => boolean,
     isGranted: (wish: BrokerFacts["wishes"][number]) => boolean,
   ): void {
     this.#assignmentVersion = version;
-    this.#controllerEpoch = controllerEpoch;
     this.#changes = { count: this.#changes.count, latest: this.changesAfter(changesSeen) };
     this.#released = this.#released.filter((one) => !isSettled(one));
     const wishes = this.#wishes.size;
@@ -272,20 +270,12 @@ export class Membership implements Session {
       durationMs,
       recordedEpoch: async () =>
         (await lastAssignment(disk, dataFolder))?.brokers.find(({ id }) => id === this.name)?.tenure ?? 0,
-      isSilenceMarked: () => this.#isSilenceMarked(),
       onRepaired: (file) => logger.warn("replaced a damaged file", { file }),
       facts: () => this.#facts(),
       holderIsGone: (lease) =>
         lease.incarnation === previousIncarnation || (this.locked && holdsLockOn(machine, lease)),
       onLost: (loss) => void (this.#rejoining = this.#lost(loss, incarnation)),
     });
-  }
-
-  /** Controllers of earlier versions leave no marks. If the controller has changed, one of them may have been active. */
-  async #isSilenceMarked(): Promise<boolean> {
-    const { disk, dataFolder } = this.options;
-    const lease = await readJson(disk, `${dataFolder}/__cluster/controller.lease`, parseLease).catch(nullIfDamaged);
-    return lease?.marksExpiry === true && lease.epoch === this.#controllerEpoch;
   }
 
   get #path(): string {

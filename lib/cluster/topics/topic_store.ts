@@ -110,13 +110,10 @@ export class FolderTopicStore {
     this.#staged = new Gathering(options.clock);
   }
 
-  /**
-   * Returns all topics, sorted by name. A topic with the name of an internal topic is set aside.
-   */
+  /** Returns all topics, sorted by name. */
   async scan({ skipsHung = false } = {}): Promise<StoredTopic[]> {
     const { disk, dataFolder } = this.#options;
     const folders = (await disk.list(dataFolder)).filter((entry) => entry.isFolder);
-    for (const { name } of folders) if (isInternalTopic(name)) await this.#setAside(name);
     const names = folders.map(({ name }) => name).filter(isTopicFolderName);
     const found = await mapLimited(names, SCANNED_AT_ONCE, async (name) => {
       const topic = await this.peekTopic(name, "cached").catch((error) => {
@@ -126,23 +123,6 @@ export class FolderTopicStore {
       return topic === "no id" ? await this.locked(name, (fence) => this.readTopic(fence, name)) : topic;
     });
     return found.filter((topic) => topic !== null);
-  }
-
-  /**
-   * Gives a topic's folder a unique name that no topic can have. It is one rename, so only one of several processes
-   * succeeds. The next scan retries after a failure or a crash; the topic is not served in either case.
-   */
-  async #setAside(topic: string): Promise<void> {
-    const { disk, dataFolder, random, logger } = this.#options;
-    const folder = `${dataFolder}/${topic}@${random.uuid()}`;
-    try {
-      await disk.rename(`${dataFolder}/${topic}`, folder);
-      logger.warn("topic set aside: its name is reserved for an internal topic", { topic, folder });
-      await this.#syncs.run(dataFolder);
-    } catch (error) {
-      if (!(error instanceof DiskError)) throw error;
-      if (error.kind !== "not-found") logger.warn("topic could not be set aside yet", { topic, error: String(error) });
-    }
   }
 
   /** Runs a change of the named topic; see {@link ChangeLock.run}. */

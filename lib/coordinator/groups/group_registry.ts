@@ -136,11 +136,7 @@ export class GroupRegistry {
       }
       for (const [groupId, stored] of consumers) this.#restoreConsumer(groupId, stored, nowMs);
       this.#refusal = ErrorCode.NONE;
-      for (const kept of this.#groups.values()) {
-        const { group, departures, offsets } = kept;
-        if (group.isIdle && hadMembers(group)) departures.assume(offsets.topics(), group.emptySinceMs);
-        this.#arm(kept);
-      }
+      for (const kept of this.#groups.values()) this.#arm(kept);
     } catch (error) {
       this.#refusal = ErrorCode.COORDINATOR_NOT_AVAILABLE;
       this.#options.onProblem("group coordinator unavailable: group state cannot be read", error);

@@ -65,13 +65,6 @@ export class Departures {
     for (const [topic, wallMs] of stored) this.#leftAtMs.set(topic, toMonotonic(this.clock, wallMs));
   }
 
-  /** Unless departures are known, takes all topics as left at `wallMs`. Earlier versions stored only that time. */
-  assume(topics: ReadonlySet<string>, wallMs: number): void {
-    if (this.#leftAtMs.size > 0) return;
-    this.restore([WHOLE_GROUP, ...topics].map((topic) => [topic, wallMs]));
-    this.#recent ??= new Set();
-  }
-
   /** Returns when an offset of a topic without subscribers expires, in monotonic ms. */
   expiryOf(offset: PartitionOffset, retentionMs: number, hasMembers: boolean): number {
     const isCustom = offset.expiresAtMs >= 0;

@@ -11,9 +11,9 @@ export interface CommittedOffset {
   readonly committedAtMs: number;
   /** -1 if the broker's retention applies. */
   readonly expiresAtMs: number;
-  /** Orders the commits of a shard. 0 in entries of versions that did not store it. */
+  /** Orders the commits of a shard. */
   readonly sequence: number;
-  /** Missing if it was imported, or committed by a version that did not store it. */
+  /** Missing if the offset was imported. */
   readonly topicId?: string | undefined;
 }
 

@@ -217,8 +217,7 @@ export class Transaction {
    */
   fence(nowMs: number): void {
     this.lastProducerEpoch = this.producerEpoch;
-    // Earlier versions gave the maximum to producers.
-    this.producerEpoch = Math.min(this.producerEpoch + 1, MAX_PRODUCER_EPOCH);
+    this.producerEpoch++;
     this.endBumpedEpoch = true;
     this.state = "PrepareAbort";
     this.updatedAtMs = nowMs;

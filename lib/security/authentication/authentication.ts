@@ -40,8 +40,6 @@ export interface AuthenticationOptions extends StateOptions {
   readonly secret: ClusterSecret;
   /** The TLS files of the listeners that have TLS. */
   readonly tls: readonly ListenerTls[];
-  /** Returns whether a live broker that knows no secret calls this listener. */
-  hasOldBrokers(listener: string): boolean;
 }
 
 /** A part of a process. Nobody can log in before it has started. */
@@ -171,7 +169,7 @@ export class Authentication {
   }
 
   #loginsOf(security: ListenerSecurity): ListenerLogins {
-    const { clock, config, audit, hasOldBrokers } = this.options;
+    const { clock, config, audit } = this.options;
     return {
       ...{ clock, config, audit, security },
       pending: new PendingLogins(
@@ -180,7 +178,6 @@ export class Authentication {
         security.get("sasl.server.max.receive.size"),
       ),
       revocable: this.#revocable,
-      hasOldBrokers: () => !security.hasTls && hasOldBrokers(security.name),
       certify: (chain) => this.#certify(security, chain),
       exchange: (...given) => this.#exchange(security, ...given),
     };

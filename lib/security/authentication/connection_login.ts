@@ -15,22 +15,16 @@ import { type Connection, LAST_REPLIES_MS } from "../../network/server/connectio
 import { BROKER_SERVER_NAME, type Login, type SaslReply, type TlsHandshake } from "../../network/server/login.ts";
 import type { Actor, Audit } from "../../base/observability/audit.ts";
 import { errorText, type LogFields } from "../../base/observability/logger.ts";
-import { ANONYMOUS_PRINCIPAL, BROKER_PRINCIPAL, type Principal } from "../../base/principal.ts";
-import { addPartitionsToTxnRequest } from "../../protocol/messages/add_partitions_to_txn.ts";
+import { ANONYMOUS_PRINCIPAL, type Principal } from "../../base/principal.ts";
 import { apiVersionsRequest } from "../../protocol/messages/api_versions.ts";
-import { brokerHeartbeatRequest } from "../../protocol/messages/broker_heartbeat.ts";
 import { saslAuthenticateRequest } from "../../protocol/messages/sasl_authenticate.ts";
 import { saslHandshakeRequest } from "../../protocol/messages/sasl_handshake.ts";
-import { writeTxnMarkersRequest } from "../../protocol/messages/write_txn_markers.ts";
 import { LoginFailure, type SaslExchange } from "../sasl/server.ts";
 import type { Applicant, Proof } from "./accounts.ts";
 import { BROKER_MECHANISM } from "./cluster_secret.ts";
 import type { PendingLogins } from "./pending_logins.ts";
 
 const LOGIN_APIS = [apiVersionsRequest, saslHandshakeRequest, saslAuthenticateRequest].map(({ apiKey }) => apiKey);
-const BROKER_APIS = [brokerHeartbeatRequest, writeTxnMarkersRequest, addPartitionsToTxnRequest].map(({ apiKey }) =>
-  apiKey
-);
 /** A log-in takes five at most. */
 const MAX_REQUESTS_BEFORE_LOGIN = 16;
 /** Enough for a log-in with a client certificate and SCRAM. */
@@ -45,8 +39,6 @@ export interface ListenerLogins {
   readonly pending: PendingLogins;
   /** The log-ins whose {@link ConnectionLogin.recheck} is called periodically. */
   readonly revocable: Set<ConnectionLogin>;
-  /** Returns whether a broker that knows no secret is alive and calls this listener. */
-  hasOldBrokers(): boolean;
   /** Validates a client's certificates. @throws {Error} */
   certify(chain: readonly Uint8Array[]): Proof;
   /** Begins an exchange of an enabled mechanism. */
@@ -136,10 +128,7 @@ export class ConnectionLogin implements Login {
 
   principalFor(apiKey: number): Principal | null {
     const session = this.#session;
-    if (session === ANONYMOUS_SESSION) {
-      // While such a broker runs, it serves anybody anyway.
-      return BROKER_APIS.includes(apiKey) && this.shared.hasOldBrokers() ? BROKER_PRINCIPAL : ANONYMOUS_PRINCIPAL;
-    }
+    if (session === ANONYMOUS_SESSION) return ANONYMOUS_PRINCIPAL;
     if (session === null) {
       if (LOGIN_APIS.includes(apiKey) && ++this.#earlyRequests <= MAX_REQUESTS_BEFORE_LOGIN) return ANONYMOUS_PRINCIPAL;
       this.#audit("authentication failed", { reason: "a request came before the log-in" });

@@ -7,11 +7,10 @@
  *     .salvage    an operator's consent to go on with what is readable
  *
  * They hold record batches, one record per entry; a null value is a tombstone. The empty batches show that a file has
- * not been cut or emptied. Earlier versions wrote no copy, and no empty batch in the log.
+ * not been cut or emptied.
  *
  * The first batch of each write to a log has the log's *mark* as its producer ID. A write begins when all earlier ones
- * are synced, so an invalid batch before a marked one is damage, and not an unfinished write. Earlier versions wrote no
- * marks.
+ * are synced, so an invalid batch before a marked one is damage, and not an unfinished write.
  */
 
 import { readIfExists, replaceFiles } from "../../volume/disk/atomic_replace.ts";
@@ -187,9 +186,8 @@ export async function readState(
   if (snapshot === null) return null;
   const { live } = snapshot;
   const log = await read("log");
-  const outcome = log === null ? "empty" : replayLog(log, live);
-  // Versions that wrote no copy could leave no log, or an empty one.
-  const isLogDamaged = outcome === "damaged" || (outcome === "empty" && await read("copy") !== null);
+  // After a newer snapshot, the owner removes the copy and then the log, perhaps during this read.
+  const isLogDamaged = log === null ? await read("copy") !== null : replayLog(log, live) === "damaged";
   if (isLogDamaged) damaged.push(`${path}.log`);
   if (snapshot.isWhole && !isLogDamaged) return { live, damaged, consent: null };
   return { live, damaged, consent: { path: `${path}.salvage`, isGiven: await read("salvage") !== null } };
@@ -202,16 +200,13 @@ function decodeSnapshot(bytes: Uint8Array | null, isInFeed?: FeedFilter) {
   return { live, isWhole: replay(bytes, live) === bytes.length && last >= 0 && recordsCount(bytes, last) === 0 };
 }
 
-/**
- * Applies what is readable of a log. An unfinished last write leaves it whole. It is empty if its first batch is
- * invalid.
- */
-function replayLog(bytes: Uint8Array, live: JournalState): "whole" | "damaged" | "empty" {
+/** Applies what is readable of a log. An unfinished last write is not damage. */
+function replayLog(bytes: Uint8Array, live: JournalState): "whole" | "damaged" {
   const end = replay(bytes, live);
-  if (end === 0) return "empty";
+  if (end === 0) return "damaged";
   const mark = producerId(bytes);
   let outcome: "whole" | "damaged" = "whole";
-  for (let at = end + 1; mark !== NO_PRODUCER_ID && at + HEADER_BYTES <= bytes.length; at++) {
+  for (let at = end + 1; at + HEADER_BYTES <= bytes.length; at++) {
     if (producerId(bytes, at) !== mark || checkBatch(bytes, at) !== "whole") continue;
     outcome = "damaged";
     at = replay(bytes, live, at);
@@ -230,7 +225,7 @@ function replay(bytes: Uint8Array, live: JournalState, at = 0): number {
       live.apply({
         key: key.slice(),
         value: value?.slice() ?? null,
-        // Earlier versions started every batch at 0.
+        // Offsets must increase, even if a base offset is damaged.
         offset: Math.max(offset < MAX_OFFSET ? offset : 0, live.feed.endOffset),
         timestamp: Number(timestamp),
         isReplaced: false,

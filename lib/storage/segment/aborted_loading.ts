@@ -32,8 +32,7 @@ export async function loadAborted(source: AbortedSource, segment: Segment): Prom
   aborted.truncate(segment.endOffset); // an interrupted swap leaves entries of later segments
   segment.aborted = aborted;
   segment.abortedChanged = saved === null;
-  // Earlier versions wrote an empty file for an empty list.
-  return saved === null && (bytes?.length !== 0 || aborted.count > 0);
+  return saved === null;
 }
 
 /** Returns the transactions that were aborted in the last of `segments`. They may have begun in any of them. */

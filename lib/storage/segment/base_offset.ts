@@ -45,7 +45,7 @@ export function verifiedBaseOffset(
   // Without a next batch, only a single flipped bit is corrected. Anything else may be a stray batch.
   const expected = endOffset === Infinity ? previousEnd : endOffset - span;
   if (expected >= previousEnd && differInOneBit(readExactInt64(bytes, start), expected)) return expected;
-  // A merge that an older version did not finish leaves batches past the end offset, after a gap.
+  // A batch past the end offset is harmless: the next segment hides it.
   return isInOrder && stored >= endOffset ? stored : null;
 }
 

@@ -2,8 +2,7 @@
  * The checksum of JSON files. One flipped bit can leave a file valid, and turn a `retention.ms` of -1 into 1.
  *
  * The last line is the CRC-32 of all before it: 32 spaces (0) and tabs (1), the highest bit first. That is white space
- * to any JSON parser, so earlier versions read the file, and drop the line when they change it. A file without such a
- * line is not checked.
+ * to any JSON parser. A file without such a line, as the Rust system or a person writes it, is not checked.
  */
 
 import { crc32 } from "node:zlib";

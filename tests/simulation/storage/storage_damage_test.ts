@@ -1,6 +1,6 @@
 /**
  * Logs that the volume damages between two leaders: flipped bits, swapped and truncated side files, and batch headers
- * with wrong timestamps, as older versions stored them. A list of the acknowledged records is the model.
+ * with wrong timestamps, as the Rust system stores them. A list of the acknowledged records is the model.
  *
  * `KAAS_TEST_SEEDS` sets how many seeds run, and `KAAS_TEST_SEED` runs one alone.
  */

@@ -30,11 +30,13 @@ export class Guide {
   }
 
   /** Runs the commands that match, in the guide's order. @throws with the stderr of the first that fails */
-  async run(pattern: RegExp, cwd = this.folder): Promise<void> {
+  async run(pattern: RegExp): Promise<void> {
     const chosen = [...new Set(commands)].filter((command) => pattern.test(command) && !needsNodes.test(command));
     assert.ok(chosen.length > 0, `no command matches ${pattern}`);
     const kaas = `kaas() { "${Deno.execPath()}" run --allow-read --allow-env "${repositoryFolder}main.ts" "$@"; }`;
-    await outputOf(this.kube.run(["bash", "-exo", "pipefail", "-c", [kaas, ...chosen].join("\n")], { cwd }));
+    await outputOf(
+      this.kube.run(["bash", "-exo", "pipefail", "-c", [kaas, ...chosen].join("\n")], { cwd: this.folder }),
+    );
     for (const command of chosen) this.#untried.delete(command);
   }
 }

@@ -52,8 +52,8 @@ export function scratchFolder(): { readonly path: string } & Disposable {
 }
 
 /** Writes a user's overlay on top of a shipped one. */
-export function writeOverlay(folder: string, base: string, own: Manifest, deploy = deployFolder): void {
-  const resources = [relative(folder, `${deploy}/kustomize/overlays/${base}`)];
+export function writeOverlay(folder: string, base: string, own: Manifest): void {
+  const resources = [relative(folder, `${deployFolder}/kustomize/overlays/${base}`)];
   Deno.writeTextFileSync(`${folder}/kustomization.yaml`, JSON.stringify({ ...own, resources }));
 }
 

@@ -145,8 +145,7 @@ that number. The annotation kaas.dev/chart-replicas shows whether broker.replica
       {{- if and (not $isRelease) (hasKey (dig "fieldsV1" "f:spec" dict .) "f:replicas") }}{{ $scaler = .manager }}{{ end }}
     {{- end }}
     {{- $before := dig "metadata" "annotations" "kaas.dev/chart-replicas" "" . }}
-    {{- /* Earlier versions wrote no annotation. Scaling to 0 leaves the field without an owner. */}}
-    {{- if or (eq $before (toJson $count)) (and (not $before) (or $scaler (not .spec.replicas))) }}
+    {{- if eq $before (toJson $count) }}
       {{- $count = .spec.replicas }}
     {{- else if and $scaler (ne (int $count) (int .spec.replicas)) }}
       {{- fail (printf "broker.replicas: %s has scaled the brokers to %v; first run: kubectl --namespace %s scale %s/%s --replicas=%v" $scaler .spec.replicas .metadata.namespace (lower .kind) .metadata.name $count) }}

@@ -13,10 +13,8 @@ import type { OperatorContext } from "./operator_context.ts";
 
 /** How long a standby remembers a deletion. */
 const REMEMBER_MS = 600_000;
-/** Matches the finalizers of earlier versions and of resources exported from Strimzi. Nobody else would remove them. */
-export function isObsoleteFinalizer(name: string): boolean {
-  return ["kaas.dev/topic", "kaas.dev/user", "strimzi.io/topic-operator"].includes(name);
-}
+/** KafkaTopics that were exported from Strimzi carry this finalizer. Nobody else would remove it. */
+export const STRIMZI_FINALIZER = "strimzi.io/topic-operator";
 
 /** Returns the cluster that a resource's label names. */
 export function clusterOf({ metadata: { labels } }: KubeObject): string | undefined {
@@ -34,10 +32,14 @@ export function suspensionOf({ metadata: { annotations } }: KubeObject): Conditi
   return null;
 }
 
-/** Removes obsolete finalizers, if there are any, and returns the resource. @throws {KubeError} */
-export async function dropFinalizers(api: KubeApi, kind: ResourceKind, resource: KubeObject): Promise<KubeObject> {
+/** Removes Strimzi's finalizer, if present, and returns the resource. @throws {KubeError} */
+export async function dropStrimziFinalizer(
+  api: KubeApi,
+  kind: ResourceKind,
+  resource: KubeObject,
+): Promise<KubeObject> {
   const { finalizers: all = [] } = resource.metadata;
-  const finalizers = all.filter((one) => !isObsoleteFinalizer(one));
+  const finalizers = all.filter((name) => name !== STRIMZI_FINALIZER);
   if (finalizers.length === all.length) return resource;
   return await api.replace(kind, { ...resource, metadata: { ...resource.metadata, finalizers } });
 }

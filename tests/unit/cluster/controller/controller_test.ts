@@ -186,7 +186,11 @@ for (const step of ["open-create", "rename"]) {
     assert.deepEqual(last, now, "the late one never got there");
     await replaceJson(world.disk, PATH, { ...now, controllerEpoch, assignmentVersion, partitions: [] });
     await world.pass(1500);
-    assert.deepEqual((await world.assignment()).partitions, now.partitions, "that of an earlier version is replaced");
+    assert.deepEqual(
+      (await world.assignment()).partitions,
+      now.partitions,
+      "a file of a lower controller epoch is replaced",
+    );
   });
 }
 

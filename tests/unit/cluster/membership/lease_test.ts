@@ -234,17 +234,16 @@ Deno.test("A holder that was paused for longer than its lease is not valid when 
   assert.deepEqual(world.losses, [{ kind: "lapsed" }]);
 });
 
-const afterJump: Record<string, { mark?: string; isLate?: boolean; isMarked?: boolean; goesOn?: boolean }> = {
+const afterJump: Record<string, { mark?: string; isLate?: boolean; goesOn?: boolean }> = {
   "goes on if nobody acted": { goesOn: true },
   "ends if a candidate has claimed the next epoch": { mark: "2" },
   "ends if an observer has marked it as expired": { mark: "1.expired" },
   "ends if the mark appears just before the renewal": { mark: "1.expired", isLate: true },
-  "ends if some observers leave no marks": { isMarked: false },
 };
-for (const [name, { mark, isLate, isMarked = true, goesOn = false }] of Object.entries(afterJump)) {
+for (const [name, { mark, isLate, goesOn = false }] of Object.entries(afterJump)) {
   Deno.test(`After a jump of the wall clock a lease is in doubt, and ${name}`, async () => {
     const world = await World.make();
-    const lease = await world.acquire("a", { disk: world.hooked, isSilenceMarked: () => Promise.resolve(isMarked) });
+    const lease = await world.acquire("a", { disk: world.hooked });
     const setMark = async () => void await createMarker(world.simulated, `${PATH}.${mark}`);
     if (isLate) world.hooked.hook = (operation) => operation === "rename" ? setMark() : undefined;
     else if (mark) await setMark();

@@ -5,6 +5,7 @@ import {
   type MembershipOptions,
   NodeIdInUseError,
 } from "../../../../lib/cluster/membership/membership.ts";
+import { LeaseMarks } from "../../../../lib/cluster/membership/lease_marks.ts";
 import type { LeaseLoss } from "../../../../lib/cluster/membership/lease.ts";
 import type { MachineLocks } from "../../../../lib/volume/disk/machine.ts";
 import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
@@ -33,6 +34,12 @@ class World {
     const world = new World();
     await world.disk.makeFolder(brokersFolder("/data"));
     return world;
+  }
+
+  /** The machine sleeps through the first session of node 0, and an observer declares that session dead. */
+  async expireSession(): Promise<void> {
+    await new LeaseMarks(this.disk, `${brokersFolder("/data")}/0.json`).markExpired(1);
+    this.clock.jumpWall(SESSION_MS);
   }
 
   join(host: string, options: Partial<MembershipOptions> = {}): Promise<Membership> {
@@ -140,7 +147,7 @@ Deno.test("A session that runs out is told, and followed by another one under th
   const { losses } = lossOf(membership);
   await membership.release([{ topic: "t", partition: 0, epoch: 3 }], "stalled");
   assert.equal((await world.record(0)).given.length, 1);
-  world.clock.jumpWall(SESSION_MS);
+  await world.expireSession();
   assert.deepEqual([membership.isValid(), membership.brokerEpoch], [false, -1]);
   await world.pass(SESSION_MS);
   assert.deepEqual(losses, [{ kind: "lapsed" }]);
@@ -154,7 +161,7 @@ Deno.test("No new session begins before the end of the old one has been dealt wi
   const membership = await world.join("a");
   const closed = Promise.withResolvers<void>();
   membership.listen({ sessionLost: () => closed.promise });
-  world.clock.jumpWall(SESSION_MS);
+  await world.expireSession();
   await world.pass(SESSION_MS);
   assert.equal(membership.isValid(), false);
   closed.resolve();
@@ -223,14 +230,14 @@ Deno.test("What a broker says of itself is on the volume when it has said it, an
   const facts = { rack: "r", draining: true, changes: { count: 70, latest: changed } };
   assert.deepEqual(await said(), { ...facts, wishes: 2, given: 1, assignmentVersion: 0 });
   membership.assigned(
-    { version: 9, controllerEpoch: 1, changesSeen: 67 },
+    { version: 9, changesSeen: 67 },
     () => true,
     ({ partition }) => partition === 0,
   );
   await membership.publish();
   const left = { ...facts, changes: { count: 70, latest: ["t67", "t68", "t69"] } };
   assert.deepEqual(await said(), { ...left, wishes: 1, given: 0, assignmentVersion: 9 });
-  membership.assigned({ version: 10, controllerEpoch: 1, changesSeen: 70 }, () => true, () => true);
+  membership.assigned({ version: 10, changesSeen: 70 }, () => true, () => true);
   await Promise.all(Array.from({ length: 1_002 }, (_, i) => membership.topicChanged(`u${i}`)));
   const { changes } = await said();
   assert.deepEqual([changes.count, changes.latest.length, changes.latest.at(-1)], [1_072, 1_000, "u1001"]);

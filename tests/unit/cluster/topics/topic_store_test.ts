@@ -140,21 +140,10 @@ storageTest("The longest topic name goes through create, takeover, roll, delete 
   assert.deepEqual(await store.scan(), []);
 });
 
-storageTest(
-  "A topic with an internal name is set aside once, also after a failure and by concurrent scans",
-  async (bench) => {
-    await storeOn(bench).createTopic(topic("__consumer_offsets"));
-    bench.hooked.hook = failing("rename", /./, "no-space");
-    assert.deepEqual(await storeOn(bench).scan(), []);
-    bench.hooked.hook = () => {};
-    const messages: string[] = [];
-    assert.deepEqual(await Promise.all([1, 2, 3].map(() => storeOn(bench, messages).scan())), [[], [], []]);
-    assert.deepEqual(messages.map((message) => message.split(":")[0]), ["topic set aside"]);
-    await storeOn(bench).sweep();
-    assert.deepEqual(await storeOn(bench).scan(), []);
-    assert.deepEqual(bench.json(`__consumer_offsets@${ids[2]}/.topic-id.json`), { topicId: ids[0] });
-  },
-);
+storageTest("A folder with the name of an internal topic is not served", async (bench) => {
+  await storeOn(bench).createTopic(topic("__consumer_offsets"));
+  assert.deepEqual(await storeOn(bench).scan(), []);
+});
 
 storageTest("A topic fails as a whole if a sweep takes it for forgotten while it is being made", async (bench) => {
   const store = storeOn(bench);

@@ -9,7 +9,7 @@ import {
   ConsumerMember,
   NOTHING_YET,
 } from "../../../../lib/coordinator/groups/consumer/consumer_member.ts";
-import { departuresRemoval, readEntry, type StoredEntry } from "../../../../lib/coordinator/groups/group_store.ts";
+import { readEntry, type StoredEntry } from "../../../../lib/coordinator/groups/group_store.ts";
 import {
   PartitionsBuilder,
   type TopicPartitions,
@@ -149,21 +149,6 @@ Deno.test("Where two members claim one partition, one of them is left out and mu
     assert.equal(world.problems.length, 1);
     assert.equal(described(world).phase, "Assigning", "its target must go to others");
   }));
-
-Deno.test("In an empty group that was stored without departures, all topics were left when it became empty", () =>
-  withGroups(async (world) => {
-    await world.commit("g", { 0: 1 }, { topic: "u" });
-    await join(world, "a", { topicNames: ["u"] });
-    await world.pass(45_000);
-    await storedToo(world, [departuresRemoval("g")]);
-    await join(world, "b");
-    await world.crash();
-    for (const expected of [1, null]) {
-      await world.pass(20_000);
-      await world.groups.expire();
-      assert.equal(world.committed("g", 0, "u"), expected);
-    }
-  }, { settings: { offsetRetentionMs: 30_000 } }));
 
 for (const [what, other] of [["leave", null], ["join", new ConsumerMember("b", facts)]] as const) {
   Deno.test(`A group is assigned anew if only a part of a ${what} was saved`, () => {

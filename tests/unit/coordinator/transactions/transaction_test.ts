@@ -144,12 +144,6 @@ Deno.test("A producer that is fenced at its last epoch recovers under a new id, 
   }
 });
 
-Deno.test("A producer that an earlier version gave the maximum epoch is fenced without an overflow", () => {
-  const transaction = Object.assign(ongoing(), { producerEpoch: 32767 });
-  transaction.fence(1);
-  assert.equal(transaction.producerEpoch, 32767);
-});
-
 Deno.test("Adding begins a transaction, adding the same again changes nothing, adding more does", () => {
   const transaction = ready();
   const own = transaction.identity;

@@ -1,9 +1,6 @@
 import assert from "node:assert/strict";
-import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { Journal } from "../../../../lib/storage/journal/journal.ts";
 import { JournalState } from "../../../../lib/storage/journal/journal_state.ts";
-import { concatenate } from "../../../../lib/protocol/records/concatenate.ts";
-import { buildBatch } from "../../../../lib/protocol/records/record.ts";
 import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
 import { SimulatedDisk } from "../../../simulation/machine/simulated_disk.ts";
 
@@ -70,15 +67,4 @@ Deno.test("The feed takes bounded memory, and a dropped tombstone brings no valu
   assert.equal(endOffset, 200_000);
   assert.ok(records.length < 60_000);
   assert.ok(records.every(({ value, offset }, at) => value === null || records[at + 1].offset === offset + 1));
-});
-
-Deno.test("Files of the previous version, whose batches all start at 0, get increasing offsets", async () => {
-  const disk = new SimulatedDisk({ random: new SeededRandom(1) });
-  const batchOf = (...keys: string[]) => buildBatch({ records: keys.map((key) => ({ key, value: "v" })) });
-  const stem = "data/j/00000001-00000000000000000001";
-  await disk.makeFolder("data/j");
-  await replaceFile(disk, `${stem}.snapshot`, concatenate([batchOf("a", "b"), batchOf()]));
-  await replaceFile(disk, `${stem}.log`, concatenate([batchOf("c"), batchOf("a")]));
-  const { feed } = await Journal.open({ disk, folder: "data/j", epoch: 2, isInFeed: () => true });
-  assert.deepEqual(feed.records.map(({ offset }) => offset), [0, 1, 2, 3]);
 });

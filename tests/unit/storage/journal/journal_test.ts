@@ -186,12 +186,6 @@ Deno.test("Without its log, a snapshot is loaded only by consent", async () => {
   assert.deepEqual(stateOf(await open(disk, 3)), { a: "1" });
 });
 
-Deno.test("The empty log of an earlier version is no damage", async () => {
-  const { disk, stem } = await emptied(["log"]);
-  await disk.remove(`${stem}.copy`);
-  assert.deepEqual(stateOf(await open(disk, 2)), { a: "1" });
-});
-
 /** Returns a journal whose log has one write for each value, under the keys 0, 1, … */
 async function logOf(values: readonly Uint8Array[]) {
   const disk = await newDisk();

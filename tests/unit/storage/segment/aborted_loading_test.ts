@@ -67,20 +67,6 @@ storageTest("A rebuild does not take a transaction whose commit marker is damage
   await log.relinquish();
 });
 
-storageTest(
-  "The empty index of an earlier version is no damage, and costs no scan of other segments",
-  async (bench) => {
-    const files = await write(bench, [[data(7, 0)], [end(7, "commit")], [data(8, 0), end(8, "commit")]]);
-    const [first, second] = files(".log");
-    Deno.writeFileSync(second.replace(/log$/, "txnindex"), new Uint8Array(0));
-    const log = await bench.takeOver(2);
-    bench.hooked.hook = (_, path) => assert.notEqual(path, first);
-    assert.deepEqual(await abortedAt(log, 1), []);
-    assert.doesNotMatch(bench.messages.join(), /damaged/);
-    await log.relinquish();
-  },
-);
-
 storageTest("A handover does not wait for a rebuild", async (bench) => {
   const files = await write(bench, [0, 1, 2, 3, 4, 5].map((sequence) => [data(7, sequence), end(7, "abort")]));
   const damaged = files(".txnindex")[4];
