@@ -8,6 +8,7 @@ import { ChangeLock } from "../../lib/volume/state/change_lock.ts";
 import type { StateOptions } from "../../lib/volume/state/state_file.ts";
 import type { CommandContext } from "../command_context.ts";
 import { CommandFailure } from "../exit.ts";
+import { checkFormat } from "../volume/data_folder.ts";
 
 /** Runs `run` with the options of the state files in a data folder. @throws {CommandFailure} */
 export async function withVolumeState<T>(
@@ -16,6 +17,7 @@ export async function withVolumeState<T>(
   run: (state: StateOptions) => Promise<T>,
 ): Promise<T> {
   await context.giveUp("env", "net");
+  await checkFormat(dataFolder);
   const [disk, clock, random] = [realDisk, systemClock, systemRandom];
   const logger = createLogger({ level: "warn", format: "text", clock, write: context.terminal.err });
   const expiryMs = BrokerConfig.of().get("broker.session.timeout.ms");

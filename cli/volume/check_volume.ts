@@ -14,6 +14,7 @@ import { integerFrom } from "../admin/connected.ts";
 import { CommandFailure, exitCode } from "../exit.ts";
 import type { Terminal } from "../terminal.ts";
 import { type Column, textTable } from "../text_table.ts";
+import { checkFormat } from "./data_folder.ts";
 
 const DEFAULT_SECONDS = 10;
 
@@ -57,6 +58,7 @@ async function check(
   seconds: number,
 ): Promise<VolumeReport> {
   const device = await deviceOf(folder);
+  await checkFormat(folder);
   const second = secondFolder === undefined
     ? null
     : { disk: realDisk, folder: secondFolder, sharesCache: await deviceOf(secondFolder) === device };

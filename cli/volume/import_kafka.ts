@@ -13,6 +13,7 @@ import type { CommandContext } from "../command_context.ts";
 import { CommandFailure, UsageError } from "../exit.ts";
 import { ProgressBar } from "../progress_bar.ts";
 import { sizeText } from "../text_table.ts";
+import { dataFolderOf } from "./data_folder.ts";
 
 /** Creates the command. */
 export function importKafkaCommand({ terminal, environment, giveUp }: CommandContext) {
@@ -23,7 +24,8 @@ export function importKafkaCommand({ terminal, environment, giveUp }: CommandCon
     .option("--unclean", "also read the folders of crashed brokers, or snapshots of running ones")
     .option("--json", "print the result as JSON")
     .addHelpText("after", "\nExits with 1 if records or offsets are missing.")
-    .action(async (sources, { data = environment.KAAS_DATA || "data", unclean = false, json }) => {
+    .action(async (sources, { unclean = false, json, ...options }) => {
+      const data = await dataFolderOf({ environment }, options);
       const { importKafka } = await import("../../lib/admin/import_kafka/import_kafka.ts");
       const { ImportError } = await import("../../lib/admin/import_kafka/log_folders.ts");
       await giveUp("env", "net", "sys");

@@ -23,6 +23,7 @@ import { CommandFailure, exitCode, UsageError } from "../exit.ts";
 import { ProgressBar } from "../progress_bar.ts";
 import type { Terminal } from "../terminal.ts";
 import { sizeText, textTable } from "../text_table.ts";
+import { checkFormat } from "./data_folder.ts";
 
 export function inspectPartitionCommand(context: CommandContext, endWith: EndWith) {
   return new Command("inspect-partition")
@@ -75,6 +76,7 @@ async function placeOf(homePlace: string): Promise<string> {
   const match = /^(?:(.*)\/)?([^/]+)\/([^/]+)$/.exec(homePlace);
   if (match === null) return homePlace;
   const [home, topic] = [match[1] ?? ".", match[2]];
+  await checkFormat(home);
   try {
     const file = idFile(realDisk, `${home}/${topic}`);
     const id = await file.read();

@@ -10,6 +10,7 @@ import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { errorText } from "../../lib/base/observability/logger.ts";
 import type { CommandContext } from "../command_context.ts";
 import { CommandFailure } from "../exit.ts";
+import { dataFolderOf } from "./data_folder.ts";
 
 /** Creates the command. */
 export function repairCommand({ terminal, environment, giveUp, confirm }: CommandContext) {
@@ -19,7 +20,8 @@ export function repairCommand({ terminal, environment, giveUp, confirm }: Comman
     .option("--cluster-id <ID>", "the cluster id to restore, if the volume has lost it")
     .option("--yes", "do not ask for confirmation")
     .addHelpText("after", "\nExits with 1 if damage remains.")
-    .action(async ({ data = environment.KAAS_DATA || "data", clusterId, yes }) => {
+    .action(async ({ clusterId, yes, ...options }) => {
+      const data = await dataFolderOf({ environment }, options);
       const { findDamage } = await import("../../lib/admin/repair.ts");
       await giveUp("env", "net", "sys");
       try {

@@ -16,6 +16,7 @@ import { readVolume } from "../../../lib/admin/operations/volume.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { CommandFailure, UsageError } from "../../exit.ts";
 import { asksKubernetes, type ConnectedOptions, counted, say, table, withCluster } from "../connected.ts";
+import { dataFolderOf } from "../../volume/data_folder.ts";
 
 export interface VolumeOptions {
   readonly data?: string | undefined;
@@ -24,11 +25,6 @@ export interface VolumeOptions {
 
 /** Selects the source of cluster information: the data folder or a broker. */
 export type SourceOptions = VolumeOptions & ConnectedOptions;
-
-/** Returns the data folder from the options or the environment. */
-export function dataFolderOf({ environment }: CommandContext, { data }: VolumeOptions): string {
-  return data ?? (environment.KAAS_DATA || "data");
-}
 
 /** Reports whether to query a broker instead of the data folder. @throws {UsageError} if both are given */
 function asksBroker(options: SourceOptions): boolean {
@@ -60,7 +56,7 @@ export async function cluster(context: CommandContext, options: SourceOptions): 
 }
 
 async function volumeFacts(context: CommandContext, options: VolumeOptions): Promise<ClusterFacts> {
-  const folder = dataFolderOf(context, options);
+  const folder = await dataFolderOf(context, options);
   await context.giveUp("env", "net", "write", "sys");
   const { controller, assignment, brokers } = await readVolume(folder, { watch: true });
   const alive = new Set(brokers.filter(({ state }) => state === "alive").map(({ nodeId }) => `kaas-${nodeId}`));
@@ -114,7 +110,7 @@ function workerCell({ nodeId, state }: BrokerRow): string {
 }
 
 async function volumeBrokers(context: CommandContext, options: VolumeOptions): Promise<readonly BrokerRow[]> {
-  const folder = dataFolderOf(context, options);
+  const folder = await dataFolderOf(context, options);
   await context.giveUp("env", "net", "write", "sys");
   return (await readVolume(folder, { watch: true })).brokers;
 }
@@ -178,7 +174,7 @@ function partitionCells(one: PartitionRow) {
 }
 
 async function volumePartitions(context: CommandContext, options: VolumeOptions, wantsStates: boolean) {
-  const folder = dataFolderOf(context, options);
+  const folder = await dataFolderOf(context, options);
   await context.giveUp("env", "write", "sys", ...(wantsStates ? [] : ["net"] as const));
   const { assignment, brokers } = await readVolume(folder, { watch: wantsStates });
   const nodeIdOf = (broker: string | undefined) => broker === undefined ? null : Number(/\d+$/.exec(broker)?.[0] ?? -1);

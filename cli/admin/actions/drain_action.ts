@@ -12,8 +12,9 @@ import { readAssignment, readVolume, type VolumeCluster } from "../../../lib/adm
 import type { CommandContext } from "../../command_context.ts";
 import { CommandFailure, UsageError } from "../../exit.ts";
 import { ProgressBar } from "../../progress_bar.ts";
-import { dataFolderOf, type VolumeOptions } from "./cluster_actions.ts";
+import type { VolumeOptions } from "./cluster_actions.ts";
 import { counted } from "../connected.ts";
+import { dataFolderOf } from "../../volume/data_folder.ts";
 
 export interface DrainOptions extends VolumeOptions {
   readonly timeout?: number | undefined;
@@ -38,7 +39,7 @@ const DEFAULT_RETRIES = 2;
 const LOOK_INTERVAL_MS = 50;
 
 export async function drain(context: CommandContext, nodeId: number, options: DrainOptions): Promise<void> {
-  const folder = dataFolderOf(context, options);
+  const folder = await dataFolderOf(context, options);
   if (options.cancel === true && options.status === true) {
     throw new UsageError(["--cancel and --status are mutually exclusive"]);
   }

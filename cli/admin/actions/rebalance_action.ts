@@ -21,8 +21,9 @@ import { readAssignment, readVolume, type VolumeCluster } from "../../../lib/adm
 import type { CommandContext } from "../../command_context.ts";
 import { CommandFailure } from "../../exit.ts";
 import { ProgressBar } from "../../progress_bar.ts";
-import { dataFolderOf, type VolumeOptions } from "./cluster_actions.ts";
+import type { VolumeOptions } from "./cluster_actions.ts";
 import { counted, say, table } from "../connected.ts";
+import { dataFolderOf } from "../../volume/data_folder.ts";
 
 export interface RebalanceOptions extends VolumeOptions {
   readonly by?: BalancePolicy["by"] | undefined;
@@ -50,7 +51,7 @@ const DEFAULT_TIMEOUT_S = 60;
 const LOOK_INTERVAL_MS = 100;
 
 export async function rebalance(context: CommandContext, options: RebalanceOptions): Promise<void> {
-  const folder = dataFolderOf(context, options);
+  const folder = await dataFolderOf(context, options);
   await context.giveUp("env", "net", "sys");
   try {
     await rebalanceVolume(context, folder, options);

@@ -8,7 +8,7 @@
  */
 
 import type { Clock, Random } from "../../base/clock.ts";
-import { proposeClusterId, uuidText } from "../../cluster/membership/cluster_id.ts";
+import { clusterIdOf, uuidText } from "../../cluster/membership/cluster_id.ts";
 import { BrokerConfig } from "../../config/broker_config.ts";
 import { logConfigOf } from "../../storage/log_config_of_topic.ts";
 import { brokerSetting } from "../../config/settings.ts";
@@ -33,6 +33,7 @@ import { endOf, newest, type Reading, type ReplicaEnd } from "./kafka_log.ts";
 import { type KafkaTopic, KraftMetadata } from "./kraft_metadata.ts";
 import { ImportError, type LogFolder, METADATA_TOPIC, readLogFolder, type Replica } from "./log_folders.ts";
 import { copyPartition } from "./partition_copy.ts";
+import { silentLogger } from "../../base/observability/logger.ts";
 
 export interface ImportOptions {
   readonly disk: Disk;
@@ -121,7 +122,7 @@ class Import {
       throw error;
     });
     await makeDurableFolder(disk, `${dataFolder}/__cluster`);
-    if (clusterId !== undefined) await proposeClusterId(disk, `${dataFolder}/__cluster`, clusterId);
+    await clusterIdOf({ ...this.options, logger: silentLogger, clusterFolder: `${dataFolder}/__cluster` }, clusterId);
     const copied = topics.filter(({ name }) => logs.has(name) && !isInternalTopic(name));
     const advance = this.options.onStart(bytesOf(copied.flatMap(({ name }) => logs.get(name)!)));
     for (const topic of copied) {

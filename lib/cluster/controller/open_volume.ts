@@ -9,6 +9,7 @@ import type { Logger } from "../../base/observability/logger.ts";
 import { DataFolders } from "../topics/data_folders.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import { refuseKafkaFolders, requireSharedFolder } from "./startup_checks.ts";
+import { requireKnownFormat } from "../membership/format_version.ts";
 
 /** An opened volume. */
 export interface Volume {
@@ -21,6 +22,7 @@ export interface Volume {
 /**
  * Opens the configured data folders. What it creates is durable when it resolves.
  * @throws {DiskError}
+ * @throws {UnknownFormatError}
  * @throws {Error} if a folder belongs to Kafka, is in the wrong position, or should be shared and is not
  */
 export async function openVolume(
@@ -30,6 +32,7 @@ export async function openVolume(
   const paths = dataFoldersOf(config);
   const [dataFolder] = paths;
   const clusterFolder = `${dataFolder}/__cluster`;
+  await requireKnownFormat(disk, dataFolder);
   await refuseKafkaFolders(options);
   await DataFolders.assertOrder(disk, paths);
   await makeDurableFolder(disk, brokersFolder(dataFolder));

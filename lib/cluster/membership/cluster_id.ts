@@ -10,6 +10,7 @@ import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
 import type { Logger } from "../../base/observability/logger.ts";
+import { FORMAT_VERSION } from "./format_version.ts";
 
 const clusterSchema = z.looseObject({ clusterId: z.string().min(1) });
 
@@ -48,7 +49,7 @@ export async function clusterIdOf(
   if (isFileDamaged && inName === null) throw new Error(`${file} is damaged and has no copy: run kaas admin repair`);
   const clusterId = inName ?? await proposeClusterId(disk, clusterFolder, inFile ?? wanted ?? uuidText(random.uuid()));
   if (inFile !== null) return inFile;
-  await replaceJson(disk, file, { clusterId });
+  await replaceJson(disk, file, { formatVersion: FORMAT_VERSION, clusterId });
   if (isFileDamaged) logger.warn("replaced a damaged file", { file });
   return clusterId;
 }

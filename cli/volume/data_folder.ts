@@ -1,0 +1,28 @@
+/** How admin commands get at a data folder. */
+
+import { errorText } from "../../lib/base/observability/logger.ts";
+import { requireKnownFormat, UnknownFormatError } from "../../lib/cluster/membership/format_version.ts";
+import { DiskError } from "../../lib/volume/disk/disk.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import type { CommandContext } from "../command_context.ts";
+import { CommandFailure } from "../exit.ts";
+
+/** Returns the folder that `--data` or the environment names, after {@link checkFormat}. @throws {CommandFailure} */
+export async function dataFolderOf(
+  { environment }: Pick<CommandContext, "environment">,
+  { data }: { readonly data?: string },
+): Promise<string> {
+  const folder = data ?? (environment.KAAS_DATA || "data");
+  await checkFormat(folder);
+  return folder;
+}
+
+/** Refuses a data folder of an unknown format. @throws {CommandFailure} */
+export async function checkFormat(dataFolder: string): Promise<void> {
+  try {
+    await requireKnownFormat(realDisk, dataFolder);
+  } catch (error) {
+    if (!(error instanceof UnknownFormatError || error instanceof DiskError)) throw error;
+    throw new CommandFailure(errorText(error, { forPeople: true }));
+  }
+}

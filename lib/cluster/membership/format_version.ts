@@ -1,0 +1,48 @@
+/**
+ * The version of all file formats on a volume, kept in `cluster.json`. Every process checks the version before its first
+ * write, because files of an unknown format would look damaged, and be "repaired".
+ */
+
+import * as z from "zod";
+import { DamagedFileError, readJson } from "../../volume/disk/atomic_replace.ts";
+import type { Disk } from "../../volume/disk/disk.ts";
+
+export const FORMAT_VERSION = 1;
+
+/** Another format may change everything else in the file. */
+const versioned = z.object({ formatVersion: z.json() });
+const unversioned = z.object({ clusterId: z.string() }).transform(() => ({ formatVersion: null }));
+
+export class UnknownFormatError extends Error {
+  override readonly name = "UnknownFormatError";
+}
+
+/**
+ * Only reads. A folder without `cluster.json` passes: such a folder is new, or comes from the Rust system.
+ * @throws {UnknownFormatError}
+ * @throws {DiskError}
+ */
+export async function requireKnownFormat(disk: Disk, dataFolder: string): Promise<void> {
+  const path = `${dataFolder}/__cluster/cluster.json`;
+  const found = await readJson(disk, path, (json) => versioned.or(unversioned).parse(json)).catch(async (error) => {
+    if (!(error instanceof DamagedFileError)) throw error;
+    return legibleVersion(await disk.readFile(path));
+  });
+  if (found === null || found.formatVersion === FORMAT_VERSION) return;
+  const has = found.formatVersion === null
+    ? "no formatVersion"
+    : `formatVersion ${JSON.stringify(found.formatVersion)}`;
+  throw new UnknownFormatError(
+    `unknown data format: ${path} has ${has}, and this kaas supports only ${FORMAT_VERSION}; ` +
+      "use the version of kaas that wrote the folder",
+  );
+}
+
+/** A version counts even if the checksum is wrong: restoring the file would relabel the volume with our own version. */
+function legibleVersion(bytes: Uint8Array): z.infer<typeof versioned> | null {
+  try {
+    return versioned.parse(JSON.parse(new TextDecoder().decode(bytes)));
+  } catch {
+    return null;
+  }
+}
