@@ -12,8 +12,10 @@ import { SeededRandom } from "../simulation/machine/seeded_random.ts";
 import { requestFrame } from "../support/clients/raw_client.ts";
 import { getsIn, isServed, loggedIn, scram } from "../support/security/sasl_steps.ts";
 import { PASSWORD, SecuredBroker, securityTest } from "../support/security/secured_broker.ts";
+import { seeds } from "../support/seeds.ts";
 
-const seed = Number(Deno.env.get("KAAS_TEST_SEED") ?? 1);
+const [seed] = seeds(1);
+console.log(`KAAS_TEST_SEED=${seed}`);
 const seconds = Number(Deno.env.get("KAAS_TEST_FUZZ_SECONDS") ?? 3);
 /** No mutation turns it into the right one. */
 const WRONG = `not-${PASSWORD}-at-all`;

@@ -19,7 +19,8 @@ import {
 import { logIn, type SaslCredentials } from "../../lib/security/sasl/client.ts";
 import { saltPassword, scramMechanismNames } from "../../lib/security/sasl/scram.ts";
 import { batchOf, WireClient } from "../support/brokers/wire_broker.ts";
-import { freePort, startBroker, until } from "../support/processes/broker_process.ts";
+import { startBroker, until } from "../support/processes/broker_process.ts";
+import { freePort } from "../support/processes/ports.ts";
 import { getsIn, handshake, isServed, loggedIn, scram, step, tryLogIn } from "../support/security/sasl_steps.ts";
 import { assertNoSecret, PASSWORD, SecuredBroker, securityTest } from "../support/security/secured_broker.ts";
 

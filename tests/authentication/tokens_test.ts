@@ -34,7 +34,8 @@ import type { SaslCredentials } from "../../lib/security/sasl/client.ts";
 import { credentialOf, saltPassword } from "../../lib/security/sasl/scram.ts";
 import { stateOptions } from "../support/brokers/cluster_state.ts";
 import type { RawClient } from "../support/clients/raw_client.ts";
-import { freePort, until } from "../support/processes/broker_process.ts";
+import { until } from "../support/processes/broker_process.ts";
+import { freePort } from "../support/processes/ports.ts";
 import { getsIn, isServed, loggedIn, scram, tryLogIn } from "../support/security/sasl_steps.ts";
 import { assertNoSecret, PASSWORD, SecuredBroker, securityTest } from "../support/security/secured_broker.ts";
 

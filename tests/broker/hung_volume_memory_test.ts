@@ -3,20 +3,21 @@
 import assert from "node:assert/strict";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { type Clock, systemClock } from "../../lib/base/clock.ts";
+import { type Clock } from "../../lib/base/clock.ts";
 import { LAST_REPLIES_MS } from "../../lib/network/server/connection.ts";
 import { produceRequest } from "../../lib/protocol/messages/produce.ts";
 import { batchOf, WireBroker } from "../support/brokers/wire_broker.ts";
 import { RawClient } from "../support/clients/raw_client.ts";
 import { HookedDisk } from "../unit/storage/support.ts";
+import { steadyClock } from "../support/brokers/steady_clock.ts";
 
 setFlagsFromString("--expose-gc");
 const collectGarbage = runInNewContext("gc");
 
 /** Shortens the time for which the broker keeps a connection that its client has closed. */
 const clock: Clock = {
-  ...systemClock,
-  schedule: (ms, fire) => systemClock.schedule(ms === LAST_REPLIES_MS ? 20 : ms, fire),
+  ...steadyClock,
+  schedule: (ms, fire) => steadyClock.schedule(ms === LAST_REPLIES_MS ? 20 : ms, fire),
 };
 
 for (

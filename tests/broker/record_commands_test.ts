@@ -6,7 +6,8 @@ import { sleep, systemClock } from "../../lib/base/clock.ts";
 import { WireBroker } from "../support/brokers/wire_broker.ts";
 import { startCommand } from "../support/clients/record_commands.ts";
 import { TransactionalClient } from "../support/clients/transactional_client.ts";
-import { freePort, until } from "../support/processes/broker_process.ts";
+import { until } from "../support/processes/broker_process.ts";
+import { freePort } from "../support/processes/ports.ts";
 import { run } from "../unit/cli/support.ts";
 
 function commandsOf(wire: WireBroker) {

@@ -12,12 +12,14 @@ import { batchesOf, fetchedRecords, WireClient } from "../support/brokers/wire_b
 import { batchFlaws, generateBatch } from "../support/clients/batch_generator.ts";
 import { RawClient } from "../support/clients/raw_client.ts";
 import { lacksKafka, startBroker, until } from "../support/processes/broker_process.ts";
+import { seeds } from "../support/seeds.ts";
 
 const ignore = lacksKafka("the comparison of batch verdicts");
 
 /** Kafka 4 has no older Produce version. kaas's older ones are compared with this one. */
 const KAFKA_MIN_VERSION = 3;
 const MAX_TIMESTAMP = -3;
+const [firstSeed] = seeds(1);
 
 /** Produces a batch, and returns the verdict and everything that a consumer can see of it. */
 async function outcomeOf(wire: WireClient, topic: string, batch: Uint8Array, version: number) {
@@ -39,7 +41,7 @@ function referenceFor(flaw: string, compression: Compression, version: number): 
 }
 
 async function compare(kaas: WireClient, kafka: WireClient, topic: string, compression: Compression, start: Int64) {
-  const random = new SeededRandom(Number(Deno.env.get("KAAS_TEST_SEED") ?? 0) + compression);
+  const random = new SeededRandom(firstSeed + compression);
   const limitMs = typeof start === "bigint" ? "9223372036854775807" : "3600000";
   for (const wire of [kaas, kafka]) {
     await wire.createTopic(topic, { "message.timestamp.after.max.ms": limitMs, "retention.ms": "-1" });
@@ -58,7 +60,7 @@ async function compare(kaas: WireClient, kafka: WireClient, topic: string, compr
       const expected = await outcomeOf(kafka, topic, reference, Math.max(version, KAFKA_MIN_VERSION));
       // Kafka has no error code for a payload that its decoders fail on.
       if (expected.errorCode === ErrorCode.UNKNOWN_SERVER_ERROR) expected.errorCode = ErrorCode.INVALID_RECORD;
-      const where = { flaw, version };
+      const where = { flaw, version, KAAS_TEST_SEED: firstSeed };
       assert.deepEqual({ ...where, ...await outcomeOf(kaas, topic, batch, version) }, { ...where, ...expected });
       if (expected.records === undefined) continue;
       for (const time of [MAX_TIMESTAMP, random.pick(expected.records).timestamp]) {

@@ -1,7 +1,8 @@
 /** The console of two brokers with TLS, SCRAM and ACLs. */
 
 import assert from "node:assert/strict";
-import { freePort, until } from "../support/processes/broker_process.ts";
+import { until } from "../support/processes/broker_process.ts";
+import { freePort } from "../support/processes/ports.ts";
 import { browserTest, type Tab } from "./browser.ts";
 import { admin, orders, searchOf, type Served, startServed } from "./served.ts";
 

@@ -5,7 +5,8 @@ import { systemClock } from "../../lib/base/clock.ts";
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { RawClient } from "../support/clients/raw_client.ts";
 import { TransactionalClient } from "../support/clients/transactional_client.ts";
-import { freePort, until } from "../support/processes/broker_process.ts";
+import { until } from "../support/processes/broker_process.ts";
+import { freePort } from "../support/processes/ports.ts";
 import { browserTest } from "./browser.ts";
 import { type Served, startServed } from "./served.ts";
 

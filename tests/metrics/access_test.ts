@@ -13,7 +13,8 @@ import { describeLagRequest, describeLagResponse } from "../../lib/protocol/mess
 import { describeStatusRequest, describeStatusResponse } from "../../lib/protocol/messages/describe_status.ts";
 import { issueCertificate } from "../../lib/security/tls/issuing.ts";
 import { batchOf, WireBroker } from "../support/brokers/wire_broker.ts";
-import { freePort, until } from "../support/processes/broker_process.ts";
+import { until } from "../support/processes/broker_process.ts";
+import { freePort } from "../support/processes/ports.ts";
 import { startController } from "../../lib/cluster/controller/start_controller.ts";
 import { run } from "../unit/cli/support.ts";
 import { commit, scrapes, withHealth } from "./scrape.ts";

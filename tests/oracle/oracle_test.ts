@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { clientCommand } from "../support/clients/toolchain.ts";
 import { brokersAreOwned, lacksKafka } from "../support/processes/broker_process.ts";
+import { seeds } from "../support/seeds.ts";
 import { recordingsOf, runOracle, setupNames } from "./setups.ts";
 
 const ignore = !brokersAreOwned || clientCommand("oracle") === null;
@@ -28,5 +29,6 @@ Deno.test("A replay reports an answer that differs", { ignore }, async () => {
 });
 
 Deno.test("kaas answers as a running Kafka does", { ignore: ignore || lacksKafka("the live oracle") }, async () => {
-  assert.equal(await runOracle("single", ["-seed", "1000", "-runs", "48"]), 0);
+  const scripts = seeds(48).map((seed) => 1000 + seed); // lower seeds are recorded
+  assert.equal(await runOracle("single", ["-seed", `${scripts[0]}`, "-runs", `${scripts.length}`]), 0);
 });

@@ -2,7 +2,8 @@
 
 import assert from "node:assert/strict";
 import { installedFolder } from "../support/clients/toolchain.ts";
-import { freePort, until } from "../support/processes/broker_process.ts";
+import { until } from "../support/processes/broker_process.ts";
+import { freePort } from "../support/processes/ports.ts";
 import { checkConsole } from "../support/processes/console_check.ts";
 import { NpmProject } from "../support/processes/npm_package.ts";
 import { isAvailable, succeeds } from "../support/processes/programs.ts";

@@ -12,11 +12,11 @@ import { type Case, cases, DOOMED, DOOMED_ID, TOPIC_ID } from "./cases.ts";
 import {
   brokerIsKaas,
   brokersAreOwned,
-  freePort,
   lacksKafka,
   startBroker,
   until,
 } from "../../support/processes/broker_process.ts";
+import { freePort } from "../../support/processes/ports.ts";
 
 const DOCUMENT = new URL("../../../docs/authorization.md", import.meta.url);
 /** Names that a response must not reveal without the right. */

@@ -9,11 +9,11 @@ import { installedFolder } from "../../support/clients/toolchain.ts";
 import {
   brokerIsKaas,
   brokersAreOwned,
-  freePort,
   lacksKafka,
   startBroker,
   until,
 } from "../../support/processes/broker_process.ts";
+import { freePort } from "../../support/processes/ports.ts";
 
 const hosts = [
   "* 127.0.0.1 127.0.0.2 0:0:0:0:0:0:0:1 localhost",

@@ -5,7 +5,8 @@ import { ErrorCode } from "../../../lib/base/errors.ts";
 import { runTool, tool } from "../../support/clients/kafka_tools.ts";
 import { LooseClient, plainUsers } from "../../support/clients/loose_client.ts";
 import { clientCommand } from "../../support/clients/toolchain.ts";
-import { brokerIsKaas, brokersAreOwned, freePort, startBroker, until } from "../../support/processes/broker_process.ts";
+import { brokerIsKaas, brokersAreOwned, startBroker, until } from "../../support/processes/broker_process.ts";
+import { freePort } from "../../support/processes/ports.ts";
 
 const ignore = !brokersAreOwned || !brokerIsKaas || clientCommand("kafka-tools") === null;
 

@@ -8,12 +8,11 @@ import type { ClusterNode } from "../../../lib/broker/join_cluster.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../lib/base/errors.ts";
 import { stateOf, type Topic, type Topics } from "../../../lib/cluster/topics/topic_registry.ts";
 import { loadState } from "../../support/brokers/cluster_state.ts";
+import { forEachSeed, isReplay } from "../../support/seeds.ts";
 import { ClusterWorld } from "./cluster_world.ts";
 
 const SESSION_MS = 1000;
 const NODES = [0, 1, 2];
-const only = Deno.env.get("KAAS_TEST_SEED");
-const seeds = only === undefined ? Array(Number(Deno.env.get("KAAS_TEST_SEEDS") ?? 12)).keys() : [Number(only)];
 
 const counterOf = ({ overrides }: Topic) => Number(overrides.get("flush.ms") ?? 0);
 
@@ -99,15 +98,10 @@ async function play(world: ClusterWorld): Promise<number> {
 
 Deno.test("Brokers that die or pause while they change topics lose no answered change, and end up agreeing", async () => {
   let answered = 0;
-  for (const seed of seeds) {
+  await forEachSeed(12, async (seed) => {
     const world = new ClusterWorld(seed, SESSION_MS);
-    try {
-      answered += await play(world);
-    } catch (cause) {
-      if (only !== undefined) console.log(world.log.join("\n"));
-      throw new Error(`KAAS_TEST_SEED=${seed}: ${cause}`, { cause });
-    }
-  }
+    answered += await play(world).finally(() => isReplay && console.log(world.log.join("\n")));
+  });
   assert.ok(answered > 0);
 });
 

@@ -1,15 +1,15 @@
 /**
  * Brokers on a volume with lasting trouble. The swarm checks that nothing is lost; these schedules also check that what is
- * not hit goes on, and that the rest comes back by itself. `KAAS_TEST_SEED` runs one seed and prints its log.
+ * not hit goes on, and that the rest comes back by itself.
  */
 
 import assert from "node:assert/strict";
 import { sleep } from "../../../lib/base/clock.ts";
 import { DiskError } from "../../../lib/volume/disk/disk.ts";
+import { forEachSeed, isReplay } from "../../support/seeds.ts";
 import { ClusterWorld, type WorldOptions } from "./cluster_world.ts";
 
 const SESSION_MS = 3000;
-const ONE_SEED = Deno.env.get("KAAS_TEST_SEED");
 
 /** Brokers with the topic `healthy`. Their number follows from the seed. */
 class World extends ClusterWorld {
@@ -75,7 +75,7 @@ class World extends ClusterWorld {
 
 function simulation(name: string, options: WorldOptions, run: (world: World) => Promise<void>): void {
   Deno.test(name, async () => {
-    for (const seed of ONE_SEED === undefined ? [0, 1, 2] : [Number(ONE_SEED)]) {
+    await forEachSeed(3, async (seed) => {
       const world = new World(seed, SESSION_MS, {}, { isGuarded: true, ...options });
       try {
         await world.prepare();
@@ -85,12 +85,10 @@ function simulation(name: string, options: WorldOptions, run: (world: World) => 
         await run(world);
         await world.until("writes", async () => await world.write("healthy", 1) > 0);
         await world.verifyAfterRestart();
-      } catch (cause) {
-        throw new Error(`KAAS_TEST_SEED=${seed}: ${cause}`, { cause });
       } finally {
-        if (ONE_SEED !== undefined) console.log(world.log.join("\n"));
+        if (isReplay) console.log(world.log.join("\n"));
       }
-    }
+    });
   });
 }
 

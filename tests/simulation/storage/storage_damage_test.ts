@@ -1,8 +1,6 @@
 /**
  * Logs that the volume damages between two leaders: flipped bits, swapped and truncated side files, and batch headers
  * with wrong timestamps, as the Rust system stores them. A list of the acknowledged records is the model.
- *
- * `KAAS_TEST_SEEDS` sets how many seeds run, and `KAAS_TEST_SEED` runs one alone.
  */
 import assert from "node:assert/strict";
 import { replaceFile } from "../../../lib/volume/disk/atomic_replace.ts";
@@ -16,6 +14,7 @@ import { produce } from "../../unit/storage/support.ts";
 import { SeededRandom } from "../machine/seeded_random.ts";
 import { SimulatedClock } from "../machine/simulated_clock.ts";
 import { SimulatedDisk } from "../machine/simulated_disk.ts";
+import { forEachSeed } from "../../support/seeds.ts";
 
 const FOLDER = "/data";
 const RETENTION_MS = 20_000;
@@ -132,14 +131,7 @@ class DamagedLog {
 }
 
 function seeded(name: string, run: (world: DamagedLog) => Promise<void>): void {
-  Deno.test(name, async () => {
-    const one = Deno.env.get("KAAS_TEST_SEED");
-    for (const seed of one ? [Number(one)] : Array(Number(Deno.env.get("KAAS_TEST_SEEDS") ?? 400)).keys()) {
-      await run(new DamagedLog(new SeededRandom(seed))).catch((cause) => {
-        throw new Error(`${cause.message}; reproduce with KAAS_TEST_SEED=${seed}`, { cause });
-      });
-    }
-  });
+  Deno.test(name, () => forEachSeed(400, (seed) => run(new DamagedLog(new SeededRandom(seed)))));
 }
 
 seeded("A flipped bit in a base offset loses nothing, through takeovers and compaction", async (world) => {

@@ -35,15 +35,39 @@ export interface ToolOutput {
   readonly stderr: string;
 }
 
+/** These tools read stdin, or finish their work in a shutdown hook. */
+const needOwnJvm: readonly KafkaTool[] = ["kafka-console-consumer", "kafka-console-producer"];
+
+/** JVMs that run `Tools.java` and wait for the next tool. They end when this process closes their stdin. */
+const idleJvms: Deno.ChildProcess[] = [];
+
 /** Runs a tool to its end, with `input` as its stdin. */
-export async function runTool(tool: KafkaTool, args: readonly string[], input = ""): Promise<ToolOutput> {
-  const [program, ...javaArguments] = clientCommand("kafka-tools")!;
-  const child = new Deno.Command(program, {
-    args: [...javaArguments, mainClasses[tool], ...args],
-    stdin: "piped",
-    stdout: "piped",
-    stderr: "piped",
-  }).spawn();
+export function runTool(tool: KafkaTool, args: readonly string[], input = ""): Promise<ToolOutput> {
+  const words = [mainClasses[tool], ...args];
+  return input !== "" || needOwnJvm.includes(tool) ? runInOwnJvm(words, input) : runInSharedJvm(words);
+}
+
+function startJvm(words: readonly string[], stderr: "piped" | "inherit"): Deno.ChildProcess {
+  const [program, ...args] = [...clientCommand("kafka-tools")!, ...words];
+  return new Deno.Command(program, { args, stdin: "piped", stdout: "piped", stderr }).spawn();
+}
+
+async function runInSharedJvm(words: readonly string[]): Promise<ToolOutput> {
+  const jvm = idleJvms.pop() ?? startJvm(["kaas.tests.Tools"], "inherit");
+  await new Blob([JSON.stringify(words), "\n"]).stream().pipeTo(jvm.stdin, { preventClose: true });
+  const decoder = new TextDecoder();
+  let line = "";
+  for await (const bytes of jvm.stdout.values({ preventCancel: true })) {
+    line += decoder.decode(bytes, { stream: true });
+    if (line.endsWith("\n")) break;
+  }
+  if (!line.endsWith("\n")) throw new Error(`${words[0]} ended the shared JVM, and needs one of its own`);
+  idleJvms.push(jvm);
+  return JSON.parse(line);
+}
+
+async function runInOwnJvm(words: readonly string[], input: string): Promise<ToolOutput> {
+  const child = startJvm(words, "piped");
   const writer = child.stdin.getWriter();
   // A tool that ends without reading its input is no failure of ours.
   await writer.write(new TextEncoder().encode(input)).catch(() => {});

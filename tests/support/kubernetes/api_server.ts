@@ -6,7 +6,8 @@ import { once } from "node:events";
 import { closeSync, openSync } from "node:fs";
 import process from "node:process";
 import { installedFolder } from "../clients/toolchain.ts";
-import { freePort, until } from "../processes/broker_process.ts";
+import { until } from "../processes/broker_process.ts";
+import { freePort } from "../processes/ports.ts";
 import { runTool } from "./tools.ts";
 
 /** The administrator's bearer token. */

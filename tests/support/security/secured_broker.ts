@@ -9,10 +9,10 @@ import {
   type BrokerOptions,
   type BrokerProcess,
   brokersAreOwned,
-  freePort,
   startBroker,
   until,
 } from "../processes/broker_process.ts";
+import { freePort } from "../processes/ports.ts";
 import { hasOpenssl, Pki } from "./pki.ts";
 
 /** Every password and key of a test contains this, so that a leak can be found. */

@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
 import { FolderMoves } from "../../../../lib/broker/partitions/folder_moves.ts";
 import { type Partition, Partitions } from "../../../../lib/broker/partitions/partitions.ts";
-import { systemClock } from "../../../../lib/base/clock.ts";
 import type { Disk } from "../../../../lib/volume/disk/disk.ts";
 import { exists } from "../../../../lib/volume/disk/exists.ts";
 import { segmentStem } from "../../../../lib/partition_state.ts";
@@ -17,13 +16,14 @@ import { closedSize } from "../../../../lib/storage/unopened_log.ts";
 import { CachingDisk } from "../../../simulation/machine/caching_disk.ts";
 import { batchOfBytes, failing, HookedDisk, produce } from "../../storage/support.ts";
 import { until } from "../../../support/processes/broker_process.ts";
+import { steadyClock } from "../../../support/brokers/steady_clock.ts";
 
 const ID = "00000000-0000-4000-8000-000000000001";
 
 /** One broker's partitions and moves, on the named data folders. */
 async function brokerOn(root: string, volume: Disk, names = ["base", "other"]) {
   const disk = new HookedDisk(volume);
-  const base = { disk, clock: systemClock, logger: silentLogger };
+  const base = { disk, clock: steadyClock, logger: silentLogger };
   const paths = names.map((name) => `${root}/${name}`);
   const folders = await DataFolders.open({ ...base, paths, clusterId: "c" });
   const config = BrokerConfig.of({ "log.dirs": paths });
@@ -86,7 +86,7 @@ async function world(test: (broker: Broker, remote: Broker, early: Broker) => Pr
   try {
     await using early = await brokerOn(root, realDisk, ["base"]);
     await using broker = await brokerOn(root, realDisk);
-    await using remote = await brokerOn(root, new CachingDisk(realDisk, systemClock, Infinity, "all"));
+    await using remote = await brokerOn(root, new CachingDisk(realDisk, steadyClock, Infinity, "all"));
     await test(broker, remote, early);
   } finally {
     await Deno.remove(root, { recursive: true });

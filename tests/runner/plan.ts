@@ -1,0 +1,81 @@
+/** Which test files each command runs, with which seeds, and in which order. */
+
+import { readdirSync } from "node:fs";
+import type { Job } from "./job.ts";
+
+/** `full` is `quick` and `rest`. */
+export type Tier = "quick" | "rest" | "full" | "soak";
+
+/** The suites that need only Deno. Every other folder of tests/ belongs to the rest. */
+const QUICK_SUITES = ["unit", "conformance", "broker", "simulation", "smoke"];
+
+const CLUSTER_SWARM = "tests/simulation/cluster/cluster_swarm_test.ts";
+const STORAGE_SWARM = "tests/simulation/storage/storage_swarm_test.ts";
+
+/** These start first, in this order, so that no long file runs alone at the end. The suites of the rest follow. */
+export const LONGEST = [
+  CLUSTER_SWARM,
+  "tests/simulation/cluster",
+  "tests/kubernetes",
+  "tests/cluster",
+  "tests/clients",
+];
+
+/** Returns the jobs of a tier, longest first. With `paths`, returns the files under them, whatever their suite. */
+export function planJobs(tier: Tier, paths: readonly string[] = []): Job[] {
+  const files = readdirSync("tests", { recursive: true, encoding: "utf8" })
+    .filter((name) => name.endsWith("_test.ts")).map((name) => `tests/${name}`).sort();
+  const unknown = paths.find((path) => !files.some((file) => isUnder(file, path)));
+  if (unknown !== undefined) throw new Error(`${unknown} has no tests`);
+  const isChosen = ({ file }: Job) =>
+    paths.length > 0 ? paths.some((path) => isUnder(file, path)) : tier !== "quick" || isQuick(file);
+  return jobsOf(tier, files).filter(isChosen).sort((a, b) => rankOf(a.file) - rankOf(b.file));
+}
+
+/** Returns the folder of tests/ that holds a file. */
+export function suiteOf(file: string): string {
+  return file.split("/")[1];
+}
+
+function jobsOf(tier: Tier, files: readonly string[]): Job[] {
+  switch (tier) {
+    case "quick":
+      return files.map((file) => jobOf(file));
+    case "rest":
+      return jobsOf("full", files.filter((file) => !isQuick(file)));
+    case "full":
+      return [
+        jobOf(CLUSTER_SWARM, rounds(1, 7)),
+        jobOf(CLUSTER_SWARM, rounds(8, 7)),
+        jobOf(STORAGE_SWARM, rounds(1, 4)),
+        ...jobsOf("quick", files),
+      ];
+    case "soak": {
+      const first = Math.floor(Math.random() * 1e6);
+      const longer = { ...rounds(first, 10), KAAS_TEST_FUZZ_SECONDS: "120", KAAS_TEST_VERSIONS: "all" };
+      return [jobOf(CLUSTER_SWARM, rounds(first + 10, 40)), ...files.map((file) => jobOf(file, longer))];
+    }
+  }
+}
+
+function jobOf(file: string, environment = {}): Job {
+  return { file, environment, isBackground: suiteOf(file) === "simulation" };
+}
+
+/** See `tests/support/seeds.ts`. */
+function rounds(first: number, count: number) {
+  return { KAAS_TEST_ROUNDS: `${first}-${first + count - 1}` };
+}
+
+function rankOf(file: string): number {
+  const rank = LONGEST.findIndex((path) => isUnder(file, path));
+  return rank >= 0 ? rank : LONGEST.length + Number(isQuick(file));
+}
+
+function isQuick(file: string): boolean {
+  return QUICK_SUITES.includes(suiteOf(file));
+}
+
+function isUnder(file: string, path: string): boolean {
+  return `${file}/`.startsWith(`${path}/`);
+}

@@ -1,0 +1,42 @@
+/** Reads what `deno test` prints. */
+
+/** The outcome of a run of `deno test`. */
+export interface Outcome {
+  /** Whether there is a closing line, such as `ok | 5 passed | 0 failed (3s)`. */
+  readonly isComplete: boolean;
+  readonly passed: number;
+  readonly failed: number;
+  readonly skipped: number;
+  /** For each failure, the name of the test and the first lines of its error. */
+  readonly failures: readonly string[];
+  readonly tests: readonly { readonly name: string; readonly seconds: number }[];
+  /** Why tests were skipped, from lines that begin with `tests: IGNORED: `. */
+  readonly missing: readonly string[];
+}
+
+const MAX_FAILURE_LINES = 12;
+const TEST_LINE = /^(\S.*) \.\.\. (?:ok|FAILED) .*?\((?:(\d+)m)?(?:(\d+)s)?(?:(\d+)ms)?\)$/gm;
+
+export function outcomeOf(output: string): Outcome {
+  const line = output.split("\n").findLast((line) => /^(ok|FAILED) \| \d+ passed/.test(line)) ?? "";
+  const number = (word: string) => Number(new RegExp(`(\\d+) ${word}`).exec(line)?.[1] ?? 0);
+  return {
+    isComplete: line !== "",
+    passed: number("passed"),
+    failed: number("failed"),
+    skipped: number("ignored"),
+    failures: failuresOf(output),
+    tests: [...output.matchAll(TEST_LINE)].map(([, name, minutes = 0, seconds = 0, ms = 0]) => ({
+      name,
+      seconds: 60 * Number(minutes) + Number(seconds) + Number(ms) / 1000,
+    })),
+    missing: output.match(/(?<=^tests: IGNORED: ).*/gm) ?? [],
+  };
+}
+
+function failuresOf(output: string): string[] {
+  const errors = /^ ERRORS \n(.*)^ FAILURES $/ms.exec(output)?.[1] ?? "";
+  return errors.split(/^(?=.*(?: => .*:\d+:\d+| \(uncaught error\))$)/m)
+    .map((error) => error.split("\n").filter((line) => line.trim() !== "").slice(0, MAX_FAILURE_LINES).join("\n"))
+    .filter((error) => error !== "");
+}

@@ -1,0 +1,31 @@
+/** The schedules of `cluster_schedule.ts` can be replayed, and they catch brokers that are broken on purpose. */
+
+import assert from "node:assert/strict";
+import { runSchedule } from "./cluster_schedule.ts";
+import type { Flaws } from "./cluster_world.ts";
+
+Deno.test("A schedule of brokers is the same each time its seed is run", async () => {
+  // Names of temporary files count on through all of this process's life.
+  const run = async (seed: number) => {
+    const { log, ...outcome } = await runSchedule(seed);
+    return { ...outcome, log: log.join("\n").replace(/-\w+\.tmp/g, "") };
+  };
+  for (const seed of [1, 3, 14, 15]) assert.deepEqual(await run(seed), await run(seed));
+});
+
+const flawed: Readonly<Record<string, Flaws>> = {
+  "whose clocks stand still while they are paused": { clocksStop: true },
+  "that acknowledge without a session": { acknowledgesWithoutSession: true },
+};
+
+for (const [flaw, flaws] of Object.entries(flawed)) {
+  Deno.test(`Brokers ${flaw} are caught`, async () => {
+    let violations = 0;
+    for (let seed = 0; seed < 1000 && violations === 0; seed++) {
+      const { failure } = await runSchedule(seed, flaws);
+      if (failure?.name === "Violation") violations++;
+      else if (failure !== null) throw failure;
+    }
+    assert.ok(violations > 0, "nothing was noticed");
+  });
+}
