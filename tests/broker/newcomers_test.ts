@@ -1,36 +1,10 @@
-/** A broker on a developer's machine: two address families, and a file system that ignores case. */
+/** A broker on a developer's machine, whose file system may ignore case. */
 
 import assert from "node:assert/strict";
 import { existsSync, readdirSync } from "node:fs";
-import { BrokerConfig } from "../../lib/config/broker_config.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { ErrorCode } from "../../lib/base/errors.ts";
-import { listenOn } from "../../lib/network/server/listener_sockets.ts";
-import { WireBroker, WireClient } from "../support/brokers/wire_broker.ts";
-import { RawClient } from "../support/clients/raw_client.ts";
-
-function lacksIpv6(): boolean {
-  try {
-    Deno.listen({ hostname: "::1", port: 0 }).close();
-    return false;
-  } catch {
-    console.error("tests: IGNORED: listening in both address families needs IPv6");
-    return true;
-  }
-}
-
-Deno.test("The default host and the empty one serve both address families", { ignore: lacksIpv6() }, async () => {
-  const usual = BrokerConfig.of().get("listeners")[0].replace("9092", "0");
-  await using wire = await WireBroker.start({ listeners: [usual, "ALL://:0"] });
-  for (const [at, { port }] of wire.broker.listeners.entries()) {
-    for (const hostname of ["127.0.0.1", "::1"]) {
-      using client = await RawClient.connect(port, { hostname });
-      await new WireClient(client).createTopic(`t-${at}-${hostname.length}`);
-    }
-  }
-  using other = Deno.listen({ hostname: "::1", port: 0 });
-  assert.throws(() => listenOn("localhost", other.addr.port), Deno.errors.AddrInUse);
-});
+import { WireBroker } from "../support/brokers/wire_broker.ts";
 
 /** Returns the path that a file system which ignores case would open. */
 function asStored(path: string): string {

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import fs from "node:fs";
 import axe from "axe-core";
 import type { Locator, Page } from "playwright-core";
+import { isAvailable } from "../support/processes/programs.ts";
 
 const executablePath = (Deno.env.get("PATH") ?? "").split(":").map((folder) => `${folder}/chromium`).find(
   fs.existsSync,
@@ -21,8 +22,7 @@ function playwright() {
 
 /** A test with a browser tab. It fails on any script error, policy violation or request to another host. */
 export function browserTest(name: string, test: (tab: Tab, t: Deno.TestContext) => Promise<void>): void {
-  const ignore = executablePath === undefined && Deno.env.get("KAAS_TEST_CLIENTS") !== "required";
-  if (ignore) console.error(`tests: IGNORED: "${name}" needs chromium on the PATH`);
+  const ignore = !isAvailable("chromium", executablePath !== undefined);
   Deno.test(name, { ignore, sanitizeOps: false, sanitizeResources: false }, async (t) => {
     await using browser = await (await playwright()).chromium.launch({
       executablePath,

@@ -92,7 +92,7 @@ Deno.test("CONTRIBUTING.md gives a reason for each package of deno.json, with it
 
 Deno.test("Every task that the docs name is in deno.json, and every task of deno.json is in the docs", () => {
   const tasks = Object.keys(JSON.parse(readSource("deno.json")).tasks);
-  const named = [...allText.matchAll(/\bdeno(?:@[\d.]+)? task ([a-z]+)/g)].map(([, task]) => task);
+  const named = [...allText.matchAll(/\bdeno(?:@[\d.]+)? task ([a-z]+(?::[a-z]+)?)/g)].map(([, task]) => task);
   assert.deepEqual(named.filter((task) => !tasks.includes(task)), []);
   assert.deepEqual(tasks.filter((task) => !named.includes(task)), []);
 });

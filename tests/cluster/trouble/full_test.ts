@@ -6,9 +6,9 @@ import { withCluster } from "../../support/brokers/cluster_case.ts";
 import type { TestCluster } from "../../support/brokers/cluster_load.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { batchOf } from "../../support/brokers/wire_broker.ts";
-import { isAvailable, succeeds } from "../../support/processes/programs.ts";
+import { succeeds } from "../../support/processes/programs.ts";
 import { canInjectFaults, InjectedFaults } from "../../support/volumes/injected_faults.ts";
-import { mountImage } from "../../support/volumes/small_volume.ts";
+import { mayMount, mountImage } from "../../support/volumes/small_volume.ts";
 import { run } from "../../unit/cli/support.ts";
 import {
   assertSessionsKept,
@@ -23,10 +23,7 @@ import {
 } from "./support.ts";
 
 const MIB = 1024 * 1024;
-const canMount = await mountImage(8 * MIB).then((volume) => {
-  volume?.[Symbol.dispose]();
-  return isAvailable("the right to mount", volume !== null);
-});
+const canMount = await mayMount();
 
 /** Writes more than 10 MB to a new topic, until it is refused for lack of space. */
 async function fill(cluster: TestCluster, topic: string): Promise<void> {

@@ -1,5 +1,5 @@
 /** A volume of its own with room for few bytes, so that it can really be full. */
-import { succeeds } from "../processes/programs.ts";
+import { isAvailable, succeeds } from "../processes/programs.ts";
 
 /** Mounts one at `folder`, which is made; false where this process may not mount. */
 export async function mountSmallVolume(folder: string, bytes: number): Promise<boolean> {
@@ -24,4 +24,10 @@ export async function mountImage(bytes: number): Promise<({ readonly folder: str
   };
   if (!isMounted) remove();
   return isMounted ? { folder, [Symbol.dispose]: remove } : null;
+}
+
+/** Returns whether this process may mount a volume. If not, reports that tests are skipped. */
+export async function mayMount(): Promise<boolean> {
+  using volume = await mountImage(8 * 1024 * 1024);
+  return isAvailable("the right to mount (root)", volume !== null);
 }

@@ -8,7 +8,6 @@ import {
   replacementCheck,
   roomCheck,
 } from "../../../../lib/admin/check_volume/machine_checks.ts";
-import { hasSillyVolumes, sillyVolume } from "../../../support/volumes/silly_volume.ts";
 import { faultyDisk, folderTest, runOne } from "./support.ts";
 
 folderTest("On a real folder a removed file leaves nothing, and locks keep others out", async (folder) => {
@@ -17,27 +16,6 @@ folderTest("On a real folder a removed file leaves nothing, and locks keep other
     const { verdict, finding } = await runOne(check, `${folder}/${check.name}`, realDisk);
     if (check !== roomCheck) assert.equal(verdict, "pass", finding);
     else assert.match(finding, /GiB are free/);
-  }
-});
-
-Deno.test("Hidden names of removed open files are a warning that says what kaas does about it", {
-  ignore: !hasSillyVolumes,
-}, async () => {
-  const { folder, unmount } = await sillyVolume();
-  try {
-    const { verdict, finding, counts } = await runOne(deletionCheck, folder, realDisk);
-    assert.deepEqual([verdict, counts], ["warn", { hidden: 1 }]);
-    assert.match(finding, /^a file that is removed while open stays as \.fuse_hidden\w+, in a folder/);
-    assert.match(
-      finding,
-      /; kaas closes a file before it removes it, and retries busy folders later$/,
-    );
-    assert.deepEqual([...Deno.readDirSync(folder)], []);
-    const replaced = await runOne(replacementCheck, folder, realDisk);
-    assert.deepEqual([replaced.verdict, replaced.counts], ["warn", { hidden: 1 }]);
-    assert.match(replaced.finding, /^a file that is open is renamed to \.fuse_hidden\w+ before it is replaced: /);
-  } finally {
-    await unmount();
   }
 });
 

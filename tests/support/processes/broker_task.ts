@@ -1,0 +1,53 @@
+/** `kaas broker` with the command line of its task, for tests of what the process prints. */
+
+import { readSource, repositoryFolder } from "../source/source_files.ts";
+
+interface Started {
+  readonly child: Deno.ChildProcess;
+  /** What it wrote to stdout until its start line, that one included. */
+  readonly output: string;
+  /** Reads on until the process ends. Deno itself writes to stderr when it fills its cache. */
+  ended(): Promise<{ code: number; output: string; stderr: string }>;
+}
+
+/** The command line of the `broker` task. */
+export function brokerCommand(...args: string[]): string[] {
+  const task: string = JSON.parse(readSource("deno.json")).tasks.broker.command;
+  return [Deno.execPath(), ...task.split(" ").slice(1), ...args];
+}
+
+export async function start(command: string[], env: Record<string, string> = {}): Promise<Started> {
+  const child = new Deno.Command(command[0], {
+    args: command.slice(1),
+    cwd: repositoryFolder,
+    env,
+    stdin: "piped",
+    stdout: "piped",
+    stderr: "piped",
+  }).spawn();
+  const reader = child.stdout.pipeThrough(new TextDecoderStream()).getReader();
+  let output = "";
+  while (!/kaas broker started[^\n]*\n/.test(output)) {
+    const part = await reader.read();
+    if (part.done) break;
+    output += part.value;
+  }
+  const ended = async () => {
+    for (let part = await reader.read(); !part.done; part = await reader.read()) output += part.value;
+    const stderr = await new Response(child.stderr).text();
+    return { code: (await child.status).code, output, stderr };
+  };
+  if (!/kaas broker started/.test(output)) {
+    throw new Error(`the broker did not start: ${JSON.stringify(await ended())}`);
+  }
+  return { child, output, ended };
+}
+
+export async function withFolder(test: (folder: string) => Promise<void>): Promise<void> {
+  const folder = await Deno.makeTempDir({ prefix: "kaas-broker-" });
+  try {
+    await test(folder);
+  } finally {
+    await Deno.remove(folder, { recursive: true });
+  }
+}
