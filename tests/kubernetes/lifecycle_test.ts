@@ -112,7 +112,7 @@ async function upgradeRelease(world: World, guide: Guide): Promise<void> {
   await upgrade(world, "image.tag=reused");
   await guide.run(/helm upgrade/);
   await brokersAre(kube, 5, "0.1.1");
-  assert.equal((await objectWhen(kube, claims, "kaas-data")).spec.volumeName, "kaas-data");
+  assert.equal((await objectWhen(kube, claims, "kaas-data")).spec.volumeName, "kaas-data.kaas");
 }
 
 async function refuseReleases(world: World): Promise<void> {
