@@ -19,11 +19,12 @@ import { isControllerOnly, type StartSettings } from "./broker_settings.ts";
 import { type CommandContext, type EndWith, unlessStopped } from "./command_context.ts";
 import { startConsole } from "../lib/admin/console/gateway/listener.ts";
 import { runController } from "./controller.ts";
-import { CommandFailure, exitCode } from "./exit.ts";
+import { exitCode } from "./exit.ts";
 import { greeting } from "./greeting.ts";
 import { ownNames } from "./setting_names.ts";
 import { gatherSettings, reportKafkaSettings, withSettingOptions } from "./start_options.ts";
 import { version } from "../lib/base/version.ts";
+import { CommandFailure } from "../lib/base/command_errors.ts";
 
 /** Creates the command. It calls `endWith` if the broker does not stop cleanly. */
 export function brokerCommand(context: CommandContext, endWith: EndWith) {

@@ -3,20 +3,6 @@
 export const exitCode = { ok: 0, failure: 1, usage: 2 } as const;
 export type ExitCode = (typeof exitCode)[keyof typeof exitCode];
 
-/** Invalid usage. Each line gives a problem, its source and the expected input. */
-export class UsageError extends Error {
-  override readonly name = "UsageError";
-
-  constructor(readonly lines: readonly string[]) {
-    super(lines.join("\n"));
-  }
-}
-
-/** An expected failure of a command. The message is shown to the user. */
-export class CommandFailure extends Error {
-  override readonly name = "CommandFailure";
-}
-
 /** The signals that ask a process to stop. */
 export const stopSignals = ["SIGINT", Deno.build.os === "windows" ? "SIGBREAK" : "SIGTERM"] as const;
 

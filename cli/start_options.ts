@@ -5,11 +5,11 @@ import { errorText, type Logger } from "../lib/base/observability/logger.ts";
 import { resolveSettings, type StartSettings } from "./broker_settings.ts";
 import type { CommandContext } from "./command_context.ts";
 import type { GivenSettings } from "./config_file.ts";
-import { UsageError } from "./exit.ts";
 import { imageSecrets } from "./kafka/image_secrets.ts";
 import { propertiesSettings } from "./kafka/kafka_settings.ts";
 import { isProperties } from "../lib/config/properties.ts";
 import { environmentName, type OwnName, ownNames } from "./setting_names.ts";
+import { UsageError } from "../lib/base/command_errors.ts";
 
 /** Adds a flag for each of these short names, plus `--set` and `--config`. */
 export function withSettingOptions<C extends Command>(command: C, names: readonly OwnName[]): C {

@@ -2,7 +2,7 @@
 
 import { fstatSync } from "node:fs";
 import { errorText } from "../lib/base/observability/logger.ts";
-import { CommandFailure } from "./exit.ts";
+import { CommandFailure } from "../lib/base/command_errors.ts";
 
 /** A file or standard input. It is opened when its chunks are read. */
 export interface Input {

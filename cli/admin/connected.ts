@@ -4,11 +4,11 @@ import { type Command, InvalidArgumentError } from "@commander-js/extra-typings"
 import { KafkaError } from "../../lib/base/errors.ts";
 import { ClusterClient, type HostAndPort } from "../../lib/network/client/cluster_client.ts";
 import type { CommandContext } from "../command_context.ts";
-import { CommandFailure, UsageError } from "../exit.ts";
 import { type Column, textTable } from "../text_table.ts";
 import type { KubePlace } from "./kube_bootstrap.ts";
 import { exactJson, type Int64 } from "../../lib/base/int64.ts";
 import { addLoginOptions, type LoginOptions, securityOf } from "./login.ts";
+import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 
 /** Options of every command that connects to brokers. */
 export interface ConnectedOptions extends KubePlace, LoginOptions {
@@ -100,11 +100,6 @@ export function table(titles: readonly string[], rows: readonly (readonly (strin
     title.startsWith("#") ? { title: title.slice(1), align: "right" } : { title, align: "left" }
   );
   return textTable(columns, rows.map((row) => row.map((cell) => cell === null ? "-" : String(cell))));
-}
-
-/** Formats a count: `1 topic`, `2 topics`. */
-export function counted(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? "" : "s"}`;
 }
 
 /** Puts values of a repeatable option into a list. */

@@ -2,7 +2,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { errorText } from "../../lib/base/observability/logger.ts";
 import type { CommandContext } from "../command_context.ts";
-import { CommandFailure } from "../exit.ts";
+import { CommandFailure } from "../../lib/base/command_errors.ts";
 
 export function importStrimziCommand({ terminal, readTextFile }: CommandContext) {
   return new Command("import-strimzi")

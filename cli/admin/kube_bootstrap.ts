@@ -5,7 +5,7 @@ import { KubeError } from "../../lib/kubernetes/api.ts";
 import { describeFound, findKubeCluster, reachableAddress } from "../../lib/admin/operations/kube_cluster.ts";
 import type { HostAndPort } from "../../lib/network/client/cluster_client.ts";
 import type { CommandContext } from "../command_context.ts";
-import { CommandFailure } from "../exit.ts";
+import { CommandFailure } from "../../lib/base/command_errors.ts";
 
 export interface KubePlace {
   readonly kubeContext?: string | undefined;

@@ -5,9 +5,9 @@ import { Option } from "@commander-js/extra-typings";
 import { errorText } from "../../lib/base/observability/logger.ts";
 import type { ClientSecurity, ClientSettings } from "../../lib/admin/operations/security.ts";
 import type { CommandContext } from "../command_context.ts";
-import { CommandFailure, UsageError } from "../exit.ts";
 import { parseProperties } from "../../lib/config/properties.ts";
 import { processTerminal } from "../terminal.ts";
+import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 
 /** Flag, description and environment variable of each option. */
 const loginFlags = {

@@ -3,7 +3,7 @@
 import type { PartitionKey } from "../../lib/network/client/leaders.ts";
 import type { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import { existingTopics, partitionsOf } from "../../lib/admin/operations/partitions.ts";
-import { CommandFailure, UsageError } from "../exit.ts";
+import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 
 /** Resolves the arguments to partitions. A bare topic name selects all its partitions. @throws {CommandFailure} */
 export async function topicsAndPartitions(

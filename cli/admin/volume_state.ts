@@ -7,8 +7,8 @@ import { createLogger } from "../../lib/base/observability/logger.ts";
 import { ChangeLock } from "../../lib/volume/state/change_lock.ts";
 import type { StateOptions } from "../../lib/volume/state/state_file.ts";
 import type { CommandContext } from "../command_context.ts";
-import { CommandFailure } from "../exit.ts";
 import { checkFormat } from "../volume/data_folder.ts";
+import { CommandFailure } from "../../lib/base/command_errors.ts";
 
 /** Runs `run` with the options of the state files in a data folder. @throws {CommandFailure} */
 export async function withVolumeState<T>(

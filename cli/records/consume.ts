@@ -3,17 +3,18 @@
 import { type ReadRecord, RecordReader } from "../../lib/network/client/record_reader.ts";
 import { finishesWithin, sleep } from "../../lib/base/clock.ts";
 import { concatenate } from "../../lib/protocol/records/concatenate.ts";
-import { type ConnectedOptions, counted, withCluster } from "../admin/connected.ts";
+import { type ConnectedOptions, withCluster } from "../admin/connected.ts";
 import { topicsAndPartitions } from "../admin/topic_arguments.ts";
 import { existingTopics } from "../../lib/admin/operations/partitions.ts";
 import type { CommandContext } from "../command_context.ts";
-import { CommandFailure, UsageError } from "../exit.ts";
 import { ProgressBar } from "../progress_bar.ts";
 import type { Streams } from "../streams.ts";
 import { DEFAULT_FORMAT, formatPrinter, type Printer } from "./format.ts";
 import { GroupMember } from "./group_member.ts";
 import { jsonPrinter } from "./json_lines.ts";
 import { parsePosition } from "./position.ts";
+import { counted } from "../../lib/base/counted.ts";
+import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 
 export interface ConsumeOptions extends ConnectedOptions {
   readonly from?: string | undefined;

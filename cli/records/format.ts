@@ -3,7 +3,7 @@
 import { Buffer } from "node:buffer";
 import type { ReadRecord } from "../../lib/network/client/record_reader.ts";
 import type { NewRecord } from "../../lib/network/client/record_writer.ts";
-import { UsageError } from "../exit.ts";
+import { UsageError } from "../../lib/base/command_errors.ts";
 
 export const DEFAULT_FORMAT = "%v\\n";
 

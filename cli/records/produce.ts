@@ -6,16 +6,17 @@ import { type Clock, sleep, systemRandom } from "../../lib/base/clock.ts";
 import { isRetriable, KafkaError } from "../../lib/base/errors.ts";
 import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";
-import { Compression } from "../../lib/protocol/records/batch.ts";
-import { type ConnectedOptions, counted, withCluster } from "../admin/connected.ts";
+import type { Compression } from "../../lib/protocol/records/batch.ts";
+import { type ConnectedOptions, withCluster } from "../admin/connected.ts";
 import type { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import type { CommandContext } from "../command_context.ts";
-import { CommandFailure } from "../exit.ts";
 import { ProgressBar } from "../progress_bar.ts";
 import type { Input } from "../streams.ts";
 import { sizeText } from "../text_table.ts";
 import { DEFAULT_FORMAT, formatLayout, type InputLayout, parseHeader } from "./format.ts";
 import { jsonLayout } from "./json_lines.ts";
+import { counted } from "../../lib/base/counted.ts";
+import { CommandFailure } from "../../lib/base/command_errors.ts";
 
 export interface ProduceOptions extends ConnectedOptions {
   readonly key?: string | undefined;

@@ -5,7 +5,7 @@ import { requireKnownFormat, UnknownFormatError } from "../../lib/cluster/member
 import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import type { CommandContext } from "../command_context.ts";
-import { CommandFailure } from "../exit.ts";
+import { CommandFailure } from "../../lib/base/command_errors.ts";
 
 /** Returns the folder that `--data` or the environment names, after {@link checkFormat}. @throws {CommandFailure} */
 export async function dataFolderOf(

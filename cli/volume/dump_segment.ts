@@ -14,8 +14,9 @@ import { type BatchRecord, recordsOf } from "../../lib/protocol/records/record.t
 import { walkSegmentFile } from "../../lib/storage/inspection/segment_walk.ts";
 import { type BatchFacts, batchFacts } from "./batch_facts.ts";
 import type { CommandContext, EndWith } from "../command_context.ts";
-import { CommandFailure, exitCode } from "../exit.ts";
+import { exitCode } from "../exit.ts";
 import type { Terminal } from "../terminal.ts";
+import { CommandFailure } from "../../lib/base/command_errors.ts";
 
 export function dumpSegmentCommand({ terminal, giveUp }: CommandContext, endWith: EndWith) {
   return new Command("dump-segment")

@@ -19,11 +19,12 @@ import {
 } from "../../lib/storage/inspection/partition_verification.ts";
 import { idFile } from "../../lib/cluster/topics/topic_store.ts";
 import type { CommandContext, EndWith } from "../command_context.ts";
-import { CommandFailure, exitCode, UsageError } from "../exit.ts";
+import { exitCode } from "../exit.ts";
 import { ProgressBar } from "../progress_bar.ts";
 import type { Terminal } from "../terminal.ts";
 import { sizeText, textTable } from "../text_table.ts";
 import { checkFormat } from "./data_folder.ts";
+import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 
 export function inspectPartitionCommand(context: CommandContext, endWith: EndWith) {
   return new Command("inspect-partition")

@@ -9,8 +9,8 @@ import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { errorText } from "../../lib/base/observability/logger.ts";
 import type { CommandContext } from "../command_context.ts";
-import { CommandFailure } from "../exit.ts";
 import { dataFolderOf } from "./data_folder.ts";
+import { CommandFailure } from "../../lib/base/command_errors.ts";
 
 /** Creates the command. */
 export function repairCommand({ terminal, environment, giveUp, confirm }: CommandContext) {

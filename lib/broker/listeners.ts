@@ -32,7 +32,7 @@ export async function bindListeners(
   const tls: ListenerTls[] = [];
   for (const security of listenerSecurities(config).filter(({ hasTls }) => hasTls)) {
     const { ListenerTls } = await import("../security/tls/listener_tls.ts");
-    const { hasFullTls } = await import("../security/tls/listener_with_tls.ts");
+    const { hasFullTls } = await import("../network/tls_support.ts");
     tls.push(await ListenerTls.load(security, environment, !hasFullTls));
   }
   const listeners: BrokerListener[] = [];

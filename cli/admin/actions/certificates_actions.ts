@@ -8,9 +8,9 @@ import { issueCertificate, type KeyPair } from "../../../lib/security/tls/issuin
 import { certificatesIn, identityIn, storeAsPem } from "../../../lib/security/tls/key_stores.ts";
 import { principalMapper } from "../../../lib/security/tls/principal_names.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { CommandFailure, UsageError } from "../../exit.ts";
 import { say, table } from "../connected.ts";
 import { readPassword } from "../login.ts";
+import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 
 export async function create(
   context: CommandContext,

@@ -8,10 +8,10 @@ import {
   ResourceType,
 } from "../../../lib/admin/operations/configs.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { UsageError } from "../../exit.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 import { brokerSetting } from "../../../lib/config/settings.ts";
 import { topicSetting } from "../../../lib/config/topic_settings.ts";
+import { UsageError } from "../../../lib/base/command_errors.ts";
 
 interface ResourceOptions extends ConnectedOptions {
   readonly topic?: string[] | undefined;

@@ -7,9 +7,10 @@ import { deleteRecordsRequest, deleteRecordsResponse } from "../../../lib/protoc
 import { Refused } from "../../../lib/network/client/cluster_client.ts";
 import { existingPartitions } from "../../../lib/admin/operations/partitions.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { CommandFailure, UsageError } from "../../exit.ts";
-import { type ConnectedOptions, counted, say, table, withCluster } from "../connected.ts";
+import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
+import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
+import { counted } from "../../../lib/base/counted.ts";
 
 type Cut = PartitionKey & { offset: number };
 

@@ -3,18 +3,18 @@
 import { systemClock } from "../../../lib/base/clock.ts";
 import { type PartitionAssignment, partitionKey } from "../../../lib/cluster/membership/assignment.ts";
 import { brokerIdByName } from "../../../lib/cluster/membership/broker_record.ts";
-import { brokerIdOf, workerOf } from "../../../lib/cluster/membership/worker_ids.ts";
 import { cancelDrain, readDrainRequests, requestDrain } from "../../../lib/cluster/controller/drain_requests.ts";
 import { DiskError } from "../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { errorText } from "../../../lib/base/observability/logger.ts";
-import { readAssignment, readVolume, type VolumeCluster } from "../../../lib/admin/operations/volume.ts";
+import { checkDrainable, readAssignment, readVolume } from "../../../lib/admin/operations/volume.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { CommandFailure, UsageError } from "../../exit.ts";
 import { ProgressBar } from "../../progress_bar.ts";
 import type { VolumeOptions } from "./cluster_actions.ts";
 import { counted } from "../connected.ts";
 import { dataFolderOf } from "../../volume/data_folder.ts";
+import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
+import { counted } from "../../../lib/base/counted.ts";
 
 export interface DrainOptions extends VolumeOptions {
   readonly timeout?: number | undefined;
@@ -80,16 +80,6 @@ async function status(
   const order = draining ? "is being drained" : "is not being drained";
   const moves = moving.length === 0 ? "" : `; moving: ${moving.join(", ")}`;
   terminal.out(`broker ${nodeId} ${order} and leads ${countedDuties(left)}${moves}\n`);
-}
-
-/** @throws {CommandFailure} unless the broker is known and another one can take over */
-export function checkDrainable({ brokers }: VolumeCluster, folder: string, nodeId: number): void {
-  if (workerOf(nodeId) > 0) throw new CommandFailure(`node ${nodeId} is a worker; drain broker ${brokerIdOf(nodeId)}`);
-  const broker = brokers.find((one) => one.nodeId === nodeId);
-  if (broker === undefined) throw new CommandFailure(`no broker ${nodeId} has ever registered in ${folder}`);
-  if (!brokers.some((one) => brokerIdOf(one.nodeId) !== nodeId && one.state === "alive" && !one.draining)) {
-    throw new CommandFailure("no other live broker can take over");
-  }
 }
 
 async function order(context: CommandContext, folder: string, nodeId: number, options: DrainOptions): Promise<void> {

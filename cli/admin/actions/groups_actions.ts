@@ -1,36 +1,16 @@
 /** Implements `kaas admin groups list|describe|delete|delete-offsets`. */
 
-import { LATEST, offsetsAt } from "../../../lib/network/client/offsets.ts";
 import type { PartitionKey } from "../../../lib/network/client/leaders.ts";
 import { ErrorCode, errorName } from "../../../lib/base/errors.ts";
 import { offsetDeleteRequest, offsetDeleteResponse } from "../../../lib/protocol/messages/offset_delete.ts";
-import { type ClusterClient, Refused } from "../../../lib/network/client/cluster_client.ts";
-import {
-  committedOffsets,
-  deleteGroup,
-  type DescribedGroup,
-  describeGroup,
-  listGroups,
-} from "../../../lib/admin/operations/groups.ts";
-import { existingPartitions } from "../../../lib/admin/operations/partitions.ts";
-import { secondsBehind } from "../../../lib/admin/operations/status.ts";
+import { Refused } from "../../../lib/network/client/cluster_client.ts";
+import { deleteGroup, listGroups } from "../../../lib/admin/operations/groups.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { CommandFailure, UsageError } from "../../exit.ts";
-import { type ConnectedOptions, counted, say, table, withCluster } from "../connected.ts";
+import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
-import type { Int64 } from "../../../lib/base/int64.ts";
-
-/** A group's committed offset and lag in one partition. Unknown values are null. */
-interface PartitionLag extends PartitionKey {
-  readonly currentOffset: Int64 | null;
-  readonly logEndOffset: number | null;
-  readonly lag: number | null;
-  /** The age of the first record that the group has not consumed. */
-  readonly lagSeconds: number | null;
-  readonly memberId: string | null;
-}
-
-type GroupReport = DescribedGroup & { readonly offsets: readonly PartitionLag[]; readonly totalLag: number };
+import { type GroupReport, groupReport } from "../../../lib/admin/operations/group_report.ts";
+import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
+import { counted } from "../../../lib/base/counted.ts";
 
 export async function list(
   context: CommandContext,
@@ -65,37 +45,6 @@ export async function describe(context: CommandContext, groupIds: string[], opti
     for (const groupId of groupIds) reports.push(await groupReport(client, groupId));
     say(context, options, reports, (reports) => reports.map(reportText).join("\n"));
   });
-}
-
-/** Describes a group with its offsets and lag. @throws {Refused} */
-export async function groupReport(client: ClusterClient, groupId: string): Promise<GroupReport> {
-  const group = await describeGroup(client, groupId);
-  const owners = new Map<string, string>();
-  for (const { memberId, partitions } of group.members) {
-    for (const { topic, partition } of partitions) owners.set(`${topic}/${partition}`, memberId);
-  }
-  const committed = new Map((await committedOffsets(client, groupId)).map((one) => [keyOf(one), one]));
-  const keys = [...new Set([...committed.keys(), ...owners.keys()])].map(parseKey).sort(byKey);
-  const ends = await endsOf(client, keys);
-  const behind = await secondsBehind(client, [...committed.values()]);
-  const offsets = keys.map((key) => {
-    const commit = committed.get(keyOf(key));
-    const currentOffset = commit?.offset ?? null;
-    const lagSeconds = (commit && behind.get(commit)) ?? null;
-    const logEndOffset = ends.get(keyOf(key)) ?? null;
-    const lag = currentOffset === null || logEndOffset === null
-      ? null
-      : Math.max(0, logEndOffset - Number(currentOffset));
-    return { ...key, currentOffset, logEndOffset, lag, lagSeconds, memberId: owners.get(keyOf(key)) ?? null };
-  });
-  return { ...group, offsets, totalLag: offsets.reduce((sum, { lag }) => sum + (lag ?? 0), 0) };
-}
-
-/** Returns the log end offsets of the partitions that exist. */
-async function endsOf(client: ClusterClient, keys: readonly PartitionKey[]): Promise<Map<string, number>> {
-  const asked = await existingPartitions(client, keys);
-  const ends = await offsetsAt(client.leaders(), asked, LATEST);
-  return new Map(asked.map((key, at) => [keyOf(key), ends[at]]));
 }
 
 function reportText({ groupId, type, state, assignor, members, offsets, totalLag }: GroupReport): string {
@@ -192,17 +141,4 @@ export async function deleteOffsets(
 
 function failIfAny(errors: readonly string[]): void {
   if (errors.length > 0) throw new CommandFailure(errors.join("; "));
-}
-
-function keyOf({ topic, partition }: PartitionKey): string {
-  return `${topic}/${partition}`;
-}
-
-function parseKey(key: string): PartitionKey {
-  const slash = key.lastIndexOf("/");
-  return { topic: key.slice(0, slash), partition: Number(key.slice(slash + 1)) };
-}
-
-function byKey(a: PartitionKey, b: PartitionKey): number {
-  return a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1;
 }

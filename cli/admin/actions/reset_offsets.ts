@@ -3,17 +3,21 @@
  * Groups with members are rejected, because the members would overwrite the offsets.
  */
 
-import { EARLIEST, LATEST, offsetsAt } from "../../../lib/network/client/offsets.ts";
-import type { PartitionKey } from "../../../lib/network/client/leaders.ts";
-import { ErrorCode } from "../../../lib/base/errors.ts";
-import { offsetCommitRequest, offsetCommitResponse } from "../../../lib/protocol/messages/offset_commit.ts";
-import { type ClusterClient, Refused } from "../../../lib/network/client/cluster_client.ts";
-import { committedOffsets, describeGroup } from "../../../lib/admin/operations/groups.ts";
+import { parseName, type PartitionKey } from "../../../lib/network/client/leaders.ts";
+import type { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { CommandFailure, UsageError } from "../../exit.ts";
-import { type ConnectedOptions, counted, say, table, withCluster } from "../connected.ts";
+import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
 import type { Int64 } from "../../../lib/base/int64.ts";
+import {
+  commitResets,
+  committedOf,
+  planResets,
+  refuseActive,
+  type Target,
+} from "../../../lib/admin/operations/reset_offsets.ts";
+import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
+import { counted } from "../../../lib/base/counted.ts";
 
 export interface ResetOptions extends ConnectedOptions {
   readonly topic?: string[] | undefined;
@@ -29,20 +33,6 @@ export interface ResetOptions extends ConnectedOptions {
   readonly execute?: true | undefined;
   readonly export?: true | undefined;
 }
-
-/** A partition's current offset (null if none) and new offset. */
-interface Reset extends PartitionKey {
-  readonly currentOffset: Int64 | null;
-  readonly newOffset: number;
-}
-
-/** The position to reset offsets to. */
-type Target =
-  | { readonly kind: "earliest" | "latest" | "current" }
-  | { readonly kind: "offset"; readonly offset: number }
-  | { readonly kind: "shift"; readonly by: number }
-  | { readonly kind: "time"; readonly ms: number }
-  | { readonly kind: "file"; readonly offsets: readonly (PartitionKey & { readonly offset: number })[] };
 
 export async function resetOffsets(context: CommandContext, groupId: string, options: ResetOptions): Promise<void> {
   const target = await targetOf(options, context);
@@ -73,126 +63,15 @@ export async function resetOffsets(context: CommandContext, groupId: string, opt
   });
 }
 
-/** @throws {CommandFailure} if the group has members */
-export async function refuseActive(client: ClusterClient, groupId: string): Promise<void> {
-  try {
-    const { state, members } = await describeGroup(client, groupId);
-    if (members.length === 0) return;
-    throw new CommandFailure(
-      `group ${groupId} is ${state} with ${counted(members.length, "member")}; stop them first, or they undo the reset`,
-    );
-  } catch (error) {
-    // A group that does not exist yet can be given initial offsets.
-    if (!(error instanceof Refused) || error.errorCode !== ErrorCode.GROUP_ID_NOT_FOUND) throw error;
-  }
-}
-
-/** Returns the offsets by `TOPIC/PARTITION`. */
-export async function committedOf(client: ClusterClient, groupId: string): Promise<Map<string, Int64>> {
-  const offsets = await committedOffsets(client, groupId).catch((error) => {
-    if (error instanceof Refused && error.errorCode === ErrorCode.GROUP_ID_NOT_FOUND) return [];
-    throw error;
-  });
-  return new Map(offsets.map(({ topic, partition, offset }) => [`${topic}/${partition}`, offset]));
-}
-
 async function chosen(
   client: ClusterClient,
   options: ResetOptions,
   committed: ReadonlyMap<string, Int64>,
 ): Promise<PartitionKey[]> {
   if (options.allTopics !== true) return await topicsAndPartitions(client, options.topic ?? [], "--topic");
-  const keys = [...committed.keys()].map((key) => {
-    const slash = key.lastIndexOf("/");
-    return { topic: key.slice(0, slash), partition: Number(key.slice(slash + 1)) };
-  });
+  const keys = [...committed.keys()].map(parseName);
   if (keys.length === 0) throw new CommandFailure("the group has no offsets; name topics with --topic");
   return keys;
-}
-
-/** Returns the new offsets, which are within the logs. */
-export async function planResets(
-  client: ClusterClient,
-  keys: readonly PartitionKey[],
-  committed: ReadonlyMap<string, Int64>,
-  target: Target,
-): Promise<Reset[]> {
-  const at = (timestamp: number) => offsetsAt(client.leaders(), keys, timestamp);
-  const [starts, ends] = [await at(EARLIEST), await at(LATEST)];
-  const times = target.kind === "time" ? await at(target.ms) : [];
-  return keys.map(({ topic, partition }, index) => {
-    const currentOffset = committed.get(`${topic}/${partition}`) ?? null;
-    if (target.kind === "shift" && currentOffset === null) {
-      throw new CommandFailure(`${topic}/${partition} has no committed offset to shift`);
-    }
-    const wanted = wantedOffset(target, { index, currentOffset, start: starts[index], end: ends[index], times });
-    return {
-      topic,
-      partition,
-      currentOffset,
-      newOffset: Math.min(Math.max(Number(wanted), starts[index]), ends[index]),
-    };
-  });
-}
-
-function wantedOffset(
-  target: Target,
-  { index, currentOffset, start, end, times }: {
-    readonly index: number;
-    readonly currentOffset: Int64 | null;
-    readonly start: number;
-    readonly end: number;
-    readonly times: readonly number[];
-  },
-): number | bigint {
-  switch (target.kind) {
-    case "earliest":
-      return start;
-    case "latest":
-      return end;
-    case "current":
-      return currentOffset ?? end;
-    case "offset":
-      return target.offset;
-    case "shift":
-      return BigInt(currentOffset!) + BigInt(target.by);
-    case "time":
-      return times[index] < 0 ? end : times[index];
-    case "file":
-      return target.offsets[index].offset;
-  }
-}
-
-/** Durable when it resolves. @throws {Refused} */
-export async function commitResets(
-  client: ClusterClient,
-  groupId: string,
-  resets: readonly Omit<Reset, "currentOffset">[],
-): Promise<void> {
-  const reply = await client.coordinator(
-    groupId,
-    offsetCommitRequest,
-    offsetCommitResponse,
-    {
-      groupId,
-      memberId: "",
-      topics: [...Map.groupBy(resets, ({ topic }) => topic)].map(([name, partitions]) => ({
-        name,
-        topicId: "00000000-0000-0000-0000-000000000000",
-        partitions: partitions.map(({ partition, newOffset }) => ({
-          partitionIndex: partition,
-          committedOffset: newOffset,
-          committedMetadata: "",
-        })),
-      })),
-    },
-    ({ topics }) => topics[0]?.partitions[0]?.errorCode ?? ErrorCode.NONE,
-  );
-  for (const { name, partitions } of reply.topics) {
-    for (const { partitionIndex, errorCode } of partitions) {
-      if (errorCode !== ErrorCode.NONE) throw new Refused(`${name}/${partitionIndex} of group ${groupId}`, errorCode);
-    }
-  }
 }
 
 async function targetOf(options: ResetOptions, context: CommandContext): Promise<Target> {

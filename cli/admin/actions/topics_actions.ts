@@ -10,8 +10,9 @@ import { Refused, type TopicMetadata } from "../../../lib/network/client/cluster
 import { describeConfigs, ResourceType } from "../../../lib/admin/operations/configs.ts";
 import { existingTopics, partitionsOf } from "../../../lib/admin/operations/partitions.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { CommandFailure, UsageError } from "../../exit.ts";
-import { type ConnectedOptions, counted, say, table, withCluster } from "../connected.ts";
+import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
+import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
+import { counted } from "../../../lib/base/counted.ts";
 
 /** A partition's leader and offset range. The range includes offsets removed by compaction. */
 interface DescribedPartition {

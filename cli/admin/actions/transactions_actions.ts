@@ -1,20 +1,16 @@
 /** Implements `kaas admin transactions list|describe|abort`. */
 
-import { ErrorCode } from "../../../lib/base/errors.ts";
-import { initProducerIdRequest, initProducerIdResponse } from "../../../lib/protocol/messages/init_producer_id.ts";
-import { writeTxnMarkersRequest, writeTxnMarkersResponse } from "../../../lib/protocol/messages/write_txn_markers.ts";
-import { type ClusterClient, Refused } from "../../../lib/network/client/cluster_client.ts";
 import {
-  activeProducers,
   type DescribedTransaction,
   describeTransaction,
+  fenceProducer,
   listTransactions,
 } from "../../../lib/admin/operations/transactions.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { CommandFailure, UsageError } from "../../exit.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
-import { hangingIn } from "./find_hanging.ts";
+import { abortHanging } from "../../../lib/admin/operations/hanging_transactions.ts";
+import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 
 export async function list(
   context: CommandContext,
@@ -82,55 +78,12 @@ export async function abort(
     throw new CommandFailure("nothing was aborted: confirm at the prompt or use --yes");
   }
   await withCluster(context, options, async (client) => {
-    if (id !== undefined) await fence(client, id);
-    else await abortHanging(client, topic!, startOffset!);
+    if (id !== undefined) await fenceProducer(client, id);
+    else {
+      const keys = await topicsAndPartitions(client, [topic!], "--topic");
+      if (keys.length !== 1) throw new UsageError([`--topic: ${topic} is more than one partition, expected TOPIC:P`]);
+      await abortHanging(client, keys[0], startOffset!);
+    }
     say(context, options, { aborted: what }, () => `${what} aborted\n`);
-  });
-}
-
-/** Fences the producer with InitProducerId, which aborts its open transaction. @throws {CommandFailure} if it has none */
-export async function fence(client: ClusterClient, id: string): Promise<void> {
-  const { timeoutMs, state } = await describeTransaction(client, id);
-  if (state !== "Ongoing" && state !== "PrepareAbort") {
-    throw new CommandFailure(`${id} has nothing to abort: it is ${state}`);
-  }
-  const { errorCode } = await client.coordinator(
-    id,
-    initProducerIdRequest,
-    initProducerIdResponse,
-    { transactionalId: id, transactionTimeoutMs: timeoutMs },
-    ({ errorCode }) => errorCode,
-    "transactional id",
-  );
-  if (errorCode !== ErrorCode.NONE) throw new Refused(`transactional id ${id}`, errorCode);
-}
-
-/** Writes an abort marker into `TOPIC:PARTITION`. @throws {CommandFailure} */
-export async function abortHanging(client: ClusterClient, topicText: string, startOffset: number): Promise<void> {
-  const keys = await topicsAndPartitions(client, [topicText], "--topic");
-  if (keys.length !== 1) throw new UsageError([`--topic: ${topicText} is more than one partition, expected TOPIC:P`]);
-  const producers = await activeProducers(client, keys);
-  const [producer] = producers.filter(({ transactionStart }) => transactionStart === startOffset);
-  if (producer === undefined) {
-    throw new CommandFailure(`no open transaction starts at ${startOffset} of ${topicText}`);
-  }
-  // Its producer could still commit it in the other partitions.
-  if (!(await hangingIn(client, keys, -Infinity)).some((one) => one.startOffset === startOffset)) {
-    throw new CommandFailure(`the transaction at ${startOffset} of ${topicText} does not hang: abort it by its id`);
-  }
-  const { producerId, producerEpoch, coordinatorEpoch } = producer;
-  await client.leaders().ask(keys, async (nodeId) => {
-    const reply = await client.node(nodeId, writeTxnMarkersRequest, writeTxnMarkersResponse, {
-      markers: [{
-        producerId,
-        producerEpoch,
-        transactionResult: false,
-        topics: keys.map(({ topic, partition }) => ({ name: topic, partitionIndexes: [partition] })),
-        // A log that has not seen a coordinator epoch yet accepts any.
-        coordinatorEpoch: Math.max(0, coordinatorEpoch),
-      }],
-    });
-    const code = reply.markers[0]?.topics[0]?.partitions[0]?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
-    return [{ key: keys[0], errorCode: code }];
   });
 }

@@ -1,44 +1,15 @@
-/** Implements `kaas admin users`. Passwords are hashed here, and never sent. */
+/** Implements `kaas admin users`. */
 
-import { UserStore } from "../../../lib/security/authentication/user_store.ts";
-import { makeDurableFolder } from "../../../lib/volume/disk/durable_folder.ts";
-import { ErrorCode } from "../../../lib/base/errors.ts";
-import {
-  alterUserScramCredentialsRequest,
-  alterUserScramCredentialsResponse,
-} from "../../../lib/protocol/messages/alter_user_scram_credentials.ts";
-import {
-  describeUserScramCredentialsRequest,
-  describeUserScramCredentialsResponse,
-} from "../../../lib/protocol/messages/describe_user_scram_credentials.ts";
-import {
-  credentialOf,
-  type SaltedPassword,
-  saltPassword,
-  saslPrep,
-  type ScramMechanism,
-  scramMechanismNames,
-  scramMechanismOf,
-  scramMechanisms,
-} from "../../../lib/security/sasl/scram.ts";
-import type { StateOptions } from "../../../lib/volume/state/state_file.ts";
-import { type ClusterClient, Refused } from "../../../lib/network/client/cluster_client.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { CommandFailure, UsageError } from "../../exit.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 import { askPassword, readPassword } from "../login.ts";
 import { withVolumeState } from "../volume_state.ts";
+import { servedUsers, storedUsers, storePassword, type Users } from "../../../lib/admin/operations/users.ts";
+import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 
 interface UserOptions extends ConnectedOptions {
   readonly data?: string;
   readonly passwordFile?: string;
-}
-
-/** The users of a cluster, through its brokers or on its volume. */
-interface Users {
-  readonly mechanisms: ReadonlyMap<string, readonly ScramMechanism[]>;
-  /** Sets a credential durably, or removes it. */
-  alter(name: string, mechanism: ScramMechanism, password: SaltedPassword | null): Promise<void>;
 }
 
 export function list(context: CommandContext, options: UserOptions): Promise<void> {
@@ -81,17 +52,6 @@ export function remove(context: CommandContext, options: UserOptions, user: stri
   });
 }
 
-/** Sets a password for all SCRAM mechanisms. @throws {UsageError | CommandFailure} */
-export async function storePassword(users: Users, user: string, password: string): Promise<void> {
-  if (password === "") throw new UsageError(["the password is empty"]);
-  if (saslPrep(password) !== password) {
-    throw new UsageError(["the password has characters that only some clients normalize (SASLprep); choose another"]);
-  }
-  for (const mechanism of scramMechanismNames) {
-    await users.alter(user, mechanism, await saltPassword(mechanism, password));
-  }
-}
-
 async function newPassword(user: string, { passwordFile }: UserOptions): Promise<string> {
   if (passwordFile !== undefined) return await readPassword(passwordFile);
   const password = await askPassword(`New password of ${user}`, "--password-file");
@@ -107,51 +67,4 @@ function withUsers(
   return options.data === undefined
     ? withCluster(context, options, async (client) => run(await servedUsers(client)))
     : withVolumeState(context, options.data, async (state) => run(await storedUsers(state)));
-}
-
-/** The users of a running cluster. @throws {Refused} */
-export async function servedUsers(client: ClusterClient): Promise<Users> {
-  const { errorCode, results } = await client.any(
-    describeUserScramCredentialsRequest,
-    describeUserScramCredentialsResponse,
-    { users: null },
-  );
-  if (errorCode !== ErrorCode.NONE) throw new Refused("users", errorCode);
-  return {
-    mechanisms: new Map(
-      results.map(({ user, credentialInfos }) => [
-        user,
-        credentialInfos.flatMap(({ mechanism }) => scramMechanismOf(mechanism) ?? []),
-      ]),
-    ),
-    async alter(name, mechanism, password) {
-      const item = { name, mechanism: scramMechanisms[mechanism].code };
-      const { results: [result] } = await client.any(
-        alterUserScramCredentialsRequest,
-        alterUserScramCredentialsResponse,
-        {
-          deletions: password ? [] : [item],
-          upsertions: password ? [{ ...item, ...password }] : [],
-        },
-      );
-      if (result.errorCode !== ErrorCode.NONE) throw new Refused(`user ${name}`, result.errorCode, result.errorMessage);
-    },
-  };
-}
-
-async function storedUsers(state: StateOptions): Promise<Users> {
-  const store = new UserStore(state);
-  await store.reload();
-  return {
-    mechanisms: new Map(
-      store.names().map((name) => [name, scramMechanismNames.filter((one) => store.credential(name, one))]),
-    ),
-    async alter(name, mechanism, password) {
-      await makeDurableFolder(state.disk, `${state.dataFolder}/__cluster`);
-      const refusal = await store.alter(
-        () => [{ name, mechanism, credential: password && credentialOf(mechanism, password) }],
-      );
-      if (refusal !== null) throw new CommandFailure(refusal.message);
-    },
-  };
 }

@@ -1,6 +1,6 @@
 /** Reads partition states from the brokers' health endpoints. */
 
-import { CommandFailure } from "../../../cli/exit.ts";
+import { CommandFailure } from "../../base/command_errors.ts";
 
 /** A partition's state on one broker. */
 export interface PartitionState {

@@ -8,9 +8,10 @@ import {
   describeTransactionsResponse,
 } from "../../protocol/messages/describe_transactions.ts";
 import { listTransactionsRequest, listTransactionsResponse } from "../../protocol/messages/list_transactions.ts";
-import { CommandFailure } from "../../../cli/exit.ts";
 import { type ClusterClient, Refused } from "../../network/client/cluster_client.ts";
 import type { Int64 } from "../../base/int64.ts";
+import { initProducerIdRequest, initProducerIdResponse } from "../../protocol/messages/init_producer_id.ts";
+import { CommandFailure } from "../../base/command_errors.ts";
 
 export interface ListedTransaction {
   readonly transactionalId: string;
@@ -120,4 +121,21 @@ export async function activeProducers(client: ClusterClient, keys: readonly Part
   });
   // Brokers answer in any order.
   return producers.sort((a, b) => a.topic.localeCompare(b.topic) || a.partition - b.partition);
+}
+
+/** Fences the producer with InitProducerId, which aborts its open transaction. @throws {CommandFailure} if it has none */
+export async function fenceProducer(client: ClusterClient, id: string): Promise<void> {
+  const { timeoutMs, state } = await describeTransaction(client, id);
+  if (state !== "Ongoing" && state !== "PrepareAbort") {
+    throw new CommandFailure(`${id} has nothing to abort: it is ${state}`);
+  }
+  const { errorCode } = await client.coordinator(
+    id,
+    initProducerIdRequest,
+    initProducerIdResponse,
+    { transactionalId: id, transactionTimeoutMs: timeoutMs },
+    ({ errorCode }) => errorCode,
+    "transactional id",
+  );
+  if (errorCode !== ErrorCode.NONE) throw new Refused(`transactional id ${id}`, errorCode);
 }

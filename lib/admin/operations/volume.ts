@@ -4,14 +4,14 @@ import { systemClock } from "../../base/clock.ts";
 import { type Assignment, parseAssignment } from "../../cluster/membership/assignment.ts";
 import { type BrokerRecord, parseBrokerRecord } from "../../cluster/membership/broker_record.ts";
 import { reportBroker, type ReportedBroker } from "../../cluster/membership/cluster_report.ts";
-import { brokerIdOf, retiredWorkers } from "../../cluster/membership/worker_ids.ts";
+import { brokerIdOf, retiredWorkers, workerOf } from "../../cluster/membership/worker_ids.ts";
 import { readDrainRequests } from "../../cluster/controller/drain_requests.ts";
 import { type LeaseRecord, parseLease } from "../../cluster/membership/lease.ts";
 import { DamagedFileError, readJson } from "../../volume/disk/atomic_replace.ts";
 import { DiskError } from "../../volume/disk/disk.ts";
 import { realDisk } from "../../volume/disk/real_disk.ts";
 import { errorText } from "../../base/observability/logger.ts";
-import { CommandFailure } from "../../../cli/exit.ts";
+import { CommandFailure } from "../../base/command_errors.ts";
 
 /** The cluster state recorded on the volume. */
 export interface VolumeCluster {
@@ -77,4 +77,14 @@ async function watchRenewals(dataFolder: string, first: readonly BrokerRecord[])
     }
   }
   return renewed;
+}
+
+/** @throws {CommandFailure} unless the broker is known and another one can take over */
+export function checkDrainable({ brokers }: VolumeCluster, folder: string, nodeId: number): void {
+  if (workerOf(nodeId) > 0) throw new CommandFailure(`node ${nodeId} is a worker; drain broker ${brokerIdOf(nodeId)}`);
+  const broker = brokers.find((one) => one.nodeId === nodeId);
+  if (broker === undefined) throw new CommandFailure(`no broker ${nodeId} has ever registered in ${folder}`);
+  if (!brokers.some((one) => brokerIdOf(one.nodeId) !== nodeId && one.state === "alive" && !one.draining)) {
+    throw new CommandFailure("no other live broker can take over");
+  }
 }

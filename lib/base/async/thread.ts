@@ -3,8 +3,6 @@
  * terminated. Messages are queued until it is ready. It runs `thread_entry.ts`.
  */
 
-import { requireDescriptors } from "../../volume/disk/machine.ts";
-
 /** Deno aborts the process if a thread that starts gets no descriptor. This allows for the opens in flight. */
 const START_DESCRIPTORS = 48;
 
@@ -28,12 +26,14 @@ interface Call {
 }
 
 export interface ThreadOptions<Failure> {
-  /** The console and workers start outside lib/; see `main.ts`. */
+  /** Selects what the thread runs; see `main.ts`. */
   readonly name: ThreadName | "console" | "worker";
   /** The program's main module. When evaluated in a thread, it runs that thread. */
   readonly module: string;
   /** Rebuilds an error, since error classes are lost between threads. */
   errorOf(failure: Failure): Error;
+  /** Throws unless `count` file descriptors are free. */
+  requireDescriptors(count: number): void;
 }
 
 /** The main thread's handle on a thread. `Message` is the type sent to it; a call is a message with an `id`. */
@@ -82,7 +82,7 @@ export class Thread<Message, Failure> {
 
   #start(): Worker {
     const { name, module, errorOf } = this.#options;
-    requireDescriptors(START_DESCRIPTORS);
+    this.#options.requireDescriptors(START_DESCRIPTORS);
     const worker = new Worker(module, { type: "module", name });
     this.#queued = [];
     worker.onmessage = ({ data }: MessageEvent<FromThread<Failure>>) => {

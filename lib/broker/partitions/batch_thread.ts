@@ -15,6 +15,7 @@ import { findByTime, type TimeQuery } from "../../protocol/records/time_lookup.t
 import { CloseConnection } from "../../network/server/handler.ts";
 import { type Preparation, prepareBatch } from "../../protocol/records/prepare_batch.ts";
 import { Thread } from "../../base/async/thread.ts";
+import { requireDescriptors } from "../../volume/disk/machine.ts";
 
 /** Slightly more than the clients' default maximum batch size. */
 const USUAL_BYTES = 1024 * 1024 + 64 * 1024;
@@ -66,7 +67,7 @@ export class BatchThread {
 
   constructor({ module, clock }: BatchThreadOptions) {
     const errorOf = (message: string) => new Error(`on the batches thread: ${message}`);
-    this.#thread = module === null ? null : new Thread({ name: "batches", module, errorOf });
+    this.#thread = module === null ? null : new Thread({ name: "batches", module, requireDescriptors, errorOf });
     this.#clock = clock;
   }
 

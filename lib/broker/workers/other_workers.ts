@@ -13,6 +13,7 @@ import { Thread } from "../../base/async/thread.ts";
 import { SharedUsage, usageMemory } from "./shared_usage.ts";
 import type { WorkerCall, WorkerCalls, WorkerSetup } from "./worker_calls.ts";
 import { listenersOf, workerConfig, workerProblems } from "./worker_plan.ts";
+import { requireDescriptors } from "../../volume/disk/machine.ts";
 
 /** How long a health check or a scrape waits for a worker. Probes on Kubernetes wait for 5 s. */
 const ANSWER_MS = 4000;
@@ -103,7 +104,7 @@ class OtherWorker {
 
   constructor(readonly index: number, private readonly options: OtherWorkersOptions) {
     const errorOf = (text: string) => new Error(`worker ${index}: ${text}`);
-    this.#thread = new Thread({ name: "worker", module: options.setup.module, errorOf });
+    this.#thread = new Thread({ name: "worker", module: options.setup.module, requireDescriptors, errorOf });
   }
 
   call<Method extends keyof WorkerCalls>(method: Method, ...args: Parameters<WorkerCalls[Method]>) {

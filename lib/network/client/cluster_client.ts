@@ -11,9 +11,9 @@ import { ErrorCode, errorName, isRetriable } from "../../base/errors.ts";
 import { findCoordinatorRequest, findCoordinatorResponse } from "../../protocol/messages/find_coordinator.ts";
 import { metadataRequest, metadataResponse } from "../../protocol/messages/metadata.ts";
 import { type Message, type ValueOf, ZERO_UUID } from "../../protocol/schema.ts";
-import { CommandFailure } from "../../../cli/exit.ts";
 import { Connection, ConnectionFailure } from "./connection.ts";
 import type { ClientSecurity } from "../../admin/operations/security.ts";
+import { CommandFailure } from "../../base/command_errors.ts";
 
 export type Metadata = ValueOf<typeof metadataResponse>;
 export type TopicMetadata = Metadata["topics"][number];

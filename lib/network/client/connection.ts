@@ -11,8 +11,8 @@ import { saslAuthenticateRequest, saslAuthenticateResponse } from "../../protoco
 import { saslHandshakeRequest, saslHandshakeResponse } from "../../protocol/messages/sasl_handshake.ts";
 import type { Message } from "../../protocol/schema.ts";
 import { Writer } from "../../protocol/writer.ts";
-import { CommandFailure } from "../../../cli/exit.ts";
 import type { ClientSecurity, Transport } from "../../admin/operations/security.ts";
+import { CommandFailure } from "../../base/command_errors.ts";
 
 /** A request failed because of a network error, a timeout or a protocol mismatch. */
 export class ConnectionFailure extends Error {

@@ -2,9 +2,9 @@
 
 import { once } from "node:events";
 import { connect } from "node:tls";
-import { hasFullTls } from "../../security/tls/listener_with_tls.ts";
 import { BROKER_SERVER_NAME, UntrustedBroker } from "../server/login.ts";
-import { StreamSocket } from "../server/stream_socket.ts";
+import { StreamSocket } from "../stream_socket.ts";
+import { hasFullTls } from "../tls_support.ts";
 
 /**
  * The log-in that follows depends on the certificate (see `cluster_secret.ts`), so it suffices that the other side has

@@ -154,3 +154,9 @@ export class Leaders {
 export function nameOf({ topic, partition }: PartitionKey): string {
   return `${topic}/${partition}`;
 }
+
+/** The inverse of {@link nameOf}. */
+export function parseName(name: string): PartitionKey {
+  const slash = name.lastIndexOf("/");
+  return { topic: name.slice(0, slash), partition: Number(name.slice(slash + 1)) };
+}

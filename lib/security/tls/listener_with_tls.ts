@@ -16,10 +16,8 @@ import type { ListenerTls } from "./listener_tls.ts";
 import type { AcceptedSocket, Acceptor, ListenerAddress } from "../../network/server/listener.ts";
 import { listenOn } from "../../network/server/listener_sockets.ts";
 import type { TlsHandshake, TlsSession } from "../../network/server/login.ts";
-import { StreamSocket } from "../../network/server/stream_socket.ts";
-
-/** False on Deno 2.6. Its `node:tls` cannot serve, nor check that an unvalidated server has its certificate's key. */
-export const hasFullTls = "getPeerX509Certificate" in TLSSocket.prototype;
+import { StreamSocket } from "../../network/stream_socket.ts";
+import { hasFullTls } from "../../network/tls_support.ts";
 
 /** Further certificates of a client are ignored. */
 const MAX_CHAIN_LENGTH = 8;

@@ -14,6 +14,7 @@ import { CleaningInterrupted, UncleanableError } from "./cleaner_pace.ts";
 import type { CleaningExecutor, CleaningOrder, CleaningParts, CleaningTask } from "./cleaning_task.ts";
 import { CleanerThrottle } from "./cleaner_throttle.ts";
 import { textOfFailure, Thread } from "../../base/async/thread.ts";
+import { requireDescriptors } from "../../volume/disk/machine.ts";
 
 /** Interval between checks for cancellation. */
 const LOOK_MS = 5;
@@ -76,7 +77,7 @@ export class CleanerThread implements CleaningExecutor {
 
   constructor(options: CleanerThreadOptions) {
     this.#options = options;
-    this.#thread = new Thread({ name: "cleaner", module: options.module, errorOf });
+    this.#thread = new Thread({ name: "cleaner", module: options.module, requireDescriptors, errorOf });
   }
 
   /** Starts a pass, and interrupts the one before. */

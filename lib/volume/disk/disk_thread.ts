@@ -7,6 +7,7 @@ import type { Clock, Timer } from "../../base/clock.ts";
 import { type Disk, DiskError, type DiskErrorKind, type FileHandle, ignoreDiskError } from "./disk.ts";
 import { asDiskError } from "./system_errors.ts";
 import { Thread } from "../../base/async/thread.ts";
+import { requireDescriptors } from "./machine.ts";
 
 const IDLE_MS = 10_000;
 
@@ -31,6 +32,7 @@ export function threadDisk(module: string, clock: Clock, writerId: string): Disk
   const thread = new Thread<DiskCall, DiskFailure>({
     name: "disk",
     module,
+    requireDescriptors,
     errorOf: ({ kind, operation, path, cause }) => new DiskError(kind, operation, path, { cause: new Error(cause) }),
   });
   /** Calls in flight and open files. */

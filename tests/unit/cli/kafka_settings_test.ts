@@ -3,12 +3,12 @@
 import assert from "node:assert/strict";
 import type { StartSettings } from "../../../cli/broker_settings.ts";
 import type { CommandContext } from "../../../cli/command_context.ts";
-import { UsageError } from "../../../cli/exit.ts";
 import { gatherSettings } from "../../../cli/start_options.ts";
 import { ListenerSecurity } from "../../../lib/config/listener_security.ts";
 import { isProperties, parseProperties } from "../../../lib/config/properties.ts";
 import { planListeners } from "../../../lib/network/server/listener_plan.ts";
 import { jaasOptions } from "../../../lib/security/sasl/jaas.ts";
+import { UsageError } from "../../../lib/base/command_errors.ts";
 
 type Texts = Readonly<Record<string, string>>;
 

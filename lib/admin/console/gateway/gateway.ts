@@ -9,11 +9,11 @@ import { interBrokerListener, type ListenerSecurity } from "../../../config/list
 import { DiskError } from "../../../volume/disk/disk.ts";
 import { ANONYMOUS_PRINCIPAL, type Principal } from "../../../base/principal.ts";
 import { Thread } from "../../../base/async/thread.ts";
-import type { StartSettings } from "../../../../cli/broker_settings.ts";
 import { foreignRequest, protectiveHeaders } from "./browser_guard.ts";
 import { type Home, jsonReply, type Reply, type Task } from "./calls.ts";
 import { Sessions } from "./sessions.ts";
-import type { ConsoleSettings } from "./settings.ts";
+import type { ConsoleSettings, HostSettings } from "./settings.ts";
+import { requireDescriptors } from "../../../volume/disk/machine.ts";
 
 const IDLE_MS = 300_000;
 const MAX_BODY_BYTES = 4 << 20;
@@ -33,6 +33,7 @@ export class Gateway {
   readonly #thread = new Thread<Task & { id: number }, string>({
     name: "console",
     module: Deno.mainModule,
+    requireDescriptors,
     errorOf: (text) => new Error(text),
   });
   /** The operations of each user and the log-ins of each address, so that nobody crowds out another. */
@@ -45,7 +46,7 @@ export class Gateway {
   /** @param entrances the listeners whose ways of logging in the console accepts */
   constructor(
     private readonly broker: RunningBroker,
-    private readonly settings: StartSettings & ConsoleSettings,
+    private readonly settings: HostSettings & ConsoleSettings,
     private readonly entrances: readonly ListenerSecurity[],
   ) {
     const own = broker.advertised.map(({ host }) => host);

@@ -4,9 +4,8 @@ import type { RunningBroker } from "../../../broker/start_broker.ts";
 import { listenerSecurities, type ListenerSecurity } from "../../../config/listener_security.ts";
 import { HttpServer } from "../../../base/observability/http_server.ts";
 import { errorText, type Logger } from "../../../base/observability/logger.ts";
-import type { StartSettings } from "../../../../cli/broker_settings.ts";
 import type { Gateway } from "./gateway.ts";
-import { type ConsoleSettings, DEFAULT_ADDRESS } from "./settings.ts";
+import { type ConsoleSettings, DEFAULT_ADDRESS, type HostSettings } from "./settings.ts";
 
 /** A browser opens up to six. */
 const MAX_CONNECTIONS = 256;
@@ -17,7 +16,7 @@ export interface RunningConsole {
 }
 
 /** Returns null if the console is off, or cannot run. */
-export function startConsole(broker: RunningBroker, settings: StartSettings, logger: Logger): RunningConsole | null {
+export function startConsole(broker: RunningBroker, settings: HostSettings, logger: Logger): RunningConsole | null {
   if (settings.console === null) return null;
   // A password must not open the console where it would not open a listener.
   const entrances = listenerSecurities(settings.config)
@@ -35,7 +34,7 @@ export function startConsole(broker: RunningBroker, settings: StartSettings, log
 
 function listen(
   broker: RunningBroker,
-  settings: StartSettings & ConsoleSettings,
+  settings: HostSettings & ConsoleSettings,
   entrances: ListenerSecurity[],
   logger: Logger,
 ): RunningConsole {

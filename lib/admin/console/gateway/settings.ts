@@ -1,5 +1,7 @@
 /** The console's flags. They belong to the process, so no client can read or change them. */
 
+import type { BrokerConfig } from "../../../config/broker_config.ts";
+
 const address = /^(?:\[([\da-f:.]+)\]|([^[\]:/\s=]+)):(\d{1,5})$/i;
 
 export const DEFAULT_ADDRESS = { hostname: "127.0.0.1", port: 9080 };
@@ -53,6 +55,14 @@ export interface ConsoleSettings {
   readonly isReadOnly: boolean;
   readonly hosts: readonly string[];
   readonly registryUrl: string | null;
+}
+
+/** What the console needs of its broker's settings. */
+export interface HostSettings {
+  readonly config: BrokerConfig;
+  readonly dataFolder: string;
+  /** Null if the console is turned off. */
+  readonly console: ConsoleSettings | null;
 }
 
 /** Removes the console's settings from those given, and returns them. Null if it is turned off. */

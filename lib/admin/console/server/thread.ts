@@ -2,7 +2,6 @@
 
 import * as z from "zod";
 import { jsonReply, type Reply, type Task } from "../gateway/calls.ts";
-import { CommandFailure, UsageError } from "../../../../cli/exit.ts";
 import { DiskError } from "../../../volume/disk/disk.ts";
 import { KafkaError } from "../../../base/errors.ts";
 import { type FromThread, textOfFailure } from "../../../base/async/thread.ts";
@@ -16,6 +15,7 @@ import { topics } from "./operations/topics.ts";
 import { transactions } from "./operations/transactions.ts";
 import { Streams } from "./streams.ts";
 import { Visitor } from "./visitor.ts";
+import { CommandFailure, UsageError } from "../../../base/command_errors.ts";
 
 declare const self: {
   onmessage(event: MessageEvent<Task & { id: number }>): void;

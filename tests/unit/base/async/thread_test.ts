@@ -2,8 +2,9 @@ import assert from "node:assert/strict";
 
 const program = `
   import { Thread } from "${import.meta.resolve("../../../../lib/base/async/thread.ts")}";
+  import { requireDescriptors } from "${import.meta.resolve("../../../../lib/volume/disk/machine.ts")}";
   const module = "${import.meta.resolve("../../../support/processes/thread.ts")}";
-  const thread = new Thread({ name: "disk", module, errorOf: ({ kind }) => new Error(kind) });
+  const thread = new Thread({ name: "disk", module, requireDescriptors, errorOf: ({ kind }) => new Error(kind) });
   const stat = () => thread.call((id) => ({ id, method: "stat", args: ["/"] })).then(() => "ok", ({ kind }) => kind);
   const files = [];
   try {

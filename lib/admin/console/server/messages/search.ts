@@ -5,7 +5,6 @@
  * It returns the ranges that are left. Continuing with them neither repeats nor misses a record.
  */
 
-import { CommandFailure } from "../../../../../cli/exit.ts";
 import type { Leaders } from "../../../../network/client/leaders.ts";
 import { type Position, type ReadRecord, RecordReader } from "../../../../network/client/record_reader.ts";
 import { type Clock, sleep } from "../../../../base/clock.ts";
@@ -13,6 +12,7 @@ import type { Message, OffsetRange, Place, Search, SearchEvent } from "../../api
 import { recordFilter } from "./filter.ts";
 import { decodeRecord, messageOf } from "./payloads.ts";
 import type { SchemaRegistry } from "./schema_registry.ts";
+import { CommandFailure } from "../../../../base/command_errors.ts";
 
 const PAGE = 50;
 const BUDGET = { ms: 15_000, bytes: 1 << 30 };

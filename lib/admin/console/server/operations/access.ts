@@ -1,7 +1,6 @@
 /** Users and ACLs. */
 
 import * as z from "zod";
-import { servedUsers, storePassword } from "../../../../../cli/admin/actions/users_actions.ts";
 import { servedAcls } from "../../../operations/acls.ts";
 import { Refused } from "../../../../network/client/cluster_client.ts";
 import {
@@ -13,6 +12,7 @@ import {
 import { AclTable } from "../../../../security/authorization/acl_table.ts";
 import { ErrorCode } from "../../../../base/errors.ts";
 import { byName, change, query, text } from "./operation.ts";
+import { servedUsers, storePassword } from "../../../operations/users.ts";
 
 function nameIn<Name extends string>(codes: Record<Name, number>) {
   return z.literal(Object.keys(codes) as Name[]);

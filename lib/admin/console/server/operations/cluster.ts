@@ -1,11 +1,9 @@
 /** Brokers, moves and the volume. The gateway checks the right to drain and to rebalance. */
 
 import * as z from "zod";
-import { checkDrainable } from "../../../../../cli/admin/actions/drain_action.ts";
-import { planRebalance } from "../../../../../cli/admin/actions/rebalance_action.ts";
 import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
 import { servedBrokers } from "../../../operations/served_cluster.ts";
-import { readVolume, type VolumeCluster } from "../../../operations/volume.ts";
+import { checkDrainable, readVolume, type VolumeCluster } from "../../../operations/volume.ts";
 import { version } from "../../../../base/version.ts";
 import { writeBalancePolicy } from "../../../../cluster/membership/balance_policy.ts";
 import { brokerIdOf } from "../../../../cluster/membership/worker_ids.ts";
@@ -16,6 +14,7 @@ import type { Cluster, Volume } from "../../api.ts";
 import { known, totalRates } from "../measurements.ts";
 import type { Visitor } from "../visitor.ts";
 import { byName, change, describeCluster, index, query } from "./operation.ts";
+import { planRebalance } from "../../../operations/rebalance.ts";
 
 const order = { by: z.enum(["count", "load"]).optional(), release: z.boolean() };
 

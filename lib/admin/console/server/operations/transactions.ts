@@ -1,11 +1,10 @@
 /** Open and hanging transactions. */
 
-import { hangingIn } from "../../../../../cli/admin/actions/find_hanging.ts";
-import { abortHanging, fence } from "../../../../../cli/admin/actions/transactions_actions.ts";
 import { partitionsOf } from "../../../operations/partitions.ts";
-import { describeTransaction, listTransactions } from "../../../operations/transactions.ts";
+import { describeTransaction, fenceProducer, listTransactions } from "../../../operations/transactions.ts";
 import type { Transaction } from "../../api.ts";
 import { change, offset, place, query, text } from "./operation.ts";
+import { abortHanging, hangingIn } from "../../../operations/hanging_transactions.ts";
 
 export const transactions = {
   transactions: query({}, async (_, client) => {
@@ -23,9 +22,12 @@ export const transactions = {
     async ({ olderThanMs }, client) =>
       await hangingIn(client, partitionsOf((await client.metadata(null)).topics), olderThanMs),
   ),
-  abortTransaction: change({ transactionalId: text }, ({ transactionalId }, client) => fence(client, transactionalId)),
+  abortTransaction: change(
+    { transactionalId: text },
+    ({ transactionalId }, client) => fenceProducer(client, transactionalId),
+  ),
   abortHanging: change(
     { ...place, startOffset: offset },
-    ({ topic, partition, startOffset }, client) => abortHanging(client, `${topic}:${partition}`, startOffset),
+    ({ topic, partition, startOffset }, client) => abortHanging(client, { topic, partition }, startOffset),
   ),
 };

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { PassThrough } from "node:stream";
-import { FrameBuffers } from "../../../../lib/network/server/frame_buffers.ts";
-import { FrameReader, SMALL_TLS_BUFFER_BYTES } from "../../../../lib/network/server/frame_reader.ts";
-import { StreamSocket } from "../../../../lib/network/server/stream_socket.ts";
+import { FrameBuffers } from "../../../lib/network/server/frame_buffers.ts";
+import { FrameReader, SMALL_TLS_BUFFER_BYTES } from "../../../lib/network/server/frame_reader.ts";
+import { StreamSocket } from "../../../lib/network/stream_socket.ts";
 
 Deno.test("Frames arrive intact from a buffer that is reused, and leave only the small buffer behind", async () => {
   const socket = new StreamSocket(new PassThrough());

@@ -1,0 +1,133 @@
+/** Plans and commits new offsets for a group without members. */
+
+import { EARLIEST, LATEST, offsetsAt } from "../../network/client/offsets.ts";
+import type { PartitionKey } from "../../network/client/leaders.ts";
+import { ErrorCode } from "../../base/errors.ts";
+import { offsetCommitRequest, offsetCommitResponse } from "../../protocol/messages/offset_commit.ts";
+import { type ClusterClient, Refused } from "../../network/client/cluster_client.ts";
+import { committedOffsets, describeGroup } from "./groups.ts";
+import type { Int64 } from "../../base/int64.ts";
+import { CommandFailure } from "../../base/command_errors.ts";
+import { counted } from "../../base/counted.ts";
+
+/** A partition's current offset (null if none) and new offset. */
+interface Reset extends PartitionKey {
+  readonly currentOffset: Int64 | null;
+  readonly newOffset: number;
+}
+
+/** The position to reset offsets to. */
+export type Target =
+  | { readonly kind: "earliest" | "latest" | "current" }
+  | { readonly kind: "offset"; readonly offset: number }
+  | { readonly kind: "shift"; readonly by: number }
+  | { readonly kind: "time"; readonly ms: number }
+  | { readonly kind: "file"; readonly offsets: readonly (PartitionKey & { readonly offset: number })[] };
+
+/** @throws {CommandFailure} if the group has members */
+export async function refuseActive(client: ClusterClient, groupId: string): Promise<void> {
+  try {
+    const { state, members } = await describeGroup(client, groupId);
+    if (members.length === 0) return;
+    throw new CommandFailure(
+      `group ${groupId} is ${state} with ${counted(members.length, "member")}; stop them first, or they undo the reset`,
+    );
+  } catch (error) {
+    // A group that does not exist yet can be given initial offsets.
+    if (!(error instanceof Refused) || error.errorCode !== ErrorCode.GROUP_ID_NOT_FOUND) throw error;
+  }
+}
+
+/** Returns the offsets by `TOPIC/PARTITION`. */
+export async function committedOf(client: ClusterClient, groupId: string): Promise<Map<string, Int64>> {
+  const offsets = await committedOffsets(client, groupId).catch((error) => {
+    if (error instanceof Refused && error.errorCode === ErrorCode.GROUP_ID_NOT_FOUND) return [];
+    throw error;
+  });
+  return new Map(offsets.map(({ topic, partition, offset }) => [`${topic}/${partition}`, offset]));
+}
+
+/** Returns the new offsets, which are within the logs. */
+export async function planResets(
+  client: ClusterClient,
+  keys: readonly PartitionKey[],
+  committed: ReadonlyMap<string, Int64>,
+  target: Target,
+): Promise<Reset[]> {
+  const at = (timestamp: number) => offsetsAt(client.leaders(), keys, timestamp);
+  const [starts, ends] = [await at(EARLIEST), await at(LATEST)];
+  const times = target.kind === "time" ? await at(target.ms) : [];
+  return keys.map(({ topic, partition }, index) => {
+    const currentOffset = committed.get(`${topic}/${partition}`) ?? null;
+    if (target.kind === "shift" && currentOffset === null) {
+      throw new CommandFailure(`${topic}/${partition} has no committed offset to shift`);
+    }
+    const wanted = wantedOffset(target, { index, currentOffset, start: starts[index], end: ends[index], times });
+    return {
+      topic,
+      partition,
+      currentOffset,
+      newOffset: Math.min(Math.max(Number(wanted), starts[index]), ends[index]),
+    };
+  });
+}
+
+function wantedOffset(
+  target: Target,
+  { index, currentOffset, start, end, times }: {
+    readonly index: number;
+    readonly currentOffset: Int64 | null;
+    readonly start: number;
+    readonly end: number;
+    readonly times: readonly number[];
+  },
+): number | bigint {
+  switch (target.kind) {
+    case "earliest":
+      return start;
+    case "latest":
+      return end;
+    case "current":
+      return currentOffset ?? end;
+    case "offset":
+      return target.offset;
+    case "shift":
+      return BigInt(currentOffset!) + BigInt(target.by);
+    case "time":
+      return times[index] < 0 ? end : times[index];
+    case "file":
+      return target.offsets[index].offset;
+  }
+}
+
+/** Durable when it resolves. @throws {Refused} */
+export async function commitResets(
+  client: ClusterClient,
+  groupId: string,
+  resets: readonly Omit<Reset, "currentOffset">[],
+): Promise<void> {
+  const reply = await client.coordinator(
+    groupId,
+    offsetCommitRequest,
+    offsetCommitResponse,
+    {
+      groupId,
+      memberId: "",
+      topics: [...Map.groupBy(resets, ({ topic }) => topic)].map(([name, partitions]) => ({
+        name,
+        topicId: "00000000-0000-0000-0000-000000000000",
+        partitions: partitions.map(({ partition, newOffset }) => ({
+          partitionIndex: partition,
+          committedOffset: newOffset,
+          committedMetadata: "",
+        })),
+      })),
+    },
+    ({ topics }) => topics[0]?.partitions[0]?.errorCode ?? ErrorCode.NONE,
+  );
+  for (const { name, partitions } of reply.topics) {
+    for (const { partitionIndex, errorCode } of partitions) {
+      if (errorCode !== ErrorCode.NONE) throw new Refused(`${name}/${partitionIndex} of group ${groupId}`, errorCode);
+    }
+  }
+}

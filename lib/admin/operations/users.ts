@@ -1,0 +1,92 @@
+/** Lists and changes SCRAM users. Passwords are hashed here, and never sent. */
+
+import { UserStore } from "../../security/authentication/user_store.ts";
+import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
+import { ErrorCode } from "../../base/errors.ts";
+import {
+  alterUserScramCredentialsRequest,
+  alterUserScramCredentialsResponse,
+} from "../../protocol/messages/alter_user_scram_credentials.ts";
+import {
+  describeUserScramCredentialsRequest,
+  describeUserScramCredentialsResponse,
+} from "../../protocol/messages/describe_user_scram_credentials.ts";
+import {
+  credentialOf,
+  type SaltedPassword,
+  saltPassword,
+  saslPrep,
+  type ScramMechanism,
+  scramMechanismNames,
+  scramMechanismOf,
+  scramMechanisms,
+} from "../../security/sasl/scram.ts";
+import type { StateOptions } from "../../volume/state/state_file.ts";
+import { type ClusterClient, Refused } from "../../network/client/cluster_client.ts";
+import { CommandFailure, UsageError } from "../../base/command_errors.ts";
+
+/** The users of a cluster, through its brokers or on its volume. */
+export interface Users {
+  readonly mechanisms: ReadonlyMap<string, readonly ScramMechanism[]>;
+  /** Sets a credential durably, or removes it. */
+  alter(name: string, mechanism: ScramMechanism, password: SaltedPassword | null): Promise<void>;
+}
+
+/** Sets a password for all SCRAM mechanisms. @throws {UsageError | CommandFailure} */
+export async function storePassword(users: Users, user: string, password: string): Promise<void> {
+  if (password === "") throw new UsageError(["the password is empty"]);
+  if (saslPrep(password) !== password) {
+    throw new UsageError(["the password has characters that only some clients normalize (SASLprep); choose another"]);
+  }
+  for (const mechanism of scramMechanismNames) {
+    await users.alter(user, mechanism, await saltPassword(mechanism, password));
+  }
+}
+
+/** The users of a running cluster. @throws {Refused} */
+export async function servedUsers(client: ClusterClient): Promise<Users> {
+  const { errorCode, results } = await client.any(
+    describeUserScramCredentialsRequest,
+    describeUserScramCredentialsResponse,
+    { users: null },
+  );
+  if (errorCode !== ErrorCode.NONE) throw new Refused("users", errorCode);
+  return {
+    mechanisms: new Map(
+      results.map(({ user, credentialInfos }) => [
+        user,
+        credentialInfos.flatMap(({ mechanism }) => scramMechanismOf(mechanism) ?? []),
+      ]),
+    ),
+    async alter(name, mechanism, password) {
+      const item = { name, mechanism: scramMechanisms[mechanism].code };
+      const { results: [result] } = await client.any(
+        alterUserScramCredentialsRequest,
+        alterUserScramCredentialsResponse,
+        {
+          deletions: password ? [] : [item],
+          upsertions: password ? [{ ...item, ...password }] : [],
+        },
+      );
+      if (result.errorCode !== ErrorCode.NONE) throw new Refused(`user ${name}`, result.errorCode, result.errorMessage);
+    },
+  };
+}
+
+/** The users on a volume; no broker needs to run. @throws {DiskError} */
+export async function storedUsers(state: StateOptions): Promise<Users> {
+  const store = new UserStore(state);
+  await store.reload();
+  return {
+    mechanisms: new Map(
+      store.names().map((name) => [name, scramMechanismNames.filter((one) => store.credential(name, one))]),
+    ),
+    async alter(name, mechanism, password) {
+      await makeDurableFolder(state.disk, `${state.dataFolder}/__cluster`);
+      const refusal = await store.alter(
+        () => [{ name, mechanism, credential: password && credentialOf(mechanism, password) }],
+      );
+      if (refusal !== null) throw new CommandFailure(refusal.message);
+    },
+  };
+}
