@@ -5,7 +5,6 @@
  * Commands revoke that permission before any long-running work.
  */
 
-import { keepAlive } from "../lib/base/clock.ts";
 import type { CommandContext } from "./command_context.ts";
 import { exitCode, reportUnhandled, stopSignals } from "./exit.ts";
 import { runCommandLine } from "./program.ts";
@@ -29,7 +28,7 @@ export async function startProcess(): Promise<never> {
     nextStopSignal,
     reportUnhandled,
   };
-  Deno.exit(await keepAlive(runCommandLine(Deno.args, context)));
+  Deno.exit(await runCommandLine(Deno.args, context));
 }
 
 function nextStopSignal(): Promise<string> {

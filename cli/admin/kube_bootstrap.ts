@@ -6,6 +6,7 @@ import { describeFound, findKubeCluster, reachableAddress } from "../../lib/admi
 import type { HostAndPort } from "../../lib/network/client/cluster_client.ts";
 import type { CommandContext } from "../command_context.ts";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
+import { finishesWithin, systemClock } from "../../lib/base/clock.ts";
 
 export interface KubePlace {
   readonly kubeContext?: string | undefined;
@@ -34,21 +35,7 @@ export async function kubeBootstrap(
   }
 }
 
-async function canConnect({ host, port }: HostAndPort): Promise<boolean> {
-  let timer: ReturnType<typeof setTimeout> | undefined;
-  const late = new Promise<null>((resolve) => timer = setTimeout(() => resolve(null), CONNECT_MS));
-  const attempt = Deno.connect({ hostname: host, port });
-  try {
-    const connection = await Promise.race([attempt, late]);
-    if (connection !== null) {
-      connection.close();
-      return true;
-    }
-    attempt.then((connection) => connection.close(), () => {});
-    return false;
-  } catch {
-    return false;
-  } finally {
-    clearTimeout(timer);
-  }
+function canConnect({ host, port }: HostAndPort): Promise<boolean> {
+  const connecting = Deno.connect({ hostname: host, port }).then((socket) => socket.close());
+  return finishesWithin(systemClock, CONNECT_MS, connecting).catch(() => false);
 }

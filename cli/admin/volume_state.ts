@@ -1,5 +1,5 @@
 /** Lets a command change cluster state directly on the volume. This is safe while brokers run, and before their first start. */
-import { keepAlive, systemClock, systemRandom } from "../../lib/base/clock.ts";
+import { systemClock, systemRandom } from "../../lib/base/clock.ts";
 import { BrokerConfig } from "../../lib/config/broker_config.ts";
 import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
@@ -23,7 +23,7 @@ export async function withVolumeState<T>(
   const expiryMs = BrokerConfig.of().get("broker.session.timeout.ms");
   const lock = new ChangeLock({ disk, clock, random, logger, dataFolder, holder: `admin-${random.uuid()}`, expiryMs });
   try {
-    return await keepAlive(run({ disk, clock, logger, lock, dataFolder }).finally(() => lock.stop()));
+    return await run({ disk, clock, logger, lock, dataFolder }).finally(() => lock.stop());
   } catch (error) {
     throw error instanceof DiskError ? new CommandFailure(error.message) : error;
   }

@@ -2,7 +2,7 @@
 
 import { Buffer } from "node:buffer";
 import { type NewRecord, RecordWriter } from "../../lib/network/client/record_writer.ts";
-import { type Clock, sleep, systemRandom } from "../../lib/base/clock.ts";
+import { type Clock, systemRandom, until } from "../../lib/base/clock.ts";
 import { isRetriable, KafkaError } from "../../lib/base/errors.ts";
 import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";
@@ -30,8 +30,7 @@ export interface ProduceOptions extends ConnectedOptions {
 
 /** The default of `socket.request.max.bytes`. */
 const MAX_RECORD_BYTES = 100 * 1024 * 1024;
-const CREATION_TRIES = 20;
-const CREATION_PAUSE_MS = 100;
+const CREATION_POLLING = { intervalMs: 100, timeoutMs: 2000 };
 
 const wholeLayout: InputLayout = { terminator: null, parse: (value) => ({ value }) };
 
@@ -96,15 +95,14 @@ function layoutOf(options: ProduceOptions): InputLayout {
 
 /** A topic that is still being created looks like one that the broker will not create, so this waits only briefly. */
 async function createIfMissing(client: ClusterClient, clock: Clock, name: string): Promise<void> {
-  for (let tries = 0; tries < CREATION_TRIES; tries++) {
+  await until(clock, async () => {
     const { topics: [{ errorCode }] } = await client.any(metadataRequest, metadataResponse, {
       topics: [{ name, topicId: ZERO_UUID }],
       allowAutoTopicCreation: true,
       includeTopicAuthorizedOperations: false,
     });
-    if (!isRetriable(errorCode)) return;
-    await sleep(clock, CREATION_PAUSE_MS);
-  }
+    return !isRetriable(errorCode);
+  }, CREATION_POLLING);
 }
 
 /** Yields records as they arrive, with their size in the input. @throws {CommandFailure} after the last good record */

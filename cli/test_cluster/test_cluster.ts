@@ -3,10 +3,10 @@
 import { resolveSettings } from "../broker_settings.ts";
 import type { Instruments, Internals } from "../../lib/broker/instruments.ts";
 import { startBroker } from "../../lib/broker/start_broker.ts";
-import { sleep, systemClock } from "../../lib/base/clock.ts";
+import { systemClock, until } from "../../lib/base/clock.ts";
 import type { Disk } from "../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
-import { ErrorCode, isRefusal } from "../../lib/base/errors.ts";
+import { type ErrorCode, isRefusal } from "../../lib/base/errors.ts";
 import type { Broker } from "../../lib/broker/handlers/shared/served_broker.ts";
 import { createTopic } from "../../lib/broker/handlers/shared/topic_creation.ts";
 import type { Logger } from "../../lib/base/observability/logger.ts";
@@ -131,10 +131,9 @@ export class TestCluster {
 
   /** Waits until the condition holds on all brokers. */
   async #until(what: string, condition: (broker: Broker) => boolean): Promise<void> {
-    const deadlineMs = systemClock.monotonicMs() + WAIT_MS;
-    while (!this.#nodes.every(({ broker }) => condition(broker))) {
-      if (systemClock.monotonicMs() > deadlineMs) throw new Error(`timed out waiting for ${what}`);
-      await sleep(systemClock, POLL_MS);
+    const holds = () => this.#nodes.every(({ broker }) => condition(broker));
+    if (!await until(systemClock, holds, { intervalMs: POLL_MS, timeoutMs: WAIT_MS })) {
+      throw new Error(`timed out waiting for ${what}`);
     }
   }
 }

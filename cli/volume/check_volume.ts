@@ -4,7 +4,7 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
-import { keepAlive, systemClock } from "../../lib/base/clock.ts";
+import { systemClock } from "../../lib/base/clock.ts";
 import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { probeLocks } from "../../lib/volume/disk/machine.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
@@ -71,7 +71,7 @@ async function check(
   });
   const progress = (name: string) => void (terminal.errIsTerminal && terminal.err(`\r\x1b[K${name}`));
   try {
-    return await keepAlive(checkVolume({
+    return await checkVolume({
       disk: realDisk,
       folder,
       second,
@@ -81,7 +81,7 @@ async function check(
       signal: stop.signal,
       probeLocks,
       onBegin: (name) => progress(`${name} …`),
-    }));
+    });
   } catch (error) {
     if (error instanceof OtherVolumeError || error instanceof DiskError) throw new CommandFailure(error.message);
     throw error;

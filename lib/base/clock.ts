@@ -39,6 +39,33 @@ export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
   });
 }
 
+export interface PollOptions {
+  readonly intervalMs: number;
+  /** Default: no limit. */
+  readonly timeoutMs?: number;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/**
+ * Polls `condition`, at once and then after each interval, and resolves to whether it came true. The result is false
+ * only after a poll that began when the time was up, so a pause of the process cannot cause a timeout.
+ * @throws what `condition` throws, or the signal's reason
+ */
+export async function until(
+  clock: Clock,
+  condition: () => boolean | Promise<boolean>,
+  { intervalMs, timeoutMs = Infinity, signal }: PollOptions,
+): Promise<boolean> {
+  const deadlineMs = clock.monotonicMs() + timeoutMs;
+  const leftMs = () => Math.max(0, Math.ceil(deadlineMs - clock.monotonicMs()));
+  for (;;) {
+    const isLast = leftMs() === 0;
+    if (await condition()) return true;
+    if (isLast) return false;
+    await sleep(clock, Math.min(intervalMs, leftMs()), signal);
+  }
+}
+
 /** A time in ms. A function is evaluated before every wait. */
 type Interval = number | (() => number);
 

@@ -18,9 +18,9 @@
 import * as z from "zod";
 import { type Clock, type Random, sleep } from "../base/clock.ts";
 import { errorText } from "../base/observability/logger.ts";
-import { apiVersionOf, type KubeApi, KubeError, type KubeObject, leases } from "./api.ts";
+import { apiVersionOf, causeOf, type KubeApi, KubeError, type KubeObject, leases } from "./api.ts";
 import { malformed, shaped } from "./responses.ts";
-import { Retries } from "./retries.ts";
+import { Backoff } from "../base/async/retry.ts";
 
 export interface LeaseElectionOptions {
   readonly api: KubeApi;
@@ -69,6 +69,7 @@ export class LeaseElection {
   #transitions = 0;
   #floor = 0;
   #holder = "";
+  #lastCause = "";
   #problem: string | null = "the lease has not been read yet";
   #running: Promise<void> | null = null;
   readonly #stopping = new AbortController();
@@ -148,7 +149,7 @@ export class LeaseElection {
   async #run(): Promise<void> {
     const { clock, random } = this.options;
     const intervalMs = this.#durationMs / LOOKS_PER_DURATION;
-    const retries = new Retries(random, MIN_PAUSE_MS, intervalMs);
+    const backoff = new Backoff({ minMs: MIN_PAUSE_MS, maxMs: intervalMs }, random);
     while (!this.#stopping.signal.aborted) {
       const startedAt = this.#now();
       let pauseMs = intervalMs * (0.8 + 0.4 * random.next());
@@ -156,11 +157,12 @@ export class LeaseElection {
         if (await this.#look()) this.#renewedAt = startedAt;
         else this.#renewedAt = null;
         this.#problem = null;
-        retries.succeeded();
+        this.#lastCause = "";
+        backoff.reset();
       } catch (error) {
-        pauseMs = retries.nextPauseMs();
-        const isRace = error instanceof KubeError && error.isConflict && retries.count <= USUAL_CONFLICTS;
-        if (!isRace) this.#report(error, retries);
+        pauseMs = backoff.nextMs();
+        const isRace = error instanceof KubeError && error.isConflict && backoff.failures <= USUAL_CONFLICTS;
+        if (!isRace) this.#report(error);
       }
       await sleep(clock, pauseMs, this.#stopping.signal).catch(() => {});
     }
@@ -236,11 +238,12 @@ export class LeaseElection {
     await api.replace(leases, { ...found, spec: released });
   }
 
-  #report(error: unknown, retries: Retries): void {
+  #report(error: unknown): void {
     const { name, api, onProblem } = this.options;
     const problem = `the lease ${name} in namespace ${api.namespace} cannot be accessed`;
     this.#problem = `${problem}: ${errorText(error)}`;
-    if (retries.isNews(error)) onProblem(problem, error);
+    if (causeOf(error) !== this.#lastCause) onProblem(problem, error);
+    this.#lastCause = causeOf(error);
   }
 }
 

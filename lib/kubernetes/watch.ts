@@ -9,8 +9,8 @@
  */
 import { type Clock, type Random, sleep } from "../base/clock.ts";
 import { errorText } from "../base/observability/logger.ts";
-import { type KubeApi, KubeError, type KubeObject, type ListOptions, type ResourceKind } from "./api.ts";
-import { Retries } from "./retries.ts";
+import { causeOf, type KubeApi, KubeError, type KubeObject, type ListOptions, type ResourceKind } from "./api.ts";
+import { Backoff } from "../base/async/retry.ts";
 
 export interface ResourceWatchOptions extends ListOptions {
   readonly api: KubeApi;
@@ -36,7 +36,8 @@ export class ResourceWatch {
   #items = new Map<string, KubeObject>();
   /** The resource version to resume from; null if a list is needed first. */
   #version: string | null = null;
-  readonly #retries: Retries;
+  readonly #backoff: Backoff;
+  #lastCause = "";
   #problem: string | null = null;
   #isSynced = false;
   readonly #stopping = new AbortController();
@@ -49,7 +50,7 @@ export class ResourceWatch {
   readonly tried: Promise<void> = Promise.race([this.synced, this.#tried.promise]);
 
   constructor(private readonly options: ResourceWatchOptions) {
-    this.#retries = new Retries(options.random, MIN_PAUSE_MS, MAX_PAUSE_MS);
+    this.#backoff = new Backoff({ minMs: MIN_PAUSE_MS, maxMs: MAX_PAUSE_MS }, options.random);
   }
 
   /** Whether the initial list has succeeded. */
@@ -118,7 +119,7 @@ export class ResourceWatch {
     await api.watch(kind, { labelSelector, fieldSelector, resourceVersion: version, signal }, (event) => {
       if (event.type === "BOOKMARK") {
         this.#version = event.resourceVersion;
-        return this.#retries.succeeded();
+        return this.#succeeded();
       }
       const { name, resourceVersion } = event.object.metadata;
       this.#version = resourceVersion!;
@@ -127,11 +128,11 @@ export class ResourceWatch {
         this.options.onDeleted?.(event.object);
       } else this.#items.set(name, event.object);
       onChange(name);
-      this.#retries.succeeded();
+      this.#succeeded();
     });
     // Back off if the watch ended immediately.
     if (clock.monotonicMs() - startedMs < MIN_PAUSE_MS && !signal.aborted) await this.#pause();
-    else this.#retries.succeeded();
+    else this.#succeeded();
   }
 
   #failed(error: unknown): void {
@@ -140,14 +141,20 @@ export class ResourceWatch {
     const problem = `cannot watch ${plural}${
       isUnknown ? `: unknown resource type; are the CRDs of ${group} installed?` : ""
     }`;
-    if (this.#retries.count >= RESUMES) this.#version = null;
+    if (this.#backoff.failures >= RESUMES) this.#version = null;
     if (this.#version === null) this.#problem = `${problem}: ${errorText(error)}`;
     this.#tried.resolve();
-    if (this.#retries.isNews(error)) this.options.onProblem(problem, error);
+    if (causeOf(error) !== this.#lastCause) this.options.onProblem(problem, error);
+    this.#lastCause = causeOf(error);
+  }
+
+  #succeeded(): void {
+    this.#backoff.reset();
+    this.#lastCause = "";
   }
 
   async #pause(): Promise<void> {
     // The sleep rejects only when the watch is stopped.
-    await sleep(this.options.clock, this.#retries.nextPauseMs(), this.#stopping.signal).catch(() => {});
+    await sleep(this.options.clock, this.#backoff.nextMs(), this.#stopping.signal).catch(() => {});
   }
 }

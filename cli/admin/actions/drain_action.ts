@@ -1,6 +1,6 @@
 /** Implements `kaas admin drain`: writes the drain request and polls the assignment until the broker leads nothing. */
 
-import { systemClock } from "../../../lib/base/clock.ts";
+import { systemClock, until } from "../../../lib/base/clock.ts";
 import { type PartitionAssignment, partitionKey } from "../../../lib/cluster/membership/assignment.ts";
 import { brokerIdByName } from "../../../lib/cluster/membership/broker_record.ts";
 import { cancelDrain, readDrainRequests, requestDrain } from "../../../lib/cluster/controller/drain_requests.ts";
@@ -91,11 +91,10 @@ async function order(context: CommandContext, folder: string, nodeId: number, op
   const total = before.names.length;
   const bar = new ProgressBar(terminal, systemClock, total);
   const patience = new Patience(partitionTimeoutMs * (1 + (options.retries ?? DEFAULT_RETRIES)));
-  const deadline = systemClock.monotonicMs() + (options.timeout ?? DEFAULT_TIMEOUT_S) * 1000;
+  const timeoutMs = (options.timeout ?? DEFAULT_TIMEOUT_S) * 1000;
   let left = before;
   patience.observe(left);
-  while (left.names.length > patience.givenUp.size && systemClock.monotonicMs() < deadline) {
-    await new Promise((resolve) => setTimeout(resolve, LOOK_INTERVAL_MS));
+  await until(systemClock, async () => {
     const now = await dutiesOf(folder, nodeId);
     patience.observe(now);
     const [first] = now.moving;
@@ -106,7 +105,8 @@ async function order(context: CommandContext, folder: string, nodeId: number, op
       if (options.json === true) terminal.out(`${JSON.stringify(event)}\n`);
     }
     left = now;
-  }
+    return left.names.length <= patience.givenUp.size;
+  }, { intervalMs: LOOK_INTERVAL_MS, timeoutMs });
   bar.end();
   const remaining = left.names.map((partition) => ({ partition, why: patience.reasonFor(partition, nodeId) }));
   if (options.json === true) {

@@ -1,6 +1,6 @@
 /** Implements `kaas admin rebalance`: plans the moves, writes the policy, and waits until it is applied. */
 
-import { systemClock } from "../../../lib/base/clock.ts";
+import { systemClock, until } from "../../../lib/base/clock.ts";
 import { type BalancePolicy, writeBalancePolicy } from "../../../lib/cluster/membership/balance_policy.ts";
 import { DamagedFileError } from "../../../lib/volume/disk/atomic_replace.ts";
 import { DiskError } from "../../../lib/volume/disk/disk.ts";
@@ -65,24 +65,21 @@ async function watch(
   { timeout }: RebalanceOptions,
 ): Promise<string | null> {
   const bar = new ProgressBar(terminal, systemClock, total);
-  const deadline = systemClock.monotonicMs() + (timeout ?? DEFAULT_TIMEOUT_S) * 1000;
-  try {
-    for (let done = 0;;) {
-      const assignment = await readAssignment(folder);
-      const isObeyed = (assignment?.balance?.releases ?? 0) >= policy.releases &&
-        (assignment?.balance?.by ?? "count") === policy.by;
-      const moving = assignment === null ? total : await movesLeft(folder, volume, assignment, policy);
-      if (isObeyed && moving === 0) return null;
-      if (systemClock.monotonicMs() >= deadline) {
-        return isObeyed ? `${counted(moving, "partition")} still moving` : "no controller has applied the policy yet";
-      }
-      bar.advance(Math.max(0, Math.min(total, total - moving) - done), `${counted(moving, "partition")} moving`);
-      done = Math.max(done, total - moving);
-      await new Promise((resolve) => setTimeout(resolve, LOOK_INTERVAL_MS));
-    }
-  } finally {
-    bar.end();
-  }
+  const timeoutMs = (timeout ?? DEFAULT_TIMEOUT_S) * 1000;
+  let done = 0;
+  let reason = "";
+  const isBalanced = await until(systemClock, async () => {
+    const assignment = await readAssignment(folder);
+    const isObeyed = (assignment?.balance?.releases ?? 0) >= policy.releases &&
+      (assignment?.balance?.by ?? "count") === policy.by;
+    const moving = assignment === null ? total : await movesLeft(folder, volume, assignment, policy);
+    if (isObeyed && moving === 0) return true;
+    reason = isObeyed ? `${counted(moving, "partition")} still moving` : "no controller has applied the policy yet";
+    bar.advance(Math.max(0, Math.min(total, total - moving) - done), `${counted(moving, "partition")} moving`);
+    done = Math.max(done, total - moving);
+    return false;
+  }, { intervalMs: LOOK_INTERVAL_MS, timeoutMs }).finally(() => bar.end());
+  return isBalanced ? null : reason;
 }
 
 function shown({ by }: BalancePolicy, moves: readonly Move[], shares: readonly Share[]): string {

@@ -9,7 +9,7 @@
  * becomes a verdict; only aborts and bugs throw.
  */
 
-import { type Clock, sleep } from "../../base/clock.ts";
+import { type Clock, until } from "../../base/clock.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 
 /** `"fail"`: kaas must not run on this volume. `"warn"`: it can, with the drawback given in the finding. */
@@ -118,12 +118,8 @@ export async function delayUntil(
 ): Promise<number | null> {
   if (await ask()) return 0;
   const startMs = clock.monotonicMs();
-  for (;;) {
-    const waitedMs = clock.monotonicMs() - startMs;
-    if (waitedMs >= boundMs) return null;
-    await sleep(clock, Math.min(20, boundMs - waitedMs), signal);
-    if (await ask()) return Math.max(1, Math.round(clock.monotonicMs() - startMs));
-  }
+  const cameTrue = await until(clock, ask, { intervalMs: 20, timeoutMs: boundMs, signal });
+  return cameTrue ? Math.max(1, Math.round(clock.monotonicMs() - startMs)) : null;
 }
 
 /** Returns a suffix for a finding that says whether one or two mounts were tested. */

@@ -3,7 +3,7 @@
  * a valid topic name, so running brokers ignore it.
  */
 
-import { type Clock, sleep } from "../../base/clock.ts";
+import { type Clock, until } from "../../base/clock.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import type { LockFinding } from "../../volume/disk/machine.ts";
 import { type Check, type CheckResult, delayUntil, outcomeOf, runCheck, type Trial, type View } from "./check.ts";
@@ -164,17 +164,12 @@ async function isFolder({ disk, folder }: View): Promise<boolean> {
 
 /** Removes a folder recursively, retrying for up to `boundMs`. Returns its path on failure. Never rejects. */
 async function removeFolder({ disk, clock, boundMs }: VolumeCheckOptions, folder: string): Promise<string | null> {
-  const endMs = clock.monotonicMs() + boundMs;
-  for (;;) {
-    try {
-      await disk.remove(folder, { recursive: true });
-      return null;
-    } catch (error) {
-      if (error instanceof DiskError && error.kind === "not-found") return null;
-      if (clock.monotonicMs() >= endMs) return folder;
-    }
-    await sleep(clock, 50);
-  }
+  const remove = () =>
+    disk.remove(folder, { recursive: true }).then(
+      () => true,
+      (error) => error instanceof DiskError && error.kind === "not-found",
+    );
+  return await until(clock, remove, { intervalMs: 50, timeoutMs: boundMs }) ? null : folder;
 }
 
 function unwritable(error: DiskError, checks: readonly Check[]): CheckResult[] {

@@ -1,6 +1,6 @@
 /** Reads cluster information from the data folder, without contacting a broker. */
 
-import { systemClock } from "../../base/clock.ts";
+import { systemClock, until } from "../../base/clock.ts";
 import { type Assignment, parseAssignment } from "../../cluster/membership/assignment.ts";
 import { type BrokerRecord, parseBrokerRecord } from "../../cluster/membership/broker_record.ts";
 import { reportBroker, type ReportedBroker } from "../../cluster/membership/cluster_report.ts";
@@ -67,15 +67,15 @@ async function watchRenewals(dataFolder: string, first: readonly BrokerRecord[])
   const renewed = new Set<number>();
   const waited = first.filter(({ released }) => !released);
   // A broker is alive until its session has gone unrenewed for its whole duration.
-  const deadline = systemClock.monotonicMs() + Math.max(0, ...waited.map(({ durationMs }) => durationMs));
-  while (renewed.size < waited.length && systemClock.monotonicMs() < deadline) {
-    await new Promise((resolve) => setTimeout(resolve, LOOK_INTERVAL_MS));
+  const timeoutMs = Math.max(0, ...waited.map(({ durationMs }) => durationMs));
+  await until(systemClock, async () => {
     for (const record of await brokerRecords(dataFolder)) {
       const before = first.find(({ nodeId }) => nodeId === record.nodeId);
       const isRenewed = before === undefined || record.renewals !== before.renewals || record.epoch !== before.epoch;
       if (isRenewed) renewed.add(record.nodeId);
     }
-  }
+    return renewed.size >= waited.length;
+  }, { intervalMs: LOOK_INTERVAL_MS, timeoutMs });
   return renewed;
 }
 

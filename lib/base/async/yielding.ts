@@ -4,6 +4,7 @@
  * socket events run first, and waiting callers resume one at a time.
  */
 import { othersTurn } from "../clock.ts";
+import { Mutex } from "./mutex.ts";
 
 /** Longest run without yielding, in ms. */
 const LONG_MS = 5;
@@ -12,7 +13,7 @@ const LONG_MS = 5;
 export class Yielder {
   readonly #othersTurn: () => Promise<void>;
   #workedMs = 0;
-  #last: Promise<void> = Promise.resolve();
+  readonly #resuming = new Mutex();
 
   constructor(yieldToOthers: () => Promise<void> = othersTurn) {
     this.#othersTurn = yieldToOthers;
@@ -21,7 +22,8 @@ export class Yielder {
   /** Returns null if the next step may start now, or else a promise that resolves when it may. */
   beforeNext(): Promise<void> | null {
     if (this.#workedMs < LONG_MS) return null;
-    return this.#last = this.#last.then(this.#othersTurn).then(() => {
+    return this.#resuming.run(async () => {
+      await this.#othersTurn();
       this.#workedMs = 0;
     });
   }
@@ -37,20 +39,20 @@ const AT_ONCE = 1000;
 
 /** Maps the nested lists of a request, which may have hundreds of thousands of items. One instance per request. */
 export class YieldingItems {
-  readonly #turns = new Yielder();
+  readonly #yielder = new Yielder();
   #begun = 0;
 
   /** Works like `Promise.all(items.map(run))`, but yields periodically while it starts the items. */
   async map<T, R>(items: readonly T[], run: (item: T) => R | Promise<R>): Promise<R[]> {
     const parts: Promise<R[]>[] = [];
     for (let start = 0; start < items.length; start += AT_ONCE) {
-      const turn = this.#turns.beforeNext();
+      const turn = this.#yielder.beforeNext();
       if (turn !== null) await turn;
       const some = items.slice(start, start + AT_ONCE);
       this.#begun += some.length;
       if (this.#begun >= AT_ONCE) {
         this.#begun = 0;
-        this.#turns.worked(Infinity);
+        this.#yielder.worked(Infinity);
       }
       const part = Promise.all(some.map(run));
       // It may reject before it is awaited.

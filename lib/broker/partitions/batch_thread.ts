@@ -16,6 +16,7 @@ import { CloseConnection } from "../../network/server/handler.ts";
 import { type Preparation, prepareBatch } from "../../protocol/records/prepare_batch.ts";
 import { Thread } from "../../base/async/thread.ts";
 import { requireDescriptors } from "../../volume/disk/machine.ts";
+import { Mutex } from "../../base/async/mutex.ts";
 
 /** Slightly more than the clients' default maximum batch size. */
 const USUAL_BYTES = 1024 * 1024 + 64 * 1024;
@@ -59,8 +60,7 @@ export class BatchThread {
   readonly #thread: Thread<BatchCall, string> | null;
   readonly #clock: Clock;
   #waitingBytes = 0;
-  /** Settles when all currently queued calls are done. */
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #calls = new Mutex();
   /** Number of calls to {@link close}. */
   #endings = 0;
   #idle: Timer | null = null;
@@ -107,11 +107,7 @@ export class BatchThread {
     this.#waitingBytes += bytes;
     this.#idle?.cancel();
     const endings = this.#endings;
-    const before = this.#last;
-    const done = Promise.withResolvers<void>();
-    this.#last = done.promise;
-    try {
-      await before;
+    return await this.#calls.run(async () => {
       if (endings !== this.#endings) throw new Error("the batches thread was terminated");
       if (!isWanted()) throw new CloseConnection("request cancelled before its large batch was decompressed");
       // Posting a view would copy its whole buffer, which holds an entire frame.
@@ -119,11 +115,10 @@ export class BatchThread {
       const sent = await thread.call((id) => ({ id, kind, parameters: compact })) as Sent;
       if ("outcome" in sent) return sent.outcome as OutcomeOf<K>;
       return new RecordsFault(sent.fault.errorCode, sent.fault.message) as OutcomeOf<K>;
-    } finally {
+    }).finally(() => {
       this.#waitingBytes -= bytes;
-      done.resolve();
-      if (this.#last === done.promise) this.#idle = this.#clock.schedule(IDLE_MS, () => thread.end());
-    }
+      if (this.#calls.isIdle) this.#idle = this.#clock.schedule(IDLE_MS, () => thread.end());
+    });
   }
 }
 

@@ -2,7 +2,7 @@
  * Client-requested moves of partitions between data folders (KIP-113). The leader runs them in the background, one at a
  * time. A move of a partition that this broker does not lead stays queued until it does.
  */
-import { type Clock, finishesWithin, sleep } from "../../base/clock.ts";
+import { type Clock, sleep } from "../../base/clock.ts";
 import { type Disk, DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
@@ -13,6 +13,7 @@ import type { Session } from "../../cluster/membership/session.ts";
 import type { FolderSpace } from "../../volume/isolation/folder_space.ts";
 import { isCordoned, isSameFolder } from "../../config/data_folder_settings.ts";
 import type { Partition, Partitions } from "./partitions.ts";
+import { unlessHung } from "../../base/async/unless_hung.ts";
 
 export interface FolderMovesOptions {
   readonly disk: Disk;
@@ -126,7 +127,7 @@ export class FolderMoves {
   }
 
   async #move(wish: RequestedMove): Promise<void> {
-    const { disk, logger, config, folders, guard, partitions, session } = this.options;
+    const { disk, clock, logger, config, folders, guard, partitions, session } = this.options;
     const { topic, index, target } = wish;
     const partition = partitions.get(topic, index);
     if (partition?.topicId == null) return;
@@ -172,7 +173,7 @@ export class FolderMoves {
           return this.#pace(bytes);
         },
       });
-      await this.#unlessHung(moving, isHung, folder);
+      if (!await unlessHung(clock, isHung, moving)) throw new DiskError("hung", "move", folder);
       logger.info("moved a partition to another data folder", { topic, partition: index, to: target });
     } catch (error) {
       if (!(error instanceof DiskError || error instanceof MoveAbandoned || error instanceof KafkaError)) throw error;
@@ -184,14 +185,7 @@ export class FolderMoves {
       partitions.lead(topic, index, folder, leaderEpoch, topicId);
       this.options.onLedOn?.(topic, index);
     };
-    if (closing !== null) await this.#unlessHung(closing.then(leadOn, leadOn), isHung, folder).catch(ignoreDiskError);
-  }
-
-  /** Waits for `work`. @throws {DiskError} `"hung"` as soon as the partition's source or target is */
-  async #unlessHung(work: Promise<void>, isHung: () => boolean, folder: string): Promise<void> {
-    while (!await finishesWithin(this.options.clock, LOOK_MS, work)) {
-      if (isHung()) throw new DiskError("hung", "move", folder);
-    }
+    if (closing !== null) await unlessHung(clock, isHung, closing.then(leadOn, leadOn)).catch(ignoreDiskError);
   }
 
   /** Yields to requests, and throttles to `replica.alter.log.dirs.io.max.bytes.per.second`. */

@@ -29,6 +29,7 @@ import type { PartitionStates } from "./partition_states.ts";
 import type { Partition, Partitions } from "./partitions.ts";
 import { stateOf, type Topic, type TopicListener, type Topics } from "../../cluster/topics/topic_registry.ts";
 import type { TopicPropagation } from "./topic_propagation.ts";
+import { Mutex } from "../../base/async/mutex.ts";
 
 /** Limit of concurrent takeovers of partitions that no client has requested yet. */
 const TAKEN_OVER_AT_ONCE = 8;
@@ -64,7 +65,7 @@ export class Leadership implements TopicListener, MembershipListener {
   /** The assignment that `#led` matches in full, if any. */
   #followed: PartitionIndex | null = null;
   readonly #ledShards = new Map<string, { readonly epoch: number; handedOver: boolean }>();
-  #applying: Promise<void> = Promise.resolve();
+  readonly #applying = new Mutex();
   #newest: Assignment | null = null;
   #queue: Partition[] = [];
   #takingOver = 0;
@@ -86,8 +87,7 @@ export class Leadership implements TopicListener, MembershipListener {
   /** Applies an assignment after all earlier ones. */
   apply(assignment: Assignment): void {
     this.#newest = assignment;
-    this.#applying = this.#applying.then(() => this.#apply(assignment)).catch((error) => {
-      // A rejected chain would skip all later assignments, while the session lives on.
+    this.#applying.run(() => this.#apply(assignment)).catch((error) => {
       if (!(error instanceof DiskError)) reportError(error);
       this.options.logger.error("failed to apply the assignment; retrying", { error: errorText(error) });
       this.options.clock.schedule(RETRY_MS, () => {
@@ -99,7 +99,7 @@ export class Leadership implements TopicListener, MembershipListener {
   /** Ignores further assignments. Resolves when the current one has been applied. */
   async stop(): Promise<void> {
     this.#stopped = true;
-    await this.#applying;
+    await this.#applying.settled;
   }
 
   async partitionsAdded(topic: Topic, firstPartition: number, leaders: ManualLeaders): Promise<void> {

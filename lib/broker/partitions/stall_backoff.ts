@@ -5,16 +5,16 @@
 import type { Clock } from "../../base/clock.ts";
 import type { ControllerRequests } from "../../cluster/membership/controller_requests.ts";
 import type { Partition } from "./partitions.ts";
+import { Backoff } from "../../base/async/retry.ts";
 
-const MIN_BACKOFF_MS = 500;
-const MAX_BACKOFF_MS = 15_000;
+const BACKOFF = { minMs: 1000, maxMs: 15_000 };
 /** The backoff is reset after this long without a stall. */
 const RESET_AFTER_MS = 120_000;
 
 /** The recent stalls of each partition. */
 export class StallBackoff {
   /** Oldest first. */
-  readonly #stalls = new Map<string, { readonly count: number; readonly atMs: number }>();
+  readonly #stalls = new Map<string, { readonly backoff: Backoff; readonly atMs: number }>();
 
   constructor(private readonly clock: Clock, private readonly requests: Pick<ControllerRequests, "release">) {}
 
@@ -27,9 +27,9 @@ export class StallBackoff {
       this.#stalls.delete(key);
     }
     const key = `${topic}/${index}`;
-    const count = this.#stalls.get(key)?.count ?? 0;
+    const backoff = this.#stalls.get(key)?.backoff;
     this.#stalls.delete(key);
-    this.#stalls.set(key, { count: count + 1, atMs: nowMs });
+    this.#stalls.set(key, { backoff: backoff ?? new Backoff(BACKOFF), atMs: nowMs });
     // A stalled partition goes to another broker, a closed one stays. A full folder is just as full for the others.
     const why = partition.openLog?.stalled?.kind === "no-space" ? "closed" : "stalled";
     const endedMs = this.clock.wallMs();
@@ -37,8 +37,8 @@ export class StallBackoff {
       partition.isReleased = true;
       void this.requests.release([{ topic, topicId, partition: index, epoch: leaderEpoch, endedMs }], why);
     };
-    if (count === 0) return release();
-    this.clock.schedule(Math.min(MAX_BACKOFF_MS, MIN_BACKOFF_MS * 2 ** count), () => {
+    if (backoff === undefined) return release();
+    this.clock.schedule(backoff.nextMs(), () => {
       // Whoever has closed it either releases it or leads it again.
       if (isStillLed() && partition.state !== "leading" && partition.state !== "closed") release();
     });

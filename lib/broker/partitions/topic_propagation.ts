@@ -1,5 +1,5 @@
 /** Reports topic changes made through this broker to the controller, and waits until the other brokers see them. */
-import { type Clock, finishesWithin, sleep } from "../../base/clock.ts";
+import { type Clock, finishesWithin, until } from "../../base/clock.ts";
 import { hasTopic } from "../../cluster/membership/assignment.ts";
 import type { BrokerRecord } from "../../cluster/membership/broker_record.ts";
 import type { ControllerRequests } from "../../cluster/membership/controller_requests.ts";
@@ -61,12 +61,10 @@ export class TopicPropagation {
     await requests.topicChanged(topic.name);
     while (!isApplied() && mayWait()) await assignment.nextChange();
     const version = assignment.latest?.assignmentVersion ?? 0;
-    const deadline = clock.monotonicMs() + othersTimeoutMs;
     const isBehind = ({ record, alive }: Sighting<BrokerRecord>) =>
       alive && record.nodeId !== membership.nodeId && record.assignmentVersion < version;
-    while (brokers.sightings().some(isBehind) && mayWait() && clock.monotonicMs() < deadline) {
-      await sleep(clock, POLL_MS);
-      await brokers.observe().catch(ignoreDiskError);
-    }
+    const isDone = () => !brokers.sightings().some(isBehind) || !mayWait();
+    const poll = () => isDone() || brokers.observe().catch(ignoreDiskError).then(isDone);
+    await until(clock, poll, { intervalMs: POLL_MS, timeoutMs: othersTimeoutMs });
   }
 }

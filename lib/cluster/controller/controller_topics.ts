@@ -2,7 +2,7 @@
  * Handles topic changes made by a standalone controller process. Notifies the controller, and delays the removal of a
  * deleted topic's files until no broker has them open.
  */
-import { type Clock, sleep } from "../../base/clock.ts";
+import { type Clock, until } from "../../base/clock.ts";
 import { type Assignment, hasTopic } from "../membership/assignment.ts";
 import type { BrokerRecord } from "../membership/broker_record.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
@@ -53,7 +53,7 @@ export class ControllerTopics implements TopicListener {
       hasTopic(this.#assignment, topic) &&
       this.#assignment!.partitions.filter((entry) => entry.topic === topic.name).length >= topic.partitionCount;
     const canAssign = () => this.#isInOffice && brokers.sightings().some(({ alive }) => alive);
-    while (!known() && this.options.exists(topic) && canAssign()) await sleep(clock, LOOK_MS);
+    await until(clock, () => known() || !this.options.exists(topic) || !canAssign(), { intervalMs: LOOK_MS });
   }
 
   topicAltered(name: string): void {
@@ -64,15 +64,13 @@ export class ControllerTopics implements TopicListener {
   async closedEverywhere(topic: TopicIdentity): Promise<void> {
     const { controller, clock, brokers } = this.options;
     controller().topicChanged(topic.name);
-    while ((this.#assignment === null || hasTopic(this.#assignment, topic)) && this.#isInOffice) {
-      await sleep(clock, LOOK_MS);
-    }
+    const isUnassigned = () => this.#assignment !== null && !hasTopic(this.#assignment, topic);
+    await until(clock, () => isUnassigned() || !this.#isInOffice, { intervalMs: LOOK_MS });
     const version = this.#assignment?.assignmentVersion ?? 0;
     const isBehind = () => brokers.sightings().some(({ record, alive }) => alive && record.assignmentVersion < version);
-    while (isBehind() && this.#isInOffice) {
-      await sleep(clock, LOOK_MS);
-      await brokers.observe().catch(ignoreDiskError);
-    }
+    const isDone = () => !isBehind() || !this.#isInOffice;
+    const poll = () => isDone() || brokers.observe().catch(ignoreDiskError).then(isDone);
+    await until(clock, poll, { intervalMs: LOOK_MS });
   }
 
   get #isInOffice(): boolean {

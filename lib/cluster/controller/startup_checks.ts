@@ -1,6 +1,6 @@
 /** Refuses two setups that are right for Apache Kafka, and with which kaas would only seem to work. */
 
-import { type Clock, sleep } from "../../base/clock.ts";
+import { type Clock, until } from "../../base/clock.ts";
 import { brokerIdOf } from "../membership/worker_ids.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { dataFoldersOf } from "../../config/data_folder_settings.ts";
@@ -63,11 +63,8 @@ export async function requireSharedFolder({ disk, clock, logger, config }: Setup
       .some(({ name }) => /^\d+(\.json)?$/.test(name) && brokerIdOf(parseInt(name)) !== brokerIdOf(nodeId));
   if (await isShared()) return;
   logger.info("waiting for a second node on the data folder", { folder: dataFolder, setting });
-  const deadlineMs = clock.monotonicMs() + WAIT_SESSIONS * config.get("broker.session.timeout.ms");
-  while (clock.monotonicMs() < deadlineMs) {
-    await sleep(clock, POLL_MS);
-    if (await isShared()) return;
-  }
+  const timeoutMs = WAIT_SESSIONS * config.get("broker.session.timeout.ms");
+  if (await until(clock, isShared, { intervalMs: POLL_MS, timeoutMs })) return;
   throw new Error(
     `${setting} names several nodes, but no other node uses ${dataFolder}, and kaas nodes form a cluster only by ` +
       `sharing that folder. In a compose file, add "volumes: [kaas-data:${dataFolder}]" to each node, and ` +

@@ -19,7 +19,7 @@
  * A lease can be acquired without waiting if it was released or its holder is known to have died.
  */
 import * as z from "zod";
-import { type Clock, sleep, type Timer } from "../../base/clock.ts";
+import { type Clock, type Timer, until } from "../../base/clock.ts";
 import { DamagedFileError, readJson, replaceJson } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { LeaseMarks } from "./lease_marks.ts";
@@ -162,7 +162,8 @@ export class HeldLease {
   }
 
   async #resolveDoubt(): Promise<boolean> {
-    do await sleep(this.options.clock, DOUBT_POLL_MS); while (!this.isValid() && this.#standing() === "in doubt");
+    const isDecided = () => this.isValid() || this.#standing() !== "in doubt";
+    await until(this.options.clock, isDecided, { intervalMs: DOUBT_POLL_MS });
     this.#verdict = null;
     return this.isValid();
   }
@@ -324,15 +325,13 @@ async function succeedUnknown(options: LeaseOptions, found: "missing" | "damaged
 
 /** Waits until `seen` has been unchanged for its duration, or is released. @throws {LeaseHeldError} if it is renewed */
 async function waitUntilExpired(options: LeaseOptions, seen: LeaseRecord): Promise<void> {
-  const { clock } = options;
-  const endMs = clock.monotonicMs() + seen.durationMs;
-  while (clock.monotonicMs() < endMs) {
-    await sleep(clock, Math.min(250, seen.durationMs / 8, Math.ceil(endMs - clock.monotonicMs())));
+  await until(options.clock, async () => {
     const now = await readLease(options);
-    if (!isRecord(now)) continue;
-    if (now.released && now.epoch === seen.epoch) return;
+    if (!isRecord(now)) return false;
+    if (now.released && now.epoch === seen.epoch) return true;
     if (now.epoch !== seen.epoch || now.renewals !== seen.renewals) throw new LeaseHeldError(now, options.path);
-  }
+    return false;
+  }, { intervalMs: Math.min(250, seen.durationMs / 8), timeoutMs: seen.durationMs });
 }
 
 /**
@@ -355,9 +354,9 @@ async function claimEpoch(options: LeaseOptions, first: number): Promise<number>
 /** Waits for one lease duration. @throws {LeaseHeldError} if a lease of at least `epoch` appears */
 async function waitForHolder(options: LeaseOptions, epoch: number): Promise<void> {
   const { clock, durationMs } = options;
-  for (const startMs = clock.monotonicMs(); clock.monotonicMs() - startMs < durationMs;) {
-    await sleep(clock, durationMs / 16);
+  await until(clock, async () => {
     const now = await readLease(options);
     if (isRecord(now) && now.epoch >= epoch) throw new LeaseHeldError(now, options.path);
-  }
+    return false;
+  }, { intervalMs: durationMs / 16, timeoutMs: durationMs });
 }

@@ -23,8 +23,7 @@ import {
   type Fence,
   refusalOfChange,
 } from "../../volume/state/change_lock.ts";
-import { Gathering } from "../../base/async/gathering.ts";
-import { KeyedQueue } from "../../base/async/keyed_queue.ts";
+import { Barrier } from "../../base/async/barrier.ts";
 import { layoutOf, type PartitionLayout } from "./partition_layout.ts";
 import type { FolderTopicStore, StoredConfig, StoredTopic, TopicIdentity } from "./topic_store.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
@@ -38,6 +37,7 @@ import {
 } from "../../config/topic_config.ts";
 import { collisionKey, OFFSETS_TOPIC, unknownTopic } from "./topic_name.ts";
 import { type ManualLeaders, nameTaken, type TopicPlan } from "./topic_plan.ts";
+import { KeyedMutex } from "../../base/async/mutex.ts";
 
 /** Limit of topics that are prepared concurrently, so that the first of a large request are done early. */
 const CREATED_AT_ONCE = 64;
@@ -101,13 +101,13 @@ export class Topics {
   readonly #namesByCollisionKey = new Map<string, Set<string>>();
   readonly #foreignConfig = new Map<string, Readonly<Record<string, unknown>>>();
   /** Orders the requests to this broker, by collision key. */
-  readonly #requests = new KeyedQueue();
+  readonly #requests = new KeyedMutex();
   /** Orders reads and writes of the volume, by collision key, so that a slow read cannot undo a change in memory. */
-  readonly #access = new KeyedQueue();
-  readonly #creationSlots = new KeyedQueue<number>();
+  readonly #access = new KeyedMutex();
+  readonly #creationSlots = new KeyedMutex<number>();
   #creations = 0;
   /** Topics that are created together are reported together, so that one assignment serves all. */
-  readonly #written: Gathering;
+  readonly #written: Barrier;
   /** The collision keys that this process is changing under the lock. */
   readonly #changing = new Set<string>();
   /** Topics that could not be reread because their files are hung. */
@@ -133,7 +133,7 @@ export class Topics {
 
   private constructor(options: TopicsOptions) {
     this.#options = options;
-    this.#written = new Gathering(options.clock);
+    this.#written = new Barrier(options.clock);
     const overrides: TopicOverrides = new Map<TopicSettingName, SettingValue>([["cleanup.policy", ["compact"]], [
       "compression.type",
       "producer",
@@ -181,7 +181,7 @@ export class Topics {
 
   /** Rereads several topics; see {@link reload}. One whose files are hung is reread later. @throws {DiskError} */
   async reloadEach(names: Iterable<string>): Promise<void> {
-    const slots = new KeyedQueue<number>();
+    const slots = new KeyedMutex<number>();
     await settleAll(
       Array.from(names, (name, at) => slots.run(at % RELOADED_AT_ONCE, () => this.#reloadOrPostpone(name))),
     );

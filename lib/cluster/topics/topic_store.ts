@@ -29,7 +29,7 @@ import { mapLimited } from "../../base/async/map_limited.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
 import { parseSegmentFileName } from "../../partition_state.ts";
 import { type ChangeLock, DELETED_FOLDER, type Fence } from "../../volume/state/change_lock.ts";
-import { Gathering } from "../../base/async/gathering.ts";
+import { Barrier } from "../../base/async/barrier.ts";
 import { MirroredFile } from "../../volume/state/mirrored_file.ts";
 import { type DataFolders, LOCATION } from "./data_folders.ts";
 import type { StorageLogger } from "../../storage/log/log_state.ts";
@@ -101,13 +101,13 @@ export class FolderTopicStore {
   readonly #stats = new Coalesced((folder) => this.#options.disk.stat(folder));
   readonly #ids = new Coalesced((folder) => idFile(this.#options.disk, folder).read());
   /** Topics that are prepared together take the lock together. */
-  readonly #staged: Gathering;
+  readonly #staged: Barrier;
   #ignoresCase: boolean | undefined;
   #removals = new Set<Promise<void>>();
 
   constructor(options: TopicStoreOptions) {
     this.#options = options;
-    this.#staged = new Gathering(options.clock);
+    this.#staged = new Barrier(options.clock);
   }
 
   /** Returns all topics, sorted by name. */

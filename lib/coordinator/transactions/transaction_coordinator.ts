@@ -31,6 +31,7 @@ import {
   type TransitionOutcome,
 } from "./transaction.ts";
 import { readTransaction, transactionEntry, transactionRemoval } from "./transaction_store.ts";
+import { Backoff } from "../../base/async/retry.ts";
 
 /** Transaction settings, read on every use. */
 export interface TransactionSettings {
@@ -84,11 +85,9 @@ interface TransactionEntry {
 
 /** How long EndTxn and a stop wait for the markers. They then succeed anyway, because the outcome is final. */
 const END_TIMEOUT_MS = 1000;
-/** Initial and maximum backoff for retrying marker writes. */
-const RETRY_MS = 50;
-const MAX_RETRY_MS = 2000;
-/** A problem is reported when the backoff reaches this value. A normal partition move finishes well before. */
-const REPORTED_RETRY_MS = 16 * RETRY_MS;
+const MARKER_BACKOFF = { minMs: 50, maxMs: 2000 };
+/** Failing markers are reported after this many retries. A normal partition move finishes well before. */
+const REPORTED_RETRIES = 4;
 /** Minimum interval between checks for timed-out transactions. */
 const MIN_LOOK_MS = 20;
 /** The longest delay that timers support. */
@@ -319,7 +318,7 @@ export class TransactionCoordinator {
     const { transaction } = kept;
     const { producerId, producerEpoch, transactionalId, endBumpedEpoch: bumpsEpoch } = transaction;
     const result = transaction.state === "PrepareCommit" ? "commit" : "abort";
-    let delayMs = RETRY_MS;
+    const backoff = new Backoff(MARKER_BACKOFF);
     for (;;) {
       if ((await kept.saving ?? ErrorCode.NONE) !== ErrorCode.NONE) return;
       const coordinatorEpoch = this.#coordinatorEpoch + transaction.markerRetries;
@@ -328,16 +327,15 @@ export class TransactionCoordinator {
       const codes = places.length === 0 ? [] : await environment.endPlaces(places, marker);
       const problem = codes.find((code) => code !== ErrorCode.NONE);
       if (problem === undefined) break;
-      if (delayMs === REPORTED_RETRY_MS && !this.#stopping.signal.aborted) {
+      if (backoff.failures === REPORTED_RETRIES && !this.#stopping.signal.aborted) {
         onProblem(`failed to write transaction markers for ${transactionalId}; retrying`, problem);
       }
       transaction.remove(places.filter((_, at) => codes[at] === ErrorCode.NONE));
       try {
-        await sleep(clock, delayMs, this.#stopping.signal);
+        await sleep(clock, backoff.nextMs(), this.#stopping.signal);
       } catch {
         return;
       }
-      delayMs = Math.min(2 * delayMs, MAX_RETRY_MS);
       transaction.markerRetries++;
       this.#save(kept);
     }

@@ -1,6 +1,5 @@
 /** An admin client connection. Sends one request at a time, in the highest version that both sides support. */
 
-import { Turns } from "../../base/async/turns.ts";
 import { errorName } from "../../base/errors.ts";
 import { decode, encode } from "../../protocol/codec.ts";
 import { requestHeaderVersion, responseHeaderVersion, writeRequestHeader } from "../../protocol/header.ts";
@@ -13,6 +12,7 @@ import type { Message } from "../../protocol/schema.ts";
 import { Writer } from "../../protocol/writer.ts";
 import type { ClientSecurity, Transport } from "../../admin/operations/security.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
+import { Mutex } from "../../base/async/mutex.ts";
 
 /** A request failed because of a network error, a timeout or a protocol mismatch. */
 export class ConnectionFailure extends Error {
@@ -33,7 +33,7 @@ const MAX_REPLY_BYTES = 256 * 1024 * 1024;
 
 /** A connection to one broker. */
 export class Connection {
-  readonly #turns = new Turns();
+  readonly #turns = new Mutex();
   #nextCorrelationId = 1;
   #served: ServedVersions = new Map();
   #closed = false;

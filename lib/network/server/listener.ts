@@ -12,9 +12,9 @@ import type { Socket } from "./connection.ts";
 import type { ConnectionRegistry } from "./connection_registry.ts";
 import type { ListenerInfo } from "./handler.ts";
 import { listenOn } from "./listener_sockets.ts";
+import { Backoff } from "../../base/async/retry.ts";
 
-const FIRST_PAUSE_MS = 10;
-const LONGEST_PAUSE_MS = 1000;
+const ACCEPT_BACKOFF = { minMs: 10, maxMs: 1000 };
 /** Accept failures are logged at most this often. */
 const COMPLAINT_EVERY_MS = 10_000;
 /** In a burst of connections, the open ones get their turn after this many. */
@@ -83,7 +83,7 @@ export class BrokerListener {
 
   async #acceptAll(acceptor: Acceptor, registry: ConnectionRegistry, { clock, logger }: AcceptServices) {
     const { signal } = this.#stop;
-    let pauseMs = 0;
+    const backoff = new Backoff(ACCEPT_BACKOFF);
     let accepted = 0;
     let complainedAtMs = -Infinity;
     while (!signal.aborted) {
@@ -97,11 +97,10 @@ export class BrokerListener {
           complainedAtMs = clock.monotonicMs();
           logger.error("connections cannot be accepted", { listener: this.info.name, error });
         }
-        pauseMs = Math.min(Math.max(pauseMs * 2, FIRST_PAUSE_MS), LONGEST_PAUSE_MS);
-        await sleep(clock, pauseMs, signal).catch(() => {});
+        await sleep(clock, backoff.nextMs(), signal).catch(() => {});
         continue;
       }
-      pauseMs = 0;
+      backoff.reset();
       const waitMs = this.#admit(socket, registry);
       accepted = waitMs > 0 ? 0 : accepted + 1;
       if (waitMs > 0) await sleep(clock, waitMs, signal).catch(() => {});

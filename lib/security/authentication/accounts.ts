@@ -1,8 +1,6 @@
 /** Checks passwords against users and delegation tokens. An unknown name takes the same steps as a known one. */
 
 import type { Clock } from "../../base/clock.ts";
-import { Turns } from "../../base/async/turns.ts";
-import { KeyedQueue } from "../../base/async/keyed_queue.ts";
 import { type Principal, userPrincipal } from "../../base/principal.ts";
 import {
   credentialOf,
@@ -21,6 +19,7 @@ import {
 import { LoginFailure, type ScramAccount } from "../sasl/server.ts";
 import type { TokenStore } from "./token_store.ts";
 import type { UserStore } from "./user_store.ts";
+import { KeyedMutex, Mutex } from "../../base/async/mutex.ts";
 
 /** What a client has proved. */
 export interface Proof {
@@ -53,9 +52,9 @@ export class Accounts {
   /** The key of made-up salts. Where clients see them, it must not differ between brokers or restarts. */
   saltKey: Uint8Array | string = randomText();
   /** One at a time, because hashing shares its threads with the volume. */
-  readonly #hashes = new Turns();
+  readonly #hashes = new Mutex();
   /** Addresses take turns, so that a flood delays only its own. */
-  readonly #byHost = new KeyedQueue();
+  readonly #byHost = new KeyedMutex();
   #waitingHashes = 0;
 
   constructor(private readonly options: AccountsOptions) {}

@@ -7,11 +7,11 @@ import { Buffer } from "node:buffer";
 import type { Clock } from "../../base/clock.ts";
 import type { ListenerSecurity } from "../../config/listener_security.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
-import { Turns } from "../../base/async/turns.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
 import { Certificate, isStillTrusted, revokedIds, trustedPart, verifiedPath } from "./certificates.ts";
 import { certificatesIn, type Identity, identityIn, storeAsPem } from "./key_stores.ts";
 import { type PrincipalMapper, principalMapper } from "./principal_names.ts";
+import { Mutex } from "../../base/async/mutex.ts";
 
 export interface TlsEnvironment {
   readonly disk: Pick<Disk, "readFile">;
@@ -45,7 +45,7 @@ export class ListenerTls {
   revoked: ReadonlySet<string> = new Set();
   readonly #sources: Source[];
   readonly #nameOf: PrincipalMapper;
-  readonly #reloads = new Turns();
+  readonly #reloads = new Mutex();
   readonly #renewalListeners: (() => void)[] = [];
 
   private constructor(

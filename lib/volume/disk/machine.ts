@@ -6,6 +6,7 @@
 
 import { setPriority } from "node:os";
 import { asDiskError } from "./system_errors.ts";
+import { finishesWithin, systemClock } from "../../base/clock.ts";
 
 /** A free lock is acquired within this time. */
 const LOOK_TIMEOUT_MS = 20;
@@ -108,11 +109,7 @@ export async function probeLocks(path: string, otherPath: string): Promise<LockF
 
 /** Resolves to the value of `promise`, or to null after `delayMs`. */
 async function within<T>(delayMs: number, promise: Promise<T>): Promise<T | null> {
-  let timer: ReturnType<typeof setTimeout> | undefined;
-  const over = new Promise<null>((resolve) => timer = setTimeout(() => resolve(null), delayMs));
-  const first = await Promise.race([promise, over]);
-  clearTimeout(timer);
-  return first;
+  return await finishesWithin(systemClock, delayMs, promise) ? await promise : null;
 }
 
 /**

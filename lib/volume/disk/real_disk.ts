@@ -13,7 +13,9 @@ import { statfs } from "node:fs/promises";
 import { assert } from "../../base/errors.ts";
 import { type Disk, DiskError, type Entry, type FileHandle, type FileStat, type OpenMode } from "./disk.ts";
 import { asDiskError, systemCodeOf } from "./system_errors.ts";
-import { Turns } from "../../base/async/turns.ts";
+import { Mutex } from "../../base/async/mutex.ts";
+import { retry } from "../../base/async/retry.ts";
+import { systemClock } from "../../base/clock.ts";
 
 const OPEN_OPTIONS: Readonly<Record<OpenMode, Deno.OpenOptions>> = {
   read: { read: true },
@@ -26,7 +28,6 @@ const OPEN_OPTIONS: Readonly<Record<OpenMode, Deno.OpenOptions>> = {
 const FRESH_ANSWER_MS = 50;
 
 const IS_WINDOWS = Deno.build.os === "windows";
-const RENAME_TRIES = 40;
 
 /**
  * Resolves when `path` responds. Await it before an open, or the stat of an open file: Deno resolves symlinks on the
@@ -41,7 +42,7 @@ class RealFileHandle implements FileHandle {
   readonly #file: Deno.FsFile;
   /** The descriptor's file position; −1 if unknown. Saves a seek on sequential access. */
   #cursor = 0;
-  readonly #turns = new Turns();
+  readonly #mutex = new Mutex();
   /** When the volume last responded on this handle, monotonic ms. */
   #answeredMs = performance.now();
   #closing: Promise<void> | null = null;
@@ -95,7 +96,7 @@ class RealFileHandle implements FileHandle {
   }
 
   close(): Promise<void> {
-    return this.#closing ??= this.#turns.settled.then(async () => {
+    return this.#closing ??= this.#mutex.settled.then(async () => {
       // Closing is synchronous and would block on an unresponsive network volume, so wait for a response first.
       if (performance.now() - this.#answeredMs > FRESH_ANSWER_MS) await this.#stat().catch(() => {});
       this.#file.close();
@@ -104,7 +105,7 @@ class RealFileHandle implements FileHandle {
 
   #inTurn<T>(operation: string, run: () => Promise<T>): Promise<T> {
     if (this.#closing !== null) return Promise.reject(new DiskError("closed", operation, this.path));
-    return this.#turns.run(() => this.#alone(operation, run));
+    return this.#mutex.run(() => this.#alone(operation, run));
   }
 
   async #alone<T>(operation: string, run: () => Promise<T>): Promise<T> {
@@ -227,15 +228,12 @@ export const realDisk: Disk = {
 };
 
 /** Windows refuses a rename while a reader, such as a virus scanner, has a file open. This tries for about a second. */
-async function renameWhenClosed(from: string, to: string): Promise<void> {
-  for (let tries = 1;; tries++) {
-    try {
-      return await Deno.rename(from, to);
-    } catch (error) {
-      if (!(error instanceof Deno.errors.PermissionDenied) || tries === RENAME_TRIES) throw error;
-      await new Promise((resolve) => setTimeout(resolve, tries));
-    }
-  }
+function renameWhenClosed(from: string, to: string): Promise<void> {
+  return retry(systemClock, () => Deno.rename(from, to), {
+    backoff: { minMs: 1, maxMs: 50 },
+    timeoutMs: 1000,
+    isRetriable: (error) => error instanceof Deno.errors.PermissionDenied,
+  });
 }
 
 /**

@@ -12,9 +12,10 @@
 import { type Clock, finishesWithin, onBeats, type Timer } from "../../base/clock.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { type Disk, ignoreDiskError } from "../disk/disk.ts";
-import { Turns } from "../../base/async/turns.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import { Ballast } from "./ballast.ts";
+import { Mutex } from "../../base/async/mutex.ts";
+import { Backoff } from "../../base/async/retry.ts";
 
 const MIB = 1024 * 1024;
 const CHECK_INTERVAL_MS = 1000;
@@ -62,9 +63,9 @@ export class FolderSpace {
   #admittedBytes = 0;
   #measuring: Promise<void> | null = null;
   #releasing: Promise<void> | null = null;
-  readonly #ballastTurns = new Turns();
+  readonly #ballastMutex = new Mutex();
   #fillAtMs = -Infinity;
-  #fillPauseMs = CHECK_INTERVAL_MS;
+  readonly #fillBackoff = new Backoff({ minMs: CHECK_INTERVAL_MS, maxMs: MAX_FILL_PAUSE_MS });
   #timer: Timer | null = null;
   readonly #stopping = new AbortController();
 
@@ -86,7 +87,7 @@ export class FolderSpace {
   async start(writer: FolderWriter): Promise<void> {
     const { disk, clock, folder } = this.options;
     const ballast = Ballast.of(disk, folder, writer.nodeId);
-    const tend = () => this.#ballastTurns.run(() => this.#tend(ballast)).catch(ignoreDiskError);
+    const tend = () => this.#ballastMutex.run(() => this.#tend(ballast)).catch(ignoreDiskError);
     this.#writer = writer;
     this.#timer = onBeats(clock, CHECK_INTERVAL_MS, () => this.#measure().then(tend));
     const first = this.#measure().then(async () => {
@@ -101,7 +102,7 @@ export class FolderSpace {
   async stop(): Promise<void> {
     this.#stopping.abort();
     this.#timer?.cancel();
-    const idle = Promise.all([this.#measuring, this.#ballastTurns.settled]);
+    const idle = Promise.all([this.#measuring, this.#ballastMutex.settled]);
     await finishesWithin(this.options.clock, CHECK_INTERVAL_MS, idle);
   }
 
@@ -124,7 +125,7 @@ export class FolderSpace {
       this.#isExhausted = true;
       this.#publish();
     }
-    return this.#releasing ??= this.#ballastTurns.run(() => this.#release()).catch(ignoreDiskError)
+    return this.#releasing ??= this.#ballastMutex.run(() => this.#release()).catch(ignoreDiskError)
       .finally(() => this.#releasing = null);
   }
 
@@ -152,13 +153,12 @@ export class FolderSpace {
     // Some file systems report a total size that varies.
     const isRight = !this.#isExhausted && Math.abs((size ?? 0) - wanted) <= wanted / 8;
     if (isRight || this.#freeBytes < 2 * wanted || clock.monotonicMs() < this.#fillAtMs) return;
-    this.#fillAtMs = clock.monotonicMs() + this.#fillPauseMs;
-    this.#fillPauseMs = Math.min(2 * this.#fillPauseMs, MAX_FILL_PAUSE_MS);
+    this.#fillAtMs = clock.monotonicMs() + this.#fillBackoff.nextMs();
     if (!await this.#writer?.isMounted()) return;
     const spareBytes = this.#isExhausted ? Math.max(MIN_SPARE_BYTES, Math.floor(wanted * RESUME_MARGIN)) : 0;
     await ballast.fill(wanted, spareBytes, signal);
     if (this.#releasing !== null || signal.aborted) return;
-    this.#fillPauseMs = CHECK_INTERVAL_MS;
+    this.#fillBackoff.reset();
     this.#isExhausted = false;
     this.#publish();
   }

@@ -6,7 +6,7 @@
  * for a descriptor, and their writes are retried while room is being made.
  */
 
-import { type Clock, finishesWithin, sleep } from "../../base/clock.ts";
+import { type Clock, finishesWithin } from "../../base/clock.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { dataFoldersOf } from "../../config/data_folder_settings.ts";
 import { type Disk, DiskError, type Entry, type FileHandle, type FileStat, type OpenMode } from "../disk/disk.ts";
@@ -15,13 +15,16 @@ import { Descriptors, SETTLE_MS } from "./descriptors.ts";
 import { FolderSpace } from "./folder_space.ts";
 import { GuardedHandle, type HandleGuard } from "./guarded_handle.ts";
 import { type Operation, POOL_THREADS, ThreadShare } from "./thread_share.ts";
+import { retry } from "../../base/async/retry.ts";
 
 /** Threads for sessions, and as many again for the other control files. */
 const CONTROL_THREADS = 3;
-/** Pauses before the retries of an operation that found no space. */
-const SPACE_PAUSES_MS = [10, 40, 150, 300, 500];
-/** The same for no descriptor. If the limit was overestimated, it is corrected only after `SETTLE_MS`. */
-const DESCRIPTOR_PAUSES_MS = [...SPACE_PAUSES_MS, SETTLE_MS / 2, SETTLE_MS / 2];
+/** Delays after ENOSPC and EMFILE. */
+const BACKOFF = { minMs: 16, maxMs: SETTLE_MS / 2 };
+/** Retries after ENOSPC last about a second. */
+const SPACE_RETRIES = 6;
+/** Retries after EMFILE last `SETTLE_MS` longer: an overestimated descriptor limit is corrected only after that time. */
+const DESCRIPTOR_RETRIES = SPACE_RETRIES + 2;
 /** How long a shutdown goes on with the healthy files after it has met a hung one. */
 const STOP_GRACE_MS = 8000;
 const STOP_POLL_MS = 250;
@@ -161,23 +164,20 @@ export class GuardedDisk implements Disk {
     return this.#retrying(route, mayRepeat, () => route.threads.run({ name, path, scope: route.scope, ifHung, run }));
   }
 
-  async #retrying<T>({ space, isClusterState }: Route, mayRepeat: boolean, run: () => Promise<T>): Promise<T> {
-    for (let attempt = 0;; attempt++) {
-      try {
-        return await run();
-      } catch (error) {
-        const kind = error instanceof DiskError ? error.kind : null;
-        if (kind === "no-space") {
-          const madeRoom = space.exhausted();
-          if (!mayRepeat || !isClusterState) throw error;
-          await madeRoom;
-        } else if (kind === "no-descriptor") this.descriptors.exhausted();
-        else throw error;
-        const pauseMs = (kind === "no-space" ? SPACE_PAUSES_MS : DESCRIPTOR_PAUSES_MS).at(attempt);
-        if (pauseMs === undefined) throw error;
-        await sleep(this.options.clock, pauseMs);
+  #retrying<T>({ space, isClusterState }: Route, mayRepeat: boolean, run: () => Promise<T>): Promise<T> {
+    const isRetriable = async (error: unknown, attempts: number) => {
+      const kind = error instanceof DiskError ? error.kind : null;
+      if (kind === "no-descriptor") {
+        this.descriptors.exhausted();
+        return attempts <= DESCRIPTOR_RETRIES;
       }
-    }
+      if (kind !== "no-space") return false;
+      const madeRoom = space.exhausted();
+      if (!mayRepeat || !isClusterState) return false;
+      await madeRoom;
+      return attempts <= SPACE_RETRIES;
+    };
+    return retry(this.options.clock, run, { backoff: BACKOFF, isRetriable });
   }
 
   #routeOf(path: string): Route {

@@ -7,8 +7,8 @@
  */
 
 import { type Disk, DiskError, type FileHandle, ignoreDiskError, type OpenMode } from "../disk/disk.ts";
-import { Turns } from "../../base/async/turns.ts";
 import type { Operation } from "./thread_share.ts";
+import { Mutex } from "../../base/async/mutex.ts";
 
 /** What a handle needs from the disk that opened it. */
 export interface HandleGuard {
@@ -22,7 +22,7 @@ export interface HandleGuard {
 export class GuardedHandle implements FileHandle {
   readonly path: string;
   readonly #handles = new Map<Disk, FileHandle>();
-  readonly #turns = new Turns();
+  readonly #mutex = new Mutex();
   #isUnsynced = false;
   #closing: Promise<void> | null = null;
 
@@ -86,7 +86,7 @@ export class GuardedHandle implements FileHandle {
 
   #inTurn<T>(name: string, run: (pool: Disk) => Promise<T>): Promise<T> {
     const { path, guard } = this;
-    return this.#turns.run(() => {
+    return this.#mutex.run(() => {
       // On NFS, a write may report the failure of an earlier one. Repeating it would hide that loss.
       const mayRepeat = name === "write" && !this.#isUnsynced;
       return guard.run({ name, path, scope: guard.scope, ifHung: "wait", preferred: this.pool, run }, mayRepeat);

@@ -14,7 +14,7 @@ import { type Disk, DiskError, type Entry, ignoreDiskError } from "../disk/disk.
 import { listUncached } from "../disk/list_uncached.ts";
 import { ErrorCode, type Refusal, refuse } from "../../base/errors.ts";
 import type { Logger } from "../../base/observability/logger.ts";
-import { KeyedQueue } from "../../base/async/keyed_queue.ts";
+import { KeyedMutex } from "../../base/async/mutex.ts";
 
 /** The folder in the data folder whose content awaits removal. */
 export const DELETED_FOLDER = ".deleted";
@@ -210,9 +210,9 @@ export class ChangeLock {
   async #runWaiting(claim: Claim): Promise<void> {
     const { clock, expiryMs } = this.options;
     const changes = this.#waiting.values().take(CHANGES_PER_CLAIM).toArray();
-    const queue = new KeyedQueue();
+    const mutex = new KeyedMutex();
     for (const change of changes) this.#dequeue(change);
-    const running = Promise.all(changes.map((change) => queue.run(change.key, () => change.run(claim))));
+    const running = Promise.all(changes.map((change) => mutex.run(change.key, () => change.run(claim))));
     for (let renames = -1; renames !== claim.renames;) {
       renames = claim.renames;
       if (await finishesWithin(clock, expiryMs, running)) break;

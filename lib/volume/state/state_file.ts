@@ -14,8 +14,8 @@ import { listUncached } from "../disk/list_uncached.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../base/errors.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
 import { type ChangeLock, refusalOfChange } from "./change_lock.ts";
-import { KeyedQueue } from "../../base/async/keyed_queue.ts";
 import { MirroredFile } from "./mirrored_file.ts";
+import { Mutex } from "../../base/async/mutex.ts";
 
 /** A change must be in effect everywhere within a second. The file is opened each time, since its attributes may be cached. */
 const POLL_INTERVAL_MS = 500;
@@ -53,7 +53,7 @@ export class StateFile<T extends object> {
   readonly #folder: string;
   readonly #file: MirroredFile<T>;
   /** Keeps a slow read from undoing a later write in memory. */
-  readonly #access = new KeyedQueue();
+  readonly #access = new Mutex();
   /** `text` is null unless the value is from the file. */
   #current: { readonly value: T; readonly text: string | null } | null = null;
   #isLost = false;
@@ -80,7 +80,7 @@ export class StateFile<T extends object> {
 
   /** Reads the file and puts it into effect. @throws {DiskError} */
   async load(): Promise<void> {
-    await this.#access.run(this.#file.path, () => this.#read());
+    await this.#access.run(() => this.#read());
   }
 
   /** Like {@link load}, but also finds a file that another machine has only just created. @throws {DiskError} */
@@ -120,7 +120,7 @@ export class StateFile<T extends object> {
     const { disk, lock } = this.options;
     const { path } = this.#file;
     return lock.run(path, (fence) =>
-      this.#access.run(path, async () => {
+      this.#access.run(async () => {
         if (typeof this.#current?.text !== "string") await this.#forgetMissing();
         const value = alter(await this.#read());
         if (isRefusal(value)) return value;

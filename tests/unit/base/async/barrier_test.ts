@@ -1,17 +1,17 @@
 import assert from "node:assert/strict";
 import { nextTurn } from "../../../../lib/base/clock.ts";
-import { Gathering } from "../../../../lib/base/async/gathering.ts";
+import { Barrier } from "../../../../lib/base/async/barrier.ts";
 import { ManualClock } from "../../storage/support.ts";
 
 function tasks() {
   const clock = new ManualClock();
-  const gathering = new Gathering(clock);
+  const barrier = new Barrier(clock);
   const passed: string[] = [];
   return {
     clock,
     start(name: string) {
       const approach = Promise.withResolvers<void>();
-      gathering.after(() => approach.promise).then(() => passed.push(name), () => passed.push(`${name} failed`));
+      barrier.after(() => approach.promise).then(() => passed.push(name), () => passed.push(`${name} failed`));
       return approach;
     },
     /** Returns the tasks that have gone on since the last call. */

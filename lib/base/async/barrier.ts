@@ -6,7 +6,7 @@ import { type Clock, finishesWithin } from "../clock.ts";
 const PATIENCE_MS = 200;
 
 /** A point at which tasks wait for the others that are on their way. */
-export class Gathering {
+export class Barrier {
   #group = newGroup();
 
   constructor(private readonly clock: Clock) {}
