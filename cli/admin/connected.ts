@@ -2,13 +2,14 @@
 
 import { type Command, InvalidArgumentError } from "@commander-js/extra-typings";
 import { KafkaError } from "../../lib/base/errors.ts";
-import { ClusterClient, type HostAndPort } from "../../lib/network/client/cluster_client.ts";
+import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import type { CommandContext } from "../command_context.ts";
 import { type Column, textTable } from "../text_table.ts";
 import type { KubePlace } from "./kube_bootstrap.ts";
 import { exactJson, type Int64 } from "../../lib/base/int64.ts";
-import { addLoginOptions, type LoginOptions, securityOf } from "./login.ts";
+import { addLoginOptions, connectorOf, type LoginOptions } from "./login.ts";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
+import type { HostAndPort } from "../../lib/network/client/transport.ts";
 
 /** Options of every command that connects to brokers. */
 export interface ConnectedOptions extends KubePlace, LoginOptions {
@@ -47,9 +48,9 @@ export async function withCluster<T>(
 ): Promise<T> {
   const timeoutMs = (options.timeout ?? DEFAULT_TIMEOUT_S) * 1000;
   const bootstrap = await bootstrapOf(context, options, timeoutMs);
-  const security = await securityOf(context, options);
+  const connect = await connectorOf(context, options);
   await context.giveUp("env", "write", "sys");
-  const client = new ClusterClient({ bootstrap, timeoutMs, security });
+  const client = new ClusterClient({ bootstrap, timeoutMs, connect });
   try {
     return await run(client);
   } catch (error) {

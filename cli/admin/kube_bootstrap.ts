@@ -3,10 +3,10 @@
 import { connectToKubernetes } from "../../lib/kubernetes/client.ts";
 import { KubeError } from "../../lib/kubernetes/api.ts";
 import { describeFound, findKubeCluster, reachableAddress } from "../../lib/admin/operations/kube_cluster.ts";
-import type { HostAndPort } from "../../lib/network/client/cluster_client.ts";
 import type { CommandContext } from "../command_context.ts";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { finishesWithin, systemClock } from "../../lib/base/clock.ts";
+import type { HostAndPort } from "../../lib/network/client/transport.ts";
 
 export interface KubePlace {
   readonly kubeContext?: string | undefined;

@@ -3,11 +3,12 @@
 import { pathToFileURL } from "node:url";
 import { Option } from "@commander-js/extra-typings";
 import { errorText } from "../../lib/base/observability/logger.ts";
-import type { ClientSecurity, ClientSettings } from "../../lib/admin/operations/security.ts";
+import type { ClientSettings } from "../../lib/admin/operations/security.ts";
 import type { CommandContext } from "../command_context.ts";
 import { parseProperties } from "../../lib/config/properties.ts";
 import { processTerminal } from "../terminal.ts";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
+import type { Connect } from "../../lib/network/client/connection.ts";
 
 /** Flag, description and environment variable of each option. */
 const loginFlags = {
@@ -36,12 +37,12 @@ export function addLoginOptions(command: { addOption(option: Option): unknown })
 }
 
 /** Reads what the options name, and asks for a password that is missing. @throws {UsageError} */
-export async function securityOf(context: CommandContext, options: LoginOptions): Promise<ClientSecurity> {
+export async function connectorOf(context: CommandContext, options: LoginOptions): Promise<Connect | undefined> {
   try {
     const settings = await settingsOf(context, options);
-    if (settings["security.protocol"] === "PLAINTEXT") return {};
-    const { clientSecurity } = await import("../../lib/admin/operations/security.ts");
-    return await clientSecurity(settings);
+    if (settings["security.protocol"] === "PLAINTEXT") return undefined;
+    const { secureConnector } = await import("../../lib/admin/operations/security.ts");
+    return await secureConnector(settings);
   } catch (error) {
     throw new UsageError([`cannot log in: ${errorText(error, { forPeople: true })}`]);
   }

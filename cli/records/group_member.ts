@@ -8,8 +8,9 @@ import {
   consumerGroupHeartbeatResponse,
 } from "../../lib/protocol/messages/consumer_group_heartbeat.ts";
 import { offsetCommitRequest, offsetCommitResponse } from "../../lib/protocol/messages/offset_commit.ts";
-import { type ClusterClient, Refused, type TopicMetadata } from "../../lib/network/client/cluster_client.ts";
+import type { ClusterClient, TopicMetadata } from "../../lib/network/client/cluster_client.ts";
 import { committedOffsets } from "../../lib/admin/operations/groups.ts";
+import { Refused } from "../../lib/network/client/refused.ts";
 
 export interface GroupMemberOptions {
   readonly client: ClusterClient;

@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { ClusterSecret } from "../../lib/security/authentication/cluster_secret.ts";
 import { keepAlive, systemClock } from "../../lib/base/clock.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
-import { BrokerConnection } from "../../lib/network/client/broker_connection.ts";
 import {
   createAclsRequest,
   createAclsResponse,
@@ -24,6 +23,8 @@ import { getsIn, isServed, loggedIn, passesAsBroker, scram } from "../support/se
 import { PASSWORD, SecuredBroker, securityTest } from "../support/security/secured_broker.ts";
 import { canInjectFaults, InjectedFaults } from "../support/volumes/injected_faults.ts";
 import { run } from "../unit/cli/support.ts";
+import { Connection } from "../../lib/network/client/connection.ts";
+import { connectInterBroker } from "../../lib/network/client/transport.ts";
 
 const PARTITIONS = 3;
 const settings = {
@@ -163,13 +164,21 @@ securityTest("Who passes as a broker", async (pki, t) => {
   const logInAt = async (port: number, dataFolder: string) => {
     const state = stateOptions({ disk: realDisk, clock: systemClock, dataFolder, nodeId: 9 });
     const address = { host: "127.0.0.1", port, interBroker: "tls" } as const;
-    const connection = await BrokerConnection.open(address, "test", new AbortController().signal);
-    await keepAlive(new ClusterSecret(state).logIn(connection)).finally(() => (connection.close(), state.lock.stop()));
+    const connection = new Connection(address, {
+      clock: systemClock,
+      clientId: "test",
+      negotiatesVersions: false,
+      async connect(_, signal) {
+        const { socket, serverCertificate } = await connectInterBroker(address, signal);
+        return { socket, logIn: (exchange) => new ClusterSecret(state).logIn(exchange, serverCertificate) };
+      },
+    });
+    await keepAlive(connection.ready(60_000)).finally(() => (connection.close(), state.lock.stop()));
   };
 
   await t.step("one with the volume's secret, even without a certificate", async () => {
     await logInAt(broker.ports.SSL, dataFolder);
-    await assert.rejects(logInAt(broker.ports.SSL, pki.folder), /refused the log-in/);
+    await assert.rejects(logInAt(broker.ports.SSL, pki.folder), /cannot log in at .*: Authentication failed/);
   });
   await t.step("not a man in the middle who relays the log-in", async () => {
     using listener = Deno.listenTls({
@@ -185,7 +194,7 @@ securityTest("Who passes as a broker", async (pki, t) => {
         connection.readable.pipeTo(victim.writable),
       ]);
     });
-    await assert.rejects(logInAt(listener.addr.port, dataFolder), /refused the log-in/);
+    await assert.rejects(logInAt(listener.addr.port, dataFolder), /cannot log in at .*: Authentication failed/);
     await broker.logged(/User:CN=alice.*KAAS-BROKER.*wrong password/);
     await relaying;
   });

@@ -3,9 +3,8 @@
 import assert from "node:assert/strict";
 import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import type { Search, SearchEvent } from "../../lib/admin/console/api.ts";
-import { Leaders } from "../../lib/network/client/leaders.ts";
 import { type NewRecord, RecordWriter } from "../../lib/network/client/record_writer.ts";
-import { systemClock, systemRandom } from "../../lib/base/clock.ts";
+import { systemRandom } from "../../lib/base/clock.ts";
 import { type BrokerOptions, startBroker, until } from "../support/processes/broker_process.ts";
 import { run } from "../unit/cli/support.ts";
 
@@ -45,9 +44,7 @@ export async function startServed(options: BrokerOptions = {}) {
     },
     async write(topic: string, records: NewRecord[]) {
       const own = client();
-      await new RecordWriter(new Leaders(own, systemClock), systemRandom, topic).write(records).finally(() =>
-        own.close()
-      );
+      await new RecordWriter(own.leaders(), systemRandom, topic).write(records).finally(() => own.close());
     },
     [Symbol.asyncDispose]: broker.stop,
   };

@@ -4,13 +4,13 @@ import { keysOf, type PartitionKey } from "../../../lib/network/client/leaders.t
 import { findOffsets, LATEST } from "../../../lib/network/client/offsets.ts";
 import { ErrorCode, isRetriable } from "../../../lib/base/errors.ts";
 import { deleteRecordsRequest, deleteRecordsResponse } from "../../../lib/protocol/messages/delete_records.ts";
-import { Refused } from "../../../lib/network/client/cluster_client.ts";
 import { existingPartitions } from "../../../lib/admin/operations/partitions.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
+import { Refused } from "../../../lib/network/client/refused.ts";
 
 type Cut = PartitionKey & { offset: number };
 

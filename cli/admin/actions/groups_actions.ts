@@ -3,7 +3,6 @@
 import type { PartitionKey } from "../../../lib/network/client/leaders.ts";
 import { ErrorCode, errorName } from "../../../lib/base/errors.ts";
 import { offsetDeleteRequest, offsetDeleteResponse } from "../../../lib/protocol/messages/offset_delete.ts";
-import { Refused } from "../../../lib/network/client/cluster_client.ts";
 import { deleteGroup, listGroups } from "../../../lib/admin/operations/groups.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
@@ -11,6 +10,7 @@ import { topicsAndPartitions } from "../topic_arguments.ts";
 import { type GroupReport, groupReport } from "../../../lib/admin/operations/group_report.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
+import { Refused } from "../../../lib/network/client/refused.ts";
 
 export async function list(
   context: CommandContext,

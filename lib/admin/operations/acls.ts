@@ -13,8 +13,9 @@ import {
   describeAclsRequest,
   describeAclsResponse,
 } from "../../protocol/messages/acls.ts";
-import { type ClusterClient, Refused } from "../../network/client/cluster_client.ts";
+import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import { describeConfigs, ResourceType } from "./configs.ts";
+import { Refused } from "../../network/client/refused.ts";
 
 /** Changes are durable when they resolve. Every method throws {@link Refused}. */
 export interface AclSource {

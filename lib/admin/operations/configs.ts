@@ -6,7 +6,8 @@ import {
   incrementalAlterConfigsRequest,
   incrementalAlterConfigsResponse,
 } from "../../protocol/messages/incremental_alter_configs.ts";
-import { type ClusterClient, Refused } from "../../network/client/cluster_client.ts";
+import type { ClusterClient } from "../../network/client/cluster_client.ts";
+import { Refused } from "../../network/client/refused.ts";
 
 /** Kafka's config resource types. */
 export const ResourceType = { topic: 2, broker: 4 } as const;

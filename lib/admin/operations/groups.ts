@@ -11,8 +11,9 @@ import { deleteGroupsRequest, deleteGroupsResponse } from "../../protocol/messag
 import { describeGroupsRequest, describeGroupsResponse } from "../../protocol/messages/describe_groups.ts";
 import { listGroupsRequest, listGroupsResponse } from "../../protocol/messages/list_groups.ts";
 import { offsetFetchRequest, offsetFetchResponse } from "../../protocol/messages/offset_fetch.ts";
-import { type ClusterClient, Refused } from "../../network/client/cluster_client.ts";
+import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import type { Int64 } from "../../base/int64.ts";
+import { Refused } from "../../network/client/refused.ts";
 
 /** A group in a list. `coordinator` is a node id. */
 export interface ListedGroup {

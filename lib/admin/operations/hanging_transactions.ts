@@ -6,10 +6,11 @@
 import type { PartitionKey } from "../../network/client/leaders.ts";
 import { sleep, systemClock, systemRandom } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
-import { type ClusterClient, Refused } from "../../network/client/cluster_client.ts";
+import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import { type ActiveProducer, activeProducers, describeTransaction, listTransactions } from "./transactions.ts";
 import { writeTxnMarkersRequest, writeTxnMarkersResponse } from "../../protocol/messages/write_txn_markers.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
+import { Refused } from "../../network/client/refused.ts";
 
 const RECHECK_MS = 2000;
 
@@ -35,8 +36,8 @@ export async function hangingIn(client: ClusterClient, keys: readonly PartitionK
 async function assertSeesAll(client: ClusterClient): Promise<void> {
   await describeTransaction(client, systemRandom.uuid()).catch((error) => {
     if (!(error instanceof Refused)) throw error;
-    if (error.errorCode === ErrorCode.TRANSACTIONAL_ID_NOT_FOUND) return;
-    throw new Refused("all transactional ids", error.errorCode);
+    if (error.code === ErrorCode.TRANSACTIONAL_ID_NOT_FOUND) return;
+    throw new Refused("all transactional ids", error.code);
   });
 }
 

@@ -9,8 +9,8 @@
 
 import { type KubeApi, KubeError, type KubeObject, type ListOptions, type ResourceKind } from "../../kubernetes/api.ts";
 import { CLUSTER_LABEL, kafkaClusters, services } from "../../kubernetes/operator/shared/kinds.ts";
-import type { HostAndPort } from "../../network/client/cluster_client.ts";
 import { CommandFailure, UsageError } from "../../base/command_errors.ts";
+import type { HostAndPort } from "../../network/client/transport.ts";
 
 /** A cluster's addresses and readiness, as reported by Kubernetes. */
 export interface KubeCluster {

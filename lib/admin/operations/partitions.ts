@@ -2,8 +2,9 @@
 
 import { nameOf, type PartitionKey } from "../../network/client/leaders.ts";
 import { ErrorCode } from "../../base/errors.ts";
-import { type ClusterClient, Refused, type TopicMetadata } from "../../network/client/cluster_client.ts";
+import type { ClusterClient, TopicMetadata } from "../../network/client/cluster_client.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
+import { Refused } from "../../network/client/refused.ts";
 
 /** Returns those of the partitions that exist. */
 export async function existingPartitions<Key extends PartitionKey>(

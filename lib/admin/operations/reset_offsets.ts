@@ -4,11 +4,12 @@ import { EARLIEST, LATEST, offsetsAt } from "../../network/client/offsets.ts";
 import type { PartitionKey } from "../../network/client/leaders.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import { offsetCommitRequest, offsetCommitResponse } from "../../protocol/messages/offset_commit.ts";
-import { type ClusterClient, Refused } from "../../network/client/cluster_client.ts";
+import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import { committedOffsets, describeGroup } from "./groups.ts";
 import type { Int64 } from "../../base/int64.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { counted } from "../../base/counted.ts";
+import { Refused } from "../../network/client/refused.ts";
 
 /** A partition's current offset (null if none) and new offset. */
 interface Reset extends PartitionKey {
@@ -34,14 +35,14 @@ export async function refuseActive(client: ClusterClient, groupId: string): Prom
     );
   } catch (error) {
     // A group that does not exist yet can be given initial offsets.
-    if (!(error instanceof Refused) || error.errorCode !== ErrorCode.GROUP_ID_NOT_FOUND) throw error;
+    if (!(error instanceof Refused) || error.code !== ErrorCode.GROUP_ID_NOT_FOUND) throw error;
   }
 }
 
 /** Returns the offsets by `TOPIC/PARTITION`. */
 export async function committedOf(client: ClusterClient, groupId: string): Promise<Map<string, Int64>> {
   const offsets = await committedOffsets(client, groupId).catch((error) => {
-    if (error instanceof Refused && error.errorCode === ErrorCode.GROUP_ID_NOT_FOUND) return [];
+    if (error instanceof Refused && error.code === ErrorCode.GROUP_ID_NOT_FOUND) return [];
     throw error;
   });
   return new Map(offsets.map(({ topic, partition, offset }) => [`${topic}/${partition}`, offset]));

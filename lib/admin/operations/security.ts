@@ -1,42 +1,31 @@
 /** Turns the security settings of a Kafka client, under Kafka's names, into what a connection needs. */
 
 import { fileURLToPath } from "node:url";
-import type { SaslCredentials } from "../../security/sasl/client.ts";
+import { authenticate, type SaslCredentials } from "../../security/sasl/client.ts";
 import { jaasOptions } from "../../security/sasl/jaas.ts";
 import { isScramMechanism } from "../../security/sasl/scram.ts";
-
-/** How a client connects and logs in. The empty object means PLAINTEXT. */
-export interface ClientSecurity {
-  readonly tls?: Omit<Deno.ConnectTlsOptions, "port"> & Partial<Deno.TlsCertifiedKeyPem>;
-  /** Called for each log-in, since tokens expire. */
-  readonly sasl?: () => Promise<SaslCredentials>;
-  /** Connects in another way, instead of by `tls` and `sasl`. */
-  readonly connect?: (host: string, port: number) => Promise<Transport>;
-  /** For quotas and the audit trail. */
-  readonly clientId?: string;
-}
-
-/** An open socket, and how to log in on it. */
-export interface Transport extends Pick<ClientSecurity, "sasl"> {
-  readonly socket: Pick<Deno.Conn, "read" | "write" | "close">;
-}
+import type { Connect } from "../../network/client/connection.ts";
+import { connectTcp } from "../../network/client/transport.ts";
 
 /** As in Kafka's `client.properties`. `sasl.username` and `sasl.password` replace the options of `sasl.jaas.config`. */
 export type ClientSettings = Record<string, string | undefined>;
 
 const TOKEN_TIMEOUT_MS = 15_000;
 
-/** Reads the files that the settings name. @throws {Error} without quoting a secret */
-export async function clientSecurity(settings: ClientSettings): Promise<ClientSecurity> {
+/** Reads the files that the settings name, and returns how to connect. @throws {Error} without quoting a secret */
+export async function secureConnector(settings: ClientSettings): Promise<Connect> {
   const protocol = (settings["security.protocol"] ?? "PLAINTEXT").toUpperCase();
   if (!/^(SASL_)?(PLAINTEXT|SSL)$/.test(protocol)) throw new Error(`security.protocol ${protocol} is not known`);
-  return {
-    ...protocol.endsWith("SSL") && { tls: await tlsOf(settings) },
-    ...protocol.startsWith("SASL") && { sasl: saslOf(settings) },
-  };
+  const tls = protocol.endsWith("SSL") ? await tlsOf(settings) : null;
+  const credentials = protocol.startsWith("SASL") ? saslOf(settings) : undefined;
+  return async ({ host, port }) => ({
+    socket: await (tls ? Deno.connectTls({ ...tls, hostname: host, port }) : connectTcp({ host, port })),
+    hasTls: tls !== null,
+    logIn: credentials && (async (exchange) => await authenticate(exchange, await credentials())),
+  });
 }
 
-async function tlsOf(settings: ClientSettings): Promise<ClientSecurity["tls"]> {
+async function tlsOf(settings: ClientSettings) {
   const { certificatesIn, identityIn, storeAsPem } = await import("../../security/tls/key_stores.ts");
   const read = async <T>(store: string, inline: string[], parse: (pem: string) => T) => {
     const own = (...names: string[]) => names.flatMap((name) => settings[`ssl.${store}.${name}`] || []);
@@ -60,7 +49,8 @@ async function tlsOf(settings: ClientSettings): Promise<ClientSecurity["tls"]> {
   };
 }
 
-function saslOf(settings: ClientSettings): ClientSecurity["sasl"] {
+/** The result is called for each log-in, since tokens expire. */
+function saslOf(settings: ClientSettings): () => Promise<SaslCredentials> {
   const mechanism = (settings["sasl.mechanism"] ?? "SCRAM-SHA-512").toUpperCase();
   const jaas = jaasOptions(settings["sasl.jaas.config"] ?? "");
   if (mechanism === "OAUTHBEARER") return async () => ({ mechanism, token: await tokenOf(settings, jaas) });

@@ -8,9 +8,10 @@ import {
   listPartitionReassignmentsRequest,
   listPartitionReassignmentsResponse,
 } from "../../protocol/messages/list_partition_reassignments.ts";
-import { type ClusterClient, Refused } from "../../network/client/cluster_client.ts";
+import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import { type BrokerRow, type ClusterFacts, countBrokers, type PartitionRow } from "./cluster_rows.ts";
 import { ResourceType } from "./configs.ts";
+import { Refused } from "../../network/client/refused.ts";
 
 /** Returns all partitions, sorted by topic and index. @throws {CommandFailure} */
 export async function servedPartitions(client: ClusterClient): Promise<PartitionRow[]> {

@@ -8,10 +8,11 @@ import {
   describeTransactionsResponse,
 } from "../../protocol/messages/describe_transactions.ts";
 import { listTransactionsRequest, listTransactionsResponse } from "../../protocol/messages/list_transactions.ts";
-import { type ClusterClient, Refused } from "../../network/client/cluster_client.ts";
+import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import type { Int64 } from "../../base/int64.ts";
 import { initProducerIdRequest, initProducerIdResponse } from "../../protocol/messages/init_producer_id.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
+import { Refused } from "../../network/client/refused.ts";
 
 export interface ListedTransaction {
   readonly transactionalId: string;

@@ -22,8 +22,9 @@ import {
   scramMechanisms,
 } from "../../security/sasl/scram.ts";
 import type { StateOptions } from "../../volume/state/state_file.ts";
-import { type ClusterClient, Refused } from "../../network/client/cluster_client.ts";
+import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import { CommandFailure, UsageError } from "../../base/command_errors.ts";
+import { Refused } from "../../network/client/refused.ts";
 
 /** The users of a cluster, through its brokers or on its volume. */
 export interface Users {

@@ -110,7 +110,7 @@ export async function startController(
     logger,
     clientId: name,
     addressOf: (id) => listenerForBrokers(brokers.sightings().find(({ record }) => record.nodeId === id)?.record),
-    logIn: (connection) => secret.logIn(connection),
+    logIn: (exchange, certificate) => secret.logIn(exchange, certificate),
   });
   // A dedicated controller only sends heartbeats. It learns of changes by polling.
   const heartbeats = new BrokerHeartbeats({

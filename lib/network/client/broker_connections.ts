@@ -4,10 +4,11 @@
  */
 
 import type { Clock } from "../../base/clock.ts";
-import type { Logger } from "../../base/observability/logger.ts";
+import { errorText, type Logger } from "../../base/observability/logger.ts";
 import type { InputOf, Message, ValueOf } from "../../protocol/schema.ts";
-import { BrokerConnection, type InterBrokerAddress } from "./broker_connection.ts";
 import { UntrustedBroker } from "../server/login.ts";
+import { Connection, ConnectionFailure, type Exchange, type Transport } from "./connection.ts";
+import { connectInterBroker, formatAddress, type InterBrokerAddress } from "./transport.ts";
 
 export interface BrokerConnectionsOptions {
   readonly clock: Clock;
@@ -16,15 +17,8 @@ export interface BrokerConnectionsOptions {
   readonly clientId: string;
   /** Returns a live broker's address; null if unknown. */
   addressOf(nodeId: number): InterBrokerAddress | null;
-  /** Proves that this process belongs to the cluster. @throws {Error} */
-  logIn?(connection: BrokerConnection): Promise<void>;
-}
-
-interface Link {
-  readonly where: string;
-  readonly opening: Promise<BrokerConnection | null>;
-  /** Closes the connection, also while it is being opened. */
-  readonly closing: AbortController;
+  /** Proves that this process belongs to the cluster; see {@link Transport.logIn}. */
+  logIn?(exchange: Exchange, serverCertificate: Uint8Array | null): Promise<number>;
 }
 
 /** Request timeout. */
@@ -32,9 +26,9 @@ const TIMEOUT_MS = 5000;
 
 /** The connections to other brokers, by node id. */
 export class BrokerConnections {
-  readonly #links = new Map<number, Link>();
-  /** Brokers whose certificate was refused, which is logged once. */
-  readonly #untrusted = new Set<number>();
+  readonly #connections = new Map<number, Connection>();
+  /** Brokers at which the last log-in failed. Each is logged once. */
+  readonly #refusing = new Set<number>();
   #isClosed = false;
 
   constructor(private readonly options: BrokerConnectionsOptions) {}
@@ -47,64 +41,60 @@ export class BrokerConnections {
     version: number,
     input: InputOf<Request>,
   ): Promise<ValueOf<Response> | null> {
-    const calling = this.#linkTo(nodeId).then((link) => link?.call(request, response, version, input) ?? null);
-    return await new Promise((resolve) => {
-      const timer = this.options.clock.schedule(TIMEOUT_MS, () => {
-        this.#drop(nodeId);
-        resolve(null);
-      });
-      calling.catch(() => null).then((reply) => {
-        timer.cancel();
-        resolve(reply);
-      });
-    });
+    const { clock } = this.options;
+    const deadlineMs = clock.monotonicMs() + TIMEOUT_MS;
+    const shared = this.#connections.get(nodeId);
+    // If an earlier request's attempt to connect fails, this request makes its own.
+    if (shared?.isReady === false) await shared.ready(TIMEOUT_MS).catch(() => {});
+    const timeoutMs = deadlineMs - clock.monotonicMs();
+    return await this.#connectionTo(nodeId)?.call(request, response, input, { version, timeoutMs }).catch(() => null) ??
+      null;
   }
 
   /** Closes all connections. Requests in flight resolve to null. */
   close(): void {
     this.#isClosed = true;
-    for (const nodeId of [...this.#links.keys()]) this.#drop(nodeId);
+    for (const connection of this.#connections.values()) connection.close();
   }
 
-  async #linkTo(nodeId: number): Promise<BrokerConnection | null> {
+  #connectionTo(nodeId: number): Connection | null {
     const address = this.options.addressOf(nodeId);
     if (address === null || this.#isClosed) return null;
-    const where = `${address.host}:${address.port}`;
-    const present = this.#links.get(nodeId);
-    if (present !== undefined) {
-      const link = await present.opening;
-      if (link !== null && !link.isClosed && present.where === where) return link;
-      if (this.#links.get(nodeId) === present) this.#drop(nodeId);
-    }
-    let link = this.#links.get(nodeId);
-    if (link === undefined) {
-      const closing = new AbortController();
-      // A connect cannot be cancelled. Calls that went on waiting for it would time out and close the next link.
-      const closed = new Promise<null>((resolve) => closing.signal.addEventListener("abort", () => resolve(null)));
-      const opening = Promise.race([this.#open(nodeId, address, closing.signal).catch(() => null), closed]);
-      link = { where, closing, opening };
-      this.#links.set(nodeId, link);
-    }
-    return await link.opening;
-  }
-
-  async #open(nodeId: number, address: InterBrokerAddress, signal: AbortSignal): Promise<BrokerConnection> {
-    const connection = await BrokerConnection.open(address, this.options.clientId, signal).catch((error) => {
-      if (error instanceof UntrustedBroker && !this.#untrusted.has(nodeId)) {
-        this.#untrusted.add(nodeId);
-        this.options.logger?.warn("cannot log in at another broker", { broker: nodeId, error: error.message });
-      }
-      throw error;
+    const kept = this.#connections.get(nodeId);
+    if (kept?.address === formatAddress(address) && !kept.isClosed) return kept;
+    kept?.close();
+    const connection = new Connection(address, {
+      ...this.options,
+      connect: (_, signal) => this.#connect(nodeId, address, signal),
+      negotiatesVersions: false,
     });
-    this.#untrusted.delete(nodeId);
-    signal.addEventListener("abort", () => connection.close());
-    if (signal.aborted || this.#isClosed) connection.close();
-    else if (address.interBroker) await this.options.logIn?.(connection).catch(() => connection.close());
+    this.#connections.set(nodeId, connection);
     return connection;
   }
 
-  #drop(nodeId: number): void {
-    this.#links.get(nodeId)?.closing.abort();
-    this.#links.delete(nodeId);
+  async #connect(nodeId: number, address: InterBrokerAddress, signal: AbortSignal): Promise<Transport> {
+    const { socket, serverCertificate } = await connectInterBroker(address, signal).catch((error) => {
+      if (error instanceof UntrustedBroker) this.#report(nodeId, error);
+      throw error;
+    });
+    const logIn = async (exchange: Exchange) => {
+      const lifetimeMs = await this.options.logIn?.(exchange, serverCertificate).catch((error) => {
+        // A lost connection is not worth a log line: brokers stop and restart.
+        if (!(error instanceof ConnectionFailure)) this.#report(nodeId, error);
+        throw error;
+      });
+      this.#refusing.delete(nodeId);
+      return lifetimeMs ?? 0;
+    };
+    return { socket, logIn };
+  }
+
+  #report(broker: number, error: unknown): void {
+    if (this.#refusing.has(broker)) return;
+    this.#refusing.add(broker);
+    this.options.logger?.warn("cannot log in at another broker", {
+      broker,
+      error: errorText(error, { forPeople: true }),
+    });
   }
 }

@@ -1,74 +1,48 @@
 /**
- * The admin client: tracks the brokers of a cluster and routes each request to the right one.
+ * The Kafka client of commands and the console: tracks the brokers of a cluster and routes each request to the right one.
  *
  * Retriable failures (an unreachable broker, a moving leader or coordinator) are retried until the timeout. Other
  * failures throw an error that carries the error code.
  */
 
-import { Leaders } from "./leaders.ts";
+import { CLIENT_BACKOFF, Leaders } from "./leaders.ts";
 import { systemClock } from "../../base/clock.ts";
-import { ErrorCode, errorName, isRetriable } from "../../base/errors.ts";
+import { ErrorCode, isRetriable } from "../../base/errors.ts";
 import { findCoordinatorRequest, findCoordinatorResponse } from "../../protocol/messages/find_coordinator.ts";
 import { metadataRequest, metadataResponse } from "../../protocol/messages/metadata.ts";
 import { type Message, type ValueOf, ZERO_UUID } from "../../protocol/schema.ts";
-import { Connection, ConnectionFailure } from "./connection.ts";
-import type { ClientSecurity } from "../../admin/operations/security.ts";
+import { connectTcp, formatAddress, type HostAndPort } from "./transport.ts";
+import { type Connect, Connection, ConnectionFailure } from "./connection.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
+import { Refused } from "./refused.ts";
+import { retry } from "../../base/async/retry.ts";
 
 export type Metadata = ValueOf<typeof metadataResponse>;
 export type TopicMetadata = Metadata["topics"][number];
 
-export interface HostAndPort {
-  readonly host: string;
-  readonly port: number;
+export interface ClusterClientOptions {
+  readonly bootstrap: readonly HostAndPort[];
+  /** Limits each request, and the time for its retries. */
+  readonly timeoutMs: number;
+  /** Default: PLAINTEXT. */
+  readonly connect?: Connect | undefined;
+  /** For quotas and the audit trail. Default: `kaas-admin`. */
+  readonly clientId?: string;
 }
 
-/** An error code returned by a broker. */
-export class Refused extends CommandFailure {
-  constructor(what: string, readonly errorCode: number, message: string | null = null) {
-    const why = message ?? sentences[errorCode] ?? errorName(errorCode);
-    super(why.startsWith(`${what} `) ? why : `${what}: ${why}`);
-  }
-}
+const plaintext: Connect = async (address) => ({ socket: await connectTcp(address) });
 
-const sentences: Readonly<Record<number, string>> = {
-  [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]: "there is no such topic or partition",
-  [ErrorCode.GROUP_ID_NOT_FOUND]: "there is no such group",
-  [ErrorCode.TRANSACTIONAL_ID_NOT_FOUND]: "there is no such transactional id",
-  [ErrorCode.NON_EMPTY_GROUP]: "the group has members; stop them first",
-  [ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC]: "members of the group consume this topic; stop them first",
-  [ErrorCode.UNKNOWN_MEMBER_ID]: "the group has members; stop them first",
-  [ErrorCode.OFFSET_OUT_OF_RANGE]: "the offset is not in the log",
-  [ErrorCode.POLICY_VIOLATION]: "the topic's settings forbid it",
-  [ErrorCode.CLUSTER_AUTHORIZATION_FAILED]: "this user lacks a right on the cluster (CLUSTER_AUTHORIZATION_FAILED)",
-};
-
-const RETRY_PAUSE_MS = 100;
-
-/** Routes and retries admin requests. Close it after use. */
+/** Routes and retries requests. Must be closed after use. */
 export class ClusterClient {
-  readonly #bootstrap: readonly HostAndPort[];
-  readonly #timeoutMs: number;
-  readonly #security: ClientSecurity;
   readonly #connections = new Map<string, Connection>();
   #metadata: Metadata | null = null;
   /** The brokers last heard of, for when the bootstrap brokers are gone. */
   #known: readonly HostAndPort[] = [];
 
-  constructor(
-    { bootstrap, timeoutMs, security = {} }: {
-      readonly bootstrap: readonly HostAndPort[];
-      readonly timeoutMs: number;
-      readonly security?: ClientSecurity;
-    },
-  ) {
-    this.#security = security;
-    this.#bootstrap = bootstrap;
-    this.#timeoutMs = timeoutMs;
-  }
+  constructor(private readonly options: ClusterClientOptions) {}
 
   get timeoutMs(): number {
-    return this.#timeoutMs;
+    return this.options.timeoutMs;
   }
 
   /** Returns a new router to the leaders of partitions. */
@@ -83,13 +57,10 @@ export class ClusterClient {
 
   /** Fetches metadata for the brokers and these topics (null for all). An unknown topic has an error code. */
   async metadata(topics: readonly string[] | null): Promise<Metadata> {
-    const metadata = await this.#retrying(async () => {
-      const connection = await this.#anyConnection();
-      return await connection.call(metadataRequest, metadataResponse, {
-        topics: topics === null ? null : topics.map((name) => ({ name, topicId: ZERO_UUID })),
-        allowAutoTopicCreation: false,
-        includeTopicAuthorizedOperations: false,
-      }, this.#timeoutMs);
+    const metadata = await this.any(metadataRequest, metadataResponse, {
+      topics: topics === null ? null : topics.map((name) => ({ name, topicId: ZERO_UUID })),
+      allowAutoTopicCreation: false,
+      includeTopicAuthorizedOperations: false,
     });
     this.#known = metadata.brokers;
     return this.#metadata = metadata;
@@ -103,14 +74,14 @@ export class ClusterClient {
 
   /** Returns whether a broker has an API. */
   serves(nodeId: number, request: Message<unknown, unknown>): Promise<boolean> {
-    return this.#retrying(async () => (await this.#connectionTo(nodeId)).serves(request));
+    return this.#retrying(async () => (await this.#connectionTo(nodeId)).versionOf(request) !== null);
   }
 
   /** Sends a request to any broker. */
   any<Input, Value>(request: Message<unknown, Input>, response: Message<Value, unknown>, value: Input): Promise<Value> {
     return this.#retrying(async () => {
       const connection = await this.#anyConnection();
-      return await connection.call(request, response, value, this.#timeoutMs);
+      return await connection.call(request, response, value, this.options);
     });
   }
 
@@ -123,7 +94,7 @@ export class ClusterClient {
     return this.#retrying(async () => {
       const { controllerId } = this.#metadata ?? await this.metadata([]);
       const connection = controllerId < 0 ? await this.#anyConnection() : await this.#connectionTo(controllerId);
-      return await connection.call(request, response, value, this.#timeoutMs);
+      return await connection.call(request, response, value, this.options);
     });
   }
 
@@ -136,7 +107,7 @@ export class ClusterClient {
   ): Promise<Value> {
     return this.#retrying(async () => {
       const connection = await this.#connectionTo(nodeId);
-      return await connection.call(request, response, value, this.#timeoutMs);
+      return await connection.call(request, response, value, this.options);
     });
   }
 
@@ -161,7 +132,7 @@ export class ClusterClient {
       const { errorCode, errorMessage, host, port } = found.coordinators[0] ?? found;
       if (errorCode !== ErrorCode.NONE) throw new Refused(`coordinator of ${of} ${key}`, errorCode, errorMessage);
       const connection = await this.#connect({ host, port });
-      const reply = await connection.call(request, response, value, this.#timeoutMs);
+      const reply = await connection.call(request, response, value, this.options);
       const code = codeOf(reply);
       if (isMoving(code)) throw new Refused(`${of} ${key}`, code);
       return reply;
@@ -169,10 +140,10 @@ export class ClusterClient {
   }
 
   async #anyConnection(): Promise<Connection> {
-    const open = [...this.#connections.values()].find(({ isOpen }) => isOpen);
-    if (open !== undefined) return open;
+    const ready = this.#connections.values().find(({ isReady }) => isReady);
+    if (ready !== undefined) return ready;
     const failures: string[] = [];
-    for (const address of [...this.#bootstrap, ...this.#known]) {
+    for (const address of [...this.options.bootstrap, ...this.#known]) {
       try {
         return await this.#connect(address);
       } catch (error) {
@@ -197,39 +168,29 @@ export class ClusterClient {
     }
   }
 
-  async #connect({ host, port }: HostAndPort): Promise<Connection> {
-    const key = `${host}:${port}`;
-    const kept = this.#connections.get(key);
-    if (kept?.isOpen) return kept;
-    const connection = await Connection.open(host, port, this.#timeoutMs, this.#security);
-    // An overlapping call may have connected meanwhile.
-    if (this.#connections.get(key)?.isOpen) connection.close();
-    else this.#connections.set(key, connection);
-    return this.#connections.get(key)!;
+  async #connect(address: HostAndPort): Promise<Connection> {
+    const { timeoutMs, connect = plaintext, clientId = "kaas-admin" } = this.options;
+    let connection = this.#connections.get(formatAddress(address));
+    if (connection === undefined || connection.isClosed) {
+      connection = new Connection(address, { clock: systemClock, clientId, connect, negotiatesVersions: true });
+      this.#connections.set(connection.address, connection);
+    }
+    await connection.ready(timeoutMs);
+    return connection;
   }
 
   /** Retries `run` until the timeout. Gives up early if no broker is reachable: most likely none is running. */
-  async #retrying<T>(run: () => Promise<T>): Promise<T> {
-    const deadline = performance.now() + this.#timeoutMs;
-    for (let tries = 1;; tries++) {
-      try {
-        return await run();
-      } catch (error) {
-        const isPassing = error instanceof Refused ? isMoving(error.errorCode) : error instanceof ConnectionFailure;
-        const isHopeless = error instanceof ConnectionFailure && this.#metadata === null && tries >= 2;
-        if (!isPassing || isHopeless || performance.now() > deadline) {
-          throw error instanceof ConnectionFailure ? new CommandFailure(error.message) : error;
-        }
-        await pause();
-      }
-    }
+  #retrying<T>(run: () => Promise<T>): Promise<T> {
+    const deadlineMs = systemClock.monotonicMs() + this.timeoutMs;
+    const mayRetry = (error: unknown, attempts: number) => {
+      if (systemClock.monotonicMs() >= deadlineMs) return false;
+      if (error instanceof Refused) return isMoving(error.code);
+      return error instanceof ConnectionFailure && (this.#metadata !== null || attempts < 2);
+    };
+    return retry(systemClock, run, { backoff: CLIENT_BACKOFF, isRetriable: mayRetry });
   }
 }
 
 function isMoving(code: number): boolean {
   return isRetriable(code) && code !== ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
-}
-
-function pause(): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, RETRY_PAUSE_MS));
 }

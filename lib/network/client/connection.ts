@@ -1,207 +1,233 @@
-/** An admin client connection. Sends one request at a time, in the highest version that both sides support. */
+/**
+ * A client's connection to one broker. Brokers, commands and the console all use this class.
+ *
+ * Requests are pipelined. A timeout or any other error closes the connection and fails all requests in flight.
+ */
 
-import { errorName } from "../../base/errors.ts";
 import { decode, encode } from "../../protocol/codec.ts";
 import { requestHeaderVersion, responseHeaderVersion, writeRequestHeader } from "../../protocol/header.ts";
 import { apiVersionsRequest, apiVersionsResponse } from "../../protocol/messages/api_versions.ts";
 import { offsetCommitRequest } from "../../protocol/messages/offset_commit.ts";
 import { offsetFetchRequest } from "../../protocol/messages/offset_fetch.ts";
-import { saslAuthenticateRequest, saslAuthenticateResponse } from "../../protocol/messages/sasl_authenticate.ts";
-import { saslHandshakeRequest, saslHandshakeResponse } from "../../protocol/messages/sasl_handshake.ts";
-import type { Message } from "../../protocol/schema.ts";
+import type { AnyMessage, Message } from "../../protocol/schema.ts";
 import { Writer } from "../../protocol/writer.ts";
-import type { ClientSecurity, Transport } from "../../admin/operations/security.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { Mutex } from "../../base/async/mutex.ts";
+import type { Socket } from "../server/connection.ts";
+import { formatAddress, type HostAndPort } from "./transport.ts";
+import { type Clock, finishesWithin, nextTurn } from "../../base/clock.ts";
 
-/** A request failed because of a network error, a timeout or a protocol mismatch. */
-export class ConnectionFailure extends Error {
-  override readonly name = "ConnectionFailure";
+/** A request failed because of a network error, a timeout or a protocol mismatch. It may still have been executed. */
+export class ConnectionFailure extends CommandFailure {}
+
+/** Sends a request and resolves to its response. */
+export type Exchange = <Input, Value>(
+  request: Message<unknown, Input>,
+  response: Message<Value, unknown>,
+  value: Input,
+) => Promise<Value>;
+
+/** An open socket, and how to log in on that socket. */
+export interface Transport {
+  readonly socket: Socket;
+  readonly hasTls?: boolean;
+  /** Runs SASL. Resolves to the lifetime of the session in ms, or 0 for no limit. */
+  readonly logIn?: ((exchange: Exchange) => Promise<number>) | undefined;
 }
 
-/** The versions of APIs that a broker serves, by API key. */
-type ServedVersions = ReadonlyMap<number, { readonly minVersion: number; readonly maxVersion: number }>;
+/** Opens a socket. The signal aborts when the connection closes. */
+export type Connect = (address: HostAndPort, signal: AbortSignal) => Promise<Transport>;
+
+export interface ConnectionOptions {
+  readonly clock: Clock;
+  readonly clientId: string;
+  readonly connect: Connect;
+  /** Whether to begin with ApiVersions. Otherwise the broker is taken to support the same versions as this process. */
+  readonly negotiatesVersions: boolean;
+}
 
 /** Highest versions that identify topics by name. Later versions use topic ids. */
 const byName: Readonly<Record<number, number>> = { [offsetCommitRequest.apiKey]: 9, [offsetFetchRequest.apiKey]: 9 };
-const CLIENT_ID = "kaas-admin";
-/** The share of its lifetime after which a session is renewed. */
+/** The share of its lifetime after which a session is renewed (KIP-368). */
 const RENEWAL_SHARE = 0.8;
-const LENGTH_BYTES = 4;
 /** A larger response size means that the peer is not a Kafka broker. */
-const MAX_REPLY_BYTES = 256 * 1024 * 1024;
+const MAX_RESPONSE_BYTES = 256 * 1024 * 1024;
 
-/** A connection to one broker. */
+/** Starts to connect when it is constructed. Requests wait until the connection has logged in. */
 export class Connection {
-  readonly #turns = new Mutex();
-  #nextCorrelationId = 1;
-  #served: ServedVersions = new Map();
-  #closed = false;
-  /** When the session must be renewed (KIP-368). */
+  /** `host:port`. */
+  readonly address: string;
+  readonly #opened = Promise.withResolvers<void>();
+  readonly #closing = new AbortController();
+  /** Why the connection is closed; null while it is open. */
+  #failure: CommandFailure | null = null;
+  /** Held while a request is written, and throughout a log-in. */
+  readonly #sending = new Mutex();
+  /** The awaited response frames, by correlation id. */
+  readonly #inFlight = new Map<number, PromiseWithResolvers<Uint8Array>>();
+  #transport: Transport | null = null;
+  #hasOpened = false;
+  #correlationId = 0;
+  #responseCount = 0;
+  /** The broker's versions by API key, if they were negotiated. */
+  #versions: ReadonlyMap<number, { readonly minVersion: number; readonly maxVersion: number }> | null = null;
+  /** When the session must be renewed, in monotonic ms. */
   #renewalMs = Infinity;
 
-  private constructor(
-    private readonly socket: Transport["socket"],
-    readonly address: string,
-    private readonly security: ClientSecurity,
-  ) {}
-
-  /** Connects, fetches the API versions and logs in. @throws {ConnectionFailure} @throws {CommandFailure} */
-  static async open(host: string, port: number, timeoutMs: number, security: ClientSecurity = {}): Promise<Connection> {
-    const address = host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
-    let transport: Transport;
-    try {
-      transport = await within(timeoutMs, connect(host, port, security), (late) => late.socket.close());
-    } catch (error) {
-      throw new ConnectionFailure(`cannot reach ${address}: ${reason(error)}`);
-    }
-    const connection = new Connection(transport.socket, address, { ...security, sasl: transport.sasl });
-    const own = { clientSoftwareName: CLIENT_ID, clientSoftwareVersion: "1" };
-    const { errorCode, apiKeys } = await connection.#exchange(
-      apiVersionsRequest,
-      apiVersionsResponse,
-      0,
-      own,
-      timeoutMs,
-    );
-    if (errorCode !== 0) throw new ConnectionFailure(`${address} rejected ApiVersions (error ${errorCode})`);
-    connection.#served = new Map(apiKeys.map(({ apiKey, ...versions }) => [apiKey, versions]));
-    await connection.#logIn(timeoutMs);
-    return connection;
+  constructor(address: HostAndPort, private readonly options: ConnectionOptions) {
+    this.address = formatAddress(address);
+    this.#open(address).then(this.#opened.resolve, (error) => this.#fail(error));
   }
 
-  get isOpen(): boolean {
-    return !this.#closed;
+  /** Whether a request would be sent without waiting for the connection. */
+  get isReady(): boolean {
+    return this.#hasOpened && !this.isClosed;
   }
 
-  /** Reports whether the broker supports a usable version of the API. */
-  serves(request: Message<unknown, unknown>): boolean {
-    return this.#versionOf(request) !== null;
+  get isClosed(): boolean {
+    return this.#failure !== null;
   }
 
-  /** Sends a request and returns its response. @throws {ConnectionFailure} a failed exchange closes the connection */
-  call<Input, Value>(
-    request: Message<unknown, Input>,
-    response: Message<Value, unknown>,
-    value: Input,
-    timeoutMs: number,
-  ): Promise<Value> {
-    return this.#turns.run(() => this.#call(request, response, value, timeoutMs));
+  /**
+   * Resolves when the connection has logged in.
+   * @throws {ConnectionFailure}
+   * @throws {CommandFailure} if the log-in fails, since a retry would not help
+   */
+  async ready(timeoutMs: number): Promise<void> {
+    await this.#within(timeoutMs, this.#opened.promise);
+    if (this.#failure !== null) throw this.#failure;
   }
 
-  async #call<Input, Value>(
-    request: Message<unknown, Input>,
-    response: Message<Value, unknown>,
-    value: Input,
-    timeoutMs: number,
-  ): Promise<Value> {
-    const version = this.#versionOf(request as Message<unknown, unknown>);
-    if (version === null) {
-      throw new ConnectionFailure(`${this.address} does not support ${request.name.replace(/Request$/, "")}`);
-    }
-    if (performance.now() >= this.#renewalMs) await this.#logIn(timeoutMs);
-    return await this.#exchange(request, response, version, value, timeoutMs);
-  }
-
-  close(): void {
-    if (this.#closed) return;
-    this.#closed = true;
-    this.socket.close();
-  }
-
-  /** Runs SASL, if it is configured. @throws {CommandFailure} if the broker refuses, since a retry would not help */
-  async #logIn(timeoutMs: number): Promise<void> {
-    if (this.security.sasl === undefined) return;
-    this.#renewalMs = Infinity;
-    try {
-      const { logIn } = await import("../../security/sasl/client.ts");
-      const credentials = await this.security.sasl();
-      const { errorCode, mechanisms } = await this.#call(
-        saslHandshakeRequest,
-        saslHandshakeResponse,
-        credentials,
-        timeoutMs,
-      );
-      if (errorCode !== 0) throw new Error(`the listener offers ${mechanisms.join(", ") || "no SASL"}`);
-      await logIn(credentials, async (message) => {
-        const authBytes = new TextEncoder().encode(message);
-        const reply = await this.#call(saslAuthenticateRequest, saslAuthenticateResponse, { authBytes }, timeoutMs);
-        if (reply.errorCode !== 0) throw new Error(reply.errorMessage ?? errorName(reply.errorCode));
-        this.#renewalMs = performance.now() + (Number(reply.sessionLifetimeMs) * RENEWAL_SHARE || Infinity);
-        return new TextDecoder().decode(reply.authBytes);
-      });
-    } catch (error) {
-      this.close();
-      throw error instanceof ConnectionFailure
-        ? error
-        : new CommandFailure(`cannot log in at ${this.address}: ${reason(error)}`);
-    }
-  }
-
-  /** Guesses why the broker has closed a new connection. */
-  #hint(): string {
-    const { tls, sasl } = this.security;
-    if (this.#served.size === 0) {
-      return tls ? "; does it use TLS, and accept this client certificate?" : "; does it need --tls?";
-    }
-    const wasSecondRequest = this.#nextCorrelationId === 3;
-    return wasSecondRequest && !sasl ? "; does it need --username?" : "";
-  }
-
-  #versionOf(request: Message<unknown, unknown>): number | null {
-    const served = this.#served.get(request.apiKey);
+  /** Returns the highest version that both sides support, or null. The connection must be {@link ready}. */
+  versionOf(request: AnyMessage): number | null {
+    const served = this.#versions === null ? request : this.#versions.get(request.apiKey);
     if (served === undefined) return null;
     const version = Math.min(served.maxVersion, byName[request.apiKey] ?? request.maxVersion);
     return version >= Math.max(served.minVersion, request.minVersion) ? version : null;
   }
 
-  async #exchange<Input, Value>(
+  /** Sends a request, by default in its {@link versionOf}. Resolves to the response. @throws as {@link ready} does */
+  call<Input, Value>(
     request: Message<unknown, Input>,
     response: Message<Value, unknown>,
-    version: number,
     value: Input,
-    timeoutMs: number,
+    { timeoutMs, version }: { readonly timeoutMs: number; readonly version?: number },
   ): Promise<Value> {
-    const correlationId = this.#nextCorrelationId++;
-    const writer = new Writer();
-    writer.beginFrame();
-    const header = {
-      apiKey: request.apiKey,
-      apiVersion: version,
-      correlationId,
-      clientId: this.security.clientId ?? CLIENT_ID,
-    };
-    writeRequestHeader(writer, header, requestHeaderVersion(request, version));
-    encode(request, version, value, writer);
-    writer.endFrame();
+    const sending = this.#sending.run(async () => {
+      await this.#opened.promise;
+      if (this.options.clock.monotonicMs() >= this.#renewalMs) await this.#logIn();
+      return await this.#send(request, value, version);
+    });
+    return this.#within(timeoutMs, sending.then((sent) => this.#responseTo(sent, response)));
+  }
+
+  close(): void {
+    this.#fail(new ConnectionFailure(`the connection to ${this.address} was closed`));
+  }
+
+  /** Closes the connection. Returns the first failure, which all requests get. */
+  #fail(error: unknown): CommandFailure {
+    if (this.#failure !== null) return this.#failure;
+    const what = this.#transport === null ? `cannot reach ${this.address}` : `a request to ${this.address} failed`;
+    const failure = error instanceof CommandFailure ? error : new ConnectionFailure(`${what}: ${reason(error)}`);
+    this.#failure = failure;
+    this.#closing.abort();
+    this.#transport?.socket.close();
+    this.#opened.resolve();
+    for (const { reject } of this.#inFlight.values()) reject(failure);
+    this.#inFlight.clear();
+    return failure;
+  }
+
+  async #within<T>(timeoutMs: number, work: Promise<T>): Promise<T> {
+    if (await finishesWithin(this.options.clock, timeoutMs, work)) return await work;
+    throw this.#fail(new Error(`no response within ${timeoutMs} ms`));
+  }
+
+  async #open(address: HostAndPort): Promise<void> {
+    const transport = await this.options.connect(address, this.#closing.signal);
+    // A TCP connect cannot be cancelled.
+    if (this.isClosed) return transport.socket.close();
+    this.#transport = transport;
+    // A broker closes the connection after it has refused a log-in. That last response must be handled first.
+    this.#receive().catch((error) => nextTurn().then(() => this.#fail(error)));
+    if (this.options.negotiatesVersions) {
+      const sent = await this.#send(apiVersionsRequest, { clientSoftwareName: "", clientSoftwareVersion: "" }, 0);
+      const { errorCode, apiKeys } = await this.#responseTo(sent, apiVersionsResponse);
+      if (errorCode !== 0) throw new ConnectionFailure(`${this.address} rejected ApiVersions (error ${errorCode})`);
+      this.#versions = new Map(apiKeys.map((api) => [api.apiKey, api]));
+    }
+    await this.#logIn();
+    this.#hasOpened = true;
+  }
+
+  async #logIn(): Promise<void> {
+    // No other request may overlap with a SASL exchange.
+    await Promise.all(this.#inFlight.values().map(({ promise }) => promise));
     try {
-      const frame = await within(timeoutMs, this.#roundTrip(writer.finish(), correlationId));
-      return decode(response, version, frame, responseHeaderVersion(response, version) === 1 ? 5 : 4);
+      const lifetimeMs = await this.#transport!.logIn?.(async (request, response, value) =>
+        await this.#responseTo(await this.#send(request, value), response)
+      );
+      this.#renewalMs = lifetimeMs ? this.options.clock.monotonicMs() + lifetimeMs * RENEWAL_SHARE : Infinity;
     } catch (error) {
-      this.close();
-      if (error instanceof ConnectionFailure) throw error;
-      throw new ConnectionFailure(`${request.name} to ${this.address} failed: ${reason(error)}`);
+      if (error instanceof ConnectionFailure) throw this.#fail(error);
+      throw this.#fail(new CommandFailure(`cannot log in at ${this.address}: ${reason(error)}`));
     }
   }
 
-  async #roundTrip(chunks: readonly Uint8Array[], correlationId: number): Promise<Uint8Array> {
+  /** Resolves when the request has been written. */
+  async #send<Input>(request: Message<unknown, Input>, value: Input, version = this.versionOf(request)): Promise<Sent> {
+    if (this.#failure !== null) throw this.#failure;
+    if (version === null) {
+      throw new ConnectionFailure(`${this.address} does not support ${request.name.replace(/Request$/, "")}`);
+    }
+    const correlationId = this.#correlationId = (this.#correlationId + 1) & 0x7fff_ffff;
+    const header = { apiKey: request.apiKey, apiVersion: version, correlationId, clientId: this.options.clientId };
+    const writer = new Writer();
+    writer.beginFrame();
+    writeRequestHeader(writer, header, requestHeaderVersion(request, version));
+    encode(request, version, value, writer);
+    writer.endFrame();
+    const frame = Promise.withResolvers<Uint8Array>();
+    // The connection may fail during the write, before the caller awaits the response.
+    frame.promise.catch(() => {});
+    this.#inFlight.set(correlationId, frame);
+    await this.#write(writer.finish()).catch((error) => this.#fail(error));
+    return { version, frame: frame.promise };
+  }
+
+  async #responseTo<Value>({ version, frame }: Sent, response: Message<Value, unknown>): Promise<Value> {
+    try {
+      return decode(response, version, await frame, responseHeaderVersion(response, version) === 1 ? 5 : 4);
+    } catch (error) {
+      throw this.#fail(error);
+    }
+  }
+
+  /** Passes response frames to their requests, until the connection fails. */
+  async #receive(): Promise<never> {
+    for (;; this.#responseCount++) {
+      const length = new DataView((await this.#read(4)).buffer).getInt32(0);
+      if (length < 4 || length > MAX_RESPONSE_BYTES) {
+        throw new ConnectionFailure(`${this.address} is not a Kafka broker${this.#hint()}`);
+      }
+      const frame = await this.#read(length);
+      const correlationId = new DataView(frame.buffer).getInt32(0);
+      this.#inFlight.get(correlationId)?.resolve(frame);
+      if (!this.#inFlight.delete(correlationId)) throw new Error("the response matches no request");
+    }
+  }
+
+  async #write(chunks: readonly Uint8Array[]): Promise<void> {
     for (const chunk of chunks) {
-      for (let sent = 0; sent < chunk.length;) sent += await this.socket.write(chunk.subarray(sent));
+      for (let sent = 0; sent < chunk.length;) sent += await this.#transport!.socket.write(chunk.subarray(sent));
     }
-    const length = new DataView((await this.#read(LENGTH_BYTES)).buffer).getInt32(0);
-    if (length < 4 || length > MAX_REPLY_BYTES) {
-      throw new ConnectionFailure(`${this.address} is not a Kafka broker${this.#hint()}`);
-    }
-    const frame = await this.#read(length);
-    const answered = new DataView(frame.buffer).getInt32(0);
-    if (answered !== correlationId) throw new ConnectionFailure(`${this.address} responded out of order`);
-    return frame;
   }
 
   async #read(length: number): Promise<Uint8Array> {
     const bytes = new Uint8Array(length);
     for (let filled = 0; filled < length;) {
-      const read = await this.socket.read(bytes.subarray(filled)).catch((error) => {
+      const read = await this.#transport!.socket.read(bytes.subarray(filled)).catch((error) => {
         if (error instanceof Deno.errors.UnexpectedEof || error instanceof Deno.errors.ConnectionReset) return null;
         throw error;
       });
@@ -210,29 +236,19 @@ export class Connection {
     }
     return bytes;
   }
-}
 
-async function connect(hostname: string, port: number, { tls, sasl, connect }: ClientSecurity): Promise<Transport> {
-  if (connect) return await connect(hostname, port);
-  return { socket: await (tls ? Deno.connectTls({ ...tls, hostname, port }) : Deno.connect({ hostname, port })), sasl };
-}
-
-/** Awaits `promise` with a timeout. A result that arrives after the timeout is passed to `tooLate`. */
-async function within<T>(timeoutMs: number, promise: Promise<T>, tooLate: (value: T) => void = () => {}): Promise<T> {
-  let timer: ReturnType<typeof setTimeout> | undefined;
-  let isOver = false;
-  const over = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => {
-      isOver = true;
-      reject(new Error(`no response within ${timeoutMs} ms`));
-    }, timeoutMs);
-  });
-  promise.then((value) => isOver && tooLate(value), () => {});
-  try {
-    return await Promise.race([promise, over]);
-  } finally {
-    clearTimeout(timer);
+  /** Guesses why the broker has closed a new connection. */
+  #hint(): string {
+    const { hasTls, logIn } = this.#transport!;
+    if (this.#responseCount > 0) return this.#responseCount === 1 && !logIn ? "; does it need --username?" : "";
+    return hasTls ? "; does it use TLS, and accept this client certificate?" : "; does it need --tls?";
   }
+}
+
+/** A request that has been written, and the frame of its response. */
+interface Sent {
+  readonly version: number;
+  readonly frame: Promise<Uint8Array>;
 }
 
 function reason(error: unknown): string {

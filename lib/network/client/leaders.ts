@@ -1,9 +1,11 @@
 /** Routes a client's requests to the leaders of partitions, and follows leaders that move or die. */
 
-import { type Clock, sleep } from "../../base/clock.ts";
-import { ErrorCode, errorName, isRetriable, KafkaError } from "../../base/errors.ts";
+import type { Clock } from "../../base/clock.ts";
+import { ErrorCode, isRetriable, KafkaError } from "../../base/errors.ts";
 import type { metadataResponse } from "../../protocol/messages/metadata.ts";
 import type { Message, ValueOf } from "../../protocol/schema.ts";
+import { Refused } from "./refused.ts";
+import { retry } from "../../base/async/retry.ts";
 
 /** A way to reach the brokers of a cluster. Requests carry both topic names and ids, so any recent version will do. */
 export interface Brokers {
@@ -46,14 +48,10 @@ interface KnownTopic {
   readonly readMs: number;
 }
 
-const RETRY_PAUSE_MS = 100;
+/** Delays between a client's attempts. A planned move of a partition takes tens of ms. */
+export const CLIENT_BACKOFF = { minMs: 50, maxMs: 200 };
 /** Added partitions are noticed within this time. Until then, keys go to other partitions than from other producers. */
 const MAX_AGE_MS = 30_000;
-
-/** Returns the error for a broker's refusal of `what`. */
-export function refusalOf(what: string, errorCode: number, message: string | null = null): KafkaError {
-  return new KafkaError(errorCode as ErrorCode, `${what}: ${message ?? errorName(errorCode)}`);
-}
 
 /** Returns the keys of the topic that a response names, by name or by id. */
 export function keysOf<Key>(led: readonly LedTopic<Key>[], name: string, topicId?: string): ReadonlyMap<number, Key> {
@@ -83,34 +81,34 @@ export class Leaders {
     keys: readonly Key[],
     ask: (nodeId: number, led: readonly LedTopic<Key>[]) => Promise<readonly Answer<Key>[]>,
   ): Promise<void> {
-    let deadlineMs: number | undefined;
     const names = [...new Set(keys.map(({ topic }) => topic))];
     if (keys.some(({ topic, partition }) => !this.#topics.get(topic)?.leaders.has(partition))) {
       await this.#refresh(names);
     }
-    for (let left = keys;;) {
+    let left = keys;
+    const askLeft = async () => {
+      if (left !== keys) await this.#refreshIfReachable(names);
       const failures = new Map<Key, unknown>();
       await Promise.all(Array.from(Map.groupBy(left, (key) => this.#leaderOf(key)), async ([nodeId, led]) => {
         try {
-          if (nodeId < 0) throw refusalOf(nameOf(led[0]), ErrorCode.LEADER_NOT_AVAILABLE);
+          if (nodeId < 0) throw new Refused(nameOf(led[0]), ErrorCode.LEADER_NOT_AVAILABLE);
           for (const { key, errorCode, errorMessage } of await ask(nodeId, this.#byTopic(led))) {
-            if (errorCode !== ErrorCode.NONE) failures.set(key, refusalOf(nameOf(key), errorCode, errorMessage));
+            if (errorCode !== ErrorCode.NONE) failures.set(key, new Refused(nameOf(key), errorCode, errorMessage));
           }
         } catch (error) {
           for (const key of led) failures.set(key, error);
         }
       }));
       if (failures.size === 0) return;
-      // From the first failure on: that may itself be the timeout of a broker that hangs.
-      deadlineMs ??= this.clock.monotonicMs() + this.brokers.timeoutMs;
-      const isLate = this.clock.monotonicMs() > deadlineMs;
-      for (const error of failures.values()) {
-        if (isLate || (error instanceof KafkaError && !isRetriable(error.code))) throw error;
-      }
       left = [...failures.keys()];
-      await sleep(this.clock, RETRY_PAUSE_MS);
-      await this.#refreshIfReachable(names);
-    }
+      const errors = [...failures.values()];
+      throw errors.find((error) => !isTransient(error)) ?? errors[0];
+    };
+    await retry(this.clock, askLeft, {
+      backoff: CLIENT_BACKOFF,
+      timeoutMs: this.brokers.timeoutMs,
+      isRetriable: isTransient,
+    });
   }
 
   #leaderOf({ topic, partition }: PartitionKey): number {
@@ -139,7 +137,7 @@ export class Leaders {
       if (errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION) {
         throw new KafkaError(errorCode, `there is no topic ${name}`);
       }
-      if (errorCode !== ErrorCode.NONE) throw refusalOf(`topic ${name}`, errorCode);
+      if (errorCode !== ErrorCode.NONE) throw new Refused(`topic ${name}`, errorCode);
       // Offsets and sequence numbers mean nothing in another topic of the same name.
       if ((this.#topics.get(name!)?.topicId ?? topicId) !== topicId) {
         throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_ID, `topic ${name} was deleted and created again`);
@@ -148,6 +146,11 @@ export class Leaders {
       this.#topics.set(name!, { topicId, leaders, readMs: this.clock.monotonicMs() });
     }
   }
+}
+
+/** Whether a retry may help. Any other KafkaError than a refusal says that the topic or partition does not exist. */
+function isTransient(error: unknown): boolean {
+  return error instanceof Refused ? isRetriable(error.code) : !(error instanceof KafkaError);
 }
 
 /** Formats a partition: `orders/0`. */

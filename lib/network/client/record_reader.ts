@@ -23,8 +23,9 @@ import {
 import { readEndTransactionMarker } from "../../protocol/records/control.ts";
 import { RecordsFault } from "../../protocol/records/fault.ts";
 import { type BatchRecord, openRecords } from "../../protocol/records/record.ts";
-import { keysOf, type Leaders, nameOf, type PartitionKey, refusalOf } from "./leaders.ts";
+import { keysOf, type Leaders, nameOf, type PartitionKey } from "./leaders.ts";
 import { EARLIEST, LATEST, offsetsAt } from "./offsets.ts";
+import { Refused } from "./refused.ts";
 
 /** A place in a partition. `last` counts offsets back from the end, `timeMs` is in ms since 1970. */
 export type Position =
@@ -151,7 +152,7 @@ export class RecordReader {
         })),
         forgottenTopicsData: [],
       });
-      if (reply.errorCode) throw refusalOf(`broker ${nodeId}`, reply.errorCode);
+      if (reply.errorCode) throw new Refused(`broker ${nodeId}`, reply.errorCode);
       return reply.responses.flatMap(({ topic, topicId, partitions }) =>
         partitions.flatMap((one) => {
           const key = keysOf(led, topic, topicId).get(one.partitionIndex)!;
@@ -174,7 +175,7 @@ export class RecordReader {
 
   async #skipDeleted(ranges: readonly Range[]): Promise<void> {
     for (const [at, start] of (await this.#offsetsAt(ranges, EARLIEST)).entries()) {
-      if (start <= ranges[at].offset) throw refusalOf(nameOf(ranges[at]), ErrorCode.OFFSET_OUT_OF_RANGE);
+      if (start <= ranges[at].offset) throw new Refused(nameOf(ranges[at]), ErrorCode.OFFSET_OUT_OF_RANGE);
       ranges[at].offset = start;
     }
   }
@@ -193,7 +194,7 @@ function* recordsIn(
   const bytes = records!;
   const { topic, partition, endOffset } = range;
   const damage = (why: string) =>
-    refusalOf(`${nameOf(range)} at offset ${range.offset}`, ErrorCode.CORRUPT_MESSAGE, why);
+    new Refused(`${nameOf(range)} at offset ${range.offset}`, ErrorCode.CORRUPT_MESSAGE, why);
   const upcoming = (abortedTransactions ?? []).toSorted((a, b) => b.firstOffset - a.firstOffset);
   const aborting = new Set<number>();
   for (let at = 0; range.offset < endOffset; at += sizeInBytes(bytes, at)) {

@@ -6,13 +6,6 @@ import type { Principal } from "../../base/principal.ts";
 /** The server name that a broker sends to another one, to say that it will log in without a certificate. */
 export const BROKER_SERVER_NAME = "kaas-broker.invalid";
 
-/** Another broker's certificate was not accepted. */
-export class UntrustedBroker extends Error {
-  override readonly name = "UntrustedBroker";
-  override readonly message = "the TLS handshake failed; on Deno 2.6, the other broker's certificate must be valid, " +
-    "and its issuer must be in the key store or trust store of the inter-broker listener";
-}
-
 /** The outcome of a TLS handshake. Certificates are DER. */
 export interface TlsSession {
   /** The client's certificates, its own first. They have not been validated. */
@@ -57,4 +50,11 @@ export interface Login {
   sawTls(): void;
   /** Called when the connection has closed. */
   close(): void;
+}
+
+/** Another broker's certificate was not accepted. */
+export class UntrustedBroker extends Error {
+  override readonly name = "UntrustedBroker";
+  override readonly message = "the TLS handshake failed; on Deno 2.6, the other broker's certificate must be valid, " +
+    "and its issuer must be in the key store or trust store of the inter-broker listener";
 }

@@ -10,14 +10,11 @@ import * as z from "zod";
 import { finishesWithin } from "../../base/clock.ts";
 import { readJson } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, ignoreDiskError } from "../../volume/disk/disk.ts";
-import type { BrokerConnection } from "../../network/client/broker_connection.ts";
-import { errorText } from "../../base/observability/logger.ts";
 import { BROKER_PRINCIPAL, type Principal, userPrincipal } from "../../base/principal.ts";
-import { saslAuthenticateRequest, saslAuthenticateResponse } from "../../protocol/messages/sasl_authenticate.ts";
-import { saslHandshakeRequest, saslHandshakeResponse } from "../../protocol/messages/sasl_handshake.ts";
-import { type SaslCredentials, scramLogIn } from "../sasl/client.ts";
+import { authenticate, type SaslCredentials } from "../sasl/client.ts";
 import { hmac, isSameSecret, MIN_ITERATIONS, randomText, type SaltedPassword } from "../sasl/scram.ts";
 import { StateFile, type StateOptions } from "../../volume/state/state_file.ts";
+import type { Exchange } from "../../network/client/connection.ts";
 
 /** The SASL mechanism of brokers. It is never listed, and shares no names with users. */
 export const BROKER_MECHANISM = "KAAS-BROKER";
@@ -27,9 +24,6 @@ export const BROKER_SCRAM = "SCRAM-SHA-256";
 const REREAD_MS = 100;
 
 const fileSchema = z.looseObject({ secret: z.string().min(32) });
-
-/** Not worth a log line: brokers stop and restart. */
-class Disconnected extends Error {}
 
 function connectionKey(brokersKey: Uint8Array, serverCertificate: Uint8Array | null): SaltedPassword {
   const saltedPassword = hmac(BROKER_SCRAM, brokersKey, serverCertificate ?? "");
@@ -56,7 +50,6 @@ export function principalOfBrokerLogin(name: string): Principal {
 export class ClusterSecret {
   readonly #file: StateFile<{ secret: string | null }>;
   #secret: string | null = null;
-  #isFailing = false;
   #reading: Promise<void> | null = null;
 
   constructor(private readonly options: StateOptions) {
@@ -89,30 +82,10 @@ export class ClusterSecret {
     return isSameSecret(Uint8Array.fromHex(authorization.slice("Kaas ".length)), await this.derive("health"));
   }
 
-  /** Logs in at another broker. @throws {Error} */
-  async logIn(connection: BrokerConnection): Promise<void> {
-    try {
-      await this.#logIn(connection);
-      this.#isFailing = false;
-    } catch (error) {
-      if (!this.#isFailing && !(error instanceof Disconnected)) {
-        this.#isFailing = true;
-        this.options.logger.warn("cannot log in at another broker", { error: errorText(error) });
-      }
-      throw error;
-    }
-  }
-
-  async #logIn(connection: BrokerConnection): Promise<void> {
-    const key = await this.brokerKey(connection.serverCertificate);
-    await connection.call(saslHandshakeRequest, saslHandshakeResponse, 1, { mechanism: BROKER_MECHANISM });
-    await scramLogIn(BROKER_SCRAM, "broker", async (message) => {
-      const authBytes = new TextEncoder().encode(message);
-      const reply = await connection.call(saslAuthenticateRequest, saslAuthenticateResponse, 2, { authBytes });
-      if (reply === null) throw new Disconnected("the other broker closed the connection");
-      if (reply.errorCode !== 0) throw new Error("the other broker refused the log-in");
-      return new TextDecoder().decode(reply.authBytes);
-    }, () => key);
+  /** Logs in at another broker; see {@link authenticate}. @throws {Error} */
+  async logIn(exchange: Exchange, serverCertificate: Uint8Array | null): Promise<number> {
+    const key = await this.brokerKey(serverCertificate);
+    return await authenticate(exchange, { mechanism: BROKER_MECHANISM, scram: BROKER_SCRAM, user: "broker", key });
   }
 
   async #readOrCreate(): Promise<void> {

@@ -12,6 +12,10 @@ import {
   type ScramMechanism,
   xor,
 } from "./scram.ts";
+import type { Exchange } from "../../network/client/connection.ts";
+import { errorName } from "../../base/errors.ts";
+import { saslHandshakeRequest, saslHandshakeResponse } from "../../protocol/messages/sasl_handshake.ts";
+import { saslAuthenticateRequest, saslAuthenticateResponse } from "../../protocol/messages/sasl_authenticate.ts";
 
 /** What a client logs in with. For a delegation token, the user is its id and the password its HMAC in base64. */
 export type SaslCredentials =
@@ -26,6 +30,21 @@ export type SaslCredentials =
 
 /** Sends a message and resolves to the server's. Rejects if the server refuses it. */
 export type SendSasl = (message: string) => Promise<string>;
+
+/** Logs in on a connection. Resolves to the session's lifetime in ms, or 0 for no limit (KIP-368). @throws {Error} */
+export async function authenticate(exchange: Exchange, credentials: SaslCredentials): Promise<number> {
+  const { errorCode, mechanisms } = await exchange(saslHandshakeRequest, saslHandshakeResponse, credentials);
+  if (errorCode !== 0) throw new Error(`the listener offers ${mechanisms.join(", ") || "no SASL"}`);
+  let lifetimeMs = 0;
+  await logIn(credentials, async (message) => {
+    const authBytes = new TextEncoder().encode(message);
+    const reply = await exchange(saslAuthenticateRequest, saslAuthenticateResponse, { authBytes });
+    if (reply.errorCode !== 0) throw new Error(reply.errorMessage ?? errorName(reply.errorCode));
+    lifetimeMs = Number(reply.sessionLifetimeMs);
+    return new TextDecoder().decode(reply.authBytes);
+  });
+  return lifetimeMs;
+}
 
 /** Runs the exchange that follows SaslHandshake. @throws {Error} */
 export async function logIn(credentials: SaslCredentials, send: SendSasl): Promise<void> {

@@ -4,11 +4,13 @@
  */
 
 import { ClusterClient } from "../../../network/client/cluster_client.ts";
-import type { ClientSecurity } from "../../operations/security.ts";
 import type { Home, Identity } from "../gateway/calls.ts";
 import { credentialsOnBehalf } from "../../../security/authentication/cluster_secret.ts";
 import { ANONYMOUS_PRINCIPAL } from "../../../base/principal.ts";
 import { Measurements } from "./measurements.ts";
+import type { Connect } from "../../../network/client/connection.ts";
+import { connectInterBroker } from "../../../network/client/transport.ts";
+import { authenticate } from "../../../security/sasl/client.ts";
 
 const TIMEOUT_MS = 30_000;
 const IDLE_MS = 120_000;
@@ -53,28 +55,24 @@ export class Visitor {
 
   /** Returns a client that the caller must close. */
   newClient(): ClusterClient {
-    const security = { clientId: "kaas-console", connect: this.#connect };
-    return new ClusterClient({ bootstrap: [this.home.listener.advertised], timeoutMs: TIMEOUT_MS, security });
+    const bootstrap = [this.home.listener.advertised];
+    return new ClusterClient({ bootstrap, timeoutMs: TIMEOUT_MS, clientId: "kaas-console", connect: this.#connect });
   }
 
-  readonly #connect: ClientSecurity["connect"] = async (host, port) => {
+  readonly #connect: Connect = async ({ host, port }, signal) => {
     const { brokersKey, listener: { bound, advertised, hasTls } } = this.home;
     // Inside a container, the broker's advertised address may lead nowhere.
     const isOwn = host === advertised.host && port === advertised.port;
     if (isOwn) [host, port] = [loopbackOf[bound.host] ?? bound.host, bound.port];
-    const { socket, serverCertificate } = hasTls
-      ? await (await import("../../../network/client/connection_to_broker.ts")).connectToBroker(
-        host,
-        port,
-        isOwn ? null : this.home.authorities,
-        AbortSignal.timeout(TIMEOUT_MS),
-      )
-      : { socket: await Deno.connect({ hostname: host, port }), serverCertificate: null };
-    if (brokersKey === null) return { socket };
+    const { socket, serverCertificate } = await connectInterBroker({
+      host,
+      port,
+      interBroker: hasTls ? "tls" : "plain",
+      authorities: isOwn ? null : this.home.authorities,
+    }, signal);
+    if (brokersKey === null) return { socket, hasTls };
     const user = this.who.user ?? ANONYMOUS_PRINCIPAL.name;
-    return {
-      socket,
-      sasl: () => Promise.resolve(credentialsOnBehalf(user, this.who.clientHost, brokersKey, serverCertificate)),
-    };
+    const credentials = credentialsOnBehalf(user, this.who.clientHost, brokersKey, serverCertificate);
+    return { socket, hasTls, logIn: (exchange) => authenticate(exchange, credentials) };
   };
 }

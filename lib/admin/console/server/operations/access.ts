@@ -2,7 +2,6 @@
 
 import * as z from "zod";
 import { servedAcls } from "../../../operations/acls.ts";
-import { Refused } from "../../../../network/client/cluster_client.ts";
 import {
   operationCodes,
   patternCodes,
@@ -13,6 +12,7 @@ import { AclTable } from "../../../../security/authorization/acl_table.ts";
 import { ErrorCode } from "../../../../base/errors.ts";
 import { byName, change, query, text } from "./operation.ts";
 import { servedUsers, storePassword } from "../../../operations/users.ts";
+import { Refused } from "../../../../network/client/refused.ts";
 
 function nameIn<Name extends string>(codes: Record<Name, number>) {
   return z.literal(Object.keys(codes) as Name[]);
@@ -47,7 +47,7 @@ export const access = {
     try {
       return (await servedAcls(client).list()).toSorted((a, b) => a.principal.localeCompare(b.principal));
     } catch (error) {
-      if (error instanceof Refused && error.errorCode === ErrorCode.SECURITY_DISABLED) return null;
+      if (error instanceof Refused && error.code === ErrorCode.SECURITY_DISABLED) return null;
       throw error;
     }
   }),

@@ -2,9 +2,8 @@
 
 import * as z from "zod";
 import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
-import { Leaders } from "../../../../network/client/leaders.ts";
 import { RecordWriter } from "../../../../network/client/record_writer.ts";
-import { systemClock, systemRandom } from "../../../../base/clock.ts";
+import { systemRandom } from "../../../../base/clock.ts";
 import type { SearchEvent } from "../../api.ts";
 import { SchemaRegistry } from "../messages/schema_registry.ts";
 import { readMessage, searchEvents, type Source } from "../messages/search.ts";
@@ -32,7 +31,7 @@ let registry: SchemaRegistry | null = null;
 
 function sourceOf(client: ClusterClient, { home }: Visitor): Source {
   if (home.registryUrl !== null) registry ??= new SchemaRegistry(home.registryUrl);
-  return { leaders: new Leaders(client, systemClock), registry };
+  return { leaders: client.leaders(), registry };
 }
 
 /** Runs a search on connections of its own. */
@@ -48,7 +47,7 @@ export async function* search(visitor: Visitor, input: unknown): AsyncGenerator<
 export const messages = {
   message: query({ ...place, offset }, (input, client, visitor) => readMessage(sourceOf(client, visitor), input)),
   produce: change(record, ({ topic, headers, ...content }, client) => {
-    const writer = new RecordWriter(new Leaders(client, systemClock), systemRandom, topic);
+    const writer = new RecordWriter(client.leaders(), systemRandom, topic);
     return writer.write([{ ...content, headers: headers.map(([key, value]) => ({ key, value })) }]);
   }),
 };

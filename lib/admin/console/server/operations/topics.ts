@@ -2,7 +2,7 @@
 
 import { EARLIEST, LATEST, offsetsAt } from "../../../../network/client/offsets.ts";
 import * as z from "zod";
-import { type ClusterClient, Refused } from "../../../../network/client/cluster_client.ts";
+import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
 import { alterConfigs, describeConfigs, ResourceType } from "../../../operations/configs.ts";
 import { createPartitionsRequest, createPartitionsResponse } from "../../../../protocol/messages/create_partitions.ts";
 import { createTopicsRequest, createTopicsResponse } from "../../../../protocol/messages/create_topics.ts";
@@ -14,6 +14,7 @@ import type { Retention, Topic } from "../../api.ts";
 import { known, totalRates } from "../measurements.ts";
 import type { Visitor } from "../visitor.ts";
 import { byName, change, index, list, query, rightsOf, text, textsByName } from "./operation.ts";
+import { Refused } from "../../../../network/client/refused.ts";
 
 const owner = { kind: z.enum(["topic", "broker"]), name: text };
 

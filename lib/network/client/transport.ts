@@ -1,0 +1,39 @@
+/** Opens the sockets of client connections. */
+
+import type { Socket } from "../server/connection.ts";
+
+export interface HostAndPort {
+  readonly host: string;
+  readonly port: number;
+}
+
+/** Where another broker is reached. */
+export interface InterBrokerAddress extends HostAndPort {
+  readonly interBroker?: "plain" | "tls";
+  /** The issuers to trust, in PEM; see `broker_tls.ts`. */
+  readonly authorities?: readonly string[] | null | undefined;
+}
+
+/** Formats an address: `localhost:9092`, `[::1]:9092`. */
+export function formatAddress({ host, port }: HostAndPort): string {
+  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
+}
+
+/** Connects without TLS. @throws {Error} */
+export async function connectTcp({ host, port }: HostAndPort): Promise<Socket> {
+  const socket = await Deno.connect({ hostname: host, port });
+  socket.setNoDelay(true);
+  return socket;
+}
+
+/**
+ * Connects to a broker of this cluster. Its certificate is DER, or null without TLS.
+ * @throws {UntrustedBroker | Error}
+ */
+export async function connectInterBroker(
+  { host, port, interBroker, authorities = [] }: InterBrokerAddress,
+  signal: AbortSignal,
+): Promise<{ socket: Socket; serverCertificate: Uint8Array | null }> {
+  if (interBroker !== "tls") return { socket: await connectTcp({ host, port }), serverCertificate: null };
+  return await (await import("./broker_tls.ts")).connectToBroker(host, port, authorities, signal);
+}
