@@ -10,7 +10,7 @@ import { compileDecoder, type Decoder } from "./compile_decoder.ts";
 import { compileEncoder, type Encoder } from "./compile_encoder.ts";
 import { MalformedFrame } from "./malformed_frame.ts";
 import type { Message } from "./schema.ts";
-import type { Writer } from "./writer.ts";
+import { Writer } from "./writer.ts";
 
 export { MalformedFrame };
 
@@ -68,6 +68,32 @@ export function encode<Value, Input>(
     message.encoders[version] = encoder;
   }
   encoder(value, writer);
+}
+
+const scratch = new Writer();
+
+/**
+ * Returns an int16 `prefix`, by default the version, followed by the encoded value. Kafka keeps data outside requests
+ * in this form. The message must have no field of kind `records`.
+ *
+ * @throws UnencodableValue for a value that the protocol cannot carry.
+ */
+export function encodePrefixed<Value, Input>(
+  message: Message<Value, Input>,
+  version: number,
+  value: NoInfer<Input>,
+  prefix = version,
+): Uint8Array {
+  scratch.reset();
+  scratch.int16(prefix);
+  encode(message, version, value, scratch);
+  return scratch.bytes.slice(0, scratch.position);
+}
+
+/** Returns the prefix that {@link encodePrefixed} has written. @throws MalformedFrame if there is none */
+export function prefixOf(bytes: Uint8Array): number {
+  if (bytes.length < 2) throw new MalformedFrame("unexpected end of data", bytes.length);
+  return bytes[0] << 8 | bytes[1];
 }
 
 function read<Value, Input>(

@@ -11,7 +11,14 @@
  *   message is truncated.
  */
 
-import { defaultLiteral, type FieldSpec, isPresent, type MemberSpec, type ScalarKind } from "./schema.ts";
+import {
+  defaultLiteral,
+  type FieldSpec,
+  isPresent,
+  type MemberSpec,
+  type MessageHead,
+  type ScalarKind,
+} from "./schema.ts";
 import { MalformedFrame } from "./malformed_frame.ts";
 import { type Cursor, MAX_STRING_BYTES, readText, readUuid, readVarintRest } from "./primitives.ts";
 import type { Int64 } from "../base/int64.ts";
@@ -22,7 +29,7 @@ export type Decoder<Value> = (bytes: Uint8Array, view: DataView, cursor: Cursor)
 /** The parts of a message declaration that the compilers need. */
 export interface DecodableMessage {
   readonly name: string;
-  readonly type: "request" | "response" | "data";
+  readonly type: MessageHead["type"];
   readonly members: readonly MemberSpec[];
   isFlexible(version: number): boolean;
 }
@@ -126,7 +133,7 @@ class DecoderWriter {
   constructor(message: DecodableMessage, version: number) {
     this.#version = version;
     this.#flexible = message.isFlexible(version);
-    this.#bounded = message.type !== "response";
+    this.#bounded = message.type === "request" || message.type === "data";
   }
 
   write(members: readonly MemberSpec[]): string {

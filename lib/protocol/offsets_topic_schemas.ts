@@ -59,7 +59,7 @@ export const memberMetadataValue = data("ConsumerGroupMemberMetadataValue", "0",
   assignor: string().nullable(),
 });
 
-const topicPartitions = () => array(struct({ topicId: uuid(), partitions: array(int32()) }));
+export const topicPartitions = () => array(struct({ topicId: uuid(), partitions: array(int32()) }));
 
 export const targetAssignmentValue = data("ConsumerGroupTargetAssignmentMemberValue", "0", "0+", {
   target: topicPartitions(),

@@ -164,7 +164,8 @@ export interface MessageHead {
   readonly name: string;
   /** The API key; -1 for data embedded in other messages. */
   readonly apiKey: number;
-  readonly type: "request" | "response" | "data";
+  /** `data` is embedded in a client's message. `stored` was written by kaas, so no limit on requests applies. */
+  readonly type: "request" | "response" | "data" | "stored";
   /** All versions, as `"0-11"` or `"0"`. */
   readonly versions: string;
   /** First version with compact lengths and tagged fields, as `"6+"`, or `"none"`. */

@@ -5,7 +5,6 @@ import { systemClock } from "../../lib/base/clock.ts";
 import { groupShardOf } from "../../lib/cluster/membership/shard_layout.ts";
 import { ErrorCode } from "../../lib/base/errors.ts";
 import type { Int64 } from "../../lib/base/int64.ts";
-import { FieldReader } from "../../lib/storage/journal/fields.ts";
 import { offsetCommitRequest, offsetCommitResponse } from "../../lib/protocol/messages/offset_commit.ts";
 import { OFFSETS_TOPIC } from "../../lib/cluster/topics/topic_name.ts";
 import { fetchedRecords, type FetchTerms, WireBroker } from "../support/brokers/wire_broker.ts";
@@ -28,7 +27,7 @@ async function commitsFrom(wire: WireBroker, offset: number, terms: FetchTerms =
   for (const end = await wire.listOffset(OFFSETS_TOPIC, -1); offset !== end.offset;) {
     const records = fetchedRecords((await wire.fetch(OFFSETS_TOPIC, offset, terms)).records);
     for (const { key, value } of records) {
-      if (key![1] === 1) commits.push(value && new FieldReader(value.subarray(2)).int64());
+      if (key![1] === 1) commits.push(value && Number(new DataView(value.buffer, value.byteOffset).getBigInt64(2)));
     }
     offset = records.at(-1)!.offset + 1;
   }

@@ -14,7 +14,7 @@ import { partitionStates } from "../../../lib/admin/operations/health.ts";
 import { servedBrokers, servedFacts, servedPartitions } from "../../../lib/admin/operations/served_cluster.ts";
 import { readVolume } from "../../../lib/admin/operations/volume.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { asksKubernetes, type ConnectedOptions, counted, say, table, withCluster } from "../connected.ts";
+import { asksKubernetes, type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 import { dataFolderOf } from "../../volume/data_folder.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";

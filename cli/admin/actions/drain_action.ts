@@ -11,7 +11,6 @@ import { checkDrainable, readAssignment, readVolume } from "../../../lib/admin/o
 import type { CommandContext } from "../../command_context.ts";
 import { ProgressBar } from "../../progress_bar.ts";
 import type { VolumeOptions } from "./cluster_actions.ts";
-import { counted } from "../connected.ts";
 import { dataFolderOf } from "../../volume/data_folder.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";

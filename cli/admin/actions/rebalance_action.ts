@@ -10,7 +10,7 @@ import { readAssignment, readVolume, type VolumeCluster } from "../../../lib/adm
 import type { CommandContext } from "../../command_context.ts";
 import { ProgressBar } from "../../progress_bar.ts";
 import type { VolumeOptions } from "./cluster_actions.ts";
-import { counted, say, table } from "../connected.ts";
+import { say, table } from "../connected.ts";
 import { dataFolderOf } from "../../volume/data_folder.ts";
 import { type Move, movesLeft, planRebalance, type Share } from "../../../lib/admin/operations/rebalance.ts";
 import { CommandFailure } from "../../../lib/base/command_errors.ts";

@@ -34,6 +34,7 @@ import { covers, Departures, hasMembers, toMonotonic, topicsIn } from "./offset_
 import type { PartitionOffset } from "./offsets.ts";
 import { hasOffsetsTopicRecord } from "./offsets_topic_records.ts";
 import { ProducerEpochs } from "./producer_epochs.ts";
+import { MalformedFrame } from "../../protocol/malformed_frame.ts";
 
 export interface GroupRegistryOptions {
   readonly clock: Clock;
@@ -299,7 +300,7 @@ export class GroupRegistry {
     try {
       return this.producers.restore(entry) ? null : readEntry(entry);
     } catch (error) {
-      if (!(error instanceof RangeError)) throw error;
+      if (!(error instanceof MalformedFrame)) throw error;
       this.#options.onProblem("skipped an invalid entry in the group journal", error);
       return null;
     }

@@ -13,7 +13,7 @@ export interface CommittedOffset {
   readonly expiresAtMs: number;
   /** Orders the commits of a shard. */
   readonly sequence: number;
-  /** Missing if the offset was imported. */
+  /** Missing if the offset was imported from Kafka. */
   readonly topicId?: string | undefined;
 }
 
@@ -31,7 +31,7 @@ export interface PartitionOffset extends CommittedOffset, TopicPartition {
 
 /** Whether `a` was committed before `b`. */
 export function isOlder(a: CommittedOffset, b: CommittedOffset): boolean {
-  return (a.sequence - b.sequence || a.committedAtMs - b.committedAtMs) < 0;
+  return a.sequence < b.sequence;
 }
 
 /** Offsets by topic and partition. */

@@ -3,10 +3,9 @@
  * they fence late writes and markers. There is one journal entry per producer.
  */
 import { type Clock, inheritedAgeMs } from "../../base/clock.ts";
-import { FieldReader, FieldWriter } from "../../storage/journal/fields.ts";
 import type { JournalEntry } from "../../storage/journal/journal.ts";
 import type { ProducerStanding } from "../../protocol/records/control.ts";
-import { Kind, LAYOUT } from "./group_store.ts";
+import { producerType } from "./entry_types.ts";
 
 /** No marker is in flight for this long. */
 const RETENTION_MS = 24 * 3_600_000;
@@ -33,9 +32,7 @@ export class ProducerEpochs {
     if (markerEpoch === undefined && known?.producerEpoch === producerEpoch) return [];
     const coordinatorEpoch = markerEpoch ?? known?.coordinatorEpoch ?? -1;
     this.#producers.set(producerId, { producerEpoch, coordinatorEpoch, sinceMs: this.clock.monotonicMs() });
-    const value = new FieldWriter().int8(LAYOUT).int32(producerEpoch).int32(coordinatorEpoch)
-      .int64(this.clock.wallMs()).finish();
-    return [{ key: keyOf(producerId), value }];
+    return [producerType.encode({ producerId }, { producerEpoch, coordinatorEpoch, changedAtMs: this.clock.wallMs() })];
   }
 
   /** Forgets idle producers. */
@@ -45,25 +42,18 @@ export class ProducerEpochs {
     for (const [producerId, { sinceMs }] of this.#producers) {
       if (nowMs - sinceMs < RETENTION_MS || this.isOpen(producerId)) continue;
       this.#producers.delete(producerId);
-      removals.push({ key: keyOf(producerId), value: null });
+      removals.push(producerType.encode({ producerId }, null));
     }
     return removals;
   }
 
-  /** Loads an entry. Returns false for one of another kind. @throws {RangeError} for truncated fields */
-  restore({ key, value }: JournalEntry): boolean {
-    if (key[0] !== LAYOUT || key[1] !== Kind.PRODUCER || value?.[0] !== LAYOUT) return false;
-    const values = new FieldReader(value.subarray(1));
-    this.#producers.set(new FieldReader(key.subarray(-8)).int64(), {
-      producerEpoch: values.int32(),
-      coordinatorEpoch: values.int32(),
-      sinceMs: this.clock.monotonicMs() - inheritedAgeMs(this.clock, values.int64(), RETENTION_MS),
-    });
+  /** Loads an entry. Returns false for another type of entry. @throws {MalformedFrame} */
+  restore(entry: JournalEntry): boolean {
+    const stored = producerType.decode(entry);
+    if (stored === null) return false;
+    const { changedAtMs, ...epochs } = stored.value;
+    const sinceMs = this.clock.monotonicMs() - inheritedAgeMs(this.clock, changedAtMs, RETENTION_MS);
+    this.#producers.set(stored.key.producerId, { ...epochs, sinceMs });
     return true;
   }
-}
-
-/** Every key of the group journal starts with a group id. Here it is null. */
-function keyOf(producerId: number): Uint8Array {
-  return new FieldWriter().int8(LAYOUT).int8(Kind.PRODUCER).string(null).int64(producerId).finish();
 }

@@ -32,6 +32,7 @@ import {
 } from "./transaction.ts";
 import { readTransaction, transactionEntry, transactionRemoval } from "./transaction_store.ts";
 import { Backoff } from "../../base/async/retry.ts";
+import { MalformedFrame } from "../../protocol/malformed_frame.ts";
 
 /** Transaction settings, read on every use. */
 export interface TransactionSettings {
@@ -370,7 +371,7 @@ export class TransactionCoordinator {
     try {
       return readTransaction(entry);
     } catch (error) {
-      if (!(error instanceof RangeError)) throw error;
+      if (!(error instanceof MalformedFrame)) throw error;
       this.#options.onProblem("skipped an invalid entry in the transaction journal", error);
       return null;
     }

@@ -7,9 +7,8 @@
  * newer version is decoded as the highest known one and trailing bytes are ignored. No version is flexible.
  */
 
-import { decodeFront, encode, MalformedFrame } from "../codec.ts";
+import { decodeFront, encodePrefixed, MalformedFrame } from "../codec.ts";
 import { array, bytes, int32, type Message, message, string, struct, type ValueOf } from "../schema.ts";
-import { Writer } from "../writer.ts";
 
 const topicPartitions = () => array(struct({ topic: string(), partitions: array(int32()) }));
 
@@ -82,10 +81,7 @@ export function writeAssignment(
   assignedPartitions: readonly NamedPartitions[],
 ): Uint8Array {
   const version = Math.min(subscriptionVersion, consumerProtocolAssignment.maxVersion);
-  const writer = new Writer(256);
-  writer.int16(version);
-  encode(consumerProtocolAssignment, version, { assignedPartitions }, writer);
-  return writer.finish()[0].slice();
+  return encodePrefixed(consumerProtocolAssignment, version, { assignedPartitions });
 }
 
 function readVersioned<Value, Input>(

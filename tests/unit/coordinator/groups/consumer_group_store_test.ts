@@ -19,6 +19,7 @@ import {
 import { Journal, type JournalEntry } from "../../../../lib/storage/journal/journal.ts";
 import { described, join } from "../../../support/groups/consumer_group_world.ts";
 import { type GroupWorld, ToyTopics, withGroups } from "../../../support/groups/group_world.ts";
+import { MalformedFrame } from "../../../../lib/protocol/malformed_frame.ts";
 
 const TOPIC = "0f1e2d3c-4b5a-4978-8695-a4b3c2d1e0ff";
 const facts: ConsumerFacts = {
@@ -76,12 +77,10 @@ Deno.test("Everything of a group and its members comes back from its entries", (
   ]);
 });
 
-Deno.test("Partitions that were stored without assignment epochs count as assigned in the member's epoch", () => {
-  const member = new ConsumerMember("m", facts);
-  member.current = { ...NOTHING_YET, epoch: 5, assigned: partitions(0, 1) };
-  const { key, value } = groupOf(member).entries[2];
-  const stored = readEntry({ key, value: value!.slice(0, -2) })!;
-  assert.deepEqual("current" in stored && stored.current.assignedAt, withEpochs(partitions(0, 1), () => 5));
+Deno.test("A user's name may be longer than a string of the protocol", () => {
+  const user = "ü".repeat(40_000);
+  const stored = readEntry(groupOf(new ConsumerMember("m", { ...facts, user })).entries[0])!;
+  assert.equal("facts" in stored && stored.facts.user, user);
 });
 
 Deno.test("Nulls stay nulls", () => {
@@ -91,17 +90,17 @@ Deno.test("Nulls stay nulls", () => {
   assert.deepEqual("current" in current && current.current, NOTHING_YET);
 });
 
-Deno.test("A target of neighbours takes about a byte for each", () => {
+Deno.test("A target takes four bytes for each partition, as in Kafka", () => {
   const member = new ConsumerMember("m", facts);
   member.target = partitions(...Array.from({ length: 1000 }, (_, index) => index));
   const target = groupOf(member).entries[1];
-  assert.ok(target.value!.length < 1050, String(target.value!.length));
+  assert.ok(target.value!.length < 4050, String(target.value!.length));
 });
 
-Deno.test("An entry that is cut is a RangeError and nothing else", () => {
+Deno.test("An entry that is cut is a MalformedFrame and nothing else", () => {
   for (const { key, value } of groupOf(new ConsumerMember("m", facts)).entries) {
     for (let length = 0; length < value!.length; length++) {
-      assert.throws(() => readEntry({ key, value: value!.slice(0, length) }), RangeError);
+      assert.throws(() => readEntry({ key, value: value!.slice(0, length) }), MalformedFrame);
     }
   }
 });

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { ClassicGroup } from "../../../../lib/coordinator/groups/classic/classic_group.ts";
 import type { MemberFacts } from "../../../../lib/coordinator/groups/classic/group_member.ts";
 import {
+  departuresEntry,
   groupEntry,
   groupRemoval,
   offsetEntry,
@@ -10,8 +11,10 @@ import {
   pendingOffsetRemoval,
   readEntry,
 } from "../../../../lib/coordinator/groups/group_store.ts";
-import { type CommittedOffset, isOlder } from "../../../../lib/coordinator/groups/offsets.ts";
+import type { CommittedOffset } from "../../../../lib/coordinator/groups/offsets.ts";
 import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
+import { MalformedFrame } from "../../../../lib/protocol/malformed_frame.ts";
+import { MAX_REQUEST_ELEMENTS } from "../../../../lib/protocol/compile_decoder.ts";
 
 const effects = {
   save() {},
@@ -19,7 +22,6 @@ const effects = {
   answer: (give: () => void) => give(),
   newMemberId: (prefix: string) => prefix,
 };
-const SEQUENCE_BYTES = 8;
 const text = new TextDecoder("latin1");
 
 function group(): ClassicGroup {
@@ -55,8 +57,6 @@ Deno.test("A group comes back from its entry with all its members", () => {
   const stored = readEntry(groupEntry(made));
   assert.ok(stored?.kind === "group");
   assert.equal(stored.groupId, made.groupId);
-  const { key, value } = groupEntry(made);
-  assert.deepEqual(readEntry({ key, value: value!.slice(0, -1) }), stored, "as earlier versions stored it");
   assert.deepEqual(stored.group, {
     generationId: 2 ** 31 - 1,
     protocolType: "consumer",
@@ -96,13 +96,10 @@ Deno.test("A pending offset comes back from its entry, and its removal has the s
   assert.deepEqual(pendingOffsetRemoval("g", 2 ** 41, place), { key: entry.key, value: null });
 });
 
-Deno.test("An offset that was stored without a sequence number is older than all that have one", () => {
-  const { key, value } = offsetEntry("g", "t", 0, offset);
-  const stored = readEntry({ key, value: value!.slice(0, -SEQUENCE_BYTES) });
-  assert.ok(stored?.kind === "offset");
-  assert.deepEqual(stored.offset, { ...offset, sequence: 0 });
-  assert.ok(isOlder(stored.offset, { ...offset, sequence: 1, committedAtMs: 0 }));
-  assert.ok(isOlder({ ...stored.offset, committedAtMs: 0 }, stored.offset), "among themselves, time decides");
+Deno.test("An entry is read back even if it has more elements than a request may have", () => {
+  const leftAtMs = new Map(Array.from({ length: MAX_REQUEST_ELEMENTS + 1 }, (_, at) => [`t${at}`, at]));
+  const stored = readEntry(departuresEntry("g", leftAtMs));
+  assert.equal(stored?.kind === "departures" && stored.leftAtMs.size, leftAtMs.size);
 });
 
 Deno.test("Different things have different keys, and a removal the key of what it removes", () => {
@@ -128,13 +125,17 @@ Deno.test("Entries of a layout or kind from the future are passed over", () => {
   assert.equal(readEntry({ key: with0(key, 1, 9), value }), null);
 });
 
-Deno.test("An entry that is cut, or not one at all, is a RangeError and nothing else", () => {
+Deno.test("An entry that is cut, or not one at all, is a MalformedFrame and nothing else", () => {
   for (const { key, value } of [groupEntry(group()), offsetEntry("g", "t", 0, offset)]) {
-    for (let length = 0; length < value!.length - SEQUENCE_BYTES; length++) {
-      assert.throws(() => readEntry({ key, value: value!.slice(0, length) }), RangeError, `value of ${length} bytes`);
+    for (let length = 0; length < value!.length; length++) {
+      assert.throws(
+        () => readEntry({ key, value: value!.slice(0, length) }),
+        MalformedFrame,
+        `value of ${length} bytes`,
+      );
     }
     for (let length = 0; length < key.length; length++) {
-      assert.throws(() => readEntry({ key: key.slice(0, length), value }), RangeError, `key of ${length} bytes`);
+      assert.throws(() => readEntry({ key: key.slice(0, length), value }), MalformedFrame, `key of ${length} bytes`);
     }
   }
   const random = new SeededRandom(5);
@@ -144,7 +145,7 @@ Deno.test("An entry that is cut, or not one at all, is a RangeError and nothing 
     try {
       readEntry({ key, value });
     } catch (error) {
-      assert.ok(error instanceof RangeError, `${error}`);
+      assert.ok(error instanceof MalformedFrame, `${error}`);
     }
   }
 });

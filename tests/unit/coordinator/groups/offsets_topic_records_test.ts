@@ -2,10 +2,16 @@ import assert from "node:assert/strict";
 import { offsetEntry } from "../../../../lib/coordinator/groups/group_store.ts";
 import { offsetsTopicRecord } from "../../../../lib/coordinator/groups/offsets_topic_records.ts";
 
-function recordOf(groupId: string, expiresAtMs: number) {
+function recordOf(groupId: string, expiresAtMs: number, valueBytes = Infinity) {
   const offset = { offset: 5, leaderEpoch: 6, metadata: "m", committedAtMs: 7, expiresAtMs, sequence: 1 };
   const entry = offsetEntry(groupId, "t", 4, offset);
-  const { key, value } = offsetsTopicRecord({ ...entry, offset: 0, timestamp: 0, isReplaced: false });
+  const { key, value } = offsetsTopicRecord({
+    ...entry,
+    value: entry.value!.slice(0, valueBytes),
+    offset: 0,
+    timestamp: 0,
+    isReplaced: false,
+  });
   return [key, value].map((bytes) => bytes && Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join(""));
 }
 
@@ -15,6 +21,6 @@ Deno.test("An offset has value version 3, or 1 if it has its own retention time"
   assert.equal(recordOf("g", 8)[1], "0001" + "0000000000000005" + "00016d" + "0000000000000007" + "0000000000000008");
 });
 
-Deno.test("An entry that Kafka's format cannot carry becomes a tombstone without effect", () => {
-  assert.deepEqual(recordOf("\ufffd".repeat(20_000), -1), ["00020000", null]);
+Deno.test("An invalid entry becomes a tombstone without effect", () => {
+  assert.deepEqual(recordOf("g", -1, 5), ["00020000", null]);
 });

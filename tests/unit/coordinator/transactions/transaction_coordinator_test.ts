@@ -373,7 +373,7 @@ Deno.test("An unreadable entry is passed over and reported, the others are serve
   await world.coordinator.stop();
   const { Journal } = await import("../../../../lib/storage/journal/journal.ts");
   const journal = await Journal.open({ disk: world.disk, folder: "data/transactions", epoch: world.epoch++ });
-  await journal.append([{ key: Uint8Array.of(1, 1, 0, 0, 0, 1, 121), value: Uint8Array.of(1, 0, 0) }]);
+  await journal.append([{ key: Uint8Array.of(0, 0, 0, 1, 121), value: Uint8Array.of(0, 0, 0) }]);
   await journal.close();
   await world.open();
   assert.equal(world.problems.length, 1);

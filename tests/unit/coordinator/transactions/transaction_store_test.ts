@@ -5,6 +5,7 @@ import {
   transactionEntry,
   transactionRemoval,
 } from "../../../../lib/coordinator/transactions/transaction_store.ts";
+import { MalformedFrame } from "../../../../lib/protocol/malformed_frame.ts";
 
 function example(): Transaction {
   const transaction = new Transaction("id with ünïcode");
@@ -41,27 +42,21 @@ Deno.test("Entries of later layouts and kinds are passed over", () => {
   assert.equal(readTransaction({ key: Uint8Array.of(1, 9, ...key.slice(2)), value }), null);
 });
 
-Deno.test("A cut entry is a RangeError wherever it is cut, and so is a state that there is not", () => {
+Deno.test("A cut entry is a MalformedFrame wherever it is cut, and so is a state that there is not", () => {
   const { key, value } = transactionEntry(example());
-  for (let end = 1; end < value!.length - 5; end++) {
-    assert.throws(() => readTransaction({ key, value: value!.slice(0, end) }), RangeError);
+  for (let end = 1; end < value!.length; end++) {
+    assert.throws(() => readTransaction({ key, value: value!.slice(0, end) }), MalformedFrame);
   }
-  assert.throws(() => readTransaction({ key, value: Uint8Array.of(1, 6, ...value!.slice(2)) }), RangeError);
+  assert.throws(() => readTransaction({ key, value: Uint8Array.of(0, 0, 6, ...value!.slice(3)) }), MalformedFrame);
 });
 
 Deno.test("An entry keeps its layout", () => {
   const { key, value } = transactionEntry(Object.assign(new Transaction("x"), { producerId: 3, producerEpoch: 1 }));
   const hex = (bytes: Uint8Array) => Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
-  assert.equal(hex(key), "01010000000178");
+  assert.equal(hex(key), "0000000178");
   assert.equal(
     hex(value!),
-    "01" + "00" + "0000000000000003" + "00000001" + "ffffffffffffffff" + "ffffffffffffffff" + "ffffffff" +
-      "00000000" + "ffffffffffffffff" + "0000000000000000" + "00000000" + "00" + "00000000",
+    "0000" + "00" + "0000000000000003" + "00000001" + "ffffffffffffffff" + "ffffffffffffffff" + "ffffffff" +
+      "00000000" + "ffffffffffffffff" + "0000000000000000" + "01" + "00" + "00000000" + "00",
   );
-});
-
-Deno.test("An entry of the previous version is read, with an overflowed epoch as the maximum", () => {
-  const { key, value } = transactionEntry(Object.assign(example(), { producerEpoch: 32768 }));
-  const expected = Object.assign(example(), { endBumpedEpoch: false, markerRetries: 0 });
-  assert.deepEqual(readTransaction({ key, value: value!.slice(0, -5) }), expected);
 });

@@ -1,0 +1,98 @@
+/**
+ * The entries of the group journal. An entry that has a record in `__consumer_offsets` has that record's key. The other
+ * types are numbered from 1000. Times are wall-clock ms.
+ */
+
+import { RecordType, topicPartitions } from "../../protocol/offsets_topic_schemas.ts";
+import {
+  array,
+  bool,
+  bytes,
+  int32,
+  int64,
+  int64Exact,
+  int8,
+  string,
+  struct,
+  uuid,
+  ZERO_UUID,
+} from "../../protocol/schema.ts";
+import { entryType } from "../../storage/journal/entry_type.ts";
+
+const groupKey = { groupId: string() };
+const memberKey = { ...groupKey, memberId: string() };
+const offsetKey = { ...groupKey, topic: string(), partition: int32() };
+
+const offset = {
+  offset: int64Exact(),
+  leaderEpoch: int32(),
+  metadata: string(),
+  committedAtMs: int64(),
+  expiresAtMs: int64(),
+  sequence: int64(),
+  topicId: uuid().default(ZERO_UUID),
+};
+const client = {
+  instanceId: string().nullable(),
+  clientId: string(),
+  clientHost: string(),
+  rebalanceTimeoutMs: int32(),
+};
+const classic = { sessionTimeoutMs: int32(), protocols: array(struct({ name: string(), metadata: bytes() })) };
+
+export const offsetType = entryType(RecordType.OFFSET_COMMIT, "Offset", offsetKey, offset);
+
+/** An offset of an open transaction. */
+export const pendingOffsetType = entryType(1000, "PendingOffset", { ...offsetKey, producerId: int64() }, offset);
+
+/** When a subscriber last left each topic. */
+export const departuresType = entryType(1001, "Departures", groupKey, {
+  topics: array(struct({ topic: string(), leftAtMs: int64() })),
+});
+
+export const producerType = entryType(1002, "Producer", { producerId: int64() }, {
+  producerEpoch: int32(),
+  coordinatorEpoch: int32(),
+  changedAtMs: int64(),
+});
+
+export const classicGroupType = entryType(RecordType.GROUP_METADATA, "ClassicGroup", groupKey, {
+  generationId: int32(),
+  protocolType: string().nullable(),
+  protocolName: string().nullable(),
+  leaderId: string().nullable(),
+  emptySinceMs: int64(),
+  members: array(struct({ memberId: string(), facts: struct({ ...client, ...classic }), assignment: bytes() })),
+  isRebalancing: bool(),
+});
+
+export const consumerGroupType = entryType(RecordType.CONSUMER_GROUP, "ConsumerGroup", groupKey, {
+  epoch: int32(),
+  targetEpoch: int32(),
+  fingerprint: int64(),
+  emptySinceMs: int64(),
+});
+
+export const memberType = entryType(RecordType.MEMBER_METADATA, "Member", memberKey, {
+  ...client,
+  rackId: string().nullable(),
+  topicNames: array(string()),
+  regex: string().nullable(),
+  // UTF-8. A name from a token or certificate may be too long for a string.
+  user: bytes().nullable(),
+  assignor: string().nullable(),
+  classic: struct(classic).nullable(),
+});
+
+export const targetAssignmentType = entryType(RecordType.TARGET_ASSIGNMENT, "TargetAssignment", memberKey, {
+  target: topicPartitions(),
+});
+
+export const currentAssignmentType = entryType(RecordType.CURRENT_ASSIGNMENT, "CurrentAssignment", memberKey, {
+  epoch: int32(),
+  previousEpoch: int32(),
+  state: int8(),
+  assigned: topicPartitions(),
+  revoking: topicPartitions(),
+  assignedAt: array(struct({ topicId: uuid(), partitions: array(int32()), epochs: array(int32()) })),
+});
