@@ -25,6 +25,7 @@ import { ownNames } from "./setting_names.ts";
 import { gatherSettings, reportKafkaSettings, withSettingOptions } from "./start_options.ts";
 import { version } from "../lib/base/version.ts";
 import { CommandFailure } from "../lib/base/command_errors.ts";
+import { formatAddress } from "../lib/base/ip_address.ts";
 
 /** Creates the command. It calls `endWith` if the broker does not stop cleanly. */
 export function brokerCommand(context: CommandContext, endWith: EndWith) {
@@ -109,9 +110,7 @@ function sayStarted(
     version,
     nodeId: broker.nodeId,
     ...broker.workers > 1 && { workers: broker.workers },
-    listeners: broker.listeners.map(({ name, host, port }) =>
-      `${name}://${host.includes(":") ? `[${host}]` : host}:${port}`
-    )
+    listeners: broker.listeners.map(({ name, host, port }) => `${name}://${formatAddress({ host, port })}`)
       .join(","),
     ...openListenersWarning(broker, settings),
     data: settings.dataFolder,

@@ -9,7 +9,7 @@ import type { KubePlace } from "./kube_bootstrap.ts";
 import { exactJson, type Int64 } from "../../lib/base/int64.ts";
 import { addLoginOptions, connectorOf, type LoginOptions } from "./login.ts";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
-import type { HostAndPort } from "../../lib/network/client/transport.ts";
+import type { HostAndPort } from "../../lib/base/ip_address.ts";
 
 /** Options of every command that connects to brokers. */
 export interface ConnectedOptions extends KubePlace, LoginOptions {

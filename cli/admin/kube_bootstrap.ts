@@ -6,7 +6,7 @@ import { describeFound, findKubeCluster, reachableAddress } from "../../lib/admi
 import type { CommandContext } from "../command_context.ts";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { finishesWithin, systemClock } from "../../lib/base/clock.ts";
-import type { HostAndPort } from "../../lib/network/client/transport.ts";
+import type { HostAndPort } from "../../lib/base/ip_address.ts";
 
 export interface KubePlace {
   readonly kubeContext?: string | undefined;

@@ -6,7 +6,7 @@ import { type Clock, systemRandom, until } from "../../lib/base/clock.ts";
 import { isRetriable, KafkaError } from "../../lib/base/errors.ts";
 import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";
-import type { Compression } from "../../lib/protocol/records/batch.ts";
+import { Compression } from "../../lib/protocol/records/batch.ts";
 import { type ConnectedOptions, withCluster } from "../admin/connected.ts";
 import type { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import type { CommandContext } from "../command_context.ts";

@@ -6,7 +6,7 @@ import { startBroker } from "../../lib/broker/start_broker.ts";
 import { systemClock, until } from "../../lib/base/clock.ts";
 import type { Disk } from "../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
-import { type ErrorCode, isRefusal } from "../../lib/base/errors.ts";
+import { ErrorCode, isRefusal } from "../../lib/base/errors.ts";
 import type { Broker } from "../../lib/broker/handlers/shared/served_broker.ts";
 import { createTopic } from "../../lib/broker/handlers/shared/topic_creation.ts";
 import type { Logger } from "../../lib/base/observability/logger.ts";

@@ -38,3 +38,13 @@ export function parseRange(text: string): ((address: bigint) => boolean) | null 
 function isIpv4(address: bigint): boolean {
   return address >> 32n === MAPPED;
 }
+
+export interface HostAndPort {
+  readonly host: string;
+  readonly port: number;
+}
+
+/** Formats an address: `localhost:9092`, `[::1]:9092`. */
+export function formatAddress({ host, port }: HostAndPort): string {
+  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
+}

@@ -14,6 +14,8 @@ import { type ClientLogin, javaSettings, propertiesOf, protocolOf } from "../sup
 import type { Pki } from "../support/security/pki.ts";
 import { scram } from "../support/security/sasl_steps.ts";
 import { PASSWORD, SecuredBroker, securityTest } from "../support/security/secured_broker.ts";
+import { secureConnector } from "../../lib/admin/operations/security.ts";
+import { systemClock } from "../../lib/base/clock.ts";
 
 const clients = [
   "kafka-clients-4.3",
@@ -163,16 +165,25 @@ async function reauthenticate(broker: SecuredBroker): Promise<void> {
   await using stack = new AsyncDisposableStack();
   const bootstrap = broker.address("BRIEF");
   const java = stack.adopt(ClientProcess.start("kafka-clients-4.3", bootstrap)!, (client) => client.close());
-  const sasl = () => Promise.resolve({ ...scram(), mechanism: "PLAIN" } as const);
+  const connect = await secureConnector({
+    "security.protocol": "SASL_PLAINTEXT",
+    "sasl.mechanism": "PLAIN",
+    "sasl.username": scram().user,
+    "sasl.password": scram().password,
+  });
+  const options = { clock: systemClock, clientId: "test", connect, negotiatesVersions: true };
   const own = stack.adopt(
-    await Connection.open("127.0.0.1", broker.ports.BRIEF, 30_000, { sasl }),
+    new Connection({ host: "127.0.0.1", port: broker.ports.BRIEF }, options),
     (one) => one.close(),
   );
+  await own.ready(30_000);
   const writing = java.write({ topic: "brief", partitions: 1, config: javaSettings({ bootstrap, ...scram() }) });
   await writing.until(() => true);
   await broker.logged(/BRIEF.*SCRAM-SHA-512.*"again":true/);
   await java.stop(writing);
-  await own.call(describeUserScramCredentialsRequest, describeUserScramCredentialsResponse, { users: null }, 30_000);
+  await own.call(describeUserScramCredentialsRequest, describeUserScramCredentialsResponse, { users: null }, {
+    timeoutMs: 30_000,
+  });
   await broker.logged(/BRIEF.*PLAIN.*"again":true/);
 }
 

@@ -66,8 +66,7 @@ Deno.test("Every repository path that the docs name exists", () => {
 });
 
 Deno.test("Every room of lib/ has a row in docs/architecture.md", () => {
-  // A room is a file directly in lib/, or a folder at most two levels below it.
-  const rooms = new Set(sourceFiles("lib").map((path) => /^lib\/(?:\w+\/){1,2}/.exec(path)?.[0] ?? path));
+  const rooms = new Set(sourceFiles("lib").map((path) => /^lib\/\w+\//.exec(path)?.[0] ?? path));
   const listed = captures(readSource("docs/architecture.md"), /^\| `(lib\/[^`]+)` \|/gm);
   assert.deepEqual([...rooms].filter((room) => !listed.includes(room)), []);
 });

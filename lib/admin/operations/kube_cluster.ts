@@ -10,7 +10,7 @@
 import { type KubeApi, KubeError, type KubeObject, type ListOptions, type ResourceKind } from "../../kubernetes/api.ts";
 import { CLUSTER_LABEL, kafkaClusters, services } from "../../kubernetes/operator/shared/kinds.ts";
 import { CommandFailure, UsageError } from "../../base/command_errors.ts";
-import type { HostAndPort } from "../../network/client/transport.ts";
+import { formatAddress, type HostAndPort } from "../../base/ip_address.ts";
 
 /** A cluster's addresses and readiness, as reported by Kubernetes. */
 export interface KubeCluster {
@@ -179,5 +179,5 @@ function unique(addresses: readonly HostAndPort[]): HostAndPort[] {
 }
 
 function textOf(addresses: readonly HostAndPort[]): string {
-  return addresses.map(({ host, port }) => `${host.includes(":") ? `[${host}]` : host}:${port}`).join(", ");
+  return addresses.map(formatAddress).join(", ");
 }

@@ -8,7 +8,8 @@ import { errorText, type Logger } from "../../base/observability/logger.ts";
 import type { InputOf, Message, ValueOf } from "../../protocol/schema.ts";
 import { UntrustedBroker } from "../server/login.ts";
 import { Connection, ConnectionFailure, type Exchange, type Transport } from "./connection.ts";
-import { connectInterBroker, formatAddress, type InterBrokerAddress } from "./transport.ts";
+import { connectInterBroker, type InterBrokerAddress } from "./transport.ts";
+import { formatAddress } from "../../base/ip_address.ts";
 
 export interface BrokerConnectionsOptions {
   readonly clock: Clock;

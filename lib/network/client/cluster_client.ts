@@ -11,11 +11,12 @@ import { ErrorCode, isRetriable } from "../../base/errors.ts";
 import { findCoordinatorRequest, findCoordinatorResponse } from "../../protocol/messages/find_coordinator.ts";
 import { metadataRequest, metadataResponse } from "../../protocol/messages/metadata.ts";
 import { type Message, type ValueOf, ZERO_UUID } from "../../protocol/schema.ts";
-import { connectTcp, formatAddress, type HostAndPort } from "./transport.ts";
+import { connectTcp } from "./transport.ts";
 import { type Connect, Connection, ConnectionFailure } from "./connection.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { Refused } from "./refused.ts";
 import { retry } from "../../base/async/retry.ts";
+import { formatAddress, type HostAndPort } from "../../base/ip_address.ts";
 
 export type Metadata = ValueOf<typeof metadataResponse>;
 export type TopicMetadata = Metadata["topics"][number];

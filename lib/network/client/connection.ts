@@ -14,8 +14,8 @@ import { Writer } from "../../protocol/writer.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { Mutex } from "../../base/async/mutex.ts";
 import type { Socket } from "../server/connection.ts";
-import { formatAddress, type HostAndPort } from "./transport.ts";
 import { type Clock, finishesWithin, nextTurn } from "../../base/clock.ts";
+import { formatAddress, type HostAndPort } from "../../base/ip_address.ts";
 
 /** A request failed because of a network error, a timeout or a protocol mismatch. It may still have been executed. */
 export class ConnectionFailure extends CommandFailure {}

@@ -1,22 +1,13 @@
 /** Opens the sockets of client connections. */
 
 import type { Socket } from "../server/connection.ts";
-
-export interface HostAndPort {
-  readonly host: string;
-  readonly port: number;
-}
+import type { HostAndPort } from "../../base/ip_address.ts";
 
 /** Where another broker is reached. */
 export interface InterBrokerAddress extends HostAndPort {
   readonly interBroker?: "plain" | "tls";
   /** The issuers to trust, in PEM; see `broker_tls.ts`. */
   readonly authorities?: readonly string[] | null | undefined;
-}
-
-/** Formats an address: `localhost:9092`, `[::1]:9092`. */
-export function formatAddress({ host, port }: HostAndPort): string {
-  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
 /** Connects without TLS. @throws {Error} */

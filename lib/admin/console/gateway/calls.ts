@@ -1,6 +1,6 @@
 /** What the broker's main thread asks of the console's thread, `lib/admin/console/server/thread.ts`. */
 
-import type { HostAndPort } from "../../../network/client/transport.ts";
+import type { HostAndPort } from "../../../base/ip_address.ts";
 
 /** The broker that serves the console. */
 export interface Home {

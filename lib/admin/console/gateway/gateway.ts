@@ -14,6 +14,7 @@ import { type Home, jsonReply, type Reply, type Task } from "./calls.ts";
 import { Sessions } from "./sessions.ts";
 import type { ConsoleSettings, HostSettings } from "./settings.ts";
 import { requireDescriptors } from "../../../volume/disk/machine.ts";
+import { formatAddress } from "../../../base/ip_address.ts";
 
 const IDLE_MS = 300_000;
 const MAX_BODY_BYTES = 4 << 20;
@@ -145,7 +146,7 @@ export class Gateway {
       authorities: authentication.tlsOf(name)?.knownIssuers ?? [],
       brokersKey: isOpen ? null : await secret.derive("brokers"),
       kcat: [
-        ...["-b", `${host.includes(":") ? `[${host}]` : host}:${port}`],
+        ...["-b", formatAddress({ host, port })],
         ...entrance.protocol === "PLAINTEXT" ? [] : ["-X", `security.protocol=${entrance.protocol}`],
         ...entrance.hasSasl ? ["-X", `sasl.mechanism=${entrance.mechanisms[0]}`] : [],
       ],
