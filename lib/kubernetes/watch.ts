@@ -29,7 +29,7 @@ export interface ResourceWatchOptions extends ListOptions {
 const RESUMES = 3;
 const MIN_PAUSE_MS = 200;
 /** Maximum retry backoff. */
-export const MAX_PAUSE_MS = 30_000;
+const MAX_PAUSE_MS = 30_000;
 
 /** A resource cache kept current by a watch. */
 export class ResourceWatch {

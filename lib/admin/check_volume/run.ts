@@ -164,11 +164,14 @@ async function isFolder({ disk, folder }: View): Promise<boolean> {
 
 /** Removes a folder recursively, retrying for up to `boundMs`. Returns its path on failure. Never rejects. */
 async function removeFolder({ disk, clock, boundMs }: VolumeCheckOptions, folder: string): Promise<string | null> {
-  const remove = () =>
-    disk.remove(folder, { recursive: true }).then(
-      () => true,
-      (error) => error instanceof DiskError && error.kind === "not-found",
-    );
+  const remove = async () => {
+    try {
+      await disk.remove(folder, { recursive: true });
+      return true;
+    } catch (error) {
+      return error instanceof DiskError && error.kind === "not-found";
+    }
+  };
   return await until(clock, remove, { intervalMs: 50, timeoutMs: boundMs }) ? null : folder;
 }
 

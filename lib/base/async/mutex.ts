@@ -14,18 +14,21 @@ export class Mutex {
     return this.#last;
   }
 
-  /** Runs `operation` after all earlier operations, or within this call if the mutex is idle. */
-  async run<T>(operation: () => T | Promise<T>): Promise<T> {
+  /**
+   * Runs `operation` after all earlier operations, or within this call if the mutex is idle. A caller that awaits the
+   * result resumes before the next operation starts.
+   */
+  run<T>(operation: () => T | Promise<T>): Promise<T> {
     const previous = this.#last;
-    const { promise, resolve: release } = Promise.withResolvers<void>();
-    this.#last = promise;
-    try {
-      if (this.#pending++ > 0) await previous;
-      return await operation();
-    } finally {
+    const released = Promise.withResolvers<void>();
+    this.#last = released.promise;
+    const running = this.#pending++ === 0 ? Promise.try(operation) : previous.then(operation);
+    const release = () => {
       this.#pending--;
-      release();
-    }
+      released.resolve();
+    };
+    running.then(release, release);
+    return running;
   }
 }
 
@@ -39,13 +42,12 @@ export class KeyedMutex<Key = string> {
   }
 
   /** Runs `operation` after all earlier operations of this key. */
-  async run<T>(key: Key, operation: () => T | Promise<T>): Promise<T> {
+  run<T>(key: Key, operation: () => T | Promise<T>): Promise<T> {
     const mutex = this.#mutexes.get(key) ?? new Mutex();
     this.#mutexes.set(key, mutex);
-    try {
-      return await mutex.run(operation);
-    } finally {
-      if (this.#mutexes.get(key)?.isIdle) this.#mutexes.delete(key);
-    }
+    const running = mutex.run(operation);
+    const forget = () => mutex.isIdle && this.#mutexes.delete(key);
+    running.then(forget, forget);
+    return running;
   }
 }

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { atNextBeat, onBeats } from "../../../lib/base/clock.ts";
+import { atNextBeat, nextTurn, onBeats, until } from "../../../lib/base/clock.ts";
 import { SimulatedClock } from "../../simulation/machine/simulated_clock.ts";
 import { Unhandled } from "../../support/processes/unhandled.ts";
 
@@ -51,4 +51,18 @@ Deno.test("A poll that throws is reported, and ends neither itself nor the other
   onBeats(clock, 250, () => runs++);
   clock.advance(1000);
   assert.deepEqual([unhandled.errors.length, runs], [4, 4]);
+});
+
+Deno.test("A poll that began before the deadline is not the last, however long the process pauses", async () => {
+  const clock = new SimulatedClock();
+  let polls = 0;
+  const pausing = () => {
+    clock.advance(2000);
+    polls++;
+    return false;
+  };
+  const waiting = until(clock, pausing, { intervalMs: 10, timeoutMs: 100 });
+  await nextTurn();
+  clock.advance(0);
+  assert.deepEqual([await waiting, polls], [false, 2]);
 });

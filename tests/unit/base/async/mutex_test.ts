@@ -1,0 +1,31 @@
+import assert from "node:assert/strict";
+import { KeyedMutex, Mutex } from "../../../../lib/base/async/mutex.ts";
+import { nextTurn } from "../../../../lib/base/clock.ts";
+
+Deno.test("Operations run one at a time, also after a failure and when an operation queues the next", async () => {
+  const mutex = new Mutex();
+  const events: string[] = [];
+  const first = mutex.run(async () => {
+    void mutex.run(() => events.push("second"));
+    await nextTurn();
+    events.push("first");
+    throw new Error("failed");
+  });
+  await first.catch(() => events.push("caller"));
+  await mutex.settled;
+  assert.deepEqual(events, ["first", "caller", "second"]);
+  await assert.rejects(mutex.run(() => assert.fail("at once")), /at once/);
+  assert.ok(mutex.isIdle);
+});
+
+Deno.test("A key waits only for its own operations, and is busy until the last has ended", async () => {
+  const mutex = new KeyedMutex();
+  const gate = Promise.withResolvers<void>();
+  const [first, second] = [mutex.run("a", () => gate.promise), mutex.run("a", nextTurn)];
+  await mutex.run("b", nextTurn);
+  gate.resolve();
+  await first;
+  assert.deepEqual([mutex.isBusy("a"), mutex.isBusy("b")], [true, false]);
+  await second;
+  assert.ok(!mutex.isBusy("a"));
+});
