@@ -6,7 +6,7 @@
 
 import { metricsResponse } from "../lib/base/observability/exposition.ts";
 import { Labels, metricsOver } from "../lib/base/observability/metric.ts";
-import { othersTurn } from "../lib/base/clock.ts";
+import { yieldToEventLoop } from "../lib/base/clock.ts";
 
 // A variable keeps it out of the lock file.
 const peer = "npm:prom-client@15.1.3";
@@ -35,7 +35,7 @@ const writers = {
     for (const gauge of gauges) {
       update(gauge);
       new TextEncoder().encode(await register.getSingleMetricAsString(gauge.name));
-      await othersTurn();
+      await yieldToEventLoop();
     }
   },
 };

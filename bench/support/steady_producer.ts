@@ -12,7 +12,7 @@ import type { ClusterMember } from "./brokers.ts";
 import { pause } from "./tools.ts";
 
 /** A broker that is silent for so long is given up. */
-const PATIENCE_MS = 500;
+const MAX_WAIT_MS = 500;
 
 /** See the file's head. */
 export class SteadyProducer {
@@ -121,7 +121,7 @@ export async function leadersOf({ port }: ClusterMember, topic: string): Promise
 /** Null where the connection ends, or nothing comes for too long. */
 async function orNull<T>(reply: Promise<T>): Promise<T | null> {
   const { promise: late, resolve } = Promise.withResolvers<null>();
-  const timer = setTimeout(resolve, PATIENCE_MS, null);
+  const timer = setTimeout(resolve, MAX_WAIT_MS, null);
   try {
     return await Promise.race([reply.catch(() => null), late]);
   } finally {

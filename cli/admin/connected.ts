@@ -5,14 +5,14 @@ import { KafkaError } from "../../lib/base/errors.ts";
 import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import type { CommandContext } from "../command_context.ts";
 import { type Column, textTable } from "../text_table.ts";
-import type { KubePlace } from "./kube_bootstrap.ts";
+import type { KubeSelection } from "./kube_bootstrap.ts";
 import { exactJson, type Int64 } from "../../lib/base/int64.ts";
 import { addLoginOptions, connectorOf, type LoginOptions } from "./login.ts";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 import type { HostAndPort } from "../../lib/base/ip_address.ts";
 
 /** Options of every command that connects to brokers. */
-export interface ConnectedOptions extends KubePlace, LoginOptions {
+export interface ConnectedOptions extends KubeSelection, LoginOptions {
   readonly bootstrap?: string | undefined;
   readonly timeout?: number | undefined;
   readonly json?: true | undefined;
@@ -61,7 +61,7 @@ export async function withCluster<T>(
 }
 
 /** Reports whether the brokers are to be discovered through Kubernetes. */
-export function asksKubernetes({ cluster, namespace, kubeContext }: KubePlace): boolean {
+export function asksKubernetes({ cluster, namespace, kubeContext }: KubeSelection): boolean {
   return cluster !== undefined || namespace !== undefined || kubeContext !== undefined;
 }
 
@@ -80,9 +80,9 @@ async function bootstrapOf(
     return [await kubeBootstrap(context, options, timeoutMs)];
   }
   const { KAAS_BOOTSTRAP } = context.environment;
-  const place = bootstrap === undefined && KAAS_BOOTSTRAP ? "KAAS_BOOTSTRAP" : "--bootstrap";
+  const source = bootstrap === undefined && KAAS_BOOTSTRAP ? "KAAS_BOOTSTRAP" : "--bootstrap";
   const given = bootstrap ?? (KAAS_BOOTSTRAP || DEFAULT_BOOTSTRAP);
-  return given.split(",").map((text) => hostAndPort(text.trim(), place));
+  return given.split(",").map((text) => hostAndPort(text.trim(), source));
 }
 
 /** Prints a result: as JSON with `--json`, otherwise formatted by `text`. */
@@ -123,12 +123,12 @@ function positiveNumber(text: string): number {
   throw new InvalidArgumentError("Expected a number of seconds, such as 30.");
 }
 
-function hostAndPort(text: string, place: string): HostAndPort {
+function hostAndPort(text: string, source: string): HostAndPort {
   const match = /^(?:\[([0-9A-Fa-f:.%]+)\]|([^[\]:\s]+))(?::(\d{1,5}))?$/.exec(text);
   const port = Number(match?.[3] ?? 9092);
   if (match === null || port > 65535) {
     throw new UsageError([
-      `${place}: ${JSON.stringify(text)} is not accepted, expected HOST:PORT, such as localhost:9092`,
+      `${source}: ${JSON.stringify(text)} is not accepted, expected HOST:PORT, such as localhost:9092`,
     ]);
   }
   return { host: match[1] ?? match[2], port };

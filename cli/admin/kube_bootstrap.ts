@@ -8,7 +8,7 @@ import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { finishesWithin, systemClock } from "../../lib/base/clock.ts";
 import type { HostAndPort } from "../../lib/base/ip_address.ts";
 
-export interface KubePlace {
+export interface KubeSelection {
   readonly kubeContext?: string | undefined;
   readonly namespace?: string | undefined;
   readonly cluster?: string | undefined;
@@ -20,7 +20,7 @@ const CONNECT_MS = 2000;
 /** Finds a bootstrap address through Kubernetes, and prints it if stderr is a terminal. @throws {CommandFailure} */
 export async function kubeBootstrap(
   { terminal }: CommandContext,
-  { kubeContext, namespace, cluster }: KubePlace,
+  { kubeContext, namespace, cluster }: KubeSelection,
   timeoutMs: number,
 ): Promise<HostAndPort> {
   try {

@@ -1,16 +1,16 @@
 /** Arguments that name topics, or some of their partitions: `orders`, `orders:0,2`. */
 
-import type { PartitionKey } from "../../lib/network/client/leaders.ts";
 import type { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import { existingTopics, partitionsOf } from "../../lib/admin/operations/partitions.ts";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
+import type { TopicPartition } from "../../lib/base/topic_partition.ts";
 
 /** Resolves the arguments to partitions. A bare topic name selects all its partitions. @throws {CommandFailure} */
 export async function topicsAndPartitions(
   client: ClusterClient,
   texts: readonly string[],
   flag: string,
-): Promise<PartitionKey[]> {
+): Promise<TopicPartition[]> {
   const wanted = new Map<string, Set<number> | "all">();
   for (const text of texts) {
     const match = /^([^:\s]+)(?::(\d+(?:,\d+)*))?$/.exec(text);

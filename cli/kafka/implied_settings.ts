@@ -4,7 +4,7 @@ import type { GivenSetting } from "../config_file.ts";
 import type { Target } from "../setting_names.ts";
 
 /** What the sources have said. */
-export interface Circumstances {
+export interface GivenValues {
   readonly given: ReadonlyMap<Target, { readonly texts: readonly string[]; readonly where: string }>;
   /** Kafka's settings that kaas does not know, in order of precedence. */
   readonly foreign: readonly GivenSetting[];
@@ -14,7 +14,7 @@ export interface Circumstances {
 
 /** Returns the defaults, and the foreign settings that went into them. */
 export function impliedSettings(
-  { given, foreign, environment, isContainer }: Circumstances,
+  { given, foreign, environment, isContainer }: GivenValues,
 ): { settings: GivenSetting[]; used: GivenSetting[] } {
   const settings: GivenSetting[] = [];
   const used: GivenSetting[] = [];

@@ -1,6 +1,5 @@
 /** Makes a reader a member of a consumer group (KIP-848). Its partitions change only between polls. */
 
-import { nameOf, type PartitionKey } from "../../lib/network/client/leaders.ts";
 import type { Position, Range, RecordReader } from "../../lib/network/client/record_reader.ts";
 import { ErrorCode } from "../../lib/base/errors.ts";
 import {
@@ -11,6 +10,7 @@ import { offsetCommitRequest, offsetCommitResponse } from "../../lib/protocol/me
 import type { ClusterClient, TopicMetadata } from "../../lib/network/client/cluster_client.ts";
 import { committedOffsets } from "../../lib/admin/operations/groups.ts";
 import { Refused } from "../../lib/network/client/refused.ts";
+import { partitionKey, type TopicPartition } from "../../lib/base/topic_partition.ts";
 
 export interface GroupMemberOptions {
   readonly client: ClusterClient;
@@ -38,7 +38,7 @@ export class GroupMember {
   #epoch = JOINING;
   #dueMs = 0;
   /** Partitions that a heartbeat has assigned, and that the reader does not have yet. */
-  #assigned: PartitionKey[] | null = null;
+  #assigned: TopicPartition[] | null = null;
 
   constructor(private readonly options: GroupMemberOptions) {}
 
@@ -103,15 +103,17 @@ export class GroupMember {
     }, ({ errorCode }) => errorCode);
   }
 
-  async #follow(assigned: readonly PartitionKey[]): Promise<void> {
+  async #follow(assigned: readonly TopicPartition[]): Promise<void> {
     const { client, reader, groupId, from, until } = this.options;
-    const added = new Map(assigned.map((key) => [nameOf(key), key]));
-    const revoked = reader.ranges.filter((range) => !added.delete(nameOf(range)));
+    const added = new Map(assigned.map((key) => [partitionKey(key), key]));
+    const revoked = reader.ranges.filter((range) => !added.delete(partitionKey(range)));
     for (const range of revoked) reader.unassign(range);
     // The next owner waits for the heartbeat that confirms this.
     if (revoked.length > 0) this.#dueMs = 0;
     if (added.size === 0) return;
-    const offsets = new Map((await committedOffsets(client, groupId)).map((one) => [nameOf(one), Number(one.offset)]));
+    const offsets = new Map(
+      (await committedOffsets(client, groupId)).map((one) => [partitionKey(one), Number(one.offset)]),
+    );
     await reader.assign(Array.from(added, ([name, key]) => ({ ...key, offset: offsets.get(name) })), from, until);
   }
 

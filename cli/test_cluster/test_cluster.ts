@@ -57,7 +57,7 @@ export class TestCluster {
     const spec = { name, numPartitions: partitions, replicationFactor: -1, assignments: [], configs };
     const outcome = await createTopic(this.#nodes[0].broker, spec);
     if (isRefusal(outcome)) throw new Error(outcome.message);
-    await this.#until(`topic ${name}`, ({ topics, cluster }) => !!topics.get(name) && !!cluster.placeOf(name, 0));
+    await this.#until(`topic ${name}`, ({ topics, cluster }) => !!topics.get(name) && !!cluster.leadershipOf(name, 0));
   }
 
   refuseWrites(options: RefusalOptions = {}): void {
@@ -81,16 +81,16 @@ export class TestCluster {
     const count = this.#nodes.length;
     if (count === 1) throw new Error("a partition needs a broker to move to: use startKaas({ brokers: 2 })");
     const { cluster } = this.#nodes[0].broker;
-    const place = cluster.placeOf(topic, partition);
-    if (place === null) throw new Error(`there is no partition ${topic}/${partition}`);
-    const nodeId = to ?? (place.nodeId + 1) % count;
+    const leadership = cluster.leadershipOf(topic, partition);
+    if (leadership === null) throw new Error(`there is no partition ${topic}/${partition}`);
+    const nodeId = to ?? (leadership.nodeId + 1) % count;
     if (!cluster.isAlive(nodeId)) throw new Error(`there is no broker ${nodeId}`);
-    const before = replicasOf(place);
+    const before = replicasOf(leadership);
     const replicas = [...new Set([nodeId, ...before])].slice(0, before.length);
     await cluster.chooseLeaders([{ topic, partition, replicas }]);
     await this.#until("the move", ({ cluster }) => {
       // Until the choice is in effect, balancing can take the partition away again.
-      const now = cluster.placeOf(topic, partition);
+      const now = cluster.leadershipOf(topic, partition);
       return now?.nodeId === nodeId && now.chosen === nodeId && now.movesTo === null;
     });
     return nodeId;

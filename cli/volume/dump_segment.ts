@@ -12,7 +12,7 @@ import { sizeInBytes } from "../../lib/protocol/records/batch.ts";
 import { RecordsFault } from "../../lib/protocol/records/fault.ts";
 import { type BatchRecord, recordsOf } from "../../lib/protocol/records/record.ts";
 import { walkSegmentFile } from "../../lib/storage/inspection/segment_walk.ts";
-import { type BatchFacts, batchFacts } from "./batch_facts.ts";
+import { type BatchHeader, batchHeader } from "./batch_header.ts";
 import type { CommandContext, EndWith } from "../command_context.ts";
 import { exitCode } from "../exit.ts";
 import type { Terminal } from "../terminal.ts";
@@ -74,7 +74,7 @@ class Dump {
   }
 
   batch(bytes: Uint8Array, position: number): void {
-    const facts = batchFacts(bytes, position);
+    const facts = batchHeader(bytes, position);
     const records = this.withRecords ? recordsOf(bytes) : [];
     const fault = records instanceof RecordsFault ? records.message : null;
     if (fault !== null) this.failed = true;
@@ -98,7 +98,7 @@ class Dump {
   }
 }
 
-function batchLine(facts: BatchFacts): string {
+function batchLine(facts: BatchHeader): string {
   const words = [
     `position ${facts.position}`,
     `offsets ${facts.baseOffset}–${facts.lastOffset}`,

@@ -61,7 +61,7 @@ async function folderOf(partition: string, dataFolder: string | undefined): Prom
   if (dataFolder === undefined || /^\.{0,2}\//.test(partition)) candidates.push(partition.replace(/(.)\/+$/, "$1"));
   for (const folder of candidates) {
     try {
-      if ((await realDisk.stat(folder)).isFolder) return await placeOf(folder);
+      if ((await realDisk.stat(folder)).isFolder) return await directoryOf(folder);
     } catch (error) {
       if (!(error instanceof DiskError) || error.kind !== "not-found") throw error;
     }
@@ -73,18 +73,18 @@ async function folderOf(partition: string, dataFolder: string | undefined): Prom
 }
 
 /** Resolves a partition's path in the first data folder to its location, which may be in another data folder. */
-async function placeOf(homePlace: string): Promise<string> {
-  const match = /^(?:(.*)\/)?([^/]+)\/([^/]+)$/.exec(homePlace);
-  if (match === null) return homePlace;
+async function directoryOf(homeDirectory: string): Promise<string> {
+  const match = /^(?:(.*)\/)?([^/]+)\/([^/]+)$/.exec(homeDirectory);
+  if (match === null) return homeDirectory;
   const [home, topic] = [match[1] ?? ".", match[2]];
   await checkFormat(home);
   try {
     const file = idFile(realDisk, `${home}/${topic}`);
     const id = await file.read();
-    if (id === "missing") return homePlace;
+    if (id === "missing") return homeDirectory;
     if (id === "damaged") throw new DamagedFileError(file.path);
     const folders = await DataFolders.known(realDisk, home, silentLogger);
-    return (await folders.locate(homePlace, id.value.topicId)).place;
+    return (await folders.locate(homeDirectory, id.value.topicId)).directory;
   } catch (error) {
     if (!(error instanceof DamagedFileError)) throw error;
     throw new CommandFailure(errorText(error));

@@ -77,9 +77,9 @@ export function repeat(clock: Clock, intervalMs: Interval, run: () => unknown): 
   return repeating((ms, fire) => clock.schedule(ms, fire), intervalMs, run);
 }
 
-/** Like {@link repeat}, at the multiples of `intervalMs`; see {@link atNextBeat}. */
-export function onBeats(clock: Clock, intervalMs: Interval, run: () => unknown): Timer {
-  return repeating((ms, fire) => atNextBeat(clock, ms, fire), intervalMs, run);
+/** Like {@link repeat}, at the multiples of `intervalMs`; see {@link atNextTick}. */
+export function onTicks(clock: Clock, intervalMs: Interval, run: () => unknown): Timer {
+  return repeating((ms, fire) => atNextTick(clock, ms, fire), intervalMs, run);
 }
 
 function repeating(schedule: Clock["schedule"], intervalMs: Interval, run: () => unknown): Timer {
@@ -111,29 +111,29 @@ function repeating(schedule: Clock["schedule"], intervalMs: Interval, run: () =>
 const TIMER_SLACK_MS = 2;
 
 /** The coming beats of each clock, by monotonic ms. */
-const beats = new WeakMap<Clock, Map<number, { readonly timer: Timer; readonly waiting: Set<() => void> }>>();
+const ticks = new WeakMap<Clock, Map<number, { readonly timer: Timer; readonly waiting: Set<() => void> }>>();
 
 /**
  * Calls `fire` at the next multiple of `intervalMs`. All that wait for the same moment share one timer, since a wake-up
  * costs an idle process more than a poll.
  */
-export function atNextBeat(clock: Clock, intervalMs: number, fire: () => void): Timer {
+export function atNextTick(clock: Clock, intervalMs: number, fire: () => void): Timer {
   const nowMs = clock.monotonicMs();
   const dueMs = (Math.floor((nowMs + TIMER_SLACK_MS) / intervalMs) + 1) * intervalMs;
-  const coming = beats.get(clock) ?? beats.set(clock, new Map()).get(clock)!;
-  const beat = coming.get(dueMs) ?? {
+  const coming = ticks.get(clock) ?? ticks.set(clock, new Map()).get(clock)!;
+  const tick = coming.get(dueMs) ?? {
     waiting: new Set(),
     timer: clock.schedule(Math.ceil(dueMs - nowMs), () => {
       coming.delete(dueMs);
-      for (const fire of beat.waiting) fire();
+      for (const fire of tick.waiting) fire();
     }),
   };
-  coming.set(dueMs, beat);
-  beat.waiting.add(fire);
+  coming.set(dueMs, tick);
+  tick.waiting.add(fire);
   return {
     cancel() {
-      if (!beat.waiting.delete(fire) || beat.waiting.size > 0) return;
-      beat.timer.cancel();
+      if (!tick.waiting.delete(fire) || tick.waiting.size > 0) return;
+      tick.timer.cancel();
       coming.delete(dueMs);
     },
   };
@@ -196,14 +196,14 @@ export function nextTurn(): Promise<void> {
 }
 
 /** While the event loop is busy, the runtime polls its sockets only once every 61 iterations. */
-const TURNS_A_LOOK = 64;
+const TURNS_PER_SOCKET_POLL = 64;
 
 /**
  * Yields to the event loop until ready tasks and socket events have run. Takes a fraction of the 2 ms of the shortest
  * timer. For long work that would otherwise block the process.
  */
-export async function othersTurn(): Promise<void> {
-  for (let turn = 0; turn < TURNS_A_LOOK; turn++) await nextTurn();
+export async function yieldToEventLoop(): Promise<void> {
+  for (let turn = 0; turn < TURNS_PER_SOCKET_POLL; turn++) await nextTurn();
 }
 
 /** With a longer delay, `setTimeout` fires at once. */

@@ -1,5 +1,5 @@
 /** Starts the parts of a process in order and stops them in reverse. */
-import { type Clock, onBeats, type Timer } from "./clock.ts";
+import { type Clock, onTicks, type Timer } from "./clock.ts";
 
 /** A part of a process. `stop` must be safe to call when `start` failed or was never called. */
 export interface Part {
@@ -36,7 +36,7 @@ export function polling(clock: Clock, intervalMs: number, poll: () => void | Pro
   let timer: Timer | null = null;
   return {
     start() {
-      timer = onBeats(clock, intervalMs, poll);
+      timer = onTicks(clock, intervalMs, poll);
       return poll();
     },
     stop: () => timer?.cancel(),

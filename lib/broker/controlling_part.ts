@@ -33,7 +33,7 @@ export function controllingPart(
     folder: `${dataFolder}/__cluster`,
     file,
     // The controller knows of its own writes. Further workers rely on heartbeats, since their polls add up.
-    isPatient: (): boolean => controller.isActive || !isFirstWorker,
+    pollsSlowly: (): boolean => controller.isActive || !isFirstWorker,
     onAssignment: (assignment) => leadership.apply(assignment),
     onProblem: (problem, error) => logger.error(problem, { error: errorText(error) }),
   });
@@ -51,15 +51,15 @@ export function controllingPart(
     file,
     remembered: () => follower.latest,
     // A dedicated controller takes precedence.
-    shouldYield: () => controllers.sightings().some(({ alive }) => alive),
+    shouldYield: () => controllers.observations().some(({ alive }) => alive),
     onAssigned({ assignmentVersion }) {
-      void follower.lookAgain();
+      void follower.pollAgain();
       for (const id of cluster.nodeIds()) heartbeats.tell(id, assignmentVersion);
     },
   });
-  heartbeats.onNews = (assignmentVersion) => {
+  heartbeats.onHeartbeat = (assignmentVersion) => {
     controller.poke();
-    void follower.lookAgain(assignmentVersion);
+    void follower.pollAgain(assignmentVersion);
   };
   requests.onRequest = () => {
     controller.poke();
@@ -90,8 +90,8 @@ function pollingOnNews(
   let last = { states: "", atMs: -Infinity };
   return polling(clock, brokers.pollIntervalMs(WORKER_POLL_MS), async () => {
     const listed = follower.latest?.brokers ?? [];
-    const states = listed.map(({ id, health, tenure }) => `${id} ${health} ${tenure}`).join();
-    const alive = new Set(brokers.sightings().filter(({ alive }) => alive).map(({ record }) => record.holder));
+    const states = listed.map(({ id, health, brokerEpoch }) => `${id} ${health} ${brokerEpoch}`).join();
+    const alive = new Set(brokers.observations().filter(({ alive }) => alive).map(({ record }) => record.holder));
     const isKnown = states === last.states && listed.every(({ id, health }) => alive.has(id) === (health !== "dead"));
     if (isKnown && clock.monotonicMs() - last.atMs < durationMs / 4) return;
     last = { states, atMs: clock.monotonicMs() };

@@ -5,7 +5,7 @@ import { GroupCoordinators } from "./shards/group_coordinators.ts";
 import { ProducerIds } from "./shards/producer_ids.ts";
 import { TransactionCoordinators } from "./shards/transaction_coordinators.ts";
 import { TransactionGuards } from "./shards/transaction_guards.ts";
-import { endPlaces } from "./shards/transaction_markers.ts";
+import { writeMarkers } from "./shards/transaction_markers.ts";
 import { DiskError } from "../volume/disk/disk.ts";
 import type { Part } from "../base/lifecycle.ts";
 import { errorText } from "../base/observability/logger.ts";
@@ -121,7 +121,7 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
 /** Returns storage resources that read records without stalling the event loop. */
 function storageResources({ batchThread, clock }: ClusterNodeOptions): FolderResources {
   const yielder = new Yielder();
-  const inTurn = async <T>(work: () => T | Promise<T>): Promise<T> => {
+  const exclusively = async <T>(work: () => T | Promise<T>): Promise<T> => {
     await yielder.beforeNext();
     const startMs = clock.monotonicMs();
     const outcome = work();
@@ -129,9 +129,9 @@ function storageResources({ batchThread, clock }: ClusterNodeOptions): FolderRes
     return await outcome;
   };
   return new FolderResources({
-    findByTime: (batch, query) => inTurn(() => batchThread.run("findByTime", [batch, query])),
+    findByTime: (batch, query) => exclusively(() => batchThread.run("findByTime", [batch, query])),
     summarize: (batch) =>
-      inTurn(() => batchThread.run("summarize", [batch])).catch((cause) => {
+      exclusively(() => batchThread.run("summarize", [batch])).catch((cause) => {
         // The thread is overloaded or has died. Retention retries at its next check.
         throw new DiskError("io", "decompress", "a stored batch", { cause });
       }),
@@ -157,8 +157,12 @@ function createCoordinators(
   const transactions = new TransactionCoordinators({
     ...shards(TRANSACTION_SHARDS),
     producerIds,
-    endPlaces: (places, marker) =>
-      endPlaces({ partitions, topics, groups, guards, clock, session, cluster, nodeId, links }, places, marker),
+    writeMarkers: (participants, marker) =>
+      writeMarkers(
+        { partitions, topics, groups, guards, clock, session, cluster, nodeId, links },
+        participants,
+        marker,
+      ),
   });
   return { groups, transactions, producerIds, guards };
 }

@@ -2,7 +2,7 @@
  * Binds a broker's listeners, and finds those of the others. The code for TLS is loaded only if a listener needs it.
  */
 
-import { type BrokerFacts, type BrokerRecord, listenerForBrokers } from "../cluster/membership/broker_record.ts";
+import { type BrokerRecord, type BrokerRegistration, listenerForBrokers } from "../cluster/membership/broker_record.ts";
 import type { LeaseWatch } from "../cluster/membership/lease_watch.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
 import { interBrokerListener, listenerSecurities } from "../config/listener_security.ts";
@@ -52,7 +52,7 @@ export async function bindListeners(
 export function recordedListeners(
   config: BrokerConfig,
   listeners: readonly BrokerListener[],
-): BrokerFacts["listeners"] {
+): BrokerRegistration["listeners"] {
   const interBroker = interBrokerListener(config)!;
   return listeners.map(({ info: { name, advertisedHost: host, advertisedPort: port } }) => ({
     ...{ name, host, port },
@@ -75,7 +75,7 @@ export function addressOfBroker(
   id: number,
   tls: readonly ListenerTls[],
 ): InterBrokerAddress | null {
-  const listener = listenerForBrokers(brokers.sightings().find(({ record }) => record.nodeId === id)?.record);
+  const listener = listenerForBrokers(brokers.observations().find(({ record }) => record.nodeId === id)?.record);
   const address = listener && cluster.addresses(listener.name).find(({ nodeId }) => nodeId === id);
   const authorities = tls.find(({ security }) => security.name === listener?.name)?.knownIssuers;
   return address ? { ...address, interBroker: listener.interBroker, authorities } : null;

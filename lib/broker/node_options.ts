@@ -1,7 +1,7 @@
 /** The inputs that all parts of a broker share. */
 import type { Authorizer } from "../security/authorization/authorizer.ts";
 import type { Clock, Random } from "../base/clock.ts";
-import type { BrokerFacts, BrokerRecord } from "../cluster/membership/broker_record.ts";
+import type { BrokerRecord, BrokerRegistration } from "../cluster/membership/broker_record.ts";
 import type { LeaseWatch } from "../cluster/membership/lease_watch.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
 import type { Disk } from "../volume/disk/disk.ts";
@@ -29,7 +29,7 @@ export interface ClusterNodeOptions {
   readonly machine: MachineIdentity;
   readonly locks: MachineLocks;
   /** The advertised addresses. */
-  readonly listeners: BrokerFacts["listeners"];
+  readonly listeners: BrokerRegistration["listeners"];
   /** All data folders; defaults to `dataFolder`. */
   readonly folders?: DataFolders;
   /** URL of this broker's health checks; null if it has none. */

@@ -1,6 +1,5 @@
 /** What makes several workers one broker: they start and stop together, and have one set of health checks. */
 import type { Clock } from "../base/clock.ts";
-import { partitionKey } from "../cluster/membership/assignment.ts";
 import { inOrder, type Part, polling } from "../base/lifecycle.ts";
 import { HANDED_OVER } from "../base/observability/health.ts";
 import type { HealthSource } from "../base/observability/health_server.ts";
@@ -8,6 +7,7 @@ import type { GuardedDisk } from "../volume/isolation/guarded_disk.ts";
 import type { OtherWorkers } from "./workers/other_workers.ts";
 import type { BrokerHealth } from "./broker_health.ts";
 import type { ClusterNode } from "./join_cluster.ts";
+import { partitionKey } from "../base/topic_partition.ts";
 
 const DESCRIPTOR_POLL_MS = 500;
 

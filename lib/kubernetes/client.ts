@@ -187,8 +187,8 @@ class KubeClient implements KubeApi {
 
   #path({ group, version, plural, namespaced }: ResourceKind, name?: string): string {
     const base = group === "" ? `/api/${version}` : `/apis/${group}/${version}`;
-    const place = namespaced ? `/namespaces/${encodeURIComponent(this.namespace)}` : "";
-    return `${base}${place}/${plural}${name === undefined ? "" : `/${encodeURIComponent(name)}`}`;
+    const scope = namespaced ? `/namespaces/${encodeURIComponent(this.namespace)}` : "";
+    return `${base}${scope}/${plural}${name === undefined ? "" : `/${encodeURIComponent(name)}`}`;
   }
 
   async #ask(call: Call): Promise<unknown> {

@@ -40,7 +40,7 @@ export interface LeaseElectionOptions {
 /** The fraction of the lease duration after which a holder that could not renew steps down. */
 const RENEW_SHARE = 2 / 3;
 /** Attempts to acquire or renew per lease duration. */
-const LOOKS_PER_DURATION = 5;
+const POLLS_PER_DURATION = 5;
 /** The first pause after a failure. Later ones grow to the usual interval. */
 const MIN_PAUSE_MS = 100;
 /** Losing a race is normal. More conflicts in a row than this are a problem. */
@@ -148,13 +148,13 @@ export class LeaseElection {
 
   async #run(): Promise<void> {
     const { clock, random } = this.options;
-    const intervalMs = this.#durationMs / LOOKS_PER_DURATION;
+    const intervalMs = this.#durationMs / POLLS_PER_DURATION;
     const backoff = new Backoff({ minMs: MIN_PAUSE_MS, maxMs: intervalMs }, random);
     while (!this.#stopping.signal.aborted) {
       const startedAt = this.#now();
       let pauseMs = intervalMs * (0.8 + 0.4 * random.next());
       try {
-        if (await this.#look()) this.#renewedAt = startedAt;
+        if (await this.#poll()) this.#renewedAt = startedAt;
         else this.#renewedAt = null;
         this.#problem = null;
         this.#lastCause = "";
@@ -169,7 +169,7 @@ export class LeaseElection {
   }
 
   /** Tries to acquire or renew the lease. Resolves to whether this process now holds it. */
-  async #look(): Promise<boolean> {
+  async #poll(): Promise<boolean> {
     const { api, name, identity } = this.options;
     const found = await api.get(leases, name);
     if (found === null) {

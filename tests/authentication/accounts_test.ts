@@ -5,7 +5,7 @@ import { Accounts } from "../../lib/security/authentication/accounts.ts";
 import { ConnectionLogin, type ListenerLogins } from "../../lib/security/authentication/connection_login.ts";
 import { PendingLogins } from "../../lib/security/authentication/pending_logins.ts";
 import { UserStore } from "../../lib/security/authentication/user_store.ts";
-import { othersTurn } from "../../lib/base/clock.ts";
+import { yieldToEventLoop } from "../../lib/base/clock.ts";
 import { BrokerConfig } from "../../lib/config/broker_config.ts";
 import type { Connection } from "../../lib/network/server/connection.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
@@ -66,7 +66,7 @@ Deno.test("A burst of more log-ins than may wait does not keep each of them from
     while (arrived < 100) logIn();
     for (let turn = 0; turn < 100; turn++) {
       for (let count = 0; count < 10; count++) logIn();
-      await othersTurn();
+      await yieldToEventLoop();
       clock.advance(2);
     }
     assert.ok(loggedIn >= 40, `${loggedIn} have logged in`);
@@ -80,10 +80,10 @@ Deno.test("Log-ins take one step per turn, and more if a busy broker's turns are
     let steps = 0;
     for (let count = 0; count < 1000; count++) pending.turn({ clientHost: "a", close() {} }).then(() => steps++);
     for (let turn = 0; turn < 10; turn++) {
-      await othersTurn();
+      await yieldToEventLoop();
       clock.advance(turnMs);
     }
-    await othersTurn();
+    await yieldToEventLoop();
     assert.equal(steps, expected);
   }
 });

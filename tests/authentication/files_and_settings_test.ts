@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { checkSettings } from "../../cli/broker_settings.ts";
-import { finishesWithin, othersTurn, systemClock } from "../../lib/base/clock.ts";
+import { finishesWithin, systemClock, yieldToEventLoop } from "../../lib/base/clock.ts";
 import { BrokerConfig } from "../../lib/config/broker_config.ts";
 import { listenerSecurities } from "../../lib/config/listener_security.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
@@ -146,7 +146,7 @@ securityTest("A TLS handshake waits for a turn whenever the client has sent some
   let hasServerHello = false;
   const connecting = client.handshake().finally(() => hasServerHello = true);
   await until(() => turns.length === 2, "the ClientHello");
-  await othersTurn();
+  await yieldToEventLoop();
   assert.equal(hasServerHello, false);
   isPaced = false;
   turns[1]();

@@ -6,12 +6,12 @@ import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import {
   type BrokerRow,
   brokerRows,
-  type ClusterFacts,
+  type ClusterSummary,
   countBrokers,
   type PartitionRow,
 } from "../../../lib/admin/operations/cluster_rows.ts";
 import { partitionStates } from "../../../lib/admin/operations/health.ts";
-import { servedBrokers, servedFacts, servedPartitions } from "../../../lib/admin/operations/served_cluster.ts";
+import { servedBrokers, servedPartitions, servedSummary } from "../../../lib/admin/operations/served_cluster.ts";
 import { readVolume } from "../../../lib/admin/operations/volume.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { asksKubernetes, type ConnectedOptions, say, table, withCluster } from "../connected.ts";
@@ -41,8 +41,8 @@ function asksBroker(options: SourceOptions): boolean {
 
 export async function cluster(context: CommandContext, options: SourceOptions): Promise<void> {
   const facts = asksBroker(options)
-    ? await withCluster(context, options, servedFacts)
-    : await volumeFacts(context, options);
+    ? await withCluster(context, options, servedSummary)
+    : await volumeSummary(context, options);
   say(
     context,
     options,
@@ -56,7 +56,7 @@ export async function cluster(context: CommandContext, options: SourceOptions): 
   );
 }
 
-async function volumeFacts(context: CommandContext, options: VolumeOptions): Promise<ClusterFacts> {
+async function volumeSummary(context: CommandContext, options: VolumeOptions): Promise<ClusterSummary> {
   const folder = await dataFolderOf(context, options);
   await context.giveUp("env", "net", "write", "sys");
   const { controller, assignment, brokers } = await readVolume(folder, { watch: true });

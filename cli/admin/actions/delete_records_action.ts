@@ -1,6 +1,6 @@
 /** Implements `kaas admin delete-records`. */
 
-import { keysOf, type PartitionKey } from "../../../lib/network/client/leaders.ts";
+import { keysOf } from "../../../lib/network/client/leaders.ts";
 import { findOffsets, LATEST } from "../../../lib/network/client/offsets.ts";
 import { ErrorCode, isRetriable } from "../../../lib/base/errors.ts";
 import { deleteRecordsRequest, deleteRecordsResponse } from "../../../lib/protocol/messages/delete_records.ts";
@@ -11,8 +11,9 @@ import { topicsAndPartitions } from "../topic_arguments.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
 import { Refused } from "../../../lib/network/client/refused.ts";
+import type { TopicPartition } from "../../../lib/base/topic_partition.ts";
 
-type Cut = PartitionKey & { offset: number };
+type Cut = TopicPartition & { offset: number };
 
 export interface DeleteRecordsOptions extends ConnectedOptions {
   readonly topic?: string | undefined;

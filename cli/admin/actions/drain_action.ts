@@ -1,7 +1,7 @@
 /** Implements `kaas admin drain`: writes the drain request and polls the assignment until the broker leads nothing. */
 
 import { systemClock, until } from "../../../lib/base/clock.ts";
-import { type PartitionAssignment, partitionKey } from "../../../lib/cluster/membership/assignment.ts";
+import type { PartitionAssignment } from "../../../lib/cluster/membership/assignment.ts";
 import { brokerIdByName } from "../../../lib/cluster/membership/broker_record.ts";
 import { cancelDrain, readDrainRequests, requestDrain } from "../../../lib/cluster/controller/drain_requests.ts";
 import { DiskError } from "../../../lib/volume/disk/disk.ts";
@@ -14,6 +14,7 @@ import type { VolumeOptions } from "./cluster_actions.ts";
 import { dataFolderOf } from "../../volume/data_folder.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
+import { partitionKey } from "../../../lib/base/topic_partition.ts";
 
 export interface DrainOptions extends VolumeOptions {
   readonly timeout?: number | undefined;
@@ -35,7 +36,7 @@ interface Duties {
 const DEFAULT_TIMEOUT_S = 60;
 const DEFAULT_PARTITION_TIMEOUT_S = 10;
 const DEFAULT_RETRIES = 2;
-const LOOK_INTERVAL_MS = 50;
+const POLL_INTERVAL_MS = 50;
 
 export async function drain(context: CommandContext, nodeId: number, options: DrainOptions): Promise<void> {
   const folder = await dataFolderOf(context, options);
@@ -89,7 +90,7 @@ async function order(context: CommandContext, folder: string, nodeId: number, op
   await requestDrain(realDisk, folder, nodeId, { partitionTimeoutMs });
   const total = before.names.length;
   const bar = new ProgressBar(terminal, systemClock, total);
-  const patience = new Patience(partitionTimeoutMs * (1 + (options.retries ?? DEFAULT_RETRIES)));
+  const patience = new MoveTimeouts(partitionTimeoutMs * (1 + (options.retries ?? DEFAULT_RETRIES)));
   const timeoutMs = (options.timeout ?? DEFAULT_TIMEOUT_S) * 1000;
   let left = before;
   patience.observe(left);
@@ -105,7 +106,7 @@ async function order(context: CommandContext, folder: string, nodeId: number, op
     }
     left = now;
     return left.names.length <= patience.givenUp.size;
-  }, { intervalMs: LOOK_INTERVAL_MS, timeoutMs });
+  }, { intervalMs: POLL_INTERVAL_MS, timeoutMs });
   bar.end();
   const remaining = left.names.map((partition) => ({ partition, why: patience.reasonFor(partition, nodeId) }));
   if (options.json === true) {
@@ -124,7 +125,7 @@ async function order(context: CommandContext, folder: string, nodeId: number, op
 }
 
 /** Tracks how long each partition has been moving, and which moves have timed out. */
-class Patience {
+class MoveTimeouts {
   #since = new Map<string, number>();
   readonly givenUp = new Set<string>();
 

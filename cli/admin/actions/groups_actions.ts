@@ -1,6 +1,5 @@
 /** Implements `kaas admin groups list|describe|delete|delete-offsets`. */
 
-import type { PartitionKey } from "../../../lib/network/client/leaders.ts";
 import { ErrorCode, errorName } from "../../../lib/base/errors.ts";
 import { offsetDeleteRequest, offsetDeleteResponse } from "../../../lib/protocol/messages/offset_delete.ts";
 import { deleteGroup, listGroups } from "../../../lib/admin/operations/groups.ts";
@@ -11,6 +10,7 @@ import { type GroupReport, groupReport } from "../../../lib/admin/operations/gro
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
 import { Refused } from "../../../lib/network/client/refused.ts";
+import type { TopicPartition } from "../../../lib/base/topic_partition.ts";
 
 export async function list(
   context: CommandContext,
@@ -78,7 +78,7 @@ function reportText({ groupId, type, state, assignor, members, offsets, totalLag
 }
 
 /** Formats partitions as `orders:0,1 payments:3`. */
-function partitionsText(partitions: readonly PartitionKey[]): string {
+function partitionsText(partitions: readonly TopicPartition[]): string {
   const byTopic = Map.groupBy(partitions, ({ topic }) => topic);
   const parts = [...byTopic].map(([topic, own]) => `${topic}:${own.map(({ partition }) => partition).join(",")}`);
   return parts.join(" ") || "-";

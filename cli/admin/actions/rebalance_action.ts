@@ -24,7 +24,7 @@ export interface RebalanceOptions extends VolumeOptions {
 }
 
 const DEFAULT_TIMEOUT_S = 60;
-const LOOK_INTERVAL_MS = 100;
+const POLL_INTERVAL_MS = 100;
 
 export async function rebalance(context: CommandContext, options: RebalanceOptions): Promise<void> {
   const folder = await dataFolderOf(context, options);
@@ -78,7 +78,7 @@ async function watch(
     bar.advance(Math.max(0, Math.min(total, total - moving) - done), `${counted(moving, "partition")} moving`);
     done = Math.max(done, total - moving);
     return false;
-  }, { intervalMs: LOOK_INTERVAL_MS, timeoutMs }).finally(() => bar.end());
+  }, { intervalMs: POLL_INTERVAL_MS, timeoutMs }).finally(() => bar.end());
   return isBalanced ? null : reason;
 }
 

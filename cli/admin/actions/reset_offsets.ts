@@ -3,7 +3,6 @@
  * Groups with members are rejected, because the members would overwrite the offsets.
  */
 
-import { parseName, type PartitionKey } from "../../../lib/network/client/leaders.ts";
 import type { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
@@ -18,6 +17,7 @@ import {
 } from "../../../lib/admin/operations/reset_offsets.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
+import { parsePartitionKey, type TopicPartition } from "../../../lib/base/topic_partition.ts";
 
 export interface ResetOptions extends ConnectedOptions {
   readonly topic?: string[] | undefined;
@@ -67,9 +67,9 @@ async function chosen(
   client: ClusterClient,
   options: ResetOptions,
   committed: ReadonlyMap<string, Int64>,
-): Promise<PartitionKey[]> {
+): Promise<TopicPartition[]> {
   if (options.allTopics !== true) return await topicsAndPartitions(client, options.topic ?? [], "--topic");
-  const keys = [...committed.keys()].map(parseName);
+  const keys = [...committed.keys()].map(parsePartitionKey);
   if (keys.length === 0) throw new CommandFailure("the group has no offsets; name topics with --topic");
   return keys;
 }

@@ -126,8 +126,3 @@ export async function delayUntil(
 export function throughWhat({ areTwoMounts }: Trial): string {
   return areTwoMounts ? " (through two mounts)" : " (through one mount)";
 }
-
-/** Formats a count: `1 read`, `12,000 reads`. */
-export function counted(count: number, noun: string): string {
-  return `${count.toLocaleString("en-US")} ${noun}${count === 1 ? "" : "s"}`;
-}

@@ -4,7 +4,8 @@
  */
 
 import { DiskError, type FileHandle } from "../../volume/disk/disk.ts";
-import { type Check, type CheckOutcome, counted, failureText, throughWhat, type View } from "./check.ts";
+import { type Check, type CheckOutcome, failureText, throughWhat, type View } from "./check.ts";
+import { counted } from "../../base/counted.ts";
 
 const LEAST_ROUNDS = 50;
 /** Per view. */

@@ -2,16 +2,8 @@
 
 import { replaceFile } from "../../volume/disk/atomic_replace.ts";
 import type { FileHandle } from "../../volume/disk/disk.ts";
-import {
-  type Check,
-  type CheckOutcome,
-  counted,
-  isKind,
-  throughWhat,
-  type Trial,
-  type View,
-  writeNew,
-} from "./check.ts";
+import { type Check, type CheckOutcome, isKind, throughWhat, type Trial, type View, writeNew } from "./check.ts";
+import { counted } from "../../base/counted.ts";
 
 const LEAST_SYNCS = 20;
 const MAX_NAME_BYTES = 255;

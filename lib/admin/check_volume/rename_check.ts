@@ -10,7 +10,6 @@ import { DiskError } from "../../volume/disk/disk.ts";
 import {
   type Check,
   type CheckOutcome,
-  counted,
   delayUntil,
   failureText,
   isKind,
@@ -20,6 +19,7 @@ import {
   writeNew,
 } from "./check.ts";
 import { contentOf, versionOf } from "./content.ts";
+import { counted } from "../../base/counted.ts";
 
 const LEAST_RENAMES = 100;
 /** Per reader. */

@@ -10,7 +10,6 @@ import { replaceFile } from "../../volume/disk/atomic_replace.ts";
 import {
   type Check,
   type CheckOutcome,
-  counted,
   delayUntil,
   isKind,
   throughWhat,
@@ -19,6 +18,7 @@ import {
   writeNew,
 } from "./check.ts";
 import { contentOf, versionOf } from "./content.ts";
+import { counted } from "../../base/counted.ts";
 
 const LEAST_ROUNDS = 20;
 

@@ -15,7 +15,7 @@ export interface Queries {
   topic(input: { topic: string }): Topic;
   offsets(input: { topic: string; partitions: number[] }): OffsetRange[];
   settings(input: SettingsOwner): readonly Setting[];
-  message(input: Place & { offset: number }): Message;
+  message(input: TopicPartition & { offset: number }): Message;
   groups(input: Nothing): GroupSummary[];
   group(input: { group: string }): Group;
   /** What the coordinator has measured lately, oldest first. */
@@ -45,10 +45,10 @@ export interface Changes {
     value: string | null;
     headers: [name: string, value: string][];
   };
-  resetOffsets: { group: string; offsets: (Place & { newOffset: number })[] };
+  resetOffsets: { group: string; offsets: (TopicPartition & { newOffset: number })[] };
   deleteGroup: { group: string };
   abortTransaction: { transactionalId: string };
-  abortHanging: Place & { startOffset: number };
+  abortHanging: TopicPartition & { startOffset: number };
   setPassword: { user: string; password: string };
   deleteUser: { user: string };
   createAcl: Acl;
@@ -59,7 +59,7 @@ export type Input<Name extends keyof Queries> = Parameters<Queries[Name]>[0];
 export type Output<Name extends keyof Queries> = ReturnType<Queries[Name]>;
 type Nothing = Record<string, never>;
 
-export interface Place {
+export interface TopicPartition {
   topic: string;
   partition: number;
 }
@@ -96,7 +96,7 @@ export interface Broker {
   rates: Rates | null;
 }
 
-export interface Move extends Place {
+export interface Move extends TopicPartition {
   from: number;
   to: number;
   atMs: number;
@@ -241,13 +241,14 @@ export interface GroupSummary {
 }
 
 export interface Group extends GroupSummary {
-  members: readonly { memberId: string; clientId: string; host: string; partitions: readonly Place[] }[];
-  offsets: (Place & { offset: string | null; end: number | null; lag: number | null; lagSeconds: number | null })[];
+  members: readonly { memberId: string; clientId: string; host: string; partitions: readonly TopicPartition[] }[];
+  offsets:
+    (TopicPartition & { offset: string | null; end: number | null; lag: number | null; lagSeconds: number | null })[];
 }
 
 export type ResetTarget = "earliest" | "latest" | "time" | "offset" | "shift";
 
-export interface Reset extends Place {
+export interface Reset extends TopicPartition {
   currentOffset: number | null;
   newOffset: number;
 }
@@ -258,10 +259,10 @@ export interface Transaction {
   producerId: number;
   /** Null unless it is open. */
   openMs: number | null;
-  partitions: readonly Place[];
+  partitions: readonly TopicPartition[];
 }
 
-export interface HangingTransaction extends Place {
+export interface HangingTransaction extends TopicPartition {
   startOffset: number;
   producerId: number;
   lastRecordAt: string;

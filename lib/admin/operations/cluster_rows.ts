@@ -2,7 +2,7 @@
 import type { ReportedBroker } from "../../cluster/membership/cluster_report.ts";
 import { byBroker } from "../../cluster/membership/worker_ids.ts";
 
-export interface ClusterFacts {
+export interface ClusterSummary {
   /** The data folder, or the cluster's id. */
   readonly source: string;
   readonly controller: string | null;
@@ -45,7 +45,7 @@ export function brokerRows(nodes: readonly BrokerRow[]): (BrokerRow & { readonly
   });
 }
 
-export function countBrokers(nodes: readonly ReportedBroker[]): ClusterFacts["brokers"] {
+export function countBrokers(nodes: readonly ReportedBroker[]): ClusterSummary["brokers"] {
   const brokers = brokerRows(nodes);
   return {
     alive: brokers.filter(({ state }) => state === "alive").length,

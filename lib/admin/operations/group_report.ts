@@ -1,15 +1,15 @@
 /** Joins the members of a group with its committed offsets and its lag. */
 
 import { LATEST, offsetsAt } from "../../network/client/offsets.ts";
-import { nameOf, parseName, type PartitionKey } from "../../network/client/leaders.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import { committedOffsets, type DescribedGroup, describeGroup } from "./groups.ts";
 import { existingPartitions } from "./partitions.ts";
 import { secondsBehind } from "./status.ts";
 import type { Int64 } from "../../base/int64.ts";
+import { parsePartitionKey, partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
 
 /** A group's committed offset and lag in one partition. Unknown values are null. */
-interface PartitionLag extends PartitionKey {
+interface PartitionLag extends TopicPartition {
   readonly currentOffset: Int64 | null;
   readonly logEndOffset: number | null;
   readonly lag: number | null;
@@ -27,30 +27,30 @@ export async function groupReport(client: ClusterClient, groupId: string): Promi
   for (const { memberId, partitions } of group.members) {
     for (const { topic, partition } of partitions) owners.set(`${topic}/${partition}`, memberId);
   }
-  const committed = new Map((await committedOffsets(client, groupId)).map((one) => [nameOf(one), one]));
-  const keys = [...new Set([...committed.keys(), ...owners.keys()])].map(parseName).sort(byKey);
+  const committed = new Map((await committedOffsets(client, groupId)).map((one) => [partitionKey(one), one]));
+  const keys = [...new Set([...committed.keys(), ...owners.keys()])].map(parsePartitionKey).sort(byKey);
   const ends = await endsOf(client, keys);
   const behind = await secondsBehind(client, [...committed.values()]);
   const offsets = keys.map((key) => {
-    const commit = committed.get(nameOf(key));
+    const commit = committed.get(partitionKey(key));
     const currentOffset = commit?.offset ?? null;
     const lagSeconds = (commit && behind.get(commit)) ?? null;
-    const logEndOffset = ends.get(nameOf(key)) ?? null;
+    const logEndOffset = ends.get(partitionKey(key)) ?? null;
     const lag = currentOffset === null || logEndOffset === null
       ? null
       : Math.max(0, logEndOffset - Number(currentOffset));
-    return { ...key, currentOffset, logEndOffset, lag, lagSeconds, memberId: owners.get(nameOf(key)) ?? null };
+    return { ...key, currentOffset, logEndOffset, lag, lagSeconds, memberId: owners.get(partitionKey(key)) ?? null };
   });
   return { ...group, offsets, totalLag: offsets.reduce((sum, { lag }) => sum + (lag ?? 0), 0) };
 }
 
 /** Returns the log end offsets of the partitions that exist. */
-async function endsOf(client: ClusterClient, keys: readonly PartitionKey[]): Promise<Map<string, number>> {
+async function endsOf(client: ClusterClient, keys: readonly TopicPartition[]): Promise<Map<string, number>> {
   const asked = await existingPartitions(client, keys);
   const ends = await offsetsAt(client.leaders(), asked, LATEST);
-  return new Map(asked.map((key, at) => [nameOf(key), ends[at]]));
+  return new Map(asked.map((key, at) => [partitionKey(key), ends[at]]));
 }
 
-function byKey(a: PartitionKey, b: PartitionKey): number {
+function byKey(a: TopicPartition, b: TopicPartition): number {
   return a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1;
 }

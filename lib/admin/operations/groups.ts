@@ -1,6 +1,5 @@
 /** Group queries. Results have the same shape for classic and consumer groups. */
 
-import type { PartitionKey } from "../../network/client/leaders.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import { readAssignment } from "../../protocol/messages/consumer_protocol.ts";
 import {
@@ -14,6 +13,7 @@ import { offsetFetchRequest, offsetFetchResponse } from "../../protocol/messages
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import type { Int64 } from "../../base/int64.ts";
 import { Refused } from "../../network/client/refused.ts";
+import type { TopicPartition } from "../../base/topic_partition.ts";
 
 /** A group in a list. `coordinator` is a node id. */
 export interface ListedGroup {
@@ -29,7 +29,7 @@ export interface DescribedMember {
   readonly instanceId: string | null;
   readonly clientId: string;
   readonly host: string;
-  readonly partitions: readonly PartitionKey[];
+  readonly partitions: readonly TopicPartition[];
 }
 
 export interface DescribedGroup {
@@ -41,7 +41,7 @@ export interface DescribedGroup {
 }
 
 /** A committed offset. */
-export interface Committed extends PartitionKey {
+export interface Committed extends TopicPartition {
   readonly offset: Int64;
   readonly metadata: string;
 }
@@ -158,6 +158,6 @@ export async function deleteGroup(client: ClusterClient, groupId: string): Promi
   return errorCode === ErrorCode.NONE ? null : new Refused(`group ${groupId}`, errorCode);
 }
 
-function sorted<Key extends PartitionKey>(keys: readonly Key[]): Key[] {
+function sorted<Key extends TopicPartition>(keys: readonly Key[]): Key[] {
   return [...keys].sort((a, b) => a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1);
 }

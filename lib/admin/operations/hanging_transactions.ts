@@ -3,7 +3,6 @@
  * never ends, and blocks every read_committed consumer.
  */
 
-import type { PartitionKey } from "../../network/client/leaders.ts";
 import { sleep, systemClock, systemRandom } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
@@ -11,11 +10,12 @@ import { type ActiveProducer, activeProducers, describeTransaction, listTransact
 import { writeTxnMarkersRequest, writeTxnMarkersResponse } from "../../protocol/messages/write_txn_markers.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { Refused } from "../../network/client/refused.ts";
+import type { TopicPartition } from "../../base/topic_partition.ts";
 
 const RECHECK_MS = 2000;
 
 /** Returns the hanging transactions of these partitions. @throws {Refused} */
-export async function hangingIn(client: ClusterClient, keys: readonly PartitionKey[], olderThanMs: number) {
+export async function hangingIn(client: ClusterClient, keys: readonly TopicPartition[], olderThanMs: number) {
   const before = systemClock.wallMs() - olderThanMs;
   const open = (await activeProducers(client, keys))
     .filter(({ transactionStart, lastTimestamp }) => transactionStart >= 0 && lastTimestamp <= before);
@@ -59,7 +59,7 @@ async function unknownAmong(client: ClusterClient, open: readonly ActiveProducer
 }
 
 /** Writes an abort marker for the hanging transaction that starts at `startOffset`. @throws {CommandFailure} */
-export async function abortHanging(client: ClusterClient, key: PartitionKey, startOffset: number): Promise<void> {
+export async function abortHanging(client: ClusterClient, key: TopicPartition, startOffset: number): Promise<void> {
   const keys = [key];
   const name = `${key.topic}:${key.partition}`;
   const producers = await activeProducers(client, keys);

@@ -1,19 +1,19 @@
 /** Finds out which topics and partitions exist. */
 
-import { nameOf, type PartitionKey } from "../../network/client/leaders.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import type { ClusterClient, TopicMetadata } from "../../network/client/cluster_client.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { Refused } from "../../network/client/refused.ts";
+import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
 
 /** Returns those of the partitions that exist. */
-export async function existingPartitions<Key extends PartitionKey>(
+export async function existingPartitions<Key extends TopicPartition>(
   client: ClusterClient,
   keys: readonly Key[],
 ): Promise<Key[]> {
   const { topics } = await client.metadata([...new Set(keys.map(({ topic }) => topic))]);
-  const present = new Set(partitionsOf(topics).map(nameOf));
-  return keys.filter((key) => present.has(nameOf(key)));
+  const present = new Set(partitionsOf(topics).map(partitionKey));
+  return keys.filter((key) => present.has(partitionKey(key)));
 }
 
 /** Returns the metadata of these topics. @throws {CommandFailure} naming the topics that do not exist */
@@ -29,7 +29,7 @@ export async function existingTopics(client: ClusterClient, names: readonly stri
 }
 
 /** Returns all partitions of the topics, in order. */
-export function partitionsOf(topics: readonly TopicMetadata[]): PartitionKey[] {
+export function partitionsOf(topics: readonly TopicMetadata[]): TopicPartition[] {
   return topics.flatMap(({ name, partitions }) =>
     partitions.map(({ partitionIndex }) => ({ topic: name ?? "", partition: partitionIndex })).sort((a, b) =>
       a.partition - b.partition

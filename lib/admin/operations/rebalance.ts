@@ -1,7 +1,7 @@
 /** Predicts the moves of a rebalance by running the controller's planner on the state of the volume. */
 
 import { systemClock } from "../../base/clock.ts";
-import { type Assignment, type PartitionAssignment, partitionKey } from "../../cluster/membership/assignment.ts";
+import type { Assignment, PartitionAssignment } from "../../cluster/membership/assignment.ts";
 import { movesOf } from "../../cluster/membership/partition_index.ts";
 import type { ReportedBroker } from "../../cluster/membership/cluster_report.ts";
 import { planAssignment, type PlanInput } from "../../cluster/controller/assignment_plan.ts";
@@ -12,6 +12,7 @@ import { realDisk } from "../../volume/disk/real_disk.ts";
 import { brokerRows } from "./cluster_rows.ts";
 import { readVolume, type VolumeCluster } from "./volume.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
+import { partitionKey } from "../../base/topic_partition.ts";
 
 /** One partition or shard that has to move. */
 export interface Move {
@@ -53,8 +54,8 @@ export async function planRebalance(
 export async function movesLeft(folder: string, volume: VolumeCluster, assignment: Assignment, policy: BalancePolicy) {
   // About a session that it knows, the controller has later news than the first look at the volume.
   const brokers = (await readVolume(folder, { watch: false })).brokers.map((broker): ReportedBroker => {
-    const known = assignment.brokers.find(({ id, tenure }) =>
-      id === brokerName(broker.nodeId) && tenure === broker.brokerEpoch
+    const known = assignment.brokers.find(({ id, brokerEpoch }) =>
+      id === brokerName(broker.nodeId) && brokerEpoch === broker.brokerEpoch
     );
     if (known !== undefined) return { ...broker, state: known.health === "dead" ? "silent" : "alive" };
     return volume.brokers.find(({ nodeId }) => nodeId === broker.nodeId) ?? broker;
@@ -86,7 +87,8 @@ function planOf(
       id: brokerName(broker.nodeId),
       alive: broker.state === "alive",
       draining: broker.draining,
-      brokerEpoch: previous.brokers.find(({ id }) => id === brokerName(broker.nodeId))?.tenure ?? broker.brokerEpoch,
+      brokerEpoch: previous.brokers.find(({ id }) => id === brokerName(broker.nodeId))?.brokerEpoch ??
+        broker.brokerEpoch,
       given: [],
       changes: 0,
     })),

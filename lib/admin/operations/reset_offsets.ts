@@ -1,7 +1,6 @@
 /** Plans and commits new offsets for a group without members. */
 
 import { EARLIEST, LATEST, offsetsAt } from "../../network/client/offsets.ts";
-import type { PartitionKey } from "../../network/client/leaders.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import { offsetCommitRequest, offsetCommitResponse } from "../../protocol/messages/offset_commit.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
@@ -10,9 +9,10 @@ import type { Int64 } from "../../base/int64.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { counted } from "../../base/counted.ts";
 import { Refused } from "../../network/client/refused.ts";
+import type { TopicPartition } from "../../base/topic_partition.ts";
 
 /** A partition's current offset (null if none) and new offset. */
-interface Reset extends PartitionKey {
+interface Reset extends TopicPartition {
   readonly currentOffset: Int64 | null;
   readonly newOffset: number;
 }
@@ -23,7 +23,7 @@ export type Target =
   | { readonly kind: "offset"; readonly offset: number }
   | { readonly kind: "shift"; readonly by: number }
   | { readonly kind: "time"; readonly ms: number }
-  | { readonly kind: "file"; readonly offsets: readonly (PartitionKey & { readonly offset: number })[] };
+  | { readonly kind: "file"; readonly offsets: readonly (TopicPartition & { readonly offset: number })[] };
 
 /** @throws {CommandFailure} if the group has members */
 export async function refuseActive(client: ClusterClient, groupId: string): Promise<void> {
@@ -51,7 +51,7 @@ export async function committedOf(client: ClusterClient, groupId: string): Promi
 /** Returns the new offsets, which are within the logs. */
 export async function planResets(
   client: ClusterClient,
-  keys: readonly PartitionKey[],
+  keys: readonly TopicPartition[],
   committed: ReadonlyMap<string, Int64>,
   target: Target,
 ): Promise<Reset[]> {

@@ -9,7 +9,7 @@ import {
   listPartitionReassignmentsResponse,
 } from "../../protocol/messages/list_partition_reassignments.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
-import { type BrokerRow, type ClusterFacts, countBrokers, type PartitionRow } from "./cluster_rows.ts";
+import { type BrokerRow, type ClusterSummary, countBrokers, type PartitionRow } from "./cluster_rows.ts";
 import { ResourceType } from "./configs.ts";
 import { Refused } from "../../network/client/refused.ts";
 
@@ -53,7 +53,7 @@ export async function servedBrokers(client: ClusterClient): Promise<BrokerRow[]>
 }
 
 /** @throws {CommandFailure} */
-export async function servedFacts(client: ClusterClient): Promise<ClusterFacts> {
+export async function servedSummary(client: ClusterClient): Promise<ClusterSummary> {
   const partitions = await servedPartitions(client);
   const { brokers, controllerId, clusterId, errorCode, errorMessage } = await describe(client);
   if (errorCode !== 0) throw new Refused("cluster", errorCode, errorMessage);

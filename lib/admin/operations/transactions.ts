@@ -1,6 +1,6 @@
 /** Transaction queries: transactional ids from the coordinators, producer state from the leaders. */
 
-import { keysOf, type PartitionKey } from "../../network/client/leaders.ts";
+import { keysOf } from "../../network/client/leaders.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import { describeProducersRequest, describeProducersResponse } from "../../protocol/messages/describe_producers.ts";
 import {
@@ -13,6 +13,7 @@ import type { Int64 } from "../../base/int64.ts";
 import { initProducerIdRequest, initProducerIdResponse } from "../../protocol/messages/init_producer_id.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { Refused } from "../../network/client/refused.ts";
+import type { TopicPartition } from "../../base/topic_partition.ts";
 
 export interface ListedTransaction {
   readonly transactionalId: string;
@@ -37,11 +38,11 @@ export interface DescribedTransaction {
   readonly timeoutMs: number;
   /** Null if no transaction is open. */
   readonly startedAtMs: number | null;
-  readonly partitions: readonly PartitionKey[];
+  readonly partitions: readonly TopicPartition[];
 }
 
 /** A producer's state in one partition. */
-export interface ActiveProducer extends PartitionKey {
+export interface ActiveProducer extends TopicPartition {
   readonly producerId: number;
   readonly producerEpoch: number;
   readonly lastTimestamp: Int64;
@@ -101,7 +102,10 @@ export async function describeTransaction(client: ClusterClient, id: string): Pr
 }
 
 /** Returns the active producers of these partitions. @throws {KafkaError} */
-export async function activeProducers(client: ClusterClient, keys: readonly PartitionKey[]): Promise<ActiveProducer[]> {
+export async function activeProducers(
+  client: ClusterClient,
+  keys: readonly TopicPartition[],
+): Promise<ActiveProducer[]> {
   const producers: ActiveProducer[] = [];
   await client.leaders().ask(keys, async (nodeId, led) => {
     const { topics } = await client.node(nodeId, describeProducersRequest, describeProducersResponse, {

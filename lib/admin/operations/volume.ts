@@ -20,7 +20,7 @@ export interface VolumeCluster {
   readonly brokers: readonly ReportedBroker[];
 }
 
-const LOOK_INTERVAL_MS = 100;
+const POLL_INTERVAL_MS = 100;
 
 /** Reads `DATA/__cluster`. With `watch`, polls until it is clear which brokers are alive. @throws {CommandFailure} */
 export async function readVolume(dataFolder: string, { watch }: { readonly watch: boolean }): Promise<VolumeCluster> {
@@ -75,7 +75,7 @@ async function watchRenewals(dataFolder: string, first: readonly BrokerRecord[])
       if (isRenewed) renewed.add(record.nodeId);
     }
     return renewed.size >= waited.length;
-  }, { intervalMs: LOOK_INTERVAL_MS, timeoutMs });
+  }, { intervalMs: POLL_INTERVAL_MS, timeoutMs });
   return renewed;
 }
 

@@ -3,7 +3,7 @@
 import { type Clock, finishesWithin } from "../clock.ts";
 
 /** How long a task waits for the others at most. */
-const PATIENCE_MS = 200;
+const MAX_WAIT_MS = 200;
 
 /** A point at which tasks wait for the others that are on their way. */
 export class Barrier {
@@ -19,7 +19,7 @@ export class Barrier {
       if (--group.expected === 0) this.#release(group);
     });
     if (group !== this.#group) return result;
-    await finishesWithin(this.clock, PATIENCE_MS, group.released.promise);
+    await finishesWithin(this.clock, MAX_WAIT_MS, group.released.promise);
     this.#release(group);
     return result;
   }

@@ -3,7 +3,7 @@
  * contain a hundred of them. Callers await {@link Yielder.beforeNext} before each step. After a long step, other tasks and
  * socket events run first, and waiting callers resume one at a time.
  */
-import { othersTurn } from "../clock.ts";
+import { yieldToEventLoop } from "../clock.ts";
 import { Mutex } from "./mutex.ts";
 
 /** Longest run without yielding, in ms. */
@@ -11,19 +11,19 @@ const LONG_MS = 5;
 
 /** Yields to the event loop whenever its steps add up to a long run. Many small requests can stall it, too. */
 export class Yielder {
-  readonly #othersTurn: () => Promise<void>;
+  readonly #yieldToEventLoop: () => Promise<void>;
   #workedMs = 0;
   readonly #resuming = new Mutex();
 
-  constructor(yieldToOthers: () => Promise<void> = othersTurn) {
-    this.#othersTurn = yieldToOthers;
+  constructor(yieldToOthers: () => Promise<void> = yieldToEventLoop) {
+    this.#yieldToEventLoop = yieldToOthers;
   }
 
   /** Returns null if the next step may start now, or else a promise that resolves when it may. */
   beforeNext(): Promise<void> | null {
     if (this.#workedMs < LONG_MS) return null;
     return this.#resuming.run(async () => {
-      await this.#othersTurn();
+      await this.#yieldToEventLoop();
       this.#workedMs = 0;
     });
   }

@@ -1,6 +1,6 @@
 /** Writes metrics in the text formats of Prometheus and OpenMetrics. The text is streamed, and other work goes on. */
 
-import { othersTurn } from "../clock.ts";
+import { yieldToEventLoop } from "../clock.ts";
 import { type HistogramMetric, inPieces, Labels, type Metric, metricsBy, type NumberMetric } from "./metric.ts";
 import { HISTOGRAM_BOUNDS_MS } from "./timings.ts";
 
@@ -37,7 +37,7 @@ export async function metricTexts(
     const head = headOf(piece, isOpenMetrics);
     // The flag m would also match after a carriage return, which a label may contain.
     texts.set(head, (texts.get(head) ?? "") + linesOf(piece).replace(/((?:^|\n)(?!process_)\w+)([{ ])/g, labeled));
-    if (piece.labels.length === SERIES_AT_ONCE) await othersTurn();
+    if (piece.labels.length === SERIES_AT_ONCE) await yieldToEventLoop();
   }
   return texts;
 }
@@ -66,7 +66,7 @@ async function* chunksOf(metrics: Iterable<Metric>, isOpenMetrics: boolean): Asy
     if (text.length < CHUNK_CHARACTERS) continue;
     yield encoder.encode(text);
     text = "";
-    await othersTurn();
+    await yieldToEventLoop();
   }
   yield encoder.encode(isOpenMetrics ? `${text}# EOF\n` : text);
 }

@@ -12,7 +12,7 @@
 export const HANDED_OVER = "stopping: everything was handed over";
 
 /** The broker state that the checks use. */
-export interface BrokerHealthFacts {
+export interface BrokerHealthState {
   /** Why the process must exit; null if it need not. */
   readonly superseded: string | null;
   /** Whether the first assignment that lists this broker is in effect, and connections are served. */
@@ -36,7 +36,7 @@ export interface BrokerHealthFacts {
 }
 
 /** The state of a standalone controller. */
-export interface ControllerFacts {
+export interface ControllerHealthState {
   readonly isStopping: boolean;
   readonly isActive: boolean;
   /** Whether its presence lease on the volume is renewed in time. */
@@ -63,11 +63,11 @@ function verdict(reasons: readonly (string | null)[]): HealthReport {
   return { ok: real.length === 0, reasons: real };
 }
 
-export function brokerIsAlive({ superseded }: BrokerHealthFacts): HealthReport {
+export function brokerIsAlive({ superseded }: BrokerHealthState): HealthReport {
   return verdict([superseded]);
 }
 
-export function brokerIsReady(facts: BrokerHealthFacts): HealthReport {
+export function brokerIsReady(facts: BrokerHealthState): HealthReport {
   return verdict([
     facts.superseded,
     facts.isStarted ? null : "starting: waiting for cluster state from the volume",
@@ -80,7 +80,7 @@ export function brokerIsReady(facts: BrokerHealthFacts): HealthReport {
   ]);
 }
 
-export function brokerIsHealthy(facts: BrokerHealthFacts): HealthReport {
+export function brokerIsHealthy(facts: BrokerHealthState): HealthReport {
   const { stalled } = facts;
   const more = stalled.length - LISTED_PARTITIONS;
   return verdict([
@@ -93,7 +93,9 @@ export function brokerIsHealthy(facts: BrokerHealthFacts): HealthReport {
 }
 
 /** Checks a controller's readiness. A standby is as ready as the active one. */
-export function controllerIsReady({ isStopping, isPresent, electionProblem = null }: ControllerFacts): HealthReport {
+export function controllerIsReady(
+  { isStopping, isPresent, electionProblem = null }: ControllerHealthState,
+): HealthReport {
   return verdict([
     isStopping ? "stopping" : null,
     isPresent ? null : "cannot renew its presence lease on the volume",
@@ -101,13 +103,13 @@ export function controllerIsReady({ isStopping, isPresent, electionProblem = nul
   ]);
 }
 
-export function controllerIsHealthy(facts: ControllerFacts): HealthReport {
+export function controllerIsHealthy(facts: ControllerHealthState): HealthReport {
   return verdict([...controllerIsReady(facts).reasons, volumeProblem(facts), ...facts.operatorProblems ?? []]);
 }
 
 /** Reports an overdue renewal. A session is renewed every quarter of its duration. */
 function volumeProblem(
-  { sinceRenewalMs, sessionMs }: Pick<BrokerHealthFacts, "sinceRenewalMs" | "sessionMs">,
+  { sinceRenewalMs, sessionMs }: Pick<BrokerHealthState, "sinceRenewalMs" | "sessionMs">,
 ): string | null {
   if (sinceRenewalMs < sessionMs / 2) return null;
   return `volume: no renewal for ${(sinceRenewalMs / 1000).toFixed(1)} s`;

@@ -3,7 +3,7 @@
  * reader never waits, and each group is reported by one broker.
  */
 
-import { type Clock, othersTurn } from "../../base/clock.ts";
+import { type Clock, yieldToEventLoop } from "../../base/clock.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { GroupCoordinators } from "../shards/group_coordinators.ts";
 import { ErrorCode } from "../../base/errors.ts";
@@ -103,11 +103,11 @@ export class GroupLag {
     const groups = await this.#committed();
     const byLeader = Map.groupBy(
       groups.flatMap(({ partitions }) => partitions),
-      ({ topic, partition }) => this.options.cluster.placeOf(topic, partition)?.nodeId ?? -1,
+      ({ topic, partition }) => this.options.cluster.leadershipOf(topic, partition)?.nodeId ?? -1,
     );
     await Promise.all(Array.from(byLeader, async ([leader, led]) => {
       while (led.length > 0) {
-        await othersTurn();
+        await yieldToEventLoop();
         const positions = led.splice(0, MAX_LAG_POSITIONS);
         const lags = signal.aborted ? undefined : await this.#ask(leader, positions);
         if (lags === undefined) return;

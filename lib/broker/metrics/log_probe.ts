@@ -27,7 +27,7 @@ export interface Lag {
 export const UNKNOWN_LAG: Lag = { lag: -1, lagMs: -1 };
 
 /** Shorter than the timeout of requests between brokers. */
-const PATIENCE_MS = 3000;
+const MAX_WAIT_MS = 3000;
 const PROBED_AT_ONCE = 4;
 /** A lookup gives up after this many batches without a record. */
 const MAX_SKIPPED_BATCHES = 64;
@@ -58,7 +58,7 @@ export class LogProbe {
   /** Makes the extent of a partition known, unless the volume fails. */
   async survey(partition: Partition): Promise<void> {
     if (partition.state !== "unopened" || this.#closed.has(partition)) return;
-    const extent = await partition.located().then((place) => closedExtent(this.options.disk, place))
+    const extent = await partition.located().then((directory) => closedExtent(this.options.disk, directory))
       .catch(ignoreDiskError);
     if (extent === null) await partition.log();
     else if (extent !== undefined) this.#closed.set(partition, extent);
@@ -84,7 +84,7 @@ export class LogProbe {
         }
       }
     };
-    await finishesWithin(clock, PATIENCE_MS, Promise.all(Array.from({ length: PROBED_AT_ONCE }, work)));
+    await finishesWithin(clock, MAX_WAIT_MS, Promise.all(Array.from({ length: PROBED_AT_ONCE }, work)));
     waiting.length = 0;
     if (failures.length > 0) reportError(failures[0]);
     return led.map((partition, at) => {

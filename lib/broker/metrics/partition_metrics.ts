@@ -103,8 +103,8 @@ export class PartitionMetrics {
 
   #rowOf(partition: Partition): Row {
     const { nodeId, cluster } = this.options;
-    const place = cluster.placeOf(partition.topic, partition.index);
-    const ids = place === null ? [nodeId] : replicasOf(place);
+    const leadership = cluster.leadershipOf(partition.topic, partition.index);
+    const ids = leadership === null ? [nodeId] : replicasOf(leadership);
     const live = ids.filter((id) => cluster.isAlive(id)).length;
     return { partition, replicas: ids.length, live, isFirst: ids[0] === nodeId };
   }

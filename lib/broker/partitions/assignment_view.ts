@@ -12,7 +12,7 @@ import { GROUP_SHARDS } from "../../cluster/membership/shard_layout.ts";
 import { OFFSETS_TOPIC } from "../../cluster/topics/topic_name.ts";
 
 /** The leader of a partition. */
-export interface PartitionPlace {
+export interface PartitionLeadership {
   readonly nodeId: number;
   readonly leaderEpoch: number;
   /** The broker it is moving to, or null. */
@@ -24,12 +24,12 @@ export interface PartitionPlace {
 }
 
 /** Returns the replicas that clients are told of, the preferred leader first. */
-export function replicasOf({ replicas, nodeId }: PartitionPlace): readonly number[] {
+export function replicasOf({ replicas, nodeId }: PartitionLeadership): readonly number[] {
   return replicas ?? [nodeId];
 }
 
 /** Returns the broker that a reassignment moves the partition to, or null. A move within its list is none. */
-export function reassignedTo({ replicas, nodeId, movesTo }: PartitionPlace): number | null {
+export function reassignedTo({ replicas, nodeId, movesTo }: PartitionLeadership): number | null {
   return movesTo === null || replicas?.includes(nodeId) || replicas?.includes(movesTo) === false ? null : movesTo;
 }
 
@@ -79,7 +79,7 @@ export class AssignmentView {
   }
 
   /** Returns the leader of a partition, or null if it is unknown. */
-  placeOf(topic: string, partition: number): PartitionPlace | null {
+  leadershipOf(topic: string, partition: number): PartitionLeadership | null {
     const entry = topic === OFFSETS_TOPIC ? this.entryOf(GROUP_SHARDS, partition) : this.#entries.get(topic, partition);
     if (entry === undefined) return null;
     const { broker, epoch, moveTo, preferred } = entry;

@@ -23,12 +23,12 @@ export interface BatchOrigin {
   readonly baseSequence: number;
 }
 
-interface Refused extends BatchOrigin {
+interface RefusedBatch extends BatchOrigin {
   readonly untilMs: number;
 }
 
 /** A batch's target partition. */
-export interface BatchPlace {
+export interface BatchTarget {
   /** The name or id that the producer sent. The topic may be unknown here. */
   readonly topic: string;
   readonly index: number;
@@ -43,14 +43,14 @@ export function originOf(bytes: Uint8Array | null): BatchOrigin | null {
 /** The rejected batches that must be retried before their successors are accepted. */
 export class AwaitedRetries {
   /** By partition and producer, oldest first. */
-  readonly #refused = new Map<string, Refused>();
+  readonly #refused = new Map<string, RefusedBatch>();
 
   constructor(private readonly clock: Pick<Clock, "monotonicMs">) {}
 
   /** Records a batch that was rejected and will be retried. */
-  note(place: BatchPlace, batch: BatchOrigin | null): void {
-    if (batch === null || place.topic.length > MAX_TOPIC_NAME_LENGTH) return;
-    const key = keyOf(place, batch.producerId);
+  note(destination: BatchTarget, batch: BatchOrigin | null): void {
+    if (batch === null || destination.topic.length > MAX_TOPIC_NAME_LENGTH) return;
+    const key = keyOf(destination, batch.producerId);
     const nowMs = this.clock.monotonicMs();
     const before = this.#refused.get(key);
     // Keep the earliest batch. One that waited for a sync is rejected after its successors.
@@ -62,9 +62,9 @@ export class AwaitedRetries {
   }
 
   /** Returns whether a valid batch must wait for the retry of an earlier one. */
-  mustWait(place: BatchPlace, bytes: Uint8Array, log: Pick<PartitionLog, "producer">): boolean {
+  mustWait(destination: BatchTarget, bytes: Uint8Array, log: Pick<PartitionLog, "producer">): boolean {
     if (this.#refused.size === 0 || producerId(bytes) < 0) return false;
-    const key = keyOf(place, producerId(bytes));
+    const key = keyOf(destination, producerId(bytes));
     const first = this.#refused.get(key);
     if (first === undefined) return false;
     const isBehind = follows(originOf(bytes)!, first) && this.clock.monotonicMs() < first.untilMs &&
@@ -80,6 +80,6 @@ function follows(batch: BatchOrigin, other: BatchOrigin): boolean {
   return batch.producerEpoch === other.producerEpoch && (batch.baseSequence - other.baseSequence) << 1 > 0;
 }
 
-function keyOf({ topic, index }: BatchPlace, producerId: number): string {
+function keyOf({ topic, index }: BatchTarget, producerId: number): string {
   return `${topic}/${index}/${producerId}`;
 }

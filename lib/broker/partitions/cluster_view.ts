@@ -9,7 +9,7 @@ import { clusterReport, type ReportEntry } from "../../cluster/membership/cluste
 import type { ChosenLeader, ControllerRequests } from "../../cluster/membership/controller_requests.ts";
 import type { LeaseWatch } from "../../cluster/membership/lease_watch.ts";
 import type { ExternalAddress } from "../../cluster/membership/external_addresses.ts";
-import type { AssignmentView, PartitionPlace } from "./assignment_view.ts";
+import type { AssignmentView, PartitionLeadership } from "./assignment_view.ts";
 
 /** Leader choices wait in the broker's lease, which every broker polls. So many are sent in portions of this size. */
 const CHOICES_AT_ONCE = 5000;
@@ -34,7 +34,7 @@ export interface Cluster {
   /** Returns whether a broker is given no partitions because of a drain. */
   isDrained(nodeId: number): boolean;
   /** Returns a partition's leader; null if unknown. */
-  placeOf(topic: string, partition: number): PartitionPlace | null;
+  leadershipOf(topic: string, partition: number): PartitionLeadership | null;
   /** Requests these leaders. The request is durable when it resolves; the moves happen later. */
   chooseLeaders(chosen: readonly ChosenLeader[]): Promise<void>;
   /** Returns whether `condition` becomes true within `timeoutMs`. It is checked on every assignment change. */
@@ -51,7 +51,7 @@ export interface Cluster {
 export class ClusterView implements Cluster {
   #alive: readonly BrokerRecord[] = [];
   #aliveIds: ReadonlySet<number> = new Set();
-  #looks = -1;
+  #pollCount = -1;
   /** By listener and node id. */
   #external: ReadonlyMap<string, ExternalAddress> = new Map();
 
@@ -65,7 +65,7 @@ export class ClusterView implements Cluster {
 
   addresses(listener: string): BrokerAddress[] {
     const addresses: BrokerAddress[] = [];
-    for (const { nodeId, listeners, rack } of this.#look()) {
+    for (const { nodeId, listeners, rack } of this.#liveBrokers()) {
       const own = listeners.find(({ name }) => name === listener);
       if (own === undefined) continue;
       const { host, port } = this.#external.get(`${listener} ${nodeId}`) ?? own;
@@ -80,11 +80,11 @@ export class ClusterView implements Cluster {
   }
 
   nodeIds(): number[] {
-    return this.#look().map(({ nodeId }) => nodeId);
+    return this.#liveBrokers().map(({ nodeId }) => nodeId);
   }
 
   isAlive(nodeId: number): boolean {
-    this.#look();
+    this.#liveBrokers();
     return nodeId === this.nodeId || this.#aliveIds.has(nodeId);
   }
 
@@ -92,8 +92,8 @@ export class ClusterView implements Cluster {
     return this.assignment.isDrained(nodeId);
   }
 
-  placeOf(topic: string, partition: number): PartitionPlace | null {
-    return this.assignment.placeOf(topic, partition);
+  leadershipOf(topic: string, partition: number): PartitionLeadership | null {
+    return this.assignment.leadershipOf(topic, partition);
   }
 
   async chooseLeaders(chosen: readonly ChosenLeader[]): Promise<void> {
@@ -109,7 +109,7 @@ export class ClusterView implements Cluster {
     await this.requests.chooseLeaders(chosen);
     // A choice is withdrawn with the next assignment. If it may change nothing, this forces one.
     const repeated = chosen.filter(({ topic, partition, replicas }) =>
-      this.placeOf(topic, partition)?.chosen === replicas[0]
+      this.leadershipOf(topic, partition)?.chosen === replicas[0]
     );
     const topics = new Set(repeated.map(({ topic }) => topic));
     await Promise.all(Array.from(topics, (topic) => this.requests.topicChanged(topic)));
@@ -130,7 +130,7 @@ export class ClusterView implements Cluster {
   }
 
   report(): ReportEntry[] {
-    return clusterReport(this.assignment.latest, this.brokers.sightings());
+    return clusterReport(this.assignment.latest, this.brokers.observations());
   }
 
   get controllerId(): number {
@@ -140,10 +140,10 @@ export class ClusterView implements Cluster {
   }
 
   /** Returns the live brokers. This broker counts as alive regardless of its observed lease. */
-  #look(): readonly BrokerRecord[] {
-    if (this.#looks === this.brokers.looks) return this.#alive;
-    this.#looks = this.brokers.looks;
-    this.#alive = this.brokers.sightings()
+  #liveBrokers(): readonly BrokerRecord[] {
+    if (this.#pollCount === this.brokers.pollCount) return this.#alive;
+    this.#pollCount = this.brokers.pollCount;
+    this.#alive = this.brokers.observations()
       .filter(({ record, alive }) => alive || record.nodeId === this.nodeId)
       .map(({ record }) => record)
       .sort((a, b) => a.nodeId - b.nodeId);

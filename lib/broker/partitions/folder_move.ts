@@ -25,7 +25,7 @@ export interface FolderMoveOptions {
   readonly disk: Disk;
   readonly folders: DataFolders;
   /** `HOME/<topic>/<n>`. */
-  readonly homePlace: string;
+  readonly homeDirectory: string;
   readonly topicId: string;
   readonly leaderEpoch: number;
   /** Path of the data folder that it moves to. */
@@ -38,7 +38,7 @@ export interface FolderMoveOptions {
   close(): Promise<void>;
   /** Returns whether this broker still leads the partition, under the epoch in which the move started. */
   mayLead(): boolean | Promise<boolean>;
-  /** Returns whether `homePlace` still belongs to this topic id. @throws {DiskError} */
+  /** Returns whether `homeDirectory` still belongs to this topic id. @throws {DiskError} */
   isPresent(): Promise<boolean>;
   /** Called if the partition has moved, but its old copy could not be removed. The next move tries again. */
   onLeftover?(error: DiskError): void;
@@ -71,35 +71,35 @@ interface Copied {
  * @throws {MoveAbandoned} @throws {DiskError}
  */
 export async function moveToFolder(options: FolderMoveOptions): Promise<void> {
-  const { disk, folders, homePlace, topicId, leaderEpoch, isOpen } = options;
+  const { disk, folders, homeDirectory, topicId, leaderEpoch, isOpen } = options;
   const folder = await folders.idOf(options.target);
-  const from = await folders.locate(homePlace, topicId, isOpen ? "cached" : "current");
+  const from = await folders.locate(homeDirectory, topicId, isOpen ? "cached" : "current");
   // Leftovers of an earlier move could be mistaken for a later leader's writes.
   await settle(options, from.folder);
   if (from.folder === folder) return;
-  if (!isOpen) await listUncached(disk, from.place);
-  if (folder !== null) await folders.makePlace(folder, homePlace, topicId);
-  const place = await folders.placeIn(folder, homePlace, topicId);
-  await changing(options, place, async (copy) => {
+  if (!isOpen) await listUncached(disk, from.directory);
+  if (folder !== null) await folders.makeDirectory(folder, homeDirectory, topicId);
+  const directory = await folders.directoryIn(folder, homeDirectory, topicId);
+  await changing(options, directory, async (copy) => {
     // An earlier attempt may have left files that take the room.
     await copy.removeOthers();
     for (let round = 0; round < MAX_ROUNDS; round++) {
       // A file that has grown is copied anew, so the active segment has to be short.
       await options.roll();
-      if ((await copy.update(from.place, options.paced) ?? 0) < SMALL_BYTES) break;
+      if ((await copy.update(from.directory, options.paced) ?? 0) < SMALL_BYTES) break;
     }
     await options.close();
     copy.forgetSideFiles();
     // Unthrottled, since clients wait. A deposed leader may still be finishing a compaction.
-    for (let round = 0; await copy.update(from.place) !== null; round++) {
+    for (let round = 0; await copy.update(from.directory) !== null; round++) {
       if (round === MAX_ROUNDS) throw new MoveAbandoned("its files keep changing");
     }
     await copy.removeOthers();
-    await disk.syncFolder(copy.place);
+    await disk.syncFolder(copy.directory);
   }).catch(async (error) => {
     // The unfinished copy may be what has filled the folder.
     const mayBeFull = error instanceof MoveAbandoned || (error instanceof DiskError && error.kind === "no-space");
-    if (mayBeFull && await options.mayLead()) await clearFenced(options, place).catch(ignoreDiskError);
+    if (mayBeFull && await options.mayLead()) await clearFenced(options, directory).catch(ignoreDiskError);
     throw error;
   });
   await record(options, { folder, epoch: leaderEpoch, from: from.folder });
@@ -114,36 +114,36 @@ export async function moveToFolder(options: FolderMoveOptions): Promise<void> {
  * @throws {MoveAbandoned} @throws {DiskError}
  */
 async function settle(options: FolderMoveOptions, folder: string | null): Promise<void> {
-  const { disk, folders, homePlace, topicId } = options;
-  const found = await folders.recordOf(homePlace, topicId);
+  const { disk, folders, homeDirectory, topicId } = options;
+  const found = await folders.recordOf(homeDirectory, topicId);
   if (found?.from === undefined) return;
   const other = folder === found.from ? found.folder : found.from;
   if (found.epoch !== undefined) await record(options, { folder, from: other });
-  const place = await folders.placeIn(other, homePlace, topicId);
-  if (await exists(disk, place)) await clear(options, place);
+  const directory = await folders.directoryIn(other, homeDirectory, topicId);
+  if (await exists(disk, directory)) await clear(options, directory);
   await record(options, { folder });
 }
 
 function record(options: FolderMoveOptions, location: Location): Promise<void> {
-  const { disk, folders, homePlace } = options;
+  const { disk, folders, homeDirectory } = options;
   const rename = (from: string, to: string) => assertOurs(options).then(() => disk.rename(from, to));
-  return folders.record(homePlace, location, { rename });
+  return folders.record(homeDirectory, location, { rename });
 }
 
 /** Runs `change` on a place that the partition is not located in. Fences those who have changed it before. */
 async function changing(
   options: FolderMoveOptions,
-  place: string,
+  directory: string,
   change: (copy: FolderCopy) => Promise<void>,
 ): Promise<void> {
   const { disk } = options;
-  const earlier = await listUncached(disk, place);
-  const staging = temporaryPath(disk, `${place}/move`);
+  const earlier = await listUncached(disk, directory);
+  const staging = temporaryPath(disk, `${directory}/move`);
   await disk.makeFolder(staging, { parents: false });
   try {
     await assertOurs(options);
-    await fenceTemporaries(disk, place, earlier);
-    await change(new FolderCopy(options, place, staging));
+    await fenceTemporaries(disk, directory, earlier);
+    await change(new FolderCopy(options, directory, staging));
   } catch (error) {
     await disk.remove(staging, { recursive: true }).catch(ignoreDiskError);
     throw error;
@@ -152,21 +152,21 @@ async function changing(
 }
 
 /** Removes an unused copy. The fence needs room for a folder. */
-function clearFenced(options: FolderMoveOptions, place: string): Promise<void> {
-  return changing(options, place, (copy) => copy.removeOthers());
+function clearFenced(options: FolderMoveOptions, directory: string): Promise<void> {
+  return changing(options, directory, (copy) => copy.removeOthers());
 }
 
 /** Removes an unused copy, also from a folder that is completely full. */
-async function clear(options: FolderMoveOptions, place: string): Promise<void> {
+async function clear(options: FolderMoveOptions, directory: string): Promise<void> {
   const { disk } = options;
   try {
-    await clearFenced(options, place);
+    await clearFenced(options, directory);
   } catch (error) {
     if (!(error instanceof DiskError) || error.kind !== "no-space") throw error;
     // There is no room for the fence. Making room may be the purpose of the move.
-    for (const { name } of (await disk.list(place)).filter(isLogFile)) {
+    for (const { name } of (await disk.list(directory)).filter(isLogFile)) {
       await assertOurs(options);
-      await disk.remove(`${place}/${name}`);
+      await disk.remove(`${directory}/${name}`);
     }
   }
 }
@@ -180,12 +180,16 @@ async function assertOurs({ isPresent, mayLead }: FolderMoveOptions): Promise<vo
   if (!await isPresent() || !await mayLead()) throw new MoveAbandoned("this broker no longer leads it");
 }
 
-/** A copy of a partition's files, which may be changing. Files enter and leave `place` through the folder `staging`. */
+/** A copy of a partition's files, which may be changing. Files enter and leave `directory` through the folder `staging`. */
 class FolderCopy {
   /** By name. */
   readonly #files = new Map<string, Copied>();
 
-  constructor(private readonly options: FolderMoveOptions, readonly place: string, private readonly staging: string) {}
+  constructor(
+    private readonly options: FolderMoveOptions,
+    readonly directory: string,
+    private readonly staging: string,
+  ) {}
 
   /** Copies the files that are new or have changed. Resolves to the bytes copied; null if nothing has changed. */
   async update(from: string, paced?: FolderMoveOptions["paced"]): Promise<number | null> {
@@ -201,7 +205,7 @@ class FolderCopy {
         const before = this.#files.get(name);
         if (before?.size === size && before.modifiedMs === modifiedMs) continue;
         await this.#copyFile(`${from}/${name}`, `${this.staging}/${name}`, size, paced);
-        await this.#rename(`${this.staging}/${name}`, `${this.place}/${name}`);
+        await this.#rename(`${this.staging}/${name}`, `${this.directory}/${name}`);
         this.#files.set(name, { size, modifiedMs });
         bytes = (bytes ?? 0) + size;
       } catch (error) {
@@ -230,9 +234,9 @@ class FolderCopy {
   /** Removes the files that are not part of the copy. */
   async removeOthers(): Promise<void> {
     const { disk } = this.options;
-    for (const { name } of (await listUncached(disk, this.place)).filter(isLogFile)) {
+    for (const { name } of (await listUncached(disk, this.directory)).filter(isLogFile)) {
       if (this.#files.has(name)) continue;
-      await this.#rename(`${this.place}/${name}`, `${this.staging}/${name}`);
+      await this.#rename(`${this.directory}/${name}`, `${this.staging}/${name}`);
       await disk.remove(`${this.staging}/${name}`);
     }
   }

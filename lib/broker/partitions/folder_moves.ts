@@ -6,7 +6,7 @@ import { type Clock, sleep } from "../../base/clock.ts";
 import { type Disk, DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
-import { type DataFolders, placeBelow } from "../../cluster/topics/data_folders.ts";
+import { type DataFolders, directoryBelow } from "../../cluster/topics/data_folders.ts";
 import { MoveAbandoned, moveToFolder } from "./folder_move.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { Session } from "../../cluster/membership/session.ts";
@@ -23,7 +23,9 @@ export interface FolderMovesOptions {
   readonly folders: DataFolders;
   readonly partitions: Partitions;
   readonly session: Session;
-  readonly guard?: { spaceAt(path: string): Pick<FolderSpace, "admit">; isHung(place: string): boolean } | undefined;
+  readonly guard?:
+    | { spaceAt(path: string): Pick<FolderSpace, "admit">; isHung(directory: string): boolean }
+    | undefined;
   /** Returns whether the topic of this name still has this id. @throws {DiskError} */
   isPresent(topic: string, topicId: string): Promise<boolean>;
   /** Called when the broker resumes leading a partition that it closed for a move. */
@@ -38,13 +40,13 @@ interface RequestedMove {
 }
 
 /** Interval between checks of the queue while no move can start. */
-const LOOK_MS = 1000;
+const POLL_MS = 1000;
 /** Maximum number of queued moves; more than any reasonable client requests. */
-const MAX_WISHES = 10_000;
+const MAX_QUEUED_MOVES = 10_000;
 
 /** Queues and runs folder moves. */
 export class FolderMoves {
-  readonly #wishes = new Map<string, RequestedMove>();
+  readonly #queue = new Map<string, RequestedMove>();
   #current: RequestedMove | null = null;
   #running: Promise<void> | null = null;
   readonly #stopping = new AbortController();
@@ -56,7 +58,7 @@ export class FolderMoves {
    * LOG_DIR_NOT_FOUND for an unknown folder, KAFKA_STORAGE_ERROR for an unavailable one, INVALID_REPLICA_ASSIGNMENT for
    * a cordoned one, POLICY_VIOLATION if the queue is full.
    */
-  async wish(topic: string, index: number, target: string): Promise<ErrorCode> {
+  async request(topic: string, index: number, target: string): Promise<ErrorCode> {
     const { config, folders, partitions } = this.options;
     const path = folders.paths.find((one) => isSameFolder(one, target));
     if (path === undefined) return ErrorCode.LOG_DIR_NOT_FOUND;
@@ -65,12 +67,12 @@ export class FolderMoves {
     const isMoving = this.#current !== null && keyOf(this.#current) === key;
     const partition = partitions.get(topic, index);
     if (partition !== undefined && !isMoving && await this.#isIn(partition, path)) {
-      this.#wishes.delete(key);
+      this.#queue.delete(key);
       return ErrorCode.NONE;
     }
     if (isCordoned(config, path)) return ErrorCode.INVALID_REPLICA_ASSIGNMENT;
-    if (this.#wishes.size >= MAX_WISHES) return ErrorCode.POLICY_VIOLATION;
-    this.#wishes.set(key, { topic, index, target: path });
+    if (this.#queue.size >= MAX_QUEUED_MOVES) return ErrorCode.POLICY_VIOLATION;
+    this.#queue.set(key, { topic, index, target: path });
     this.#running ??= this.#run().finally(() => this.#running = null);
     return ErrorCode.NONE;
   }
@@ -83,9 +85,9 @@ export class FolderMoves {
   /** Returns the running and queued moves to a data folder. */
   *to(path: string): Iterable<{ readonly topic: string; readonly index: number }> {
     if (this.#current?.target === path) yield this.#current;
-    for (const [key, wish] of this.#wishes) {
+    for (const [key, move] of this.#queue) {
       const isCurrent = this.#current !== null && keyOf(this.#current) === key;
-      if (wish.target === path && !isCurrent && this.options.partitions.get(wish.topic, wish.index)) yield wish;
+      if (move.target === path && !isCurrent && this.options.partitions.get(move.topic, move.index)) yield move;
     }
   }
 
@@ -110,13 +112,13 @@ export class FolderMoves {
   async #run(): Promise<void> {
     const { partitions, session, clock } = this.options;
     const { signal } = this.#stopping;
-    while (this.#wishes.size > 0 && !signal.aborted) {
-      const ready = [...this.#wishes.values()].find(({ topic, index }) => partitions.get(topic, index) !== undefined);
+    while (this.#queue.size > 0 && !signal.aborted) {
+      const ready = [...this.#queue.values()].find(({ topic, index }) => partitions.get(topic, index) !== undefined);
       if (ready === undefined || !session.isValid()) {
-        await sleep(clock, LOOK_MS, signal).catch(() => {});
+        await sleep(clock, POLL_MS, signal).catch(() => {});
         continue;
       }
-      this.#wishes.delete(keyOf(ready));
+      this.#queue.delete(keyOf(ready));
       this.#current = ready;
       try {
         await this.#move(ready);
@@ -126,14 +128,14 @@ export class FolderMoves {
     }
   }
 
-  async #move(wish: RequestedMove): Promise<void> {
+  async #move(move: RequestedMove): Promise<void> {
     const { disk, clock, logger, config, folders, guard, partitions, session } = this.options;
-    const { topic, index, target } = wish;
+    const { topic, index, target } = move;
     const partition = partitions.get(topic, index);
     if (partition?.topicId == null) return;
     const { topicId, folder, leaderEpoch } = partition;
-    const places = [folder, placeBelow(target, folder, topicId)];
-    const isHung = () => partition.isHung || places.some((place) => guard?.isHung(place));
+    const directories = [folder, directoryBelow(target, folder, topicId)];
+    const isHung = () => partition.isHung || directories.some((directory) => guard?.isHung(directory));
     let closing = null as Promise<void> | null;
     // A move that was given up while it hung may wake up later.
     let isOver = false;
@@ -148,7 +150,7 @@ export class FolderMoves {
       // From then on the partition knows where it is, and so whether that place is hung.
       await partition.located();
       const moving = moveToFolder({
-        ...{ disk, folders, homePlace: folder, topicId, leaderEpoch, target },
+        ...{ disk, folders, homeDirectory: folder, topicId, leaderEpoch, target },
         isOpen: partition.openLog !== null,
         async roll() {
           // Nothing is appended in a full folder, and a roll might stall the log.

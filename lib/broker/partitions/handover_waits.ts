@@ -40,13 +40,13 @@ export class HandoverWaits {
     const { nodeId, cluster, clock, session, partitions } = this.broker;
     // A shard loads after it has moved, which no assignment announces.
     if (topic === OFFSETS_TOPIC) return null;
-    const place = cluster.placeOf(topic, index);
-    if (place === null || (place.nodeId !== nodeId && place.movesTo !== nodeId)) return null;
+    const leadership = cluster.leadershipOf(topic, index);
+    if (leadership === null || (leadership.nodeId !== nodeId && leadership.movesTo !== nodeId)) return null;
     if (!session.isValid() || clock.monotonicMs() < this.#impatientUntilMs) return null;
     const closed = partitions.get(topic, index);
     // After a move between data folders, this broker leads it again under the same epoch.
     const isLedAgain = () => (partitions.get(topic, index) ?? closed) !== closed;
-    const hasMoved = () => cluster.placeOf(topic, index)?.leaderEpoch !== place.leaderEpoch || isLedAgain();
+    const hasMoved = () => cluster.leadershipOf(topic, index)?.leaderEpoch !== leadership.leaderEpoch || isLedAgain();
     return cluster.eventually(hasMoved, TIMEOUT_MS).then((moved) => {
       if (!moved) this.#impatientUntilMs = clock.monotonicMs() + IMPATIENCE_MS;
     });

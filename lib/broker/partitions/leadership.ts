@@ -172,15 +172,15 @@ export class Leadership implements TopicListener, MembershipListener {
       assignment.topics?.filter(({ name, topicId }) => topics.get(name)?.topicId === topicId).map(({ name }) => name),
     );
     // An assignment with another broker epoch was made for an earlier session.
-    if (membership.isValid() && me?.tenure === membership.brokerEpoch) {
+    if (membership.isValid() && me?.brokerEpoch === membership.brokerEpoch) {
       this.#follow(known, before);
       this.#followShards(assignment.coordinators ?? []);
       if (this.options.assignment.isDrained(membership.nodeId)) this.#releaseUnused(assignment.partitions);
       const acted = { version: assignment.assignmentVersion, changesSeen };
-      membership.assigned(acted, (released) => this.#isSettled(released), (wish) => {
-        const entry = this.options.assignment.entryOf(wish.topic, wish.partition);
-        const isGranted = entry !== undefined && hasChoice(entry, wish.replicas ?? [wish.broker]);
-        return isGranted || topics.get(wish.topic) === undefined;
+      membership.assigned(acted, (released) => this.#isSettled(released), (choice) => {
+        const entry = this.options.assignment.entryOf(choice.topic, choice.partition);
+        const isGranted = entry !== undefined && hasChoice(entry, choice.replicas ?? [choice.broker]);
+        return isGranted || topics.get(choice.topic) === undefined;
       });
       // The broker that changed the topic may be waiting for this.
       if (changed) void membership.publish();

@@ -9,7 +9,7 @@
  * - A failure is logged once and retried in the next round. Other partitions are not affected.
  */
 
-import { type Clock, finishesWithin, othersTurn, sleep, whenSettled } from "../../base/clock.ts";
+import { type Clock, finishesWithin, sleep, whenSettled, yieldToEventLoop } from "../../base/clock.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
@@ -42,7 +42,7 @@ export interface LogMaintenanceOptions {
 const CHECKS_PER_TURN = 256;
 
 /** Problems already logged for a partition. */
-interface Said {
+interface ReportedProblems {
   readonly problems: Map<string, string>;
   futureTimestampMs: number | null;
 }
@@ -61,7 +61,7 @@ const KEEP_PROBLEM = "";
 export class LogMaintenance {
   readonly #options: LogMaintenanceOptions;
   readonly #stopping = new AbortController();
-  readonly #said = new WeakMap<Partition, Said>();
+  readonly #said = new WeakMap<Partition, ReportedProblems>();
   readonly #retaining = new Set<Partition>();
   #lastRead: { readonly topic: string; readonly isDone: Promise<boolean>; readonly untilMs: number } | null = null;
   #checks = 0;
@@ -151,7 +151,7 @@ export class LogMaintenance {
       dedupeBytes: config.get("log.cleaner.dedupe.buffer.size"),
       loadFactor: config.get("log.cleaner.io.buffer.load.factor"),
       ioBufferBytes: config.get("log.cleaner.io.buffer.size"),
-      place: cleaning,
+      executor: cleaning,
       mayChange: () => session.isValid() && !this.#stopping.signal.aborted,
     });
     if (outcome.kind === "failed") return outcome.problem;
@@ -204,7 +204,7 @@ export class LogMaintenance {
 
   #warnOfFuture(partition: Partition, futureTimestampMs: number | null): void {
     if ((this.#said.get(partition)?.futureTimestampMs ?? null) === futureTimestampMs) return;
-    this.#saidOf(partition).futureTimestampMs = futureTimestampMs;
+    this.#reportedOf(partition).futureTimestampMs = futureTimestampMs;
     if (futureTimestampMs === null) return;
     this.#options.logger.warn("timestamps in the future: retention uses the write time instead", {
       topic: partition.topic,
@@ -225,7 +225,7 @@ export class LogMaintenance {
    * is logged only if it differs from the last one.
    */
   async #guarded(task: string, partition: Partition, run: () => Promise<string | null>): Promise<void> {
-    if (++this.#checks % CHECKS_PER_TURN === 0) await othersTurn();
+    if (++this.#checks % CHECKS_PER_TURN === 0) await yieldToEventLoop();
     if (partition.isHung) return;
     let problem: string | null;
     try {
@@ -238,7 +238,7 @@ export class LogMaintenance {
     }
     if (problem === KEEP_PROBLEM) return;
     if (problem === null) return void this.#said.get(partition)?.problems.delete(task);
-    const { problems } = this.#saidOf(partition);
+    const { problems } = this.#reportedOf(partition);
     if (problems.get(task) === problem || await this.#isGone(partition)) return;
     problems.set(task, problem);
     this.#options.logger.error(`${task} failed`, { topic: partition.topic, partition: partition.index, problem });
@@ -255,7 +255,7 @@ export class LogMaintenance {
     }
   }
 
-  #saidOf(partition: Partition): Said {
+  #reportedOf(partition: Partition): ReportedProblems {
     let said = this.#said.get(partition);
     if (said === undefined) this.#said.set(partition, said = { problems: new Map(), futureTimestampMs: null });
     return said;

@@ -13,7 +13,7 @@ import type { Clock } from "../../base/clock.ts";
  * - `stalled`: the volume failed. Reads continue; writes are rejected until the next leader epoch.
  * - `abandoned`: it is being closed without writing, because it has another leader or was deleted.
  */
-export type PartitionStanding =
+export type PartitionStatus =
   | "follower"
   | "opening"
   | "recovering"
@@ -24,7 +24,7 @@ export type PartitionStanding =
 
 /** A partition's last recorded state. */
 export interface NotedState {
-  readonly state: PartitionStanding;
+  readonly state: PartitionStatus;
   /** Wall-clock time in ms since 1970. */
   readonly sinceMs: number;
   readonly why: string;
@@ -40,7 +40,7 @@ export class PartitionStates {
   }
 
   /** Records a state change. Repeating a state has no effect, except that it updates the reason of a stall. */
-  note(topic: string, index: number, state: PartitionStanding, why: string): void {
+  note(topic: string, index: number, state: PartitionStatus, why: string): void {
     const key = `${topic}/${index}`;
     if (this.#states.get(key)?.state === state && state !== "stalled") return;
     const sinceMs = this.#states.get(key)?.state === state ? this.#states.get(key)!.sinceMs : this.clock.wallMs();

@@ -26,9 +26,9 @@ import { closedSize } from "../../storage/unopened_log.ts";
 import type { DataFolders } from "../../cluster/topics/data_folders.ts";
 import type { FolderSpace } from "../../volume/isolation/folder_space.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
-import type { PartitionStanding, PartitionStates } from "./partition_states.ts";
+import type { PartitionStates, PartitionStatus } from "./partition_states.ts";
 import type { FolderResources } from "../../storage/log/resources.ts";
-import type { PartitionState, PartitionWatcher, ReadablePartition } from "./readable_partition.ts";
+import type { LogPhase, PartitionWatcher, ReadablePartition } from "./readable_partition.ts";
 import { TopicDisk } from "./topic_disk.ts";
 import { unlessHung } from "../../base/async/unless_hung.ts";
 
@@ -93,7 +93,7 @@ export class Partition implements ReadablePartition {
   #log: PartitionLog | null = null;
   /** The log once it is being closed. */
   #closingLog: PartitionLog | null = null;
-  #place: string | null = null;
+  #directory: string | null = null;
   /** Its files do not change until it is opened. */
   #unopenedBytes: number | null = null;
   #opening: Promise<PartitionLog | ErrorCode> | null = null;
@@ -121,11 +121,11 @@ export class Partition implements ReadablePartition {
   }
 
   /** Records a state, unless stalled: that state stays through all retries until an open succeeds. */
-  #noteUnlessStalled(state: PartitionStanding, why: string): void {
+  #noteUnlessStalled(state: PartitionStatus, why: string): void {
     if (this.options.states?.of(this.topic, this.index).state !== "stalled") this.#note(state, why);
   }
 
-  #note(state: PartitionStanding, why: string): void {
+  #note(state: PartitionStatus, why: string): void {
     this.options.states?.note(this.topic, this.index, state, why);
   }
 
@@ -137,21 +137,21 @@ export class Partition implements ReadablePartition {
 
   /** Returns the path of its files; cached, since only the leader moves them. @throws {DiskError} if unavailable */
   async located(): Promise<string> {
-    const place = this.#place ?? await this.#locate("cached");
-    return this.#place ??= place;
+    const directory = this.#directory ?? await this.#locate("cached");
+    return this.#directory ??= directory;
   }
 
   async #locate(freshness: Freshness): Promise<string> {
     if (this.topicId === null) return this.folder;
-    return (await this.options.folders?.locate(this.folder, this.topicId, freshness))?.place ?? this.folder;
+    return (await this.options.folders?.locate(this.folder, this.topicId, freshness))?.directory ?? this.folder;
   }
 
   async #assertLocated(names: ReadonlySet<string>): Promise<void> {
-    if (this.topicId === null || this.#place !== this.folder) return;
+    if (this.topicId === null || this.#directory !== this.folder) return;
     await this.options.folders?.assertAtHome(this.folder, this.topicId, names);
   }
 
-  get state(): PartitionState {
+  get state(): LogPhase {
     if (this.#closed) return "closed";
     if (this.#opening !== null) return "opening";
     if (this.#log === null) return "unopened";
@@ -191,7 +191,7 @@ export class Partition implements ReadablePartition {
       });
     }
     const timeoutMs = this.#openTimeoutMs();
-    return timeoutMs > 0 ? this.#patiently(this.#opening, timeoutMs) : ErrorCode.NOT_LEADER_OR_FOLLOWER;
+    return timeoutMs > 0 ? this.#openedWithin(this.#opening, timeoutMs) : ErrorCode.NOT_LEADER_OR_FOLLOWER;
   }
 
   #openTimeoutMs(): number {
@@ -217,7 +217,7 @@ export class Partition implements ReadablePartition {
 
   /** Whether an operation on its files has not returned for the session timeout. */
   get isHung(): boolean {
-    return this.options.guard?.isHung(this.#place ?? this.folder) === true;
+    return this.options.guard?.isHung(this.#directory ?? this.folder) === true;
   }
 
   /** Waits for work on this partition. Resolves to false if it is hung, so that the caller can go on with others. */
@@ -314,14 +314,14 @@ export class Partition implements ReadablePartition {
       await this.isFree;
       const disk = new TopicDisk(this.options.disk, clock, () => this.#isPresent(), clock.monotonicMs());
       if (!await this.#isWanted()) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
-      const place = this.#place = await this.#locate("current");
+      const directory = this.#directory = await this.#locate("current");
       this.#stepStartMs = clock.monotonicMs();
-      const log = await PartitionLog.takeOver(disk, place, {
+      const log = await PartitionLog.takeOver(disk, directory, {
         leaderEpoch: this.leaderEpoch,
         config: this.options.logConfigOf(this.topic),
         clock,
         logger,
-        resources: this.options.resources?.at(place),
+        resources: this.options.resources?.at(directory),
         handover,
         checkFolder: (names) => this.#assertLocated(names),
         mayLead: this.options.mayLead,
@@ -344,7 +344,7 @@ export class Partition implements ReadablePartition {
       this.#log = log;
       // The settings may have changed during the takeover.
       log.applyConfig(this.options.logConfigOf(this.topic));
-      this.space = this.options.guard?.spaceAt(place) ?? null;
+      this.space = this.options.guard?.spaceAt(directory) ?? null;
       const { scannedBytes } = log.report;
       this.#note("leading", `open under epoch ${this.leaderEpoch}; ${scannedBytes} bytes were read to recover it`);
       this.failedToOpen = false;
@@ -372,7 +372,10 @@ export class Partition implements ReadablePartition {
     return this.topicId === null || await this.options.isPresent?.(this.topic, this.topicId) !== false;
   }
 
-  async #patiently(opening: Promise<PartitionLog | ErrorCode>, timeoutMs: number): Promise<PartitionLog | ErrorCode> {
+  async #openedWithin(
+    opening: Promise<PartitionLog | ErrorCode>,
+    timeoutMs: number,
+  ): Promise<PartitionLog | ErrorCode> {
     const isOpen = await finishesWithin(this.options.clock, timeoutMs, opening);
     return isOpen ? await opening : ErrorCode.NOT_LEADER_OR_FOLLOWER;
   }

@@ -18,7 +18,7 @@ export type ReadableLog = Pick<
   | "activeProducers"
 >;
 
-export type PartitionState = "unopened" | "opening" | "leading" | "stalled" | "closed";
+export type LogPhase = "unopened" | "opening" | "leading" | "stalled" | "closed";
 
 /** Notified when a partition changes. */
 export interface PartitionWatcher {
@@ -31,7 +31,7 @@ export interface ReadablePartition {
   readonly topic: string;
   readonly index: number;
   readonly leaderEpoch: number;
-  readonly state: PartitionState;
+  readonly state: LogPhase;
   readonly mayBeBehind?: boolean;
   readonly appendedBytes: number;
   readonly readableBytes: number;

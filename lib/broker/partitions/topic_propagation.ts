@@ -3,7 +3,7 @@ import { type Clock, finishesWithin, until } from "../../base/clock.ts";
 import { hasTopic } from "../../cluster/membership/assignment.ts";
 import type { BrokerRecord } from "../../cluster/membership/broker_record.ts";
 import type { ControllerRequests } from "../../cluster/membership/controller_requests.ts";
-import type { LeaseWatch, Sighting } from "../../cluster/membership/lease_watch.ts";
+import type { LeaseWatch, Observation } from "../../cluster/membership/lease_watch.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import type { TopicIdentity } from "../../cluster/topics/topic_store.ts";
@@ -61,9 +61,9 @@ export class TopicPropagation {
     await requests.topicChanged(topic.name);
     while (!isApplied() && mayWait()) await assignment.nextChange();
     const version = assignment.latest?.assignmentVersion ?? 0;
-    const isBehind = ({ record, alive }: Sighting<BrokerRecord>) =>
+    const isBehind = ({ record, alive }: Observation<BrokerRecord>) =>
       alive && record.nodeId !== membership.nodeId && record.assignmentVersion < version;
-    const isDone = () => !brokers.sightings().some(isBehind) || !mayWait();
+    const isDone = () => !brokers.observations().some(isBehind) || !mayWait();
     const poll = () => isDone() || brokers.observe().catch(ignoreDiskError).then(isDone);
     await until(clock, poll, { intervalMs: POLL_MS, timeoutMs: othersTimeoutMs });
   }

@@ -2,17 +2,12 @@
  * A group shard as a partition of `__consumer_offsets`. Records are encoded from the journal's change feed when they are
  * fetched. All are durable, and none is transactional.
  */
-import { othersTurn } from "../../base/clock.ts";
+import { yieldToEventLoop } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import { offsetsTopicRecord } from "../../coordinator/groups/offsets_topic_records.ts";
 import type { Int64 } from "../../base/int64.ts";
 import type { Journal } from "../../storage/journal/journal.ts";
-import type {
-  PartitionState,
-  PartitionWatcher,
-  ReadableLog,
-  ReadablePartition,
-} from "../partitions/readable_partition.ts";
+import type { LogPhase, PartitionWatcher, ReadableLog, ReadablePartition } from "../partitions/readable_partition.ts";
 import { HEADER_BYTES, MAX_OFFSET_DELTA } from "../../protocol/records/batch.ts";
 import { buildBatch, type RecordInput } from "../../protocol/records/record.ts";
 import type { EpochEnd } from "../../storage/log/epochs.ts";
@@ -43,7 +38,7 @@ export class OffsetsPartition implements ReadablePartition, ReadableLog {
     return this.journal.epoch;
   }
 
-  get state(): PartitionState {
+  get state(): LogPhase {
     return this.journal.failure === null ? "leading" : "closed";
   }
 
@@ -85,7 +80,7 @@ export class OffsetsPartition implements ReadablePartition, ReadableLog {
 
   read(request: ReadRequest): ReadOutcome | Promise<ReadOutcome> {
     if (this.#bytesSinceYield >= SLICE_BYTES) {
-      return othersTurn().then(() => {
+      return yieldToEventLoop().then(() => {
         this.#bytesSinceYield = 0;
         return this.read(request);
       });

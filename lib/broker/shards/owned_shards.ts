@@ -29,7 +29,7 @@ export interface OwnedShardsOptions {
   readonly logger: Logger;
   readonly topics: Topics;
   readonly session: Session;
-  readonly guard?: { isHung(place: string): boolean } | undefined;
+  readonly guard?: { isHung(directory: string): boolean } | undefined;
   /** Returns the folder of a shard's journal. */
   folderOf(shard: number): string;
   /** Called when a shard cannot continue under its epoch. */

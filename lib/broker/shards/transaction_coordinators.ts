@@ -20,7 +20,7 @@ import { OwnedShards, type OwnedShardsOptions } from "./owned_shards.ts";
 export interface TransactionCoordinatorsOptions extends OwnedShardsOptions {
   readonly config: BrokerConfig;
   readonly producerIds: ProducerIds;
-  readonly endPlaces: TransactionEnvironment["endPlaces"];
+  readonly writeMarkers: TransactionEnvironment["writeMarkers"];
 }
 
 /** The owned transaction shards. */
@@ -36,10 +36,10 @@ export class TransactionCoordinators extends OwnedShards<TransactionCoordinator,
 }
 
 function coordinatorOptions(options: TransactionCoordinatorsOptions): Omit<TransactionCoordinatorOptions, "journal"> {
-  const { clock, config, logger, producerIds, endPlaces } = options;
+  const { clock, config, logger, producerIds, writeMarkers } = options;
   return {
     clock,
-    environment: { newProducerId: () => newProducerId(producerIds, logger), endPlaces },
+    environment: { newProducerId: () => newProducerId(producerIds, logger), writeMarkers },
     settings: () => ({
       maxTimeoutMs: config.get("transaction.max.timeout.ms"),
       timeoutIntervalMs: config.get("transaction.abort.timed.out.transaction.cleanup.interval.ms"),

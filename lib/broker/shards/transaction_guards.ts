@@ -5,7 +5,7 @@
  * response is then stale: a record written now would never get an end marker.
  */
 
-import type { TopicPartition } from "../../coordinator/transactions/transaction.ts";
+import type { TopicPartition } from "../../base/topic_partition.ts";
 
 /** The guard of one in-flight verification. */
 export interface TransactionGuard {
@@ -17,8 +17,8 @@ export interface TransactionGuard {
 export class TransactionGuards {
   readonly #taken = new Map<string, Set<{ isTripped: boolean }>>();
 
-  take(place: TopicPartition, producerId: number): TransactionGuard {
-    const key = keyOf(place, producerId);
+  take(participant: TopicPartition, producerId: number): TransactionGuard {
+    const key = keyOf(participant, producerId);
     let taken = this.#taken.get(key);
     if (taken === undefined) this.#taken.set(key, taken = new Set());
     const guard = {
@@ -33,8 +33,8 @@ export class TransactionGuards {
   }
 
   /** Trips the producer's guards for a partition in which its transaction is ending. */
-  trip(place: TopicPartition, producerId: number): void {
-    for (const guard of this.#taken.get(keyOf(place, producerId)) ?? []) guard.isTripped = true;
+  trip(participant: TopicPartition, producerId: number): void {
+    for (const guard of this.#taken.get(keyOf(participant, producerId)) ?? []) guard.isTripped = true;
   }
 }
 

@@ -9,30 +9,32 @@
 import { ErrorCode } from "../../base/errors.ts";
 import { writeTxnMarkersRequest, writeTxnMarkersResponse } from "../../protocol/messages/write_txn_markers.ts";
 import { buildEndTransactionMarker, markerRefusal, type SentMarker } from "../../protocol/records/control.ts";
-import type { TopicPartition } from "../../coordinator/transactions/transaction.ts";
-import type { TransactionPlaces } from "./transaction_places.ts";
-import { partitionKey } from "../../cluster/membership/assignment.ts";
+import type { TransactionContext } from "./transaction_context.ts";
 import { GROUP_SHARDS } from "../../cluster/membership/shard_layout.ts";
 import { unlessHung } from "../../base/async/unless_hung.ts";
+import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
 
 /** The parts of the broker needed to end a transaction locally. */
-export type EndingBroker = Pick<TransactionPlaces, "partitions" | "topics" | "groups" | "guards" | "clock" | "session">;
+export type EndingBroker = Pick<
+  TransactionContext,
+  "partitions" | "topics" | "groups" | "guards" | "clock" | "session"
+>;
 
 const WRITE_MARKERS_VERSION = 2;
 
 /** Ends a transaction in local and remote participants. Resolves with one code each: NONE once durable. */
-export async function endPlaces(
-  broker: EndingBroker & Pick<TransactionPlaces, "cluster" | "links" | "nodeId">,
-  places: readonly TopicPartition[],
+export async function writeMarkers(
+  broker: EndingBroker & Pick<TransactionContext, "cluster" | "links" | "nodeId">,
+  participants: readonly TopicPartition[],
   marker: SentMarker,
 ): Promise<ErrorCode[]> {
-  const codes: ErrorCode[] = places.map(() => ErrorCode.LEADER_NOT_AVAILABLE);
+  const codes: ErrorCode[] = participants.map(() => ErrorCode.LEADER_NOT_AVAILABLE);
   const elsewhere = new Map<number, number[]>();
   const ending: Promise<void>[] = [];
-  places.forEach((place, at) => {
-    const nodeId = keeperOf(broker, place);
+  participants.forEach((participant, at) => {
+    const nodeId = ownerOf(broker, participant);
     if (nodeId === broker.nodeId) {
-      ending.push(endHere(broker, place, marker).then((code) => void (codes[at] = code)));
+      ending.push(endHere(broker, participant, marker).then((code) => void (codes[at] = code)));
     } else if (nodeId !== null) {
       const there = elsewhere.get(nodeId);
       if (there === undefined) elsewhere.set(nodeId, [at]);
@@ -40,67 +42,70 @@ export async function endPlaces(
     }
   });
   for (const [nodeId, indexes] of elsewhere) {
-    const asked = indexes.map((at) => places[at]);
+    const asked = indexes.map((at) => participants[at]);
     ending.push(
       endThere(broker, nodeId, asked, marker).then((found) => indexes.forEach((at, i) => codes[at] = found[i])),
     );
   }
   await Promise.all(ending);
-  return codes.map((code, at) => code !== ErrorCode.NONE && isDeleted(broker, places[at]) ? ErrorCode.NONE : code);
+  return codes.map((code, at) =>
+    code !== ErrorCode.NONE && isDeleted(broker, participants[at]) ? ErrorCode.NONE : code
+  );
 }
 
 /** Ends a transaction in a local partition or group shard. Resolves with NONE once durable. */
 export async function endHere(
   broker: EndingBroker,
-  place: TopicPartition,
+  participant: TopicPartition,
   marker: SentMarker,
 ): Promise<ErrorCode> {
-  if (place.topic !== GROUP_SHARDS) return await writeMarker(broker, place, marker);
+  if (participant.topic !== GROUP_SHARDS) return await writeMarker(broker, participant, marker);
   const { groups, guards, clock } = broker;
-  const isHung = () => groups.isHung(place.partition);
+  const isHung = () => groups.isHung(participant.partition);
   if (isHung()) return ErrorCode.COORDINATOR_NOT_AVAILABLE;
-  guards.trip(place, marker.producerId);
-  const applying = groups.ofShard(place.partition).applyMarker(marker);
+  guards.trip(participant, marker.producerId);
+  const applying = groups.ofShard(participant.partition).applyMarker(marker);
   return await unlessHung(clock, isHung, applying) ? await applying : ErrorCode.COORDINATOR_NOT_AVAILABLE;
 }
 
-function keeperOf(
-  { cluster }: Pick<TransactionPlaces, "cluster">,
+function ownerOf(
+  { cluster }: Pick<TransactionContext, "cluster">,
   { topic, partition }: TopicPartition,
 ): number | null {
   if (topic === GROUP_SHARDS) return cluster.coordinatorOf(GROUP_SHARDS, partition);
-  return cluster.placeOf(topic, partition)?.nodeId ?? null;
+  return cluster.leadershipOf(topic, partition)?.nodeId ?? null;
 }
 
 /** A new partition can be missing from the registry or from the assignment. A deleted one is missing from both. */
 function isDeleted(
-  { topics, cluster }: Pick<TransactionPlaces, "topics" | "cluster">,
+  { topics, cluster }: Pick<TransactionContext, "topics" | "cluster">,
   { topic, partition }: TopicPartition,
 ): boolean {
   return topic !== GROUP_SHARDS && partition >= (topics.get(topic)?.partitionCount ?? 0) &&
-    cluster.placeOf(topic, partition) === null;
+    cluster.leadershipOf(topic, partition) === null;
 }
 
 async function writeMarker(
   { partitions, topics, guards, clock, session }: EndingBroker,
-  place: TopicPartition,
+  participant: TopicPartition,
   marker: SentMarker,
 ): Promise<ErrorCode> {
-  const partition = partitions.get(place.topic, place.partition);
+  const partition = partitions.get(participant.topic, participant.partition);
   if (partition === undefined) {
-    const isKnown = place.partition >= 0 && place.partition < (topics.get(place.topic)?.partitionCount ?? 0);
+    const isKnown = participant.partition >= 0 &&
+      participant.partition < (topics.get(participant.topic)?.partitionCount ?? 0);
     return isKnown ? ErrorCode.NOT_LEADER_OR_FOLLOWER : ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
   }
   const log = await partition.log();
   if (typeof log === "number") return log;
-  const refusal = markerRefusal(marker, log.standingOf(marker.producerId));
+  const refusal = markerRefusal(marker, log.statusOf(marker.producerId));
   if (refusal !== ErrorCode.NONE) return refusal;
   const nowMs = clock.wallMs();
   const batch = buildEndTransactionMarker(marker, nowMs);
   const outcome = log.append(batch, nowMs);
   if (outcome.kind === "refused") return outcome.errorCode;
   partition.appendedBytes += batch.length;
-  guards.trip(place, marker.producerId);
+  guards.trip(participant, marker.producerId);
   // Whatever `flush.*` say: the coordinator forgets the partition next, so a lost marker would never be repeated.
   const syncing = log.durable(outcome.ticket)
     .then((errorCode) => errorCode === ErrorCode.NONE && log.durableOffset < outcome.ticket ? log.flush() : errorCode);
@@ -110,12 +115,12 @@ async function writeMarker(
 }
 
 async function endThere(
-  { links }: Pick<TransactionPlaces, "links">,
+  { links }: Pick<TransactionContext, "links">,
   nodeId: number,
-  places: readonly TopicPartition[],
+  participants: readonly TopicPartition[],
   { producerId, producerEpoch, coordinatorEpoch, result, bumpsEpoch }: SentMarker,
 ): Promise<ErrorCode[]> {
-  const topics = Map.groupBy(places, ({ topic }) => topic);
+  const topics = Map.groupBy(participants, ({ topic }) => topic);
   const reply = await links.call(nodeId, writeTxnMarkersRequest, writeTxnMarkersResponse, WRITE_MARKERS_VERSION, {
     markers: [{
       producerId,
@@ -133,5 +138,7 @@ async function endThere(
   for (const { name, partitions } of reply?.markers[0]?.topics ?? []) {
     for (const { partitionIndex, errorCode } of partitions) codes.set(`${name}/${partitionIndex}`, errorCode);
   }
-  return places.map((place) => (codes.get(partitionKey(place)) ?? ErrorCode.NETWORK_EXCEPTION) as ErrorCode);
+  return participants.map((participant) =>
+    (codes.get(partitionKey(participant)) ?? ErrorCode.NETWORK_EXCEPTION) as ErrorCode
+  );
 }

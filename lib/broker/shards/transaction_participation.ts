@@ -11,27 +11,28 @@ import {
   addPartitionsToTxnRequest,
   addPartitionsToTxnResponse,
 } from "../../protocol/messages/add_partitions_to_txn.ts";
-import type { ProducerIdentity, TopicPartition } from "../../coordinator/transactions/transaction.ts";
-import type { TransactionPlaces } from "./transaction_places.ts";
+import type { ProducerIdentity } from "../../coordinator/transactions/transaction.ts";
+import type { TransactionContext } from "./transaction_context.ts";
 import { GROUP_SHARDS, TRANSACTION_SHARDS, transactionShardOf } from "../../cluster/membership/shard_layout.ts";
 import type { TransactionGuard } from "./transaction_guards.ts";
+import type { TopicPartition } from "../../base/topic_partition.ts";
 
 /** The result of verifying a transactional write. */
 export interface Admission {
   /** Returns NONE if the partition may be written to now, or else the error. */
-  refusalOf(place: TopicPartition): ErrorCode;
+  refusalOf(participant: TopicPartition): ErrorCode;
   /** Must be called after all writes. */
   release(): void;
 }
 
 /** The coordinator's answers; null for a place that it was not asked about. */
 interface Verification {
-  refusalOf(place: TopicPartition): ErrorCode | null;
+  refusalOf(participant: TopicPartition): ErrorCode | null;
   release(): void;
 }
 
 type ParticipatingBroker = Pick<
-  TransactionPlaces,
+  TransactionContext,
   "transactions" | "cluster" | "links" | "guards" | "nodeId" | "partitions" | "groups"
 >;
 
@@ -42,13 +43,13 @@ export function participate(
   broker: ParticipatingBroker,
   transactionalId: string,
   producer: ProducerIdentity,
-  places: readonly TopicPartition[],
+  participants: readonly TopicPartition[],
   joins: boolean,
 ): Admission | Promise<Admission> {
-  const unknown = places.filter((place) => ownVerdict(broker, producer, place) === null);
+  const unknown = participants.filter((participant) => ownVerdict(broker, producer, participant) === null);
   const admissionWith = (asked: Verification | null): Admission => ({
-    refusalOf: (place) =>
-      ownVerdict(broker, producer, place) ?? asked?.refusalOf(place) ?? ErrorCode.CONCURRENT_TRANSACTIONS,
+    refusalOf: (participant) =>
+      ownVerdict(broker, producer, participant) ?? asked?.refusalOf(participant) ?? ErrorCode.CONCURRENT_TRANSACTIONS,
     release: () => asked?.release(),
   });
   if (unknown.length === 0) return admissionWith(null);
@@ -59,7 +60,8 @@ export function participate(
   }
   const admissionAfter = (refusal: ErrorCode) =>
     admissionWith({
-      refusalOf: (place) => refusal || transactions.of(transactionalId).verify(transactionalId, producer, [place]),
+      refusalOf: (participant) =>
+        refusal || transactions.of(transactionalId).verify(transactionalId, producer, [participant]),
       release: () => {},
     });
   const added = joins ? transactions.of(transactionalId).add(transactionalId, producer, unknown) : ErrorCode.NONE;
@@ -76,7 +78,7 @@ function ownVerdict(
   { topic, partition }: TopicPartition,
 ): ErrorCode | null {
   const keeper = topic === GROUP_SHARDS ? groups.ofShard(partition) : partitions.get(topic, partition)?.openLog;
-  const known = keeper?.standingOf(producerId);
+  const known = keeper?.statusOf(producerId);
   if (known === undefined) return null;
   if (producerEpoch < known.producerEpoch) return ErrorCode.INVALID_PRODUCER_EPOCH;
   return known.isOpen && producerEpoch === known.producerEpoch ? ErrorCode.NONE : null;
@@ -92,17 +94,17 @@ async function ask(
   keeper: number,
   transactionalId: string,
   { producerId, producerEpoch }: ProducerIdentity,
-  places: readonly TopicPartition[],
+  participants: readonly TopicPartition[],
   joins: boolean,
 ): Promise<Verification> {
   const { guards, links } = broker;
   const taken = new Map<string, { readonly guard: TransactionGuard; readonly owner: unknown }>();
   const topics = new Map<string, number[]>();
-  for (const place of places) {
-    if (taken.has(keyOf(place))) continue;
-    taken.set(keyOf(place), { guard: guards.take(place, producerId), owner: ownerOf(broker, place) });
-    if (!topics.has(place.topic)) topics.set(place.topic, []);
-    topics.get(place.topic)!.push(place.partition);
+  for (const participant of participants) {
+    if (taken.has(keyOf(participant))) continue;
+    taken.set(keyOf(participant), { guard: guards.take(participant, producerId), owner: ownerOf(broker, participant) });
+    if (!topics.has(participant.topic)) topics.set(participant.topic, []);
+    topics.get(participant.topic)!.push(participant.partition);
   }
   const reply = await links.call(
     keeper,
@@ -130,13 +132,13 @@ async function ask(
     }
   }
   return {
-    refusalOf(place) {
-      const key = keyOf(place);
+    refusalOf(participant) {
+      const key = keyOf(participant);
       const before = taken.get(key);
       if (before === undefined) return null;
       const code = codes.get(key) ?? ErrorCode.COORDINATOR_NOT_AVAILABLE;
       // While another broker had the place, a marker could be written without tripping the guard.
-      const mayHaveEnded = before.guard.isTripped || before.owner !== ownerOf(broker, place);
+      const mayHaveEnded = before.guard.isTripped || before.owner !== ownerOf(broker, participant);
       return code === ErrorCode.NONE && mayHaveEnded ? ErrorCode.CONCURRENT_TRANSACTIONS : code;
     },
     release() {

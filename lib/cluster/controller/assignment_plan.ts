@@ -21,11 +21,12 @@ import {
   type PartitionAssignment,
 } from "../membership/assignment.ts";
 import type { BalancePolicy } from "../membership/balance_policy.ts";
-import type { BrokerFacts } from "../membership/broker_record.ts";
+import type { BrokerRegistration } from "../membership/broker_record.ts";
 import { indexOf } from "../membership/partition_index.ts";
 import { PartitionMap } from "../membership/partition_map.ts";
 import { hasList, type ListedBroker, ReplicaLists } from "./replica_lists.ts";
 import { Vacancies } from "./vacancies.ts";
+import type { TopicPartition } from "../../base/topic_partition.ts";
 
 /** A broker as the planner needs it. */
 export interface PlannedBroker extends ListedBroker {
@@ -33,7 +34,7 @@ export interface PlannedBroker extends ListedBroker {
   readonly draining: boolean;
   /** Epoch of its session. */
   readonly brokerEpoch: number;
-  readonly given: BrokerFacts["given"];
+  readonly given: BrokerRegistration["given"];
   /** The last sign of life of a dead broker, in wall-clock ms. */
   readonly diedMs?: number;
   /** Number of topic changes that it has reported. */
@@ -111,7 +112,7 @@ export function planAssignment(input: PlanInput): Assignment | null {
       id,
       health: alive ? (draining ? "draining" : "alive") : "dead",
       lastSeen: time,
-      tenure: brokerEpoch,
+      brokerEpoch,
       changes,
     })),
     partitions,
@@ -122,8 +123,6 @@ export function planAssignment(input: PlanInput): Assignment | null {
   };
   return previous !== null && isSame(previous, next) ? null : next;
 }
-
-type PartitionPlace = Pick<PartitionAssignment, "topic" | "partition">;
 
 function isMoving({ moveTo }: PartitionAssignment): boolean {
   return moveTo !== undefined;
@@ -152,7 +151,7 @@ class Plan {
   readonly #load: Map<string, number>;
   readonly #given = new Map<string, PlannedBroker["given"][number]>();
   /** The partitions in `#given`, which is slower to ask. */
-  readonly #released: PartitionMap<PartitionPlace>;
+  readonly #released: PartitionMap<TopicPartition>;
   readonly #brokerEpochs = new Map<string, number>();
   /** The brokers that several partitions avoid. None if that is most of them: the cause is then the volume. */
   readonly #sick: ReadonlySet<string>;
@@ -173,7 +172,9 @@ class Plan {
     for (const { id, given } of alive) {
       for (const one of given) this.#given.set(`${id} ${leadershipKey(one)}`, one);
     }
-    for (const { id, tenure } of previous?.brokers ?? []) if (tenure !== undefined) this.#brokerEpochs.set(id, tenure);
+    for (const { id, brokerEpoch } of previous?.brokers ?? []) {
+      if (brokerEpoch !== undefined) this.#brokerEpochs.set(id, brokerEpoch);
+    }
     const stalls = Map.groupBy(held.filter(({ stalled }) => stalled).flatMap(({ stalled }) => stalled!.on), (id) => id);
     const sick = this.#eligible.filter((id) => (stalls.get(id)?.length ?? 0) > 1);
     this.#sick = new Set(2 * sick.length > this.#eligible.length ? [] : sick);
@@ -265,10 +266,10 @@ class Plan {
 
   /** Returns the indexes of `entries` by descending cost: moving heavy partitions first takes fewer moves. */
   #heaviestFirst(entries: readonly PartitionAssignment[]): number[] {
-    const places = entries.map((_, at) => at);
-    if (!this.byLoad) return places;
+    const indexes = entries.map((_, at) => at);
+    if (!this.byLoad) return indexes;
     const costs = entries.map((entry) => this.#costOf(entry));
-    return places.sort((a, b) => costs[b] - costs[a] || a - b);
+    return indexes.sort((a, b) => costs[b] - costs[a] || a - b);
   }
 
   #moved(entry: PartitionAssignment, target: string): PartitionAssignment {
@@ -401,12 +402,12 @@ class Plan {
     return this.#load.get(id) ?? 0;
   }
 
-  #count(id: string, partition: PartitionPlace, times: 1 | -1): void {
+  #count(id: string, partition: TopicPartition, times: 1 | -1): void {
     const load = this.#load.get(id);
     if (load !== undefined) this.#load.set(id, load + times * this.#costOf(partition));
   }
 
-  #costOf({ topic, partition }: PartitionPlace): number {
+  #costOf({ topic, partition }: TopicPartition): number {
     return this.byLoad ? this.input.costOf(topic, partition) : 1;
   }
 
@@ -424,7 +425,7 @@ function isSame(a: Assignment, b: Assignment): boolean {
     sameList(
       a.brokers,
       b.brokers,
-      (x, y) => x.id === y.id && x.health === y.health && x.tenure === y.tenure && x.changes === y.changes,
+      (x, y) => x.id === y.id && x.health === y.health && x.brokerEpoch === y.brokerEpoch && x.changes === y.changes,
     ) &&
     sameList(a.partitions, b.partitions, sameEntry) &&
     sameList(a.coordinators ?? [], b.coordinators ?? [], sameEntry) &&

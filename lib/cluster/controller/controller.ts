@@ -12,13 +12,13 @@
  * `assignment_follower.ts`) and the holder replaces it.
  */
 
-import { atNextBeat, type Clock, sleep } from "../../base/clock.ts";
+import { atNextTick, type Clock, sleep } from "../../base/clock.ts";
 import { indexOf } from "../membership/partition_index.ts";
 import { PartitionMap } from "../membership/partition_map.ts";
 import { brokerIdOf, byBroker, retiredWorkers } from "../membership/worker_ids.ts";
 import { DamagedFileError, type JsonFile } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
-import { type Assignment, isLater, partitionKey } from "../membership/assignment.ts";
+import { type Assignment, isLater } from "../membership/assignment.ts";
 import { AssignmentFile } from "../membership/assignment_file.ts";
 import { fenceTemporaries } from "../../volume/disk/fence.ts";
 import { listUncached } from "../../volume/disk/list_uncached.ts";
@@ -30,6 +30,7 @@ import { HeldLease, LeaseHeldError, type LeaseOptions } from "../membership/leas
 import { LEASE_POLL_MS, type LeaseWatch } from "../membership/lease_watch.ts";
 import { PlanSchedule } from "./plan_schedule.ts";
 import { type OperatorRequests, PlanningInputs } from "./planning_inputs.ts";
+import { partitionKey } from "../../base/topic_partition.ts";
 
 /** The topics on the volume. */
 export interface TopicSource {
@@ -76,9 +77,9 @@ export interface ControllerOptions {
 }
 
 /** Poll interval for broker leases. */
-const LOOK_INTERVAL_MS = 100;
+const POLL_INTERVAL_MS = 100;
 /** Poll interval while partitions are moving. */
-const MOVING_LOOK_INTERVAL_MS = 5;
+const MOVING_POLL_INTERVAL_MS = 5;
 /** Interval between reloads of all topics, to catch unreported changes. */
 const REFRESH_INTERVAL_MS = 30_000;
 /** With many topics, the interval is this much for each, so that an idle controller stays idle. */
@@ -153,7 +154,7 @@ export class Controller {
           this.#lease = lease;
           this.options.onElected?.(lease.epoch);
           try {
-            await this.#reign(lease);
+            await this.#runTerm(lease);
           } finally {
             this.#lease = null;
             await lease.release().catch((error) => this.#report("cannot release the controller lease", error));
@@ -176,7 +177,7 @@ export class Controller {
     }
   }
 
-  async #reign(lease: HeldLease): Promise<void> {
+  async #runTerm(lease: HeldLease): Promise<void> {
     const { clock } = this.options;
     this.#refreshWanted = null;
     this.#schedule.reset();
@@ -228,7 +229,7 @@ export class Controller {
         this.#report("controller cannot update the assignment; retrying", error);
         // After an unexpected error it steps down: the next term starts from what is on the volume.
         if (!isVolumeError(error)) return await sleep(clock, VERIFY_INTERVAL_MS);
-        await sleep(clock, LOOK_INTERVAL_MS);
+        await sleep(clock, POLL_INTERVAL_MS);
         continue;
       }
       this.#orders.observe(current ?? null);
@@ -238,10 +239,10 @@ export class Controller {
 
   /** A failover between brokers must be quick. The workers of a single broker die together. */
   #restMs(): number {
-    if (this.#orders.sawMoves) return MOVING_LOOK_INTERVAL_MS;
+    if (this.#orders.sawMoves) return MOVING_POLL_INTERVAL_MS;
     const { brokers } = this.options;
-    const live = new Set(brokers.sightings().flatMap(({ record, alive }) => alive ? brokerIdOf(record.nodeId) : []));
-    return brokers.pollIntervalMs(live.size === 1 ? LEASE_POLL_MS : LOOK_INTERVAL_MS);
+    const live = new Set(brokers.observations().flatMap(({ record, alive }) => alive ? brokerIdOf(record.nodeId) : []));
+    return brokers.pollIntervalMs(live.size === 1 ? LEASE_POLL_MS : POLL_INTERVAL_MS);
   }
 
   /** A cached listing may lack a broker that the previous controller knew. It must not be taken for dead. */
@@ -336,16 +337,16 @@ export class Controller {
     // A broker that has not applied the current assignment may lead partitions that are not in it.
     const isBehind = previous !== null &&
       this.#brokers().some(({ record, alive }) => alive && record.assignmentVersion < previous.assignmentVersion);
-    // A dead broker cannot withdraw its wishes. They count until an assignment has noted its death.
+    // A dead broker cannot withdraw its leader choices. They count until an assignment has noted its death.
     const dead = new Set(previous?.brokers.flatMap(({ id, health }) => health === "dead" ? id : []));
-    const wished = this.#brokers().flatMap(({ record, alive }) =>
-      alive || !dead.has(brokerName(record.nodeId)) ? record.wishes : []
+    const chosen = this.#brokers().flatMap(({ record, alive }) =>
+      alive || !dead.has(brokerName(record.nodeId)) ? record.leaderChoices : []
     );
     this.#orders.observe(previous);
     const releases = brokers.flatMap(({ id, given }) => given.map((one) => [id, one]));
     const basis = {
       facts: JSON.stringify([brokers.map(({ given: _, ...facts }) => facts), lease.epoch, this.#orders.mark]),
-      requests: new Set([...releases, ...wished].map((request) => JSON.stringify(request))),
+      requests: new Set([...releases, ...chosen].map((request) => JSON.stringify(request))),
       previous,
       isBehind,
       atMs: clock.monotonicMs(),
@@ -356,7 +357,9 @@ export class Controller {
       this.#revisions = new Map(present.map((one) => [one.name, one.revision]));
     }
     await this.#findEpochs(present, brokers.flatMap(({ given }) => given), previous);
-    const wishes = new PartitionMap(wished.map((wish) => ({ ...wish, replicas: wish.replicas ?? [wish.broker] })));
+    const leaderChoices = new PartitionMap(
+      chosen.map((choice) => ({ ...choice, replicas: choice.replicas ?? [choice.broker] })),
+    );
     let awaitsBrokers = false;
     const next = planAssignment({
       previous,
@@ -367,7 +370,7 @@ export class Controller {
       wallMs: clock.wallMs(),
       epochOnDisk: (topic, partition) => this.#epochs.get(`${topic}/${partition}`) ?? -1,
       mayBeLed: () => awaitsBrokers = isBehind,
-      wanted: (topic, partition) => wishes.get(topic, partition)?.replicas,
+      wanted: (topic, partition) => leaderChoices.get(topic, partition)?.replicas,
       movesAtOnce: movesAtOnce(
         previous,
         new Set(brokers.filter((one) => one.alive && one.draining).map(({ id }) => id)),
@@ -424,8 +427,8 @@ export class Controller {
         if (!isKnown) unknown.push({ topic: name, partition });
       }
     }
-    await mapLimited(unknown, LISTED_AT_ONCE, async (place) => {
-      this.#epochs.set(partitionKey(place), await this.options.epochOnDisk(place.topic, place.partition));
+    await mapLimited(unknown, LISTED_AT_ONCE, async (key) => {
+      this.#epochs.set(partitionKey(key), await this.options.epochOnDisk(key.topic, key.partition));
     });
     // A partition that was never opened shows its epoch only in the record of the broker that released it.
     for (const one of previous === null ? given : []) {
@@ -435,7 +438,7 @@ export class Controller {
 
   /** Returns the brokers sorted by node id, so that planning is deterministic. */
   #brokers() {
-    return this.options.brokers.sightings().sort((a, b) => a.record.nodeId - b.record.nodeId);
+    return this.options.brokers.observations().sort((a, b) => a.record.nodeId - b.record.nodeId);
   }
 
   /** Restores the topic revisions and change counters from the assignment. */
@@ -517,7 +520,7 @@ export class Controller {
 
   async #rest(ms: number): Promise<void> {
     const poked = this.#poked.promise;
-    const timer = atNextBeat(this.options.clock, ms, () => this.#poked.resolve());
+    const timer = atNextTick(this.options.clock, ms, () => this.#poked.resolve());
     await poked;
     timer.cancel();
   }

@@ -16,7 +16,7 @@ export function* controllerMetrics(
   yield kafka("activecontrollercount", "1 on the active controller, otherwise 0.", Number(isActive));
   if (!isActive) return;
   const alive = new Set(
-    brokers.sightings().filter(({ alive }) => alive).map(({ record }) => brokerName(record.nodeId)),
+    brokers.observations().filter(({ alive }) => alive).map(({ record }) => brokerName(record.nodeId)),
   );
   const count = new Set(alive.values().map(brokerIdByName)).size;
   yield kafka("activebrokercount", "Brokers with a session.", count);

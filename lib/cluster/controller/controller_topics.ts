@@ -12,7 +12,7 @@ import type { TopicIdentity } from "../topics/topic_store.ts";
 import type { Topic, TopicListener } from "../topics/topic_registry.ts";
 
 /** Interval between checks of the brokers' progress. */
-const LOOK_MS = 20;
+const POLL_MS = 20;
 
 export interface ControllerTopicsOptions {
   readonly clock: Clock;
@@ -52,8 +52,8 @@ export class ControllerTopics implements TopicListener {
     const known = () =>
       hasTopic(this.#assignment, topic) &&
       this.#assignment!.partitions.filter((entry) => entry.topic === topic.name).length >= topic.partitionCount;
-    const canAssign = () => this.#isInOffice && brokers.sightings().some(({ alive }) => alive);
-    await until(clock, () => known() || !this.options.exists(topic) || !canAssign(), { intervalMs: LOOK_MS });
+    const canAssign = () => this.#isActive && brokers.observations().some(({ alive }) => alive);
+    await until(clock, () => known() || !this.options.exists(topic) || !canAssign(), { intervalMs: POLL_MS });
   }
 
   topicAltered(name: string): void {
@@ -65,15 +65,16 @@ export class ControllerTopics implements TopicListener {
     const { controller, clock, brokers } = this.options;
     controller().topicChanged(topic.name);
     const isUnassigned = () => this.#assignment !== null && !hasTopic(this.#assignment, topic);
-    await until(clock, () => isUnassigned() || !this.#isInOffice, { intervalMs: LOOK_MS });
+    await until(clock, () => isUnassigned() || !this.#isActive, { intervalMs: POLL_MS });
     const version = this.#assignment?.assignmentVersion ?? 0;
-    const isBehind = () => brokers.sightings().some(({ record, alive }) => alive && record.assignmentVersion < version);
-    const isDone = () => !isBehind() || !this.#isInOffice;
+    const isBehind = () =>
+      brokers.observations().some(({ record, alive }) => alive && record.assignmentVersion < version);
+    const isDone = () => !isBehind() || !this.#isActive;
     const poll = () => isDone() || brokers.observe().catch(ignoreDiskError).then(isDone);
-    await until(clock, poll, { intervalMs: LOOK_MS });
+    await until(clock, poll, { intervalMs: POLL_MS });
   }
 
-  get #isInOffice(): boolean {
+  get #isActive(): boolean {
     return !this.#stopped && this.options.controller().isActive;
   }
 }

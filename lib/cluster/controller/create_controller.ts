@@ -134,7 +134,7 @@ export function createController(options: CreateControllerOptions): Controller {
     epochOnDisk: (topic, partition) => {
       const home = `${dataFolder}/${topic}/${partition}`;
       const topicId = topics.get(topic)?.topicId;
-      return epochOnDisk(disk, async () => topicId && folders ? (await folders.locate(home, topicId)).place : home);
+      return epochOnDisk(disk, async () => topicId && folders ? (await folders.locate(home, topicId)).directory : home);
     },
     orders: async () => ({
       drains: await readDrainRequests(disk, dataFolder),
@@ -144,7 +144,7 @@ export function createController(options: CreateControllerOptions): Controller {
       readLoads(
         disk,
         dataFolder,
-        options.brokers.sightings().flatMap(({ record, alive }) => alive ? record.nodeId : []),
+        options.brokers.observations().flatMap(({ record, alive }) => alive ? record.nodeId : []),
       ),
     remembered: options.remembered,
     shouldYield: () => election?.isHeld === false || options.shouldYield?.() === true,

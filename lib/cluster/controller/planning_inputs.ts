@@ -115,12 +115,12 @@ export class PlanningInputs {
       const key = leadershipKey(entry);
       const begunMs = this.#begun.get(key) ?? nowMs;
       begun.set(key, begunMs);
-      if (nowMs - begunMs >= this.#patienceWith(entry.broker)) this.#stuck.add(key);
+      if (nowMs - begunMs >= this.#moveTimeoutOf(entry.broker)) this.#stuck.add(key);
     }
     this.#begun = begun;
   }
 
-  #patienceWith(broker: string): number {
+  #moveTimeoutOf(broker: string): number {
     return this.#orders.drains.get(brokerIdByName(broker))?.partitionTimeoutMs ?? PARTITION_TIMEOUT_MS;
   }
 }

@@ -27,7 +27,7 @@ export class ReplicaLists {
   /** The brokers that are not gone. */
   readonly #racks: ReadonlyMap<string, string | null | undefined>;
   /** In how many lists each broker stands, and in how many it is first. */
-  readonly #places = new Map<string, number>();
+  readonly #replicaCounts = new Map<string, number>();
   readonly #firsts = new Map<string, number>();
   /** The name of the broker of each worker but the first. */
   readonly #brokers = new Map<string, string>();
@@ -89,7 +89,7 @@ export class ReplicaLists {
       list.filter((other) => this.#isSameBroker(id, other)).length,
       this.eligible.includes(id) ? 0 : 1,
       racks.filter((rack) => rack && rack === this.#racks.get(id)).length,
-      this.#places.get(id) ?? 0,
+      this.#replicaCounts.get(id) ?? 0,
     ]);
   }
 
@@ -99,7 +99,7 @@ export class ReplicaLists {
 
   #count(list: readonly string[], times: 1 | -1): void {
     this.#firsts.set(list[0], (this.#firsts.get(list[0]) ?? 0) + times);
-    for (const id of list) this.#places.set(id, (this.#places.get(id) ?? 0) + times);
+    for (const id of list) this.#replicaCounts.set(id, (this.#replicaCounts.get(id) ?? 0) + times);
   }
 }
 

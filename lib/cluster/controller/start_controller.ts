@@ -21,7 +21,7 @@ import type { Logger } from "../../base/observability/logger.ts";
 import { FolderTopicStore } from "../topics/topic_store.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { BrokerConnections } from "../../network/client/broker_connections.ts";
-import { type ControllerFacts, controllerIsHealthy, controllerIsReady } from "../../base/observability/health.ts";
+import { type ControllerHealthState, controllerIsHealthy, controllerIsReady } from "../../base/observability/health.ts";
 import { controllerMetrics } from "./controller_metrics.ts";
 import { ControllerTopics } from "./controller_topics.ts";
 import { BrokerHeartbeats } from "../../network/client/broker_heartbeats.ts";
@@ -109,7 +109,7 @@ export async function startController(
     clock,
     logger,
     clientId: name,
-    addressOf: (id) => listenerForBrokers(brokers.sightings().find(({ record }) => record.nodeId === id)?.record),
+    addressOf: (id) => listenerForBrokers(brokers.observations().find(({ record }) => record.nodeId === id)?.record),
     logIn: (exchange, certificate) => secret.logIn(exchange, certificate),
   });
   // A dedicated controller only sends heartbeats. It learns of changes by polling.
@@ -129,7 +129,7 @@ export async function startController(
     election,
     onAssigned(assignment) {
       changes.assigned(assignment);
-      for (const { record, alive } of brokers.sightings()) {
+      for (const { record, alive } of brokers.observations()) {
         if (alive) heartbeats.tell(record.nodeId, assignment.assignmentVersion);
       }
     },
@@ -203,7 +203,7 @@ function healthPart(
   { election, operator, otlp, clusterId, logger }: StartControllerOptions & { clusterId: string; logger: Logger },
 ): Part & { readonly port: number | null; stopping(): void } {
   let isStopping = false;
-  const facts = (): ControllerFacts => ({
+  const facts = (): ControllerHealthState => ({
     isStopping,
     electionProblem: election?.problem,
     operatorProblems: operator?.problems(),

@@ -4,6 +4,7 @@
  */
 
 import * as z from "zod";
+import { partitionKey } from "../../base/topic_partition.ts";
 
 const partitionSchema = z.looseObject({
   topic: z.string(),
@@ -63,7 +64,7 @@ const assignmentSchema = z.looseObject({
     health: z.string(),
     lastSeen: z.string(),
     /** Broker epoch: the epoch of the session that the broker leads in. */
-    tenure: z.int().optional(),
+    brokerEpoch: z.int().optional(),
     /** Number of the broker's topic changes that this assignment reflects. */
     changes: z.int().optional(),
   })),
@@ -107,11 +108,6 @@ export function avoids({ stalled }: PartitionAssignment, broker: string): boolea
 export function hasChoice(entry: PartitionAssignment, wanted: readonly string[]): boolean {
   return wanted[0] === entry.preferred && wanted.join() === (entry.replicas?.join() ?? entry.preferred) &&
     !avoids(entry, wanted[0]);
-}
-
-/** Returns `topic/partition`. */
-export function partitionKey({ topic, partition }: { readonly topic: string; readonly partition: number }): string {
-  return `${topic}/${partition}`;
 }
 
 /** Returns `topic/partition@epoch`. */

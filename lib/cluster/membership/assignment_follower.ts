@@ -5,7 +5,7 @@
  * detects a late write by a deposed controller: the successor acquires the lease before it reads the assignment, so if
  * a file came too late for the successor to see, the lease already has the new epoch.
  */
-import { type Clock, onBeats, type Timer } from "../../base/clock.ts";
+import { type Clock, onTicks, type Timer } from "../../base/clock.ts";
 import { DamagedFileError, JsonFile, readJson } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { type Assignment, isLater } from "./assignment.ts";
@@ -20,18 +20,18 @@ export interface FollowerOptions {
   readonly folder: string;
   /** The assignment file, if this process shares it. */
   readonly file?: JsonFile<Assignment> | undefined;
-  /** Returns whether to poll rarely, and leave it to `lookAgain` to find changes quickly. */
-  isPatient?(): boolean;
+  /** Returns whether to poll rarely, and leave it to `pollAgain` to find changes quickly. */
+  pollsSlowly?(): boolean;
   onAssignment(assignment: Assignment): void;
   onProblem(problem: string, error: unknown): void;
 }
 
 /** Poll interval, for changes that no heartbeat announced. */
-const LOOK_INTERVAL_MS = 100;
-/** Poll interval with `isPatient`. */
-const PATIENT_LOOK_INTERVAL_MS = 500;
+const POLL_INTERVAL_MS = 100;
+/** Poll interval with `pollsSlowly`. */
+const SLOW_POLL_INTERVAL_MS = 500;
 /** Poll interval while partitions are moving. */
-const MOVING_LOOK_INTERVAL_MS = 20;
+const MOVING_POLL_INTERVAL_MS = 20;
 /** The file is reread this often regardless: cached attributes may be seconds old, but opening gets fresh content. */
 const READ_INTERVAL_MS = 1000;
 /** Minimum time between reports of a failed check. */
@@ -43,7 +43,7 @@ export class AssignmentFollower {
   #mark = "";
   #readAtMs = -Infinity;
   #reportedAtMs = -Infinity;
-  #looking: Promise<void> | null = null;
+  #polling: Promise<void> | null = null;
   #timer: Timer | null = null;
   #stopped = false;
   #isMoving = false;
@@ -61,37 +61,37 @@ export class AssignmentFollower {
 
   /** Starts polling. Resolves after the first check. */
   async start(): Promise<void> {
-    await this.look();
+    await this.poll();
     if (this.#stopped) return;
-    this.#timer = onBeats(this.options.clock, () => this.#intervalMs(), () => this.look());
+    this.#timer = onTicks(this.options.clock, () => this.#intervalMs(), () => this.poll());
   }
 
   #intervalMs(): number {
-    if (this.#isMoving) return MOVING_LOOK_INTERVAL_MS;
-    return this.options.isPatient?.() ? PATIENT_LOOK_INTERVAL_MS : LOOK_INTERVAL_MS;
+    if (this.#isMoving) return MOVING_POLL_INTERVAL_MS;
+    return this.options.pollsSlowly?.() ? SLOW_POLL_INTERVAL_MS : POLL_INTERVAL_MS;
   }
 
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#timer?.cancel();
-    await this.#looking;
+    await this.#polling;
   }
 
   /** Checks the file now. Resolves when any new assignment has been delivered. */
-  look(): Promise<void> {
-    this.#looking ??= this.#look().finally(() => this.#looking = null);
-    return this.#looking;
+  poll(): Promise<void> {
+    this.#polling ??= this.#poll().finally(() => this.#polling = null);
+    return this.#polling;
   }
 
   /** Rereads the file after any check in flight, unless `version` has been delivered by then. */
-  async lookAgain(version = Infinity): Promise<void> {
-    await this.#looking;
+  async pollAgain(version = Infinity): Promise<void> {
+    await this.#polling;
     if (version <= (this.#latest?.assignmentVersion ?? 0)) return;
     this.#mark = "";
-    await this.look();
+    await this.poll();
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const { disk, clock, folder } = this.options;
     const path = `${folder}/assignment.json`;
     try {

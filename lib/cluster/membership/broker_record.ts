@@ -48,7 +48,7 @@ const recordSchema = z.looseObject({
   /** Partitions that it has closed, or that stalled under that leader epoch. Listed until they are reassigned. */
   given: z.array(partitionAt.extend({ why: z.enum(["closed", "stalled"]) })),
   /** Leaders and replica lists chosen manually through this broker. Listed until the assignment includes them. */
-  wishes: z.array(
+  leaderChoices: z.array(
     z.object({ topic: z.string(), partition: z.int(), broker: z.string(), replicas: z.array(z.string()).optional() }),
   ),
   /**
@@ -62,10 +62,10 @@ const recordSchema = z.looseObject({
 export type PartitionAt = z.infer<typeof partitionAt>;
 
 /** The broker-specific keys of the lease. */
-export type BrokerFacts = z.infer<typeof recordSchema>;
+export type BrokerRegistration = z.infer<typeof recordSchema>;
 
 /** The whole file. */
-export type BrokerRecord = BrokerFacts & ReturnType<typeof parseLease>;
+export type BrokerRecord = BrokerRegistration & ReturnType<typeof parseLease>;
 
 /** Validates the file's JSON. @throws {z.ZodError} */
 export function parseBrokerRecord(json: unknown): BrokerRecord {
@@ -88,7 +88,9 @@ export function brokerIdByName(name: string): number {
 }
 
 /** Returns the listener at which other brokers reach a broker. */
-export function listenerForBrokers(record: BrokerFacts | undefined): BrokerFacts["listeners"][number] | null {
+export function listenerForBrokers(
+  record: BrokerRegistration | undefined,
+): BrokerRegistration["listeners"][number] | null {
   return record?.listeners.find(({ interBroker }) => interBroker) ?? null;
 }
 

@@ -34,13 +34,13 @@ export interface ReportEntry {
 /** Returns the report, with the brokers in the order of their node ids. */
 export function clusterReport(
   assignment: Assignment | null,
-  sightings: readonly { readonly record: BrokerRecord; readonly alive: boolean }[],
+  observations: readonly { readonly record: BrokerRecord; readonly alive: boolean }[],
 ): ReportEntry[] {
   if (assignment === null) return [];
   const { controller, controllerEpoch, assignmentVersion, brokers, partitions } = assignment;
   const draining = new Set(brokers.filter(({ health }) => health === "draining").map(({ id }) => nodeIdOf(id)));
-  const retired = retiredWorkers(sightings.map(({ record }) => record));
-  const known = sightings.filter(({ record }) => !retired.has(record.nodeId));
+  const retired = retiredWorkers(observations.map(({ record }) => record));
+  const known = observations.filter(({ record }) => !retired.has(record.nodeId));
   return [
     { assignment: { controller, controllerEpoch, assignmentVersion } },
     ...known.toSorted((a, b) => a.record.nodeId - b.record.nodeId).map(({ record, alive }) => (

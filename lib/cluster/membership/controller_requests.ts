@@ -31,12 +31,12 @@ export class ControllerRequests {
       broker: brokerName(replicas[0]),
       ...(replicas.length > 1 && { replicas: replicas.map(brokerName) }),
     }));
-    return this.#send(this.membership.wish(leaders));
+    return this.#send(this.membership.chooseLeaders(leaders));
   }
 
   /** The number of requested leaders that no assignment has yet. */
   get pendingChoices(): number {
-    return this.membership.pendingWishes;
+    return this.membership.pendingChoices;
   }
 
   /** Reports that a topic was created, altered or deleted on the volume. */

@@ -20,7 +20,7 @@ import { LeaseMarks } from "./lease_marks.ts";
 export const LEASE_POLL_MS = 250;
 
 /** A lease as last read. */
-export interface Sighting<Record> {
+export interface Observation<Record> {
   readonly record: Record;
   readonly alive: boolean;
 }
@@ -51,13 +51,13 @@ interface Seen<Record> {
 export class LeaseWatch<Record extends LeaseRecord> {
   readonly #seen = new Map<string, Seen<Record>>();
   #observedAtMs = -Infinity;
-  #looks = 0;
+  #pollCount = 0;
 
   constructor(private readonly options: LeaseWatchOptions<Record>) {}
 
   /** Returns `wantedMs` as a poll interval, or less if leases are so short that the gaps would keep them alive. */
   pollIntervalMs(wantedMs = LEASE_POLL_MS): number {
-    const held = this.sightings().flatMap(({ record, alive }) => alive ? record : []);
+    const held = this.observations().flatMap(({ record, alive }) => alive ? record : []);
     return Math.min(wantedMs, ...[this.options, ...held].map(({ durationMs }) => durationMs / 8));
   }
 
@@ -98,21 +98,21 @@ export class LeaseWatch<Record extends LeaseRecord> {
         seen.gone = true;
       } else if (silentMs >= durationMs) await this.#expire(seen).catch(ignoreDiskError);
     }
-    this.#looks++;
+    this.#pollCount++;
   }
 
-  /** Number of completed polls. The result of {@link sightings} changes only during a poll. */
-  get looks(): number {
-    return this.#looks;
+  /** Number of completed polls. The result of {@link observations} changes only during a poll. */
+  get pollCount(): number {
+    return this.#pollCount;
   }
 
-  /** False while a lease that could never be read may have a live holder, who is missing from {@link sightings}. */
+  /** False while a lease that could never be read may have a live holder, who is missing from {@link observations}. */
   get isComplete(): boolean {
     return [...this.#seen.values()].every((seen) => seen.record !== null || !mayBeHeld(seen));
   }
 
   /** Returns all leases ever read, as of the last {@link observe}. */
-  sightings(): Sighting<Record>[] {
+  observations(): Observation<Record>[] {
     return [...this.#seen.values()].flatMap((seen) =>
       seen.record === null ? [] : { record: seen.record, alive: mayBeHeld(seen) }
     );
@@ -120,7 +120,7 @@ export class LeaseWatch<Record extends LeaseRecord> {
 
   /** Returns the records of the live holders, or all records while there is none. */
   latestRecords(): Record[] {
-    const all = this.sightings();
+    const all = this.observations();
     const live = all.filter(({ alive }) => alive);
     return (live.length > 0 ? live : all).map(({ record }) => record);
   }

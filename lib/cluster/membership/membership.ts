@@ -7,15 +7,15 @@
  */
 import { type Clock, finishesWithin, sleep } from "../../base/clock.ts";
 import { exists } from "../../volume/disk/exists.ts";
-import { partitionKey } from "./assignment.ts";
 import { lastAssignment } from "./assignment_file.ts";
-import { type BrokerFacts, brokerName, type PartitionAt } from "./broker_record.ts";
+import { brokerName, type BrokerRegistration, type PartitionAt } from "./broker_record.ts";
 import { HeldLease, LeaseHeldError, type LeaseLoss, type LeaseRecord, parseLease } from "./lease.ts";
 import { nullIfDamaged, readJson } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { type MachineIdentity, type MachineLocks, sameBoot } from "../../volume/disk/machine.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import type { Session } from "./session.ts";
+import { partitionKey } from "../../base/topic_partition.ts";
 
 /** Maximum number of changed topics listed for the controller. Beyond that, it reloads all topics. */
 const NAMED_CHANGES = 1000;
@@ -50,13 +50,13 @@ export interface MembershipOptions {
   readonly nodeId: number | null;
   readonly preferredNodeId: number | null;
   readonly rack: string | null;
-  readonly listeners: BrokerFacts["listeners"];
+  readonly listeners: BrokerRegistration["listeners"];
   readonly workers?: number;
   readonly healthNeedsLogin?: boolean;
   readonly deletesTopics?: boolean;
   /** URL of its health checks; null if it has none. */
   readonly health?: string | null;
-  readonly security?: BrokerFacts["security"];
+  readonly security?: BrokerRegistration["security"];
   readonly durationMs: number;
   newIncarnation(): string;
 }
@@ -76,10 +76,10 @@ export class Membership implements Session {
   #stopped = false;
   #draining = false;
   #assignmentVersion = 0;
-  #released: BrokerFacts["given"] = [];
+  #released: BrokerRegistration["given"] = [];
   /** By partition. */
-  readonly #wishes = new Map<string, BrokerFacts["wishes"][number]>();
-  #changes: BrokerFacts["changes"] = { count: 0, latest: [] };
+  readonly #leaderChoices = new Map<string, BrokerRegistration["leaderChoices"][number]>();
+  #changes: BrokerRegistration["changes"] = { count: 0, latest: [] };
   #rejoining: Promise<void> | null = null;
   /** When the previous session was last renewed. */
   #renewedMs = 0;
@@ -175,7 +175,7 @@ export class Membership implements Session {
   }
 
   /** Reports partitions as closed or stalled under these leader epochs. Resolves after the lease write. */
-  async release(partitions: readonly PartitionAt[], why: BrokerFacts["given"][number]["why"]): Promise<void> {
+  async release(partitions: readonly PartitionAt[], why: BrokerRegistration["given"][number]["why"]): Promise<void> {
     this.#released = [...this.#released, ...partitions.map((partition) => ({ ...partition, why }))];
     await this.#lease?.renewNow();
   }
@@ -192,15 +192,15 @@ export class Membership implements Session {
   assigned(
     { version, changesSeen }: { version: number; changesSeen: number },
     isSettled: (given: PartitionAt) => boolean,
-    isGranted: (wish: BrokerFacts["wishes"][number]) => boolean,
+    isGranted: (choice: BrokerRegistration["leaderChoices"][number]) => boolean,
   ): void {
     this.#assignmentVersion = version;
     this.#changes = { count: this.#changes.count, latest: this.changesAfter(changesSeen) };
     this.#released = this.#released.filter((one) => !isSettled(one));
-    const wishes = this.#wishes.size;
-    for (const [key, wish] of this.#wishes) if (isGranted(wish)) this.#wishes.delete(key);
+    const leaderChoices = this.#leaderChoices.size;
+    for (const [key, choice] of this.#leaderChoices) if (isGranted(choice)) this.#leaderChoices.delete(key);
     // A choice that stayed in the lease could undo a later one.
-    if (this.#wishes.size < wishes) void this.publish();
+    if (this.#leaderChoices.size < leaderChoices) void this.publish();
   }
 
   /** Returns the names of the topics that this process reported after its first `seen` reports. */
@@ -210,14 +210,14 @@ export class Membership implements Session {
   }
 
   /** Publishes manual leader choices, which replace earlier ones for the same partitions. Resolves after the lease write. */
-  async wish(wishes: BrokerFacts["wishes"]): Promise<void> {
-    for (const wish of wishes) this.#wishes.set(partitionKey(wish), wish);
+  async chooseLeaders(leaderChoices: BrokerRegistration["leaderChoices"]): Promise<void> {
+    for (const choice of leaderChoices) this.#leaderChoices.set(partitionKey(choice), choice);
     await this.#lease?.renewNow();
   }
 
   /** The number of leader choices that no assignment has yet. */
-  get pendingWishes(): number {
-    return this.#wishes.size;
+  get pendingChoices(): number {
+    return this.#leaderChoices.size;
   }
 
   /** Reports that a topic was changed on the volume. Resolves after the lease write. */
@@ -269,7 +269,7 @@ export class Membership implements Session {
       },
       durationMs,
       recordedEpoch: async () =>
-        (await lastAssignment(disk, dataFolder))?.brokers.find(({ id }) => id === this.name)?.tenure ?? 0,
+        (await lastAssignment(disk, dataFolder))?.brokers.find(({ id }) => id === this.name)?.brokerEpoch ?? 0,
       onRepaired: (file) => logger.warn("replaced a damaged file", { file }),
       facts: () => this.#facts(),
       holderIsGone: (lease) =>
@@ -282,7 +282,7 @@ export class Membership implements Session {
     return `${brokersFolder(this.options.dataFolder)}/${this.nodeId}.json`;
   }
 
-  #facts(): BrokerFacts {
+  #facts(): BrokerRegistration {
     return {
       nodeId: this.nodeId,
       rack: this.options.rack,
@@ -296,7 +296,7 @@ export class Membership implements Session {
       draining: this.#draining,
       assignmentVersion: this.#assignmentVersion,
       given: this.#released,
-      wishes: [...this.#wishes.values()],
+      leaderChoices: [...this.#leaderChoices.values()],
       changes: this.#changes,
     };
   }
@@ -310,7 +310,7 @@ export class Membership implements Session {
     if (this.#listener) await finishesWithin(clock, durationMs, this.#listener.sessionLost(loss).catch(reportError));
     this.#released = [];
     // They would overrule what an operator has chosen in the meantime.
-    this.#wishes.clear();
+    this.#leaderChoices.clear();
     if (loss.kind === "taken") {
       return this.#superseded.resolve(`node id ${this.nodeId} was taken by a broker on ${loss.by.process.host}`);
     }

@@ -1,12 +1,9 @@
 /** A map by topic and partition. Planning looks up all partitions, so building string keys would cost the most. */
 
-interface Place {
-  readonly topic: string;
-  readonly partition: number;
-}
+import type { TopicPartition } from "../../base/topic_partition.ts";
 
 /** Holds at most one entry for each partition. */
-export class PartitionMap<T extends Place> {
+export class PartitionMap<T extends TopicPartition> {
   readonly #topics = new Map<string, { readonly entries: (T | undefined)[]; count: number }>();
 
   constructor(entries: Iterable<T> = []) {

@@ -20,7 +20,7 @@ export const coordinatorKinds = [
 ] as const;
 
 /** Returns a group's shard as a transaction participant. Transactions end there as they do in partitions. */
-export function groupPlaceOf(groupId: string): { readonly topic: string; readonly partition: number } {
+export function groupParticipant(groupId: string): { readonly topic: string; readonly partition: number } {
   return { topic: GROUP_SHARDS, partition: groupShardOf(groupId) };
 }
 

@@ -194,59 +194,61 @@ export class DataFolders {
   }
 
   /** Returns the path a partition would have in a folder. @throws {DiskError} `"not-found"` if that is unavailable */
-  async placeIn(folder: string | null, homePlace: string, topicId: string): Promise<string> {
-    return folder === null ? homePlace : placeBelow(await this.#pathOf(folder), homePlace, topicId);
+  async directoryIn(folder: string | null, homeDirectory: string, topicId: string): Promise<string> {
+    return folder === null ? homeDirectory : directoryBelow(await this.#pathOf(folder), homeDirectory, topicId);
   }
 
   /** Creates a partition's folder in a data folder; durable when it resolves. @throws {DiskError} */
-  async makePlace(folder: string, homePlace: string, topicId: string): Promise<void> {
+  async makeDirectory(folder: string, homeDirectory: string, topicId: string): Promise<void> {
     const { disk } = this.options;
-    const place = await this.placeIn(folder, homePlace, topicId);
-    await disk.makeFolder(place);
-    const topicFolder = place.slice(0, place.lastIndexOf("/"));
+    const directory = await this.directoryIn(folder, homeDirectory, topicId);
+    await disk.makeFolder(directory);
+    const topicFolder = directory.slice(0, directory.lastIndexOf("/"));
     await disk.syncFolder(topicFolder);
     await disk.syncFolder(topicFolder.slice(0, topicFolder.lastIndexOf("/")));
   }
 
   /**
    * Returns a partition's path and the id of its data folder.
-   * @param homePlace `HOME/<topic>/<n>`
+   * @param homeDirectory `HOME/<topic>/<n>`
    * @param freshness `"current"` for a new leader, before it changes any file. That may create an empty file.
    * @throws {DiskError} `"not-found"` if that folder is unavailable
    */
   async locate(
-    homePlace: string,
+    homeDirectory: string,
     topicId: string,
     freshness: Freshness = "cached",
-  ): Promise<{ readonly place: string; readonly folder: string | null }> {
-    if (!this.areSeveral) return { place: homePlace, folder: null };
+  ): Promise<{ readonly directory: string; readonly folder: string | null }> {
+    if (!this.areSeveral) return { directory: homeDirectory, folder: null };
     const { disk } = this.options;
     if (freshness === "current") {
       // The listing also makes this machine forget that there was no record.
-      const entries = await listUncached(disk, homePlace);
-      await fenceTemporaries(disk, homePlace, entries.filter(({ name }) => name.includes(LOCATION)));
+      const entries = await listUncached(disk, homeDirectory);
+      await fenceTemporaries(disk, homeDirectory, entries.filter(({ name }) => name.includes(LOCATION)));
     }
-    const record = await this.recordOf(homePlace, topicId);
-    if (record === null) return { place: homePlace, folder: null };
+    const record = await this.recordOf(homeDirectory, topicId);
+    if (record === null) return { directory: homeDirectory, folder: null };
     if (record.from !== undefined && record.epoch !== undefined) {
-      const former = await this.placeIn(record.from, homePlace, topicId);
-      if (await this.#wasTakenOver(former, record.epoch)) return { place: former, folder: record.from };
+      const former = await this.directoryIn(record.from, homeDirectory, topicId);
+      if (await this.#wasTakenOver(former, record.epoch)) return { directory: former, folder: record.from };
       // Its writer may have failed before it was durable.
-      if (freshness === "current") await disk.syncFolder(homePlace);
+      if (freshness === "current") await disk.syncFolder(homeDirectory);
     }
-    return { place: await this.placeIn(record.folder, homePlace, topicId), folder: record.folder };
+    return { directory: await this.directoryIn(record.folder, homeDirectory, topicId), folder: record.folder };
   }
 
   /**
    * Checks that a partition that is being taken over in the home folder is located there. With one data folder,
    * {@link locate} reads nothing, but other brokers may have been restarted with more.
-   * @param names the current listing of `homePlace`
+   * @param names the current listing of `homeDirectory`
    * @throws {DiskError}
    */
-  async assertAtHome(homePlace: string, topicId: string, names: ReadonlySet<string>): Promise<void> {
+  async assertAtHome(homeDirectory: string, topicId: string, names: ReadonlySet<string>): Promise<void> {
     if (!names.has(LOCATION)) return;
     this.#mayLackFolders = true;
-    if ((await this.locate(homePlace, topicId)).folder !== null) throw new DiskError("stale", "take over", homePlace);
+    if ((await this.locate(homeDirectory, topicId)).folder !== null) {
+      throw new DiskError("stale", "take over", homeDirectory);
+    }
   }
 
   /**
@@ -254,19 +256,19 @@ export class DataFolders {
    * the location.
    * @throws {DiskError}
    */
-  async recordOf(homePlace: string, topicId: string): Promise<Location | null> {
-    const path = `${homePlace}/${LOCATION}`;
+  async recordOf(homeDirectory: string, topicId: string): Promise<Location | null> {
+    const path = `${homeDirectory}/${LOCATION}`;
     try {
       return await readJson(this.options.disk, path, (json) => locationSchema.parse(json));
     } catch (error) {
       if (!(error instanceof DamagedFileError)) throw error;
-      const holders: (string | null)[] = await this.#highestEpoch(homePlace) >= 0 ? [null] : [];
+      const holders: (string | null)[] = await this.#highestEpoch(homeDirectory) >= 0 ? [null] : [];
       // Folders may have been added since this process started.
       const listed = await readKnown(this.options.disk, this.home).catch(nullIfDamaged);
       for (const { id, path } of listed ?? this.#known) {
         // A folder that is not mounted must not pass for one without segments.
         await this.isUsable(path);
-        if (await this.#highestEpoch(await this.placeIn(id, homePlace, topicId)) >= 0) holders.push(id);
+        if (await this.#highestEpoch(await this.directoryIn(id, homeDirectory, topicId)) >= 0) holders.push(id);
       }
       // An unfinished move leaves two copies. With none, it may be in a folder that this process does not know.
       if (holders.length !== 1) throw new DiskError("io", "locate partition", path, { cause: error });
@@ -275,8 +277,8 @@ export class DataFolders {
   }
 
   /** Writes a partition's location record durably. `renamer` puts it into place. @throws {DiskError} */
-  async record(homePlace: string, location: Location, renamer?: Pick<Disk, "rename">): Promise<void> {
-    await replaceJson(this.options.disk, `${homePlace}/${LOCATION}`, location, renamer);
+  async record(homeDirectory: string, location: Location, renamer?: Pick<Disk, "rename">): Promise<void> {
+    await replaceJson(this.options.disk, `${homeDirectory}/${LOCATION}`, location, renamer);
   }
 
   /** Chooses folders for `count` new partitions: by most free space, then by fewest partitions placed. */
@@ -303,16 +305,16 @@ export class DataFolders {
   }
 
   /**
-   * Removes a deleted topic's files from the other data folders. `places` are the current paths of its partitions in
+   * Removes a deleted topic's files from the other data folders. `directories` are the current paths of its partitions in
    * the home folder.
    * @throws {DiskError} if a removal fails, or a folder with such files is unavailable
    */
-  async removeTopic(places: readonly string[], topicId: string): Promise<void> {
+  async removeTopic(directories: readonly string[], topicId: string): Promise<void> {
     const { disk } = this.options;
     if (!this.areSeveral && !await exists(disk, `${this.home}/${LIST}`)) return;
     const folders = new Set<string>();
-    for (const place of places) {
-      const record = await this.recordOf(place, topicId);
+    for (const directory of directories) {
+      const record = await this.recordOf(directory, topicId);
       for (const id of [record?.folder, record?.from]) if (typeof id === "string") folders.add(id);
     }
     const remove = (path: string) => disk.remove(`${path}/${topicId}`, { recursive: true });
@@ -381,17 +383,19 @@ export class DataFolders {
     }
   }
 
-  /** Returns whether a leader after `epoch` has used `place`. A cached listing may lack its segment, but not its manifest. */
-  async #wasTakenOver(place: string, epoch: number): Promise<boolean> {
-    if (await this.#highestEpoch(place) > epoch) return true;
-    const manifest = await readManifest(this.options.disk, place);
+  /** Returns whether a leader after `epoch` has used `directory`. A cached listing may lack its segment, but not its manifest. */
+  async #wasTakenOver(directory: string, epoch: number): Promise<boolean> {
+    if (await this.#highestEpoch(directory) > epoch) return true;
+    const manifest = await readManifest(this.options.disk, directory);
     return manifest.kind === "present" && manifest.value.epoch > epoch;
   }
 
-  /** Returns the highest epoch among the segments in `place`; -1 for none. */
-  async #highestEpoch(place: string): Promise<number> {
+  /** Returns the highest epoch among the segments in `directory`; -1 for none. */
+  async #highestEpoch(directory: string): Promise<number> {
     try {
-      const names = (await this.options.disk.list(place)).map(({ name }) => parseSegmentFileName(name)?.epoch ?? -1);
+      const names = (await this.options.disk.list(directory)).map(({ name }) =>
+        parseSegmentFileName(name)?.epoch ?? -1
+      );
       return names.reduce((highest, epoch) => Math.max(highest, epoch), -1);
     } catch (error) {
       if (error instanceof DiskError && error.kind === "not-found") return -1;
@@ -420,6 +424,6 @@ function avoiding(paths: readonly string[], isAvoided?: (path: string) => boolea
 }
 
 /** Returns the path of a partition in a data folder other than the home folder. */
-export function placeBelow(path: string, homePlace: string, topicId: string): string {
-  return `${path}/${topicId}${homePlace.slice(homePlace.lastIndexOf("/"))}`;
+export function directoryBelow(path: string, homeDirectory: string, topicId: string): string {
+  return `${path}/${topicId}${homeDirectory.slice(homeDirectory.lastIndexOf("/"))}`;
 }

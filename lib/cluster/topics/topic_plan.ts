@@ -43,7 +43,7 @@ export interface TopicPlan {
 }
 
 /** The cluster state that the checks need. */
-export interface ClusterFacts {
+export interface PlanContext {
   /** Returns the names of existing topics with this collision key. */
   namesLike(key: string): readonly string[];
   /** Ids of the brokers that are alive. */
@@ -52,7 +52,7 @@ export interface ClusterFacts {
 }
 
 /** Returns the plan for a new topic, or a refusal. */
-export function planTopic(spec: TopicSpec, cluster: ClusterFacts): TopicPlan | Refusal {
+export function planTopic(spec: TopicSpec, cluster: PlanContext): TopicPlan | Refusal {
   const nameProblem = topicNameProblem(spec.name);
   if (nameProblem !== null) return refuse(ErrorCode.INVALID_TOPIC_EXCEPTION, nameProblem);
   const internal = internalTopicRefusal(spec.name, ErrorCode.TOPIC_ALREADY_EXISTS);
@@ -89,7 +89,7 @@ function planOverrides(spec: TopicSpec, config: BrokerConfig): TopicOverrides | 
   return overridesConflict(overrides, config) ?? overrides;
 }
 
-function shapeByNumbers(spec: TopicSpec, cluster: ClusterFacts): Shape | Refusal {
+function shapeByNumbers(spec: TopicSpec, cluster: PlanContext): Shape | Refusal {
   const { numPartitions, replicationFactor } = spec;
   if (replicationFactor < -1 || replicationFactor === 0) {
     const problem = `replication factor ${replicationFactor} is neither -1 (the default) nor positive`;
@@ -114,7 +114,7 @@ function shapeByNumbers(spec: TopicSpec, cluster: ClusterFacts): Shape | Refusal
   };
 }
 
-function shapeByHand(spec: TopicSpec, cluster: ClusterFacts): Shape | Refusal {
+function shapeByHand(spec: TopicSpec, cluster: PlanContext): Shape | Refusal {
   if (spec.replicationFactor !== -1) {
     const problem = "with a manual assignment the replication factor must be -1";
     return refuse(ErrorCode.INVALID_REQUEST, problem);
@@ -170,7 +170,7 @@ export interface PartitionsSpec {
 export function planPartitions(
   spec: PartitionsSpec,
   present: { readonly name: string; readonly partitionCount: number; readonly replicationFactor?: number | undefined },
-  cluster: ClusterFacts,
+  cluster: PlanContext,
 ): { readonly leaders: ManualLeaders } | Refusal {
   const { count, assignments } = spec;
   if (count === present.partitionCount) {
@@ -199,7 +199,7 @@ export function planPartitions(
 }
 
 /** Refuses if all data folders are cordoned. Kafka excludes such a broker from replica placement. */
-function noFolder({ config }: ClusterFacts): Refusal | null {
+function noFolder({ config }: PlanContext): Refusal | null {
   if (!dataFoldersOf(config).every((folder) => isCordoned(config, folder))) return null;
   return refuse(ErrorCode.INVALID_REPLICATION_FACTOR, "every data folder is cordoned (cordoned.log.dirs)");
 }

@@ -358,7 +358,7 @@ export class Topics {
       const planned = plan();
       if (isRefusal(planned)) return planned;
       await this.#tell((listener) => listener.nameFreed?.(name));
-      const write = () => this.#writeInTurn(planned, leftMs);
+      const write = () => this.#writeExclusively(planned, leftMs);
       // Chosen leaders are reported at once, since any plan of a controller in this process assigns the topic.
       const topic = await (planned.leaders.size > 0 ? write() : this.#written.after(write));
       return isRefusal(topic) ? topic : { topic, leaders: planned.leaders };
@@ -378,7 +378,7 @@ export class Topics {
     return reason ? refuse(ErrorCode.KAFKA_STORAGE_ERROR, reason) : null;
   }
 
-  async #writeInTurn(plan: TopicPlan, leftMs: () => number): Promise<Topic | Refusal> {
+  async #writeExclusively(plan: TopicPlan, leftMs: () => number): Promise<Topic | Refusal> {
     const { writing } = await this.#creationSlots.run(this.#creations++ % CREATED_AT_ONCE, async () => {
       const writing = this.#write(plan, leftMs);
       // A creation that hangs gives up its slot.

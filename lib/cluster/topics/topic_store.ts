@@ -52,7 +52,7 @@ export interface StoredTopic {
   readonly partitions: readonly number[];
 }
 
-type TopicFacts = Omit<StoredTopic, "name" | "partitions">;
+type TopicProperties = Omit<StoredTopic, "name" | "partitions">;
 
 /** Identifies a topic. The name alone is not enough, since it can be reused. */
 export interface TopicIdentity {
@@ -208,14 +208,14 @@ export class FolderTopicStore {
 
   async #makePartitions(staging: string, topicId: string, partitions: readonly number[]): Promise<void> {
     const { disk, folders } = this.#options;
-    const places = await folders?.choose(partitions.length) ?? [];
+    const directories = await folders?.choose(partitions.length) ?? [];
     for (const [at, partition] of partitions.entries()) {
       const path = `${staging}/${partition}`;
       // A sweep whose clock is ahead may have taken the staging folder. It must not come back without its content.
       await disk.makeFolder(path, { parents: false });
-      if (places[at] == null) continue;
-      await folders!.makePlace(places[at], path, topicId);
-      await folders!.record(path, { folder: places[at] });
+      if (directories[at] == null) continue;
+      await folders!.makeDirectory(directories[at], path, topicId);
+      await folders!.record(path, { folder: directories[at] });
     }
   }
 
@@ -472,11 +472,11 @@ function isSegment({ name }: Entry): boolean {
 }
 
 /** Durably writes the id and settings of a new topic to a folder that no broker serves yet. @throws {DiskError} */
-export async function writeTopicFiles(disk: Disk, folder: string, topic: TopicFacts): Promise<void> {
+export async function writeTopicFiles(disk: Disk, folder: string, topic: TopicProperties): Promise<void> {
   await settleAll(topicFiles(disk, folder, topic).map(({ file, text }) => file.write(disk, text)));
 }
 
-function topicFiles(disk: Disk, folder: string, { topicId, replicationFactor = 1, config }: TopicFacts) {
+function topicFiles(disk: Disk, folder: string, { topicId, replicationFactor = 1, config }: TopicProperties) {
   const id = replicationFactor > 1 ? { topicId, replicationFactor } : { topicId };
   return [
     { file: idFile(disk, folder), text: textOf(id) },

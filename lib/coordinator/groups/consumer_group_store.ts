@@ -7,8 +7,8 @@ import { Buffer } from "node:buffer";
 import type { JournalEntry } from "../../storage/journal/journal.ts";
 import type { ConsumerGroupChanges, ConsumerGroupState } from "./consumer/consumer_group_state.ts";
 import {
-  type ConsumerFacts,
   ConsumerMember,
+  type ConsumerMetadata,
   type Current,
   NOTHING_YET,
   type ReconciliationState,
@@ -31,7 +31,7 @@ export type StoredConsumerEntry =
   & { readonly kind: "consumer"; readonly groupId: string }
   & (
     | { readonly part: "group"; readonly group: StoredConsumerGroup }
-    | { readonly part: "facts"; readonly memberId: string; readonly facts: ConsumerFacts }
+    | { readonly part: "facts"; readonly memberId: string; readonly facts: ConsumerMetadata }
     | { readonly part: "target"; readonly memberId: string; readonly target: TopicPartitions }
     | { readonly part: "current"; readonly memberId: string; readonly current: Current }
   );
@@ -106,7 +106,7 @@ export function readConsumerEntry(entry: JournalEntry): StoredConsumerEntry | nu
 /** Assembles a group from its entries, which may arrive in any order. */
 export class StoredConsumerMembers {
   group: StoredConsumerGroup | null = null;
-  readonly #facts = new Map<string, ConsumerFacts>();
+  readonly #facts = new Map<string, ConsumerMetadata>();
   readonly #targets = new Map<string, TopicPartitions>();
   readonly #currents = new Map<string, Current>();
 

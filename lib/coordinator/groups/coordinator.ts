@@ -10,7 +10,7 @@
 import type { Clock, Random } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import type { Journal, JournalOptions } from "../../storage/journal/journal.ts";
-import type { ProducerStanding, SentMarker } from "../../protocol/records/control.ts";
+import type { ProducerStatus, SentMarker } from "../../protocol/records/control.ts";
 import type { ClassicGroup } from "./classic/classic_group.ts";
 import type { GroupState, JoinRequest, LeavingMember, SyncRequest } from "./classic/classic_requests.ts";
 import { type ConsumerGroup, type ConsumerGroupRules } from "./consumer/consumer_group.ts";
@@ -161,7 +161,7 @@ export class GroupCoordinator {
         if (group.type === "consumer") {
           return settings.consumer.migrationPolicy === "disabled"
             ? refusedJoin(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
-            : group.guests.join(request, rulesOf(settings), nowMs);
+            : group.classicMembers.join(request, rulesOf(settings), nowMs);
         }
         // The group exists from now on, even if this member is refused.
         this.#registry.saveExistence(kept);
@@ -179,7 +179,7 @@ export class GroupCoordinator {
     return new Promise((resolve) => {
       const reply = this.#registry.run(kept, (nowMs) => {
         const { group } = kept;
-        if (group.type === "consumer") return group.guests.sync(request, nowMs);
+        if (group.type === "consumer") return group.classicMembers.sync(request, nowMs);
         group.sync(request, resolve, nowMs);
       });
       if (reply !== undefined) kept.effects.answer(() => resolve(reply), (code) => resolve(refusedSync(code)));
@@ -192,7 +192,7 @@ export class GroupCoordinator {
     if (refused !== ErrorCode.NONE) return refused;
     if (kept === undefined) return ErrorCode.UNKNOWN_MEMBER_ID;
     return this.#registry.run(kept, (nowMs) => {
-      const group = kept.group.type === "classic" ? kept.group : kept.group.guests;
+      const group = kept.group.type === "classic" ? kept.group : kept.group.classicMembers;
       return group.heartbeat(memberId, instanceId, generationId, nowMs);
     });
   }
@@ -211,32 +211,32 @@ export class GroupCoordinator {
       (nowMs, wallMs) =>
         kept.group.type === "classic"
           ? kept.group.leave(members, nowMs, wallMs)
-          : kept.group.guests.leave(members, wallMs),
+          : kept.group.classicMembers.leave(members, wallMs),
     );
   }
 
   /** Handles a ConsumerGroupHeartbeat. @param apiVersion the request version */
   consumerHeartbeat(
     groupId: string,
-    beat: ConsumerHeartbeat,
+    heartbeat: ConsumerHeartbeat,
     apiVersion: number,
   ): HeartbeatReply | Promise<HeartbeatReply> {
     const settings = this.#options.settings(groupId);
-    const problem = this.#protocolRefusal() ?? emptinessProblem("GroupId", groupId) ?? heartbeatProblem(beat, {
+    const problem = this.#protocolRefusal() ?? emptinessProblem("GroupId", groupId) ?? heartbeatProblem(heartbeat, {
       needsMemberId: apiVersion >= 1,
       offered: settings.consumer.assignors.filter((name) => assignors.has(name)),
     }) ?? this.#consumerRefusal(groupId);
     if (problem !== null) return refusedHeartbeat(problem);
-    const joins = beat.memberEpoch === JOINING_EPOCH;
+    const joins = heartbeat.memberEpoch === JOINING_EPOCH;
     const kept = joins ? this.#registry.keep(groupId) : this.#registry.get(groupId);
     if (kept === undefined) return refusedHeartbeat(noSuchGroup(groupId));
     return this.#registry.runSaved(
       kept,
       (nowMs, wallMs): HeartbeatReply => {
-        const group = joins ? this.#openToConsumers(kept, beat, settings, nowMs) : kept.group;
+        const group = joins ? this.#openToConsumers(kept, heartbeat, settings, nowMs) : kept.group;
         if ("errorCode" in group) return refusedHeartbeat(group);
-        if (group.type === "classic") return refusedHeartbeat(this.#strangerTo(group, beat, settings));
-        return group.heartbeat(beat, rulesOf(settings), nowMs, wallMs);
+        if (group.type === "classic") return refusedHeartbeat(this.#strangerTo(group, heartbeat, settings));
+        return group.heartbeat(heartbeat, rulesOf(settings), nowMs, wallMs);
       },
       refusedHeartbeat(refusal(ErrorCode.COORDINATOR_NOT_AVAILABLE, "The heartbeat could not be saved.")),
     );
@@ -258,8 +258,8 @@ export class GroupCoordinator {
   }
 
   /** Returns a producer's epochs, and whether it has pending offsets. */
-  standingOf(producerId: number): ProducerStanding | undefined {
-    return this.#registry.producers.standingOf(producerId);
+  statusOf(producerId: number): ProducerStatus | undefined {
+    return this.#registry.producers.statusOf(producerId);
   }
 
   /** Whether an open transaction has a pending offset for this partition. */

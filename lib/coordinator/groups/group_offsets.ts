@@ -11,7 +11,8 @@ import { type GroupEntry, type GroupRegistry, MAX_DELAY_MS, MAX_WAITING_BYTES } 
 import type { Int64 } from "../../base/int64.ts";
 import { inOrder, type OffsetSelector } from "./offset_ledger.ts";
 import { hasMembers, subscriptionsOf, topicsIn } from "./offset_retention.ts";
-import type { PartitionOffset, TopicPartition } from "./offsets.ts";
+import type { PartitionOffset } from "./offsets.ts";
+import type { TopicPartition } from "../../base/topic_partition.ts";
 
 export interface OffsetSettings {
   readonly offsetMetadataMaxBytes: number;
@@ -106,7 +107,7 @@ export class GroupOffsets {
   async applyMarker(marker: SentMarker): Promise<ErrorCode> {
     const { producerId, producerEpoch, coordinatorEpoch, result } = marker;
     const registry = this.#registry;
-    const refusal = registry.writability || markerRefusal(marker, registry.producers.standingOf(producerId));
+    const refusal = registry.writability || markerRefusal(marker, registry.producers.statusOf(producerId));
     if (refusal !== ErrorCode.NONE) return refusal;
     const groups = [...registry.pendingIn.get(producerId) ?? []].flatMap((groupId) => registry.get(groupId) ?? []);
     const changes = groups.map((kept) => {

@@ -3,14 +3,15 @@
 import type { JournalEntry } from "../../storage/journal/journal.ts";
 import type { ClassicGroup } from "./classic/classic_group.ts";
 import { readConsumerEntry, type StoredConsumerEntry } from "./consumer_group_store.ts";
-import type { MemberFacts } from "./classic/group_member.ts";
-import type { CommittedOffset, TopicPartition } from "./offsets.ts";
+import type { MemberMetadata } from "./classic/group_member.ts";
+import type { CommittedOffset } from "./offsets.ts";
 import { classicGroupType, departuresType, offsetType, pendingOffsetType } from "./entry_types.ts";
 import { ZERO_UUID } from "../../protocol/schema.ts";
+import type { TopicPartition } from "../../base/topic_partition.ts";
 
 export interface StoredMember {
   readonly memberId: string;
-  readonly facts: MemberFacts;
+  readonly facts: MemberMetadata;
   readonly assignment: Uint8Array;
 }
 

@@ -1,6 +1,7 @@
 /** Committed offsets of one group. */
 
 import type { Int64 } from "../../base/int64.ts";
+import type { TopicPartition } from "../../base/topic_partition.ts";
 
 /** One committed offset as it is stored. Times are wall-clock ms. */
 export interface CommittedOffset {
@@ -15,12 +16,6 @@ export interface CommittedOffset {
   readonly sequence: number;
   /** Missing if the offset was imported from Kafka. */
   readonly topicId?: string | undefined;
-}
-
-/** A partition, by topic name. */
-export interface TopicPartition {
-  readonly topic: string;
-  readonly partition: number;
 }
 
 /** A committed offset in memory. */

@@ -4,13 +4,13 @@
  */
 import { type Clock, inheritedAgeMs } from "../../base/clock.ts";
 import type { JournalEntry } from "../../storage/journal/journal.ts";
-import type { ProducerStanding } from "../../protocol/records/control.ts";
+import type { ProducerStatus } from "../../protocol/records/control.ts";
 import { producerType } from "./entry_types.ts";
 
 /** No marker is in flight for this long. */
 const RETENTION_MS = 24 * 3_600_000;
 
-type Epochs = Omit<ProducerStanding, "isOpen">;
+type Epochs = Omit<ProducerStatus, "isOpen">;
 
 /** The epochs by producer id. Changes apply at once, and return the entries that make them durable. */
 export class ProducerEpochs {
@@ -21,7 +21,7 @@ export class ProducerEpochs {
   constructor(private readonly clock: Clock, private readonly isOpen: (producerId: number) => boolean) {}
 
   /** Returns a producer's epochs, and whether it has an open transaction. */
-  standingOf(producerId: number): ProducerStanding | undefined {
+  statusOf(producerId: number): ProducerStatus | undefined {
     const epochs = this.#producers.get(producerId);
     return epochs && { ...epochs, isOpen: this.isOpen(producerId) };
   }

@@ -17,6 +17,7 @@
 
 import { ErrorCode, unreachable } from "../../base/errors.ts";
 import { MAX_PRODUCER_EPOCH } from "../../protocol/records/control.ts";
+import type { TopicPartition } from "../../base/topic_partition.ts";
 
 export const transactionStates = [
   "Empty",
@@ -38,12 +39,6 @@ export interface ProducerIdentity {
 }
 
 export const NO_PRODUCER: ProducerIdentity = { producerId: -1, producerEpoch: -1 };
-
-/** A transaction participant: a partition, or a group shard that is addressed like one. */
-export interface TopicPartition {
-  readonly topic: string;
-  readonly partition: number;
-}
 
 export interface InitRequest {
   /** The producer's existing id and epoch (KIP-360); null for a new producer. */
@@ -112,11 +107,11 @@ export class Transaction {
 
   /** Returns the partitions in the transaction. */
   participants(): TopicPartition[] {
-    const places: TopicPartition[] = [];
+    const participants: TopicPartition[] = [];
     for (const [topic, indexes] of this.partitions) {
-      for (const partition of indexes) places.push({ topic, partition });
+      for (const partition of indexes) participants.push({ topic, partition });
     }
-    return places;
+    return participants;
   }
 
   /**
@@ -150,16 +145,16 @@ export class Transaction {
    * Adds partitions, starting a transaction if none is ongoing. Serves AddPartitionsToTxn, AddOffsetsToTxn and the
    * implicit adds of protocol 2.
    */
-  add(producer: ProducerIdentity, places: readonly TopicPartition[], nowMs: number): TransitionOutcome {
+  add(producer: ProducerIdentity, participants: readonly TopicPartition[], nowMs: number): TransitionOutcome {
     if (this.isPrepared) return refused(ErrorCode.CONCURRENT_TRANSACTIONS);
     const refusal = this.#refusalFor(producer);
     if (refusal !== ErrorCode.NONE) return refused(refusal);
-    if (this.#isOngoingIn(places)) return UNCHANGED;
+    if (this.#isOngoingIn(participants)) return UNCHANGED;
     if (this.state !== "Ongoing") {
       this.state = "Ongoing";
       this.startedAtMs = nowMs;
     }
-    for (const { topic, partition } of places) {
+    for (const { topic, partition } of participants) {
       const indexes = this.partitions.get(topic);
       if (indexes === undefined) this.partitions.set(topic, new Set([partition]));
       else indexes.add(partition);
@@ -169,11 +164,11 @@ export class Transaction {
   }
 
   /** Returns NONE if the producer may write to these partitions; TRANSACTION_ABORTABLE if one was never added. */
-  verify(producer: ProducerIdentity, places: readonly TopicPartition[]): ErrorCode {
+  verify(producer: ProducerIdentity, participants: readonly TopicPartition[]): ErrorCode {
     const refusal = this.#refusalFor(producer);
     if (refusal !== ErrorCode.NONE) return refusal;
     if (this.isPrepared) return ErrorCode.CONCURRENT_TRANSACTIONS;
-    return this.#isOngoingIn(places) ? ErrorCode.NONE : ErrorCode.TRANSACTION_ABORTABLE;
+    return this.#isOngoingIn(participants) ? ErrorCode.NONE : ErrorCode.TRANSACTION_ABORTABLE;
   }
 
   /**
@@ -224,8 +219,8 @@ export class Transaction {
   }
 
   /** Removes partitions that have their marker. */
-  remove(places: readonly TopicPartition[]): void {
-    for (const { topic, partition } of places) {
+  remove(participants: readonly TopicPartition[]): void {
+    for (const { topic, partition } of participants) {
       const indexes = this.partitions.get(topic);
       indexes?.delete(partition);
       if (indexes?.size === 0) this.partitions.delete(topic);
@@ -311,9 +306,9 @@ export class Transaction {
       : producerId === this.previousProducerId && producerEpoch >= LAST_EPOCH && this.producerEpoch === 0;
   }
 
-  #isOngoingIn(places: readonly TopicPartition[]): boolean {
+  #isOngoingIn(participants: readonly TopicPartition[]): boolean {
     return this.state === "Ongoing" &&
-      places.every(({ topic, partition }) => this.partitions.get(topic)?.has(partition) === true);
+      participants.every(({ topic, partition }) => this.partitions.get(topic)?.has(partition) === true);
   }
 }
 

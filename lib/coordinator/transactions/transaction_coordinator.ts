@@ -26,13 +26,13 @@ import {
   type InitRequest,
   NO_PRODUCER,
   type ProducerIdentity,
-  type TopicPartition,
   Transaction,
   type TransitionOutcome,
 } from "./transaction.ts";
 import { readTransaction, transactionEntry, transactionRemoval } from "./transaction_store.ts";
 import { Backoff } from "../../base/async/retry.ts";
 import { MalformedFrame } from "../../protocol/malformed_frame.ts";
+import type { TopicPartition } from "../../base/topic_partition.ts";
 
 /** Transaction settings, read on every use. */
 export interface TransactionSettings {
@@ -51,7 +51,7 @@ export interface TransactionEnvironment {
    * Writes the end marker to these partitions. Resolves with one code per partition: NONE if the marker is
    * durable or the partition no longer exists. The coordinator retries on any other code.
    */
-  endPlaces(places: readonly TopicPartition[], marker: SentMarker): Promise<ErrorCode[]>;
+  writeMarkers(participants: readonly TopicPartition[], marker: SentMarker): Promise<ErrorCode[]>;
 }
 
 export interface TransactionCoordinatorOptions {
@@ -90,7 +90,7 @@ const MARKER_BACKOFF = { minMs: 50, maxMs: 2000 };
 /** Failing markers are reported after this many retries. A normal partition move finishes well before. */
 const REPORTED_RETRIES = 4;
 /** Minimum interval between checks for timed-out transactions. */
-const MIN_LOOK_MS = 20;
+const MIN_CHECK_INTERVAL_MS = 20;
 /** The longest delay that timers support. */
 const MAX_DELAY_MS = 2 ** 31 - 1;
 
@@ -103,7 +103,7 @@ export class TransactionCoordinator {
   #journal: Journal | null = null;
   #refusal: ErrorCode = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS;
   #timeoutTimer: Timer | null = null;
-  #nextLookMs = Infinity;
+  #nextCheckMs = Infinity;
   #expiryTimer: Timer | null = null;
   /** Resolves when loading has finished or failed. */
   readonly loaded: Promise<void>;
@@ -163,7 +163,7 @@ export class TransactionCoordinator {
   add(
     transactionalId: string,
     producer: ProducerIdentity,
-    places: readonly TopicPartition[],
+    participants: readonly TopicPartition[],
   ): ErrorCode | Promise<ErrorCode> {
     const kept = this.#kept.get(transactionalId);
     const refusal = this.#refusalFor(transactionalId, kept);
@@ -171,21 +171,23 @@ export class TransactionCoordinator {
     const { clock } = this.#options;
     const { transaction } = kept;
     const wasOngoing = transaction.state === "Ongoing";
-    const outcome = transaction.add(producer, places, clock.wallMs());
+    const outcome = transaction.add(producer, participants, clock.wallMs());
     if (outcome.kind === "refused") return outcome.errorCode;
     if (outcome.kind === "unchanged") return kept.saving ?? ErrorCode.NONE;
     if (!wasOngoing) this.#expect(kept, clock.monotonicMs() + transaction.timeoutMs);
-    return this.#saveAdded(kept, places);
+    return this.#saveAdded(kept, participants);
   }
 
   /** Returns NONE if the transaction may write to these partitions now, or else the error. */
-  verify(transactionalId: string, producer: ProducerIdentity, places: readonly TopicPartition[]): ErrorCode {
+  verify(transactionalId: string, producer: ProducerIdentity, participants: readonly TopicPartition[]): ErrorCode {
     const kept = this.#kept.get(transactionalId);
     const refusal = this.#refusalFor(transactionalId, kept);
     if (refusal !== ErrorCode.NONE || kept === undefined) return refusal;
-    const verdict = kept.transaction.verify(producer, places);
+    const verdict = kept.transaction.verify(producer, participants);
     if (verdict !== ErrorCode.NONE || kept.unsaved.size === 0) return verdict;
-    return places.some((place) => kept.unsaved.has(keyOf(place))) ? ErrorCode.CONCURRENT_TRANSACTIONS : ErrorCode.NONE;
+    return participants.some((participant) => kept.unsaved.has(keyOf(participant)))
+      ? ErrorCode.CONCURRENT_TRANSACTIONS
+      : ErrorCode.NONE;
   }
 
   /**
@@ -290,8 +292,8 @@ export class TransactionCoordinator {
     });
   }
 
-  async #saveAdded(kept: TransactionEntry, places: readonly TopicPartition[]): Promise<ErrorCode> {
-    const keys = places.map(keyOf);
+  async #saveAdded(kept: TransactionEntry, participants: readonly TopicPartition[]): Promise<ErrorCode> {
+    const keys = participants.map(keyOf);
     for (const key of keys) kept.unsaved.add(key);
     this.#save(kept);
     const errorCode = await kept.saving ?? ErrorCode.NONE;
@@ -324,14 +326,14 @@ export class TransactionCoordinator {
       if ((await kept.saving ?? ErrorCode.NONE) !== ErrorCode.NONE) return;
       const coordinatorEpoch = this.#coordinatorEpoch + transaction.markerRetries;
       const marker: SentMarker = { result, producerId, producerEpoch, coordinatorEpoch, bumpsEpoch };
-      const places = transaction.participants();
-      const codes = places.length === 0 ? [] : await environment.endPlaces(places, marker);
+      const participants = transaction.participants();
+      const codes = participants.length === 0 ? [] : await environment.writeMarkers(participants, marker);
       const problem = codes.find((code) => code !== ErrorCode.NONE);
       if (problem === undefined) break;
       if (backoff.failures === REPORTED_RETRIES && !this.#stopping.signal.aborted) {
         onProblem(`failed to write transaction markers for ${transactionalId}; retrying`, problem);
       }
-      transaction.remove(places.filter((_, at) => codes[at] === ErrorCode.NONE));
+      transaction.remove(participants.filter((_, at) => codes[at] === ErrorCode.NONE));
       try {
         await sleep(clock, backoff.nextMs(), this.#stopping.signal);
       } catch {
@@ -358,7 +360,7 @@ export class TransactionCoordinator {
       await journal.append([]);
       this.#refusal = ErrorCode.NONE;
       for (const kept of this.#kept.values()) this.#resume(kept);
-      this.#scheduleLook();
+      this.#scheduleCheck();
       this.#scheduleExpiry();
     } catch (error) {
       this.#refusal = ErrorCode.COORDINATOR_NOT_AVAILABLE;
@@ -391,19 +393,22 @@ export class TransactionCoordinator {
   /** Sets the transaction's deadline and ensures that a timeout check runs then. */
   #expect(kept: TransactionEntry, deadlineMs: number): void {
     kept.deadlineMs = deadlineMs;
-    if (deadlineMs < this.#nextLookMs) this.#scheduleLook(deadlineMs);
+    if (deadlineMs < this.#nextCheckMs) this.#scheduleCheck(deadlineMs);
   }
 
-  #scheduleLook(earliestMs = Infinity): void {
+  #scheduleCheck(earliestMs = Infinity): void {
     const { clock, settings } = this.#options;
     const nowMs = clock.monotonicMs();
     for (const { deadlineMs } of this.#kept.values()) earliestMs = Math.min(earliestMs, deadlineMs);
-    const delayMs = Math.max(MIN_LOOK_MS, Math.min(earliestMs - nowMs, settings().timeoutIntervalMs, MAX_DELAY_MS));
+    const delayMs = Math.max(
+      MIN_CHECK_INTERVAL_MS,
+      Math.min(earliestMs - nowMs, settings().timeoutIntervalMs, MAX_DELAY_MS),
+    );
     this.#timeoutTimer?.cancel();
-    this.#nextLookMs = nowMs + delayMs;
+    this.#nextCheckMs = nowMs + delayMs;
     this.#timeoutTimer = clock.schedule(Math.ceil(delayMs), () => {
       this.#abortTimedOut();
-      if (this.#refusal === ErrorCode.NONE) this.#scheduleLook();
+      if (this.#refusal === ErrorCode.NONE) this.#scheduleCheck();
     });
   }
 

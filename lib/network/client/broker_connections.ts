@@ -7,7 +7,7 @@ import type { Clock } from "../../base/clock.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
 import type { InputOf, Message, ValueOf } from "../../protocol/schema.ts";
 import { UntrustedBroker } from "../server/login.ts";
-import { Connection, ConnectionFailure, type Exchange, type Transport } from "./connection.ts";
+import { Connection, ConnectionFailure, type SendRequest, type Transport } from "./connection.ts";
 import { connectInterBroker, type InterBrokerAddress } from "./transport.ts";
 import { formatAddress } from "../../base/ip_address.ts";
 
@@ -19,7 +19,7 @@ export interface BrokerConnectionsOptions {
   /** Returns a live broker's address; null if unknown. */
   addressOf(nodeId: number): InterBrokerAddress | null;
   /** Proves that this process belongs to the cluster; see {@link Transport.logIn}. */
-  logIn?(exchange: Exchange, serverCertificate: Uint8Array | null): Promise<number>;
+  logIn?(exchange: SendRequest, serverCertificate: Uint8Array | null): Promise<number>;
 }
 
 /** Request timeout. */
@@ -78,7 +78,7 @@ export class BrokerConnections {
       if (error instanceof UntrustedBroker) this.#report(nodeId, error);
       throw error;
     });
-    const logIn = async (exchange: Exchange) => {
+    const logIn = async (exchange: SendRequest) => {
       const lifetimeMs = await this.options.logIn?.(exchange, serverCertificate).catch((error) => {
         // A lost connection is not worth a log line: brokers stop and restart.
         if (!(error instanceof ConnectionFailure)) this.#report(nodeId, error);

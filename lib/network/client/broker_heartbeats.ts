@@ -19,7 +19,7 @@ export interface BrokerHeartbeatsOptions {
 /** Sends and receives heartbeats. */
 export class BrokerHeartbeats {
   /** Called for each heartbeat received, with the assignment version that its sender knows. */
-  onNews: (assignmentVersion: number) => void = () => {};
+  onHeartbeat: (assignmentVersion: number) => void = () => {};
   /** Brokers with a heartbeat in flight, and the version to send next, if any. */
   readonly #waiting = new Map<number, number | null>();
 
@@ -39,7 +39,7 @@ export class BrokerHeartbeats {
 
   /** Handles a heartbeat. Returns whether this broker has caught up with the sender's assignment version. */
   heard({ currentMetadataOffset: assignmentVersion }: { readonly currentMetadataOffset: number }): boolean {
-    this.onNews(assignmentVersion);
+    this.onHeartbeat(assignmentVersion);
     return this.options.sender.assignmentVersion >= assignmentVersion;
   }
 

@@ -21,7 +21,7 @@ import { formatAddress, type HostAndPort } from "../../base/ip_address.ts";
 export class ConnectionFailure extends CommandFailure {}
 
 /** Sends a request and resolves to its response. */
-export type Exchange = <Input, Value>(
+export type SendRequest = <Input, Value>(
   request: Message<unknown, Input>,
   response: Message<Value, unknown>,
   value: Input,
@@ -32,7 +32,7 @@ export interface Transport {
   readonly socket: Socket;
   readonly hasTls?: boolean;
   /** Runs SASL. Resolves to the lifetime of the session in ms, or 0 for no limit. */
-  readonly logIn?: ((exchange: Exchange) => Promise<number>) | undefined;
+  readonly logIn?: ((exchange: SendRequest) => Promise<number>) | undefined;
 }
 
 /** Opens a socket. The signal aborts when the connection closes. */

@@ -6,6 +6,7 @@ import type { metadataResponse } from "../../protocol/messages/metadata.ts";
 import type { Message, ValueOf } from "../../protocol/schema.ts";
 import { Refused } from "./refused.ts";
 import { retry } from "../../base/async/retry.ts";
+import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
 
 /** A way to reach the brokers of a cluster. Requests carry both topic names and ids, so any recent version will do. */
 export interface Brokers {
@@ -19,11 +20,6 @@ export interface Brokers {
     response: Message<Value, unknown>,
     value: Input,
   ): Promise<Value>;
-}
-
-export interface PartitionKey {
-  readonly topic: string;
-  readonly partition: number;
 }
 
 /** The partitions of one topic that a broker leads, by index. */
@@ -65,7 +61,7 @@ export class Leaders {
   constructor(readonly brokers: Brokers, readonly clock: Clock) {}
 
   /** Returns all partitions of a topic, in order. @throws {KafkaError} */
-  async partitionsOf(topic: string): Promise<PartitionKey[]> {
+  async partitionsOf(topic: string): Promise<TopicPartition[]> {
     const known = this.#topics.get(topic);
     if (known === undefined) await this.#refresh([topic]);
     else if (this.clock.monotonicMs() - known.readMs > MAX_AGE_MS) await this.#refreshIfReachable([topic]);
@@ -77,7 +73,7 @@ export class Leaders {
    * an unreachable broker.
    * @throws {KafkaError} for other errors; after the timeout, the last failure
    */
-  async ask<Key extends PartitionKey>(
+  async ask<Key extends TopicPartition>(
     keys: readonly Key[],
     ask: (nodeId: number, led: readonly LedTopic<Key>[]) => Promise<readonly Answer<Key>[]>,
   ): Promise<void> {
@@ -91,9 +87,11 @@ export class Leaders {
       const failures = new Map<Key, unknown>();
       await Promise.all(Array.from(Map.groupBy(left, (key) => this.#leaderOf(key)), async ([nodeId, led]) => {
         try {
-          if (nodeId < 0) throw new Refused(nameOf(led[0]), ErrorCode.LEADER_NOT_AVAILABLE);
+          if (nodeId < 0) throw new Refused(partitionKey(led[0]), ErrorCode.LEADER_NOT_AVAILABLE);
           for (const { key, errorCode, errorMessage } of await ask(nodeId, this.#byTopic(led))) {
-            if (errorCode !== ErrorCode.NONE) failures.set(key, new Refused(nameOf(key), errorCode, errorMessage));
+            if (errorCode !== ErrorCode.NONE) {
+              failures.set(key, new Refused(partitionKey(key), errorCode, errorMessage));
+            }
           }
         } catch (error) {
           for (const key of led) failures.set(key, error);
@@ -111,13 +109,13 @@ export class Leaders {
     });
   }
 
-  #leaderOf({ topic, partition }: PartitionKey): number {
+  #leaderOf({ topic, partition }: TopicPartition): number {
     const leader = this.#topics.get(topic)!.leaders.get(partition);
     if (leader !== undefined) return leader;
     throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `topic ${topic} has no partition ${partition}`);
   }
 
-  #byTopic<Key extends PartitionKey>(keys: readonly Key[]): LedTopic<Key>[] {
+  #byTopic<Key extends TopicPartition>(keys: readonly Key[]): LedTopic<Key>[] {
     return Array.from(Map.groupBy(keys, ({ topic }) => topic), ([name, keys]) => ({
       name,
       topicId: this.#topics.get(name)!.topicId,
@@ -151,15 +149,4 @@ export class Leaders {
 /** Whether a retry may help. Any other KafkaError than a refusal says that the topic or partition does not exist. */
 function isTransient(error: unknown): boolean {
   return error instanceof Refused ? isRetriable(error.code) : !(error instanceof KafkaError);
-}
-
-/** Formats a partition: `orders/0`. */
-export function nameOf({ topic, partition }: PartitionKey): string {
-  return `${topic}/${partition}`;
-}
-
-/** The inverse of {@link nameOf}. */
-export function parseName(name: string): PartitionKey {
-  const slash = name.lastIndexOf("/");
-  return { topic: name.slice(0, slash), partition: Number(name.slice(slash + 1)) };
 }

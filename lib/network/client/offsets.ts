@@ -2,7 +2,8 @@
 
 import { ErrorCode } from "../../base/errors.ts";
 import { listOffsetsRequest, listOffsetsResponse } from "../../protocol/messages/list_offsets.ts";
-import { keysOf, type Leaders, nameOf, type PartitionKey } from "./leaders.ts";
+import { keysOf, type Leaders } from "./leaders.ts";
+import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
 
 /** The timestamps that select the end and the start of a log. */
 export const LATEST = -1;
@@ -14,17 +15,17 @@ export const EARLIEST = -2;
  */
 export async function offsetsAt(
   leaders: Leaders,
-  keys: readonly PartitionKey[],
+  keys: readonly TopicPartition[],
   timestamp: number,
   isolationLevel = 0,
 ): Promise<number[]> {
   const offsets = new Map<string, number>();
-  await findOffsets(leaders, keys, timestamp, (key, offset) => offsets.set(nameOf(key), offset), isolationLevel);
-  return keys.map((key) => offsets.get(nameOf(key))!);
+  await findOffsets(leaders, keys, timestamp, (key, offset) => offsets.set(partitionKey(key), offset), isolationLevel);
+  return keys.map((key) => offsets.get(partitionKey(key))!);
 }
 
 /** Like {@link offsetsAt}, but reports each offset as it is found, also if other partitions fail. */
-export async function findOffsets<Key extends PartitionKey>(
+export async function findOffsets<Key extends TopicPartition>(
   leaders: Leaders,
   keys: readonly Key[],
   timestamp: number,

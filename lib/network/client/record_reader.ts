@@ -23,9 +23,10 @@ import {
 import { readEndTransactionMarker } from "../../protocol/records/control.ts";
 import { RecordsFault } from "../../protocol/records/fault.ts";
 import { type BatchRecord, openRecords } from "../../protocol/records/record.ts";
-import { keysOf, type Leaders, nameOf, type PartitionKey } from "./leaders.ts";
+import { keysOf, type Leaders } from "./leaders.ts";
 import { EARLIEST, LATEST, offsetsAt } from "./offsets.ts";
 import { Refused } from "./refused.ts";
+import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
 
 /** A place in a partition. `last` counts offsets back from the end, `timeMs` is in ms since 1970. */
 export type Position =
@@ -39,10 +40,10 @@ export type Position =
 export type Isolation = "read_committed" | "read_uncommitted";
 
 /** A record and where it is from. Its bytes are views into the response. */
-export interface ReadRecord extends BatchRecord, PartitionKey {}
+export interface ReadRecord extends BatchRecord, TopicPartition {}
 
 /** What is left to read of a partition. */
-export interface Range extends PartitionKey {
+export interface Range extends TopicPartition {
   offset: number;
   /** Exclusive; `Infinity` when following. */
   readonly endOffset: number;
@@ -94,7 +95,7 @@ export class RecordReader {
    * takes precedence over `from`. Positions outside the log are moved to its nearer end.
    */
   async assign(
-    keys: readonly (PartitionKey & { readonly offset?: number | undefined })[],
+    keys: readonly (TopicPartition & { readonly offset?: number | undefined })[],
     from: Position,
     until: Position | null,
   ): Promise<void> {
@@ -175,12 +176,12 @@ export class RecordReader {
 
   async #skipDeleted(ranges: readonly Range[]): Promise<void> {
     for (const [at, start] of (await this.#offsetsAt(ranges, EARLIEST)).entries()) {
-      if (start <= ranges[at].offset) throw new Refused(nameOf(ranges[at]), ErrorCode.OFFSET_OUT_OF_RANGE);
+      if (start <= ranges[at].offset) throw new Refused(partitionKey(ranges[at]), ErrorCode.OFFSET_OUT_OF_RANGE);
       ranges[at].offset = start;
     }
   }
 
-  #offsetsAt(keys: readonly PartitionKey[], timestamp: number): Promise<number[]> {
+  #offsetsAt(keys: readonly TopicPartition[], timestamp: number): Promise<number[]> {
     return offsetsAt(this.leaders, keys, timestamp, this.#isolationLevel);
   }
 }
@@ -194,7 +195,7 @@ function* recordsIn(
   const bytes = records!;
   const { topic, partition, endOffset } = range;
   const damage = (why: string) =>
-    new Refused(`${nameOf(range)} at offset ${range.offset}`, ErrorCode.CORRUPT_MESSAGE, why);
+    new Refused(`${partitionKey(range)} at offset ${range.offset}`, ErrorCode.CORRUPT_MESSAGE, why);
   const upcoming = (abortedTransactions ?? []).toSorted((a, b) => b.firstOffset - a.firstOffset);
   const aborting = new Set<number>();
   for (let at = 0; range.offset < endOffset; at += sizeInBytes(bytes, at)) {

@@ -9,8 +9,9 @@ import { initProducerIdRequest, initProducerIdResponse } from "../../protocol/me
 import { produceRequest, produceResponse } from "../../protocol/messages/produce.ts";
 import { Compression, incrementSequence, recordsCount } from "../../protocol/records/batch.ts";
 import { batchAround, type RecordInput, RecordsWriter } from "../../protocol/records/record.ts";
-import { keysOf, type Leaders, type PartitionKey } from "./leaders.ts";
+import { keysOf, type Leaders } from "./leaders.ts";
 import { partitionOfKey } from "./partitioner.ts";
+import type { TopicPartition } from "../../base/topic_partition.ts";
 
 /** A record to write. The timestamp defaults to now. */
 export interface NewRecord extends Omit<RecordInput, "offsetDelta"> {
@@ -31,7 +32,7 @@ interface Producer {
   readonly sequences: number[];
 }
 
-interface Batch extends PartitionKey {
+interface Batch extends TopicPartition {
   readonly bytes: Uint8Array;
   /** Indexes of the partition's records that are not yet written. The batch holds the first of them. */
   readonly queue: number[];
@@ -85,7 +86,7 @@ export class RecordWriter {
   }
 
   /** Gets a producer id. Any broker gives one; this asks the leader of `key`. */
-  async #register(key: PartitionKey): Promise<Producer> {
+  async #register(key: TopicPartition): Promise<Producer> {
     let producer: Producer;
     await this.leaders.ask([key], async (nodeId) => {
       const request = { transactionalId: null, transactionTimeoutMs: -1 };

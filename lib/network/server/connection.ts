@@ -19,7 +19,7 @@
  * - One write is in flight at a time. Responses that become ready meanwhile are batched into the next.
  */
 
-import { type Clock, nextTurn, othersTurn, type Timer } from "../../base/clock.ts";
+import { type Clock, nextTurn, type Timer, yieldToEventLoop } from "../../base/clock.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
 import { ANONYMOUS_PRINCIPAL } from "../../base/principal.ts";
 import { FrameBuffers } from "./frame_buffers.ts";
@@ -281,7 +281,7 @@ export class Connection implements ExchangeOwner {
       if (this.#socket.takesTurns) continue;
       // Yielding is costly, and needless if a read has had to wait in the meantime.
       if (turnBytes < WATCHED_BYTES && turnBytes + count >= WATCHED_BYTES) void nextTurn().then(() => turnBytes = 0);
-      if ((turnBytes += count) >= TURN_BYTES) await othersTurn();
+      if ((turnBytes += count) >= TURN_BYTES) await yieldToEventLoop();
     }
   }
 
@@ -390,7 +390,7 @@ export class Connection implements ExchangeOwner {
     dispatcher.run(exchange, frame);
     this.#workedMs += clock.monotonicMs() - startMs;
     if (this.#workedMs < TURN_MS) return;
-    void othersTurn().then(() => {
+    void yieldToEventLoop().then(() => {
       this.#workedMs = 0;
       this.#advance();
     });

@@ -6,7 +6,7 @@
  * backoff until closed connections free some.
  */
 
-import { type Clock, othersTurn, sleep } from "../../base/clock.ts";
+import { type Clock, sleep, yieldToEventLoop } from "../../base/clock.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import type { Socket } from "./connection.ts";
 import type { ConnectionRegistry } from "./connection_registry.ts";
@@ -16,7 +16,7 @@ import { Backoff } from "../../base/async/retry.ts";
 
 const ACCEPT_BACKOFF = { minMs: 10, maxMs: 1000 };
 /** Accept failures are logged at most this often. */
-const COMPLAINT_EVERY_MS = 10_000;
+const LOG_INTERVAL_MS = 10_000;
 /** In a burst of connections, the open ones get their turn after this many. */
 const ACCEPTS_PER_TURN = 4;
 
@@ -85,7 +85,7 @@ export class BrokerListener {
     const { signal } = this.#stop;
     const backoff = new Backoff(ACCEPT_BACKOFF);
     let accepted = 0;
-    let complainedAtMs = -Infinity;
+    let loggedAtMs = -Infinity;
     while (!signal.aborted) {
       let socket: AcceptedSocket;
       try {
@@ -93,8 +93,8 @@ export class BrokerListener {
       } catch (error) {
         if (signal.aborted) return;
         if (error instanceof Deno.errors.ConnectionAborted || error instanceof Deno.errors.ConnectionReset) continue;
-        if (clock.monotonicMs() >= complainedAtMs + COMPLAINT_EVERY_MS) {
-          complainedAtMs = clock.monotonicMs();
+        if (clock.monotonicMs() >= loggedAtMs + LOG_INTERVAL_MS) {
+          loggedAtMs = clock.monotonicMs();
           logger.error("connections cannot be accepted", { listener: this.info.name, error });
         }
         await sleep(clock, backoff.nextMs(), signal).catch(() => {});
@@ -104,7 +104,7 @@ export class BrokerListener {
       const waitMs = this.#admit(socket, registry);
       accepted = waitMs > 0 ? 0 : accepted + 1;
       if (waitMs > 0) await sleep(clock, waitMs, signal).catch(() => {});
-      else if (accepted % ACCEPTS_PER_TURN === 0) await othersTurn();
+      else if (accepted % ACCEPTS_PER_TURN === 0) await yieldToEventLoop();
     }
   }
 

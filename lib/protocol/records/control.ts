@@ -40,7 +40,7 @@ export interface SentMarker extends EndTransactionMarker {
 export const MAX_PRODUCER_EPOCH = 32767;
 
 /** What a partition or group shard knows about a producer. */
-export interface ProducerStanding {
+export interface ProducerStatus {
   readonly producerEpoch: number;
   /** Of the last marker; −1 if there was none. */
   readonly coordinatorEpoch: number;
@@ -48,7 +48,7 @@ export interface ProducerStanding {
   readonly isOpen: boolean;
 }
 
-const UNKNOWN_PRODUCER: ProducerStanding = { producerEpoch: -1, coordinatorEpoch: -1, isOpen: false };
+const UNKNOWN_PRODUCER: ProducerStatus = { producerEpoch: -1, coordinatorEpoch: -1, isOpen: false };
 
 /** Returns the error for a marker that comes too late, and could end a later transaction than its own; else NONE. */
 export function markerRefusal(marker: Omit<SentMarker, "result">, known = UNKNOWN_PRODUCER): ErrorCode {

@@ -37,7 +37,7 @@ export interface AccountsOptions {
 }
 
 /** A client that is logging in. */
-export interface Applicant {
+export interface LoginAttempt {
   readonly clientHost: string;
   /** Aborted when it has left. */
   readonly signal?: AbortSignal;
@@ -72,7 +72,7 @@ export class Accounts {
   }
 
   /** Returns the account of a delegation token. @throws {LoginFailure} */
-  async token(mechanism: ScramMechanism, id: string, applicant: Applicant): Promise<ScramAccount<Proof>> {
+  async token(mechanism: ScramMechanism, id: string, applicant: LoginAttempt): Promise<ScramAccount<Proof>> {
     const { tokens, clock } = this.options;
     const token = tokens?.get(id);
     // With a user's made-up salt here, a stranger could compare the two and so find out which users exist.
@@ -95,7 +95,7 @@ export class Accounts {
     name: string,
     password: string,
     configured: readonly string[],
-    applicant: Applicant,
+    applicant: LoginAttempt,
     only?: ScramMechanism,
   ): Promise<Proof> {
     if (name.length + password.length > MAX_PLAIN_LENGTH) throw new LoginFailure("the name or password is too long");
@@ -113,7 +113,7 @@ export class Accounts {
     throw proof || configured.length > 0 ? new LoginFailure("wrong password", name) : new LoginFailure("unknown user");
   }
 
-  #hash<T>(hash: () => Promise<T>, { clientHost, signal }: Applicant): Promise<T> {
+  #hash<T>(hash: () => Promise<T>, { clientHost, signal }: LoginAttempt): Promise<T> {
     if (this.#waitingHashes >= MAX_WAITING_HASHES && this.#byHost.isBusy(clientHost)) {
       throw new LoginFailure("too many log-ins at once");
     }

@@ -19,7 +19,7 @@ import {
 } from "../sasl/server.ts";
 import type { StateOptions } from "../../volume/state/state_file.ts";
 import type { ListenerTls } from "../tls/listener_tls.ts";
-import { Accounts, type Applicant, type Proof } from "./accounts.ts";
+import { Accounts, type LoginAttempt, type Proof } from "./accounts.ts";
 import { BROKER_MECHANISM, BROKER_SCRAM, type ClusterSecret, principalOfBrokerLogin } from "./cluster_secret.ts";
 import { ConnectionLogin, type ListenerLogins } from "./connection_login.ts";
 import type { OAuthValidator } from "./oauth.ts";
@@ -198,7 +198,7 @@ export class Authentication {
     mechanism: string,
     first: string,
     serverCertificate: Uint8Array | null,
-    applicant: Applicant,
+    applicant: LoginAttempt,
   ): SaslExchange<Proof> {
     const accounts = this.#accounts;
     if (mechanism === BROKER_MECHANISM) {

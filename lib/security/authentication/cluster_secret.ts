@@ -14,7 +14,7 @@ import { BROKER_PRINCIPAL, type Principal, userPrincipal } from "../../base/prin
 import { authenticate, type SaslCredentials } from "../sasl/client.ts";
 import { hmac, isSameSecret, MIN_ITERATIONS, randomText, type SaltedPassword } from "../sasl/scram.ts";
 import { StateFile, type StateOptions } from "../../volume/state/state_file.ts";
-import type { Exchange } from "../../network/client/connection.ts";
+import type { SendRequest } from "../../network/client/connection.ts";
 
 /** The SASL mechanism of brokers. It is never listed, and shares no names with users. */
 export const BROKER_MECHANISM = "KAAS-BROKER";
@@ -83,7 +83,7 @@ export class ClusterSecret {
   }
 
   /** Logs in at another broker; see {@link authenticate}. @throws {Error} */
-  async logIn(exchange: Exchange, serverCertificate: Uint8Array | null): Promise<number> {
+  async logIn(exchange: SendRequest, serverCertificate: Uint8Array | null): Promise<number> {
     const key = await this.brokerKey(serverCertificate);
     return await authenticate(exchange, { mechanism: BROKER_MECHANISM, scram: BROKER_SCRAM, user: "broker", key });
   }

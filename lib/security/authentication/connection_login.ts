@@ -20,7 +20,7 @@ import { apiVersionsRequest } from "../../protocol/messages/api_versions.ts";
 import { saslAuthenticateRequest } from "../../protocol/messages/sasl_authenticate.ts";
 import { saslHandshakeRequest } from "../../protocol/messages/sasl_handshake.ts";
 import { LoginFailure, type SaslExchange } from "../sasl/server.ts";
-import type { Applicant, Proof } from "./accounts.ts";
+import type { LoginAttempt, Proof } from "./accounts.ts";
 import { BROKER_MECHANISM } from "./cluster_secret.ts";
 import type { PendingLogins } from "./pending_logins.ts";
 
@@ -46,7 +46,7 @@ export interface ListenerLogins {
     mechanism: string,
     first: string,
     serverCertificate: Uint8Array | null,
-    applicant: Applicant,
+    applicant: LoginAttempt,
   ): SaslExchange<Proof>;
 }
 

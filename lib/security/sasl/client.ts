@@ -12,7 +12,7 @@ import {
   type ScramMechanism,
   xor,
 } from "./scram.ts";
-import type { Exchange } from "../../network/client/connection.ts";
+import type { SendRequest } from "../../network/client/connection.ts";
 import { errorName } from "../../base/errors.ts";
 import { saslHandshakeRequest, saslHandshakeResponse } from "../../protocol/messages/sasl_handshake.ts";
 import { saslAuthenticateRequest, saslAuthenticateResponse } from "../../protocol/messages/sasl_authenticate.ts";
@@ -32,7 +32,7 @@ export type SaslCredentials =
 export type SendSasl = (message: string) => Promise<string>;
 
 /** Logs in on a connection. Resolves to the session's lifetime in ms, or 0 for no limit (KIP-368). @throws {Error} */
-export async function authenticate(exchange: Exchange, credentials: SaslCredentials): Promise<number> {
+export async function authenticate(exchange: SendRequest, credentials: SaslCredentials): Promise<number> {
   const { errorCode, mechanisms } = await exchange(saslHandshakeRequest, saslHandshakeResponse, credentials);
   if (errorCode !== 0) throw new Error(`the listener offers ${mechanisms.join(", ") || "no SASL"}`);
   let lifetimeMs = 0;

@@ -17,7 +17,7 @@ import { textOfFailure, Thread } from "../../base/async/thread.ts";
 import { requireDescriptors } from "../../volume/disk/machine.ts";
 
 /** Interval between checks for cancellation. */
-const LOOK_MS = 5;
+const POLL_MS = 5;
 /** The broker counts as serving clients for this long after a request. */
 const SERVING_MS = 50;
 
@@ -135,8 +135,8 @@ export class CleanerThread implements CleaningExecutor {
     const { clock } = this.#options;
     const conditions = this.#conditions;
     let reason: unknown = null;
-    const look = () => {
-      timer = clock.schedule(LOOK_MS, look);
+    const poll = () => {
+      timer = clock.schedule(POLL_MS, poll);
       this.#updateConditions();
       if (reason !== null) return;
       try {
@@ -146,7 +146,7 @@ export class CleanerThread implements CleaningExecutor {
         conditions.isEnding = true;
       }
     };
-    let timer = clock.schedule(LOOK_MS, look);
+    let timer = clock.schedule(POLL_MS, poll);
     try {
       return await this.#call(method, parameters) as Awaited<ReturnType<CleaningTask[M]>>;
     } catch (error) {

@@ -1,6 +1,6 @@
 /** Throttles compaction to the configured bytes per second, and yields after each short run of work. */
 
-import { type Clock, othersTurn, sleep } from "../../base/clock.ts";
+import { type Clock, sleep, yieldToEventLoop } from "../../base/clock.ts";
 import type { Pace } from "./cleaner_pace.ts";
 
 /** Longest run without yielding, in ms. */
@@ -41,8 +41,11 @@ export class CleanerPace implements Pace {
   }
 
   async rest(): Promise<void> {
-    const { clock, runMs = () => RUN_MS, giveWay = (owedMs) => owedMs === 0 ? othersTurn() : sleep(clock, owedMs) } =
-      this.#options;
+    const {
+      clock,
+      runMs = () => RUN_MS,
+      giveWay = (owedMs) => owedMs === 0 ? yieldToEventLoop() : sleep(clock, owedMs),
+    } = this.#options;
     const debtMs = this.#debtMs();
     await giveWay(debtMs < SHORTEST_WAIT_MS ? 0 : Math.min(debtMs, LONGEST_REST_MS));
     this.#runEndsMs = clock.monotonicMs() + runMs();

@@ -11,7 +11,7 @@ import type { AbortedTransaction } from "../segment/aborted_transactions.ts";
 import { BatchCleaner, type LastOfProducer } from "./batch_cleaner.ts";
 import { BufferPool } from "../segment/buffer_pool.ts";
 import { type CleanedGroup, type SealedSegment, writeCleaned } from "./cleaned_segment.ts";
-import { KeyGatherer } from "./cleaner_keys.ts";
+import { KeyCollector } from "./cleaner_keys.ts";
 import { CleaningInterrupted, type Pace } from "./cleaner_pace.ts";
 import { readBatches } from "./cleaner_reader.ts";
 import { CleanedTransactions } from "./cleaner_transactions.ts";
@@ -96,7 +96,7 @@ export class InlineCleaningTask implements CleaningTask {
   readonly #parts: CleaningParts & { readonly pace: Pace };
   readonly #keys: KeyOffsets;
   readonly #last: LastRecords;
-  readonly #gatherer: KeyGatherer;
+  readonly #collector: KeyCollector;
   #cleaner: BatchCleaner | null = null;
   readonly #unfinished: Map<string, FileHandle>;
   readonly #buffers: BufferPool;
@@ -115,7 +115,7 @@ export class InlineCleaningTask implements CleaningTask {
     this.#buffers = new BufferPool(16 * order.ioBufferBytes);
     this.#keys = new KeyOffsets({ maxBytes, loadFactor, secret });
     this.#last = new LastRecords(cleanedUpTo, maxBytes / 8);
-    this.#gatherer = new KeyGatherer({
+    this.#collector = new KeyCollector({
       keys: this.#keys,
       last: this.#last,
       transactions: new CleanedTransactions(aborted),
@@ -125,8 +125,8 @@ export class InlineCleaningTask implements CleaningTask {
 
   async gather(segment: SealedSegment): Promise<number | null> {
     const { disk } = this.#parts;
-    await readBatches(disk, segment, this.#reading(), (bytes, start) => this.#gatherer.take(bytes, start));
-    return this.#gatherer.fullAt;
+    await readBatches(disk, segment, this.#reading(), (bytes, start) => this.#collector.take(bytes, start));
+    return this.#collector.fullAt;
   }
 
   async write(group: readonly SealedSegment[], path: string): Promise<CleanedGroup> {
@@ -161,7 +161,7 @@ export class InlineCleaningTask implements CleaningTask {
     return new BatchCleaner({
       ...{ keys: this.#keys, last: this.#last, producers, nowMs, deleteRetentionMs, pace: this.#parts.pace },
       transactions: new CleanedTransactions(aborted),
-      endOffset: Math.min(endOffset, this.#gatherer.fullAt ?? Infinity),
+      endOffset: Math.min(endOffset, this.#collector.fullAt ?? Infinity),
     });
   }
 

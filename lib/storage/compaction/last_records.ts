@@ -10,8 +10,8 @@ const OFFSETS_A_PIECE = 1 << 16;
 const WORDS_A_PLANE = OFFSETS_A_PIECE / 32;
 const PIECE_BYTES = 2 * WORDS_A_PLANE * 4;
 
-/** Which records of a batch are retained: none, all, or unknown until it is inspected (`look`). */
-export type KeptRecords = "none" | "all" | "look";
+/** Which records of a batch are retained: none, all, or unknown until it is inspected (`markForInspection`). */
+export type KeptRecords = "none" | "all" | "inspect";
 
 export class LastRecords {
   readonly #pieces = new Map<number, Int32Array<ArrayBuffer>>();
@@ -39,7 +39,7 @@ export class LastRecords {
   }
 
   /** Marks the batch containing `offset` for inspection. Returns false if the bitmap is full. */
-  look(offset: number): boolean {
+  markForInspection(offset: number): boolean {
     return this.#set(offset, WORDS_A_PLANE);
   }
 
@@ -52,7 +52,7 @@ export class LastRecords {
 
   /** Classifies a batch with `count` records at offsets `first` to `last`. */
   verdictOn(first: number, last: number, count: number): KeptRecords {
-    if (first < this.from || last - first >= OFFSETS_A_PIECE) return "look";
+    if (first < this.from || last - first >= OFFSETS_A_PIECE) return "inspect";
     let found = 0;
     for (let offset = first; offset <= last;) {
       const bit = offset % OFFSETS_A_PIECE;
@@ -62,10 +62,10 @@ export class LastRecords {
       offset += bits;
       if (piece === undefined) continue;
       const mask = (bits === 32 ? -1 : (1 << bits) - 1) << (bit & 31);
-      if ((piece[WORDS_A_PLANE + (bit >>> 5)] & mask) !== 0) return "look";
+      if ((piece[WORDS_A_PLANE + (bit >>> 5)] & mask) !== 0) return "inspect";
       found += bitCount(piece[bit >>> 5] & mask);
     }
-    return found === 0 ? "none" : found === count ? "all" : "look";
+    return found === 0 ? "none" : found === count ? "all" : "inspect";
   }
 
   #set(offset: number, plane: number): boolean {

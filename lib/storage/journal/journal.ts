@@ -17,12 +17,12 @@ import type { ChangeFeed, JournalRecord } from "./change_feed.ts";
 import {
   batchesOf,
   begin,
-  type JournalPlace,
+  type JournalLocation,
+  type KeyValue,
   markOf,
   readState,
   removeOthers,
   snapshotOf,
-  type StoredEntry,
   survey,
 } from "./journal_files.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
@@ -31,9 +31,9 @@ import { HEADER_BYTES, NO_TIMESTAMP } from "../../protocol/records/batch.ts";
 import { type FeedFilter, type JournalState } from "./journal_state.ts";
 
 /** One change: the value under a key, or null to remove it. */
-export type JournalEntry = StoredEntry;
+export type JournalEntry = KeyValue;
 
-export interface JournalOptions extends JournalPlace {
+export interface JournalOptions extends JournalLocation {
   /** Selects the entries of {@link Journal.feed}; none by default. Every owner must select the same. */
   readonly isInFeed?: FeedFilter;
   /** Returns the timestamp for new entries. */

@@ -36,13 +36,13 @@ import type { JournalRecord } from "./change_feed.ts";
 import { bytesOf, type FeedFilter, JournalState } from "./journal_state.ts";
 
 /** A key and its value, or null for a tombstone. */
-export interface StoredEntry {
+export interface KeyValue {
   readonly key: Uint8Array;
   readonly value: Uint8Array | null;
 }
 
 /** A journal's folder and its owner. */
-export interface JournalPlace {
+export interface JournalLocation {
   readonly disk: Disk;
   readonly folder: string;
   /** The owner's epoch; higher than that of every earlier owner. */
@@ -73,7 +73,7 @@ function parseName(name: string): FileName | null {
 }
 
 /** Finds the newest snapshot and the last file. @throws {KafkaError} NOT_COORDINATOR if a later epoch owns them */
-export async function survey({ disk, folder, epoch }: JournalPlace) {
+export async function survey({ disk, folder, epoch }: JournalLocation) {
   const files = (await listUncached(disk, folder)).flatMap(({ name }) => parseName(name) ?? []);
   const newest = files.findLast(({ isSnapshot }) => isSnapshot);
   if (newest !== undefined && newest.epoch > epoch) {
@@ -89,7 +89,7 @@ export function markOf({ writerId }: Disk): number {
 
 /** Creates the snapshot and log of a sequence number and returns the log. All are durable, the log first. */
 export async function begin(
-  { disk, folder, epoch }: JournalPlace,
+  { disk, folder, epoch }: JournalLocation,
   sequence: number,
   live: JournalState,
   bytes = snapshotOf(live, epoch),
@@ -109,7 +109,7 @@ export async function begin(
 }
 
 /** Removes the files made obsolete by this snapshot. Failed removals are retried next time. */
-export async function removeOthers({ disk, folder, epoch }: JournalPlace, sequence: number): Promise<void> {
+export async function removeOthers({ disk, folder, epoch }: JournalLocation, sequence: number): Promise<void> {
   let entries: Entry[];
   try {
     entries = await disk.list(folder);

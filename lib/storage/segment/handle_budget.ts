@@ -47,9 +47,9 @@ export class HandleBudget {
 
   #sweep(newest: HandleOwner | null): void {
     // Sweep twice: the first sweep may only clear the `used` flags.
-    let looks = this.#owners.size * 2;
+    let stepsLeft = this.#owners.size * 2;
     for (const candidate of this.#owners) {
-      if (this.#owners.size <= this.#maxOpen || looks-- === 0) return;
+      if (this.#owners.size <= this.#maxOpen || stepsLeft-- === 0) return;
       if (candidate === newest) {
         this.#toTheBack(candidate);
       } else if (candidate.used) {

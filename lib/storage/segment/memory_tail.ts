@@ -78,9 +78,9 @@ export class TailMemory {
   }
 
   #makeRoom(newest: Chunk | null): void {
-    let looks = this.#chunks.size;
+    let stepsLeft = this.#chunks.size;
     for (const chunk of this.#chunks) {
-      if (this.#keptBytes <= this.maxKeptBytes || looks-- === 0) return;
+      if (this.#keptBytes <= this.maxKeptBytes || stepsLeft-- === 0) return;
       if (chunk !== newest && chunk.owner.dropThrough(chunk)) continue;
       this.#chunks.delete(chunk);
       this.#chunks.add(chunk);

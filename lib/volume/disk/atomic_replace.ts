@@ -222,7 +222,7 @@ async function freshMarkOf(disk: Disk, path: string): Promise<string> {
 
 async function visibleContentOf(disk: Disk, path: string): Promise<Uint8Array | null> {
   let bytes = await readIfExists(disk, path);
-  for (let looks = 0; bytes === null && looks < HIDDEN_LOOKS; looks++) {
+  for (let rereads = 0; bytes === null && rereads < REREADS; rereads++) {
     if (!await mayBeHidden(disk, path)) return null;
     bytes = await readIfExists(disk, path);
   }
@@ -230,7 +230,7 @@ async function visibleContentOf(disk: Disk, path: string): Promise<Uint8Array | 
 }
 
 /** Retries for a file that may be briefly invisible. Bounded, because the leftovers of a crash can look the same. */
-const HIDDEN_LOOKS = 20;
+const REREADS = 20;
 /** The names that NFS and FUSE give to a file that is replaced or removed while open. */
 const silly = /^\.(nfs[0-9a-f]+|fuse_hidden[0-9a-f]+)$/i;
 

@@ -2,7 +2,7 @@ import { isTemporaryName } from "../../partition_state.ts";
 import { temporaryName } from "./atomic_replace.ts";
 import { type Disk, DiskError, type Entry, ignoreNotFound } from "./disk.ts";
 
-const LOOK = "look";
+const PROBE = "probe";
 const ATTEMPTS = 10;
 
 /** Whether a read may be answered from a network volume's cache, or has to see what other machines did. */
@@ -15,20 +15,20 @@ export type Freshness = "cached" | "current";
  */
 export async function listUncached(disk: Disk, folder: string): Promise<Entry[]> {
   for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
-    const change = temporaryName(disk, LOOK);
+    const change = temporaryName(disk, PROBE);
     await (await disk.open(`${folder}/${change}`, "create")).close();
     const entries = await disk.list(folder).finally(() => disk.remove(`${folder}/${change}`).catch(ignoreNotFound));
     // Remove such files left by crashed processes. A live process can do without its file.
-    for (const { name } of entries.filter(isLook)) {
+    for (const { name } of entries.filter(isProbe)) {
       if (name !== change) await disk.remove(`${folder}/${name}`).catch(ignoreNotFound);
     }
     // Another process has removed the file, or the folder cannot be read: Deno 2.6 then reports it as empty.
-    if (entries.length > 0) return entries.filter((entry) => !isLook(entry));
+    if (entries.length > 0) return entries.filter((entry) => !isProbe(entry));
   }
   throw new DiskError("io", "list", folder);
 }
 
 /** A folder with such a name is a topic. */
-function isLook({ name, isFolder }: Entry): boolean {
-  return !isFolder && name.startsWith(`.${LOOK}.`) && isTemporaryName(name);
+function isProbe({ name, isFolder }: Entry): boolean {
+  return !isFolder && name.startsWith(`.${PROBE}.`) && isTemporaryName(name);
 }

@@ -9,7 +9,7 @@ import { asDiskError } from "./system_errors.ts";
 import { finishesWithin, systemClock } from "../../base/clock.ts";
 
 /** A free lock is acquired within this time. */
-const LOOK_TIMEOUT_MS = 20;
+const LOCK_TEST_TIMEOUT_MS = 20;
 /** Each wait for a lock occupies one of the few threads for file operations. */
 const MAX_AWAITED = 2;
 /** A lock that blocks a second handle for this long counts as exclusive, even on a slow volume. */
@@ -74,7 +74,7 @@ export async function isLockFree(path: string): Promise<boolean> {
     awaited.delete(path);
     file.close();
   });
-  return await within(LOOK_TIMEOUT_MS, locking) ?? false;
+  return await within(LOCK_TEST_TIMEOUT_MS, locking) ?? false;
 }
 
 /** The result of locking one file through two handles. */

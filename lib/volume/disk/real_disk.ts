@@ -53,7 +53,7 @@ class RealFileHandle implements FileHandle {
   }
 
   read(position: number, into: Uint8Array): Promise<number> {
-    return this.#inTurn("read", async () => {
+    return this.#exclusively("read", async () => {
       let done = 0;
       this.#seek(position);
       while (done < into.byteLength) {
@@ -67,7 +67,7 @@ class RealFileHandle implements FileHandle {
   }
 
   write(position: number, bytes: Uint8Array): Promise<void> {
-    return this.#inTurn("write", async () => {
+    return this.#exclusively("write", async () => {
       let done = 0;
       this.#seek(position);
       while (done < bytes.byteLength) done += await this.#file.write(done === 0 ? bytes : bytes.subarray(done));
@@ -76,19 +76,19 @@ class RealFileHandle implements FileHandle {
   }
 
   sync(): Promise<void> {
-    return this.#inTurn("sync", () => this.#file.syncData());
+    return this.#exclusively("sync", () => this.#file.syncData());
   }
 
   truncate(size: number): Promise<void> {
-    return this.#inTurn("truncate", () => this.#file.truncate(size));
+    return this.#exclusively("truncate", () => this.#file.truncate(size));
   }
 
   size(): Promise<number> {
-    return this.#inTurn("size", async () => (await this.#stat()).size);
+    return this.#exclusively("size", async () => (await this.#stat()).size);
   }
 
   identity(): Promise<string> {
-    return this.#inTurn("identify", async () => {
+    return this.#exclusively("identify", async () => {
       // Inode numbers are reused.
       const { ino, birthtime } = await this.#stat();
       return `${ino} ${birthtime?.getTime()}`;
@@ -103,7 +103,7 @@ class RealFileHandle implements FileHandle {
     });
   }
 
-  #inTurn<T>(operation: string, run: () => Promise<T>): Promise<T> {
+  #exclusively<T>(operation: string, run: () => Promise<T>): Promise<T> {
     if (this.#closing !== null) return Promise.reject(new DiskError("closed", operation, this.path));
     return this.#mutex.run(() => this.#alone(operation, run));
   }

@@ -9,7 +9,7 @@
  * So every broker that accepts records has a ballast, and the room that the last one releases is not filled by records.
  */
 
-import { type Clock, finishesWithin, onBeats, type Timer } from "../../base/clock.ts";
+import { type Clock, finishesWithin, onTicks, type Timer } from "../../base/clock.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { type Disk, ignoreDiskError } from "../disk/disk.ts";
 import type { Logger } from "../../base/observability/logger.ts";
@@ -89,7 +89,7 @@ export class FolderSpace {
     const ballast = Ballast.of(disk, folder, writer.nodeId);
     const tend = () => this.#ballastMutex.run(() => this.#tend(ballast)).catch(ignoreDiskError);
     this.#writer = writer;
-    this.#timer = onBeats(clock, CHECK_INTERVAL_MS, () => this.#measure().then(tend));
+    this.#timer = onTicks(clock, CHECK_INTERVAL_MS, () => this.#measure().then(tend));
     const first = this.#measure().then(async () => {
       const wasFull = await ballast.size().catch(ignoreDiskError) === 0;
       const tending = tend();

@@ -82,10 +82,10 @@ export class GuardedDisk implements Disk {
     return `the volume does not respond: ${first.name} ${first.path}${more}`;
   }
 
-  /** Returns whether the partition at `place` is hung. */
-  isHung(place: string): boolean {
+  /** Returns whether the partition at `directory` is hung. */
+  isHung(directory: string): boolean {
     if (this.#hung.size === 0) return false;
-    const { threads, scope } = this.#routeOf(place);
+    const { threads, scope } = this.#routeOf(directory);
     return threads.isHung(scope);
   }
 

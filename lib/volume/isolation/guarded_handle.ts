@@ -68,7 +68,7 @@ export class GuardedHandle implements FileHandle {
   }
 
   close(): Promise<void> {
-    return this.#closing ??= this.#inTurn("close", async (pool) => {
+    return this.#closing ??= this.#exclusively("close", async (pool) => {
       // If the file hangs, it must do so here, and not in a pool that has no thread to spare.
       await this.#handleIn(pool).catch(ignoreDiskError);
       await this.#closeAllBut(null);
@@ -78,13 +78,13 @@ export class GuardedHandle implements FileHandle {
 
   #use<T>(name: string, run: (handle: FileHandle) => Promise<T>): Promise<T> {
     if (this.#closing !== null) return Promise.reject(new DiskError("closed", name, this.path));
-    return this.#inTurn(name, (pool) => {
+    return this.#exclusively(name, (pool) => {
       const handle = this.#handles.get(pool);
       return handle !== undefined && this.#handles.size === 1 ? run(handle) : this.#moveTo(pool, run);
     });
   }
 
-  #inTurn<T>(name: string, run: (pool: Disk) => Promise<T>): Promise<T> {
+  #exclusively<T>(name: string, run: (pool: Disk) => Promise<T>): Promise<T> {
     const { path, guard } = this;
     return this.#mutex.run(() => {
       // On NFS, a write may report the failure of an earlier one. Repeating it would hide that loss.

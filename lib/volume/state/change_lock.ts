@@ -64,7 +64,7 @@ export interface ChangeLockOptions {
   readonly expiryMs: number;
 }
 
-interface Claim {
+interface LockClaim {
   readonly path: string;
   renames: number;
   listing?: Promise<Entry[]>;
@@ -74,7 +74,7 @@ interface WaitingChange {
   readonly key: string;
   readonly timeout: Timer;
   /** Runs the change and passes on its outcome. Never rejects. */
-  run(claim: Claim): Promise<void>;
+  run(claim: LockClaim): Promise<void>;
   reject(error: unknown): void;
 }
 
@@ -207,7 +207,7 @@ export class ChangeLock {
   }
 
   /** Runs the next changes and releases the lock. Changes that hang are fenced and left behind. */
-  async #runWaiting(claim: Claim): Promise<void> {
+  async #runWaiting(claim: LockClaim): Promise<void> {
     const { clock, expiryMs } = this.options;
     const changes = this.#waiting.values().take(CHANGES_PER_CLAIM).toArray();
     const mutex = new KeyedMutex();
@@ -222,7 +222,7 @@ export class ChangeLock {
     this.#fail(changes);
   }
 
-  #fence(claim: Claim, deadlineMs: number): Fence {
+  #fence(claim: LockClaim, deadlineMs: number): Fence {
     const { disk, clock, random, dataFolder } = this.options;
     return {
       listDataFolder: () => claim.listing ??= listUncached(disk, dataFolder),

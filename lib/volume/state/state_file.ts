@@ -6,7 +6,7 @@
  * change rewrites the file.
  */
 
-import { type Clock, onBeats, type Timer } from "../../base/clock.ts";
+import { type Clock, onTicks, type Timer } from "../../base/clock.ts";
 import { type Disk, DiskError, type Entry, ignoreDiskError } from "../disk/disk.ts";
 import { makeDurableFolder } from "../disk/durable_folder.ts";
 import { exists } from "../disk/exists.ts";
@@ -103,8 +103,8 @@ export class StateFile<T extends object> {
       this.#report("state file cannot be read; keeping the current values", { error: errorText(error) });
     };
     this.#timers = [
-      onBeats(clock, POLL_INTERVAL_MS, () => this.#poll().catch(unreadable)),
-      onBeats(clock, REPAIR_INTERVAL_MS, () => this.#repair().catch(ignoreDiskError)),
+      onTicks(clock, POLL_INTERVAL_MS, () => this.#poll().catch(unreadable)),
+      onTicks(clock, REPAIR_INTERVAL_MS, () => this.#repair().catch(ignoreDiskError)),
     ];
   }
 

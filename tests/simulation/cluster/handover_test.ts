@@ -62,20 +62,20 @@ Deno.test("No choice of a leader is lost among more than ten thousand", async ()
   const { cluster, membership } = process.node!;
   const names = Array.from({ length: 101 }, (_, index) => `t${index}`);
   for (const name of names) world.createTopic(process, name, 100);
-  while (names.some((name) => cluster.placeOf(name, 99) === null)) await world.pass(500);
+  while (names.some((name) => cluster.leadershipOf(name, 99) === null)) await world.pass(500);
   const chosen = names.flatMap((topic) =>
     [...Array(100).keys()].map((partition) => ({ topic, partition, replicas: [0] }))
   );
   let mostPending = 0;
-  const wish = membership.wish.bind(membership);
-  membership.wish = (wishes) => {
-    mostPending = Math.max(mostPending, membership.pendingWishes + wishes.length);
-    return wish(wishes);
+  const wish = membership.chooseLeaders.bind(membership);
+  membership.chooseLeaders = (leaderChoices) => {
+    mostPending = Math.max(mostPending, membership.pendingChoices + leaderChoices.length);
+    return wish(leaderChoices);
   };
   void cluster.chooseLeaders(chosen);
   await world.pass(2000);
   assert.equal(mostPending, 5000);
-  assert.equal(chosen.filter(({ topic, partition }) => cluster.placeOf(topic, partition)?.chosen !== 0).length, 0);
+  assert.equal(chosen.filter(({ topic, partition }) => cluster.leadershipOf(topic, partition)?.chosen !== 0).length, 0);
   world.kill(process);
 });
 

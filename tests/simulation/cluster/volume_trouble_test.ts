@@ -239,7 +239,7 @@ simulation("A topic folder that can be read but not changed does not stop the co
   await world.create("sick", 1);
   const { topics, membership } = world.processes.get(0)!.node!;
   await Promise.all([topics.reload("sick"), world.pass(500)]);
-  world.trouble.hangs = /\/sick\/\.look/;
+  world.trouble.hangs = /\/sick\/\.probe/;
   void membership.topicChanged("sick");
   await world.pass(500);
   await world.create("new", 3);

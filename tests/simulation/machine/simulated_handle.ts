@@ -69,14 +69,17 @@ export class SimulatedHandle implements FileHandle {
   }
 
   read(position: number, into: Uint8Array): Promise<number> {
-    return this.#inTurn("read", () =>
-      this.disk.later("read", this.path, ` @${position}+${into.byteLength}`, (line) => {
-        return this.#readNow(position, into, line);
-      }));
+    return this.#exclusively(
+      "read",
+      () =>
+        this.disk.later("read", this.path, ` @${position}+${into.byteLength}`, (line) => {
+          return this.#readNow(position, into, line);
+        }),
+    );
   }
 
   write(position: number, bytes: Uint8Array): Promise<void> {
-    return this.#inTurn(
+    return this.#exclusively(
       "write",
       () =>
         this.disk.later("write", this.path, ` @${position}+${bytes.byteLength}`, (line) => {
@@ -97,7 +100,7 @@ export class SimulatedHandle implements FileHandle {
 
   sync(): Promise<void> {
     let covered = 0;
-    return this.#inTurn("sync", () =>
+    return this.#exclusively("sync", () =>
       this.disk.sync(this.path, () => covered = this.node.changes, (line) => {
         const random = this.disk.random();
         if (random.chance(this.disk.faults().sync)) {
@@ -112,7 +115,7 @@ export class SimulatedHandle implements FileHandle {
   }
 
   truncate(size: number): Promise<void> {
-    return this.#inTurn("truncate", () =>
+    return this.#exclusively("truncate", () =>
       this.disk.later("truncate", this.path, ` ${size}`, (line) => {
         this.#checkWritable(line);
         if (this.disk.random().chance(this.disk.faults().write)) throw fail(line, "io");
@@ -121,18 +124,18 @@ export class SimulatedHandle implements FileHandle {
   }
 
   size(): Promise<number> {
-    return this.#inTurn("size", () => this.disk.later("size", this.path, "", () => this.node.size));
+    return this.#exclusively("size", () => this.disk.later("size", this.path, "", () => this.node.size));
   }
 
   identity(): Promise<string> {
-    return this.#inTurn("identify", () => Promise.resolve(this.node.identity));
+    return this.#exclusively("identify", () => Promise.resolve(this.node.identity));
   }
 
   close(): Promise<void> {
     return this.#closing ??= this.#last.then(() => void this.disk.released());
   }
 
-  #inTurn<T>(operation: string, run: () => Promise<T>): Promise<T> {
+  #exclusively<T>(operation: string, run: () => Promise<T>): Promise<T> {
     if (this.#closing !== null) return Promise.reject(new DiskError("closed", operation, this.path));
     const turn = this.#last.then(run);
     this.#last = turn.catch(() => {});

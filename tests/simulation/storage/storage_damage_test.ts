@@ -137,13 +137,13 @@ function seeded(name: string, run: (world: DamagedLog) => Promise<void>): void {
 seeded("A flipped bit in a base offset loses nothing, through takeovers and compaction", async (world) => {
   await world.fill();
   await world.flip(8);
-  const place = inlineCleaner({ moved() {}, isDue: () => false, rest: () => Promise.resolve() });
+  const executor = inlineCleaner({ moved() {}, isDue: () => false, rest: () => Promise.resolve() });
   for (let leader = 0; leader < 2; leader++) {
     const log = await world.takeOver({ compacts: true, segmentBytes: 100_000 });
     assert.equal(log.logEndOffset, world.model.length);
     assert.deepEqual(await world.unreadable(log), []);
     await world.checkLookups(log);
-    const options = { dedupeBytes: 100_000, loadFactor: 0.9, ioBufferBytes: 200, place, mayChange: () => true };
+    const options = { dedupeBytes: 100_000, loadFactor: 0.9, ioBufferBytes: 200, executor, mayChange: () => true };
     assert.equal((await log.clean(options)).kind, "cleaned");
     await log.relinquish();
   }

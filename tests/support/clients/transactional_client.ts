@@ -19,10 +19,14 @@ import {
   type ProducerIdentity,
   type TransactionProtocol,
 } from "../../../lib/coordinator/transactions/transaction.ts";
-import { groupPlaceOf, TRANSACTION_SHARDS, transactionShardOf } from "../../../lib/cluster/membership/shard_layout.ts";
+import {
+  groupParticipant,
+  TRANSACTION_SHARDS,
+  transactionShardOf,
+} from "../../../lib/cluster/membership/shard_layout.ts";
 import type { Clock } from "../../../lib/base/clock.ts";
-import type { TopicPartition } from "../../../lib/coordinator/transactions/transaction.ts";
 import type { SimulatedBroker } from "../brokers/simulated_broker.ts";
+import type { TopicPartition } from "../../../lib/base/topic_partition.ts";
 
 /** The versions of requests that clients of a protocol use. */
 const versions = {
@@ -117,7 +121,7 @@ export class TransactionalClient {
     member: { generationId?: number; memberId?: string; groupInstanceId?: string | null; version?: number } = {},
   ) {
     const { version = versions[this.protocol].offsets, ...named } = member;
-    const reply = await this.servers.at(groupPlaceOf(groupId)).call(
+    const reply = await this.servers.at(groupParticipant(groupId)).call(
       txnOffsetCommitRequest,
       txnOffsetCommitResponse,
       version,

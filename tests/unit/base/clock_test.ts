@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { atNextBeat, nextTurn, onBeats, until } from "../../../lib/base/clock.ts";
+import { atNextTick, nextTurn, onTicks, until } from "../../../lib/base/clock.ts";
 import { SimulatedClock } from "../../simulation/machine/simulated_clock.ts";
 import { Unhandled } from "../../support/processes/unhandled.ts";
 
@@ -7,9 +7,9 @@ Deno.test("Polls that were started at different times run at the same moments", 
   const clock = new SimulatedClock();
   const [fast, slow]: number[][] = [[], []];
   clock.advance(30);
-  onBeats(clock, 250, () => fast.push(clock.monotonicMs()));
+  onTicks(clock, 250, () => fast.push(clock.monotonicMs()));
   clock.advance(111);
-  onBeats(clock, 500, () => slow.push(clock.monotonicMs()));
+  onTicks(clock, 500, () => slow.push(clock.monotonicMs()));
   clock.advance(900);
   assert.deepEqual([fast, slow], [[250, 500, 750, 1000], [500, 1000]]);
 });
@@ -18,7 +18,7 @@ Deno.test("A timer that fires just before its beat does not run again for that b
   const clock = new SimulatedClock();
   clock.advance(249.5);
   const fired: number[] = [];
-  atNextBeat(clock, 250, () => fired.push(clock.monotonicMs()));
+  atNextTick(clock, 250, () => fired.push(clock.monotonicMs()));
   clock.advance(1000);
   assert.deepEqual(fired, [500.5]);
 });
@@ -33,11 +33,11 @@ Deno.test("Waits for the same beat share a timer, which ends with the last of th
     return { cancel: () => (timers--, timer.cancel()) };
   };
   const fired: string[] = [];
-  const cancelled = atNextBeat(clock, 500, () => fired.push("cancelled"));
+  const cancelled = atNextTick(clock, 500, () => fired.push("cancelled"));
   clock.advance(300);
-  atNextBeat(clock, 250, () => fired.push("kept"));
+  atNextTick(clock, 250, () => fired.push("kept"));
   cancelled.cancel();
-  atNextBeat(clock, 1000, () => fired.push("alone")).cancel();
+  atNextTick(clock, 1000, () => fired.push("alone")).cancel();
   assert.equal(timers, 1);
   clock.advance(1000);
   assert.deepEqual(fired, ["kept"]);
@@ -47,8 +47,8 @@ Deno.test("A poll that throws is reported, and ends neither itself nor the other
   using unhandled = new Unhandled();
   const clock = new SimulatedClock();
   let runs = 0;
-  onBeats(clock, 250, () => assert.fail());
-  onBeats(clock, 250, () => runs++);
+  onTicks(clock, 250, () => assert.fail());
+  onTicks(clock, 250, () => runs++);
   clock.advance(1000);
   assert.deepEqual([unhandled.errors.length, runs], [4, 4]);
 });

@@ -1,6 +1,6 @@
 /** The order in which parts start and stop, and repeating timers. */
 import assert from "node:assert/strict";
-import { othersTurn, repeat, sleep } from "../../../lib/base/clock.ts";
+import { repeat, sleep, yieldToEventLoop } from "../../../lib/base/clock.ts";
 import { inOrder, type Part, stopOnFailure } from "../../../lib/base/lifecycle.ts";
 import { SimulatedClock } from "../../simulation/machine/simulated_clock.ts";
 
@@ -47,7 +47,7 @@ Deno.test("A repeating timer waits for each run, and can be cancelled during one
   const pass = async (ms: number) => {
     for (let step = 0; step < ms; step++) {
       clock.advance(1);
-      await othersTurn();
+      await yieldToEventLoop();
     }
   };
   await pass(50);

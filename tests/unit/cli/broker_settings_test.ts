@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
-import { isSettingVariable, resolveSettings, type SettingPlaces } from "../../../cli/broker_settings.ts";
+import { isSettingVariable, resolveSettings, type SettingSources } from "../../../cli/broker_settings.ts";
 import { readConfigFile } from "../../../cli/config_file.ts";
 
-type Given = { [K in keyof SettingPlaces]?: SettingPlaces[K] } & { yaml?: string };
+type Given = { [K in keyof SettingSources]?: SettingSources[K] } & { yaml?: string };
 
-function resolve({ yaml, ...places }: Given) {
+function resolve({ yaml, ...sources }: Given) {
   const file = yaml === undefined ? null : readConfigFile("kaas.yaml", yaml);
-  return resolveSettings({ flags: {}, set: [], environment: {}, file, ...places });
+  return resolveSettings({ flags: {}, set: [], environment: {}, file, ...sources });
 }
 
 function settingsOf(given: Given) {

@@ -2,11 +2,11 @@
 
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
 import { type BrokerStatus, brokerStatus } from "../../operations/status.ts";
-import { partitionKey } from "../../../cluster/membership/assignment.ts";
 import { finishesWithin, systemClock } from "../../../base/clock.ts";
 import type { Move, Rates } from "../api.ts";
+import { partitionKey } from "../../../base/topic_partition.ts";
 
-const PATIENCE_MS = 300;
+const MAX_WAIT_MS = 300;
 const KEPT_MOVES = 1000;
 
 /** A broker's latest answer to one question. */
@@ -48,7 +48,7 @@ export class Measurements {
       latest.asking ??= this.#ask(nodeId, wanted).then((status) =>
         void Object.assign(latest, { status, asking: null })
       );
-      await finishesWithin(systemClock, PATIENCE_MS, latest.asking);
+      await finishesWithin(systemClock, MAX_WAIT_MS, latest.asking);
       if (latest.status !== null) statuses.set(nodeId, latest.status);
     }));
     return statuses;

@@ -5,9 +5,9 @@
 
 import { jsonReply, type Reply } from "../gateway/calls.ts";
 
-const PLACES = 32;
+const SLOTS = 32;
 /** An answer takes one place for this much. */
-const PLACE_BYTES = 16 << 20;
+const SLOT_BYTES = 16 << 20;
 const PIECE_BYTES = 256 << 10;
 /** A stream is cancelled if the browser takes nothing for this long. */
 const UNREAD_MS = 60_000;
@@ -20,7 +20,7 @@ function* piecesOf(bytes: Uint8Array): Generator<Reply["body"], void> {
 }
 
 export class Streams {
-  readonly #open = new Map<number, { pieces: Pieces; user: string | null; places: number; askedMs: number }>();
+  readonly #open = new Map<number, { pieces: Pieces; user: string | null; slots: number; askedMs: number }>();
 
   constructor() {
     setInterval(() => {
@@ -29,13 +29,13 @@ export class Streams {
   }
 
   /** Returns the start of the response, or a refusal if the places are taken. */
-  start(stream: number, user: string | null, type: string, pieces: Pieces, places = 1): Reply {
+  start(stream: number, user: string | null, type: string, pieces: Pieces, slots = 1): Reply {
     const all = [...this.#open.values()];
-    const needed = (some: typeof all) => some.reduce((sum, one) => sum + one.places, places);
-    if (needed(all) > PLACES || needed(all.filter((one) => one.user === user)) > PLACES / 2) {
+    const needed = (some: typeof all) => some.reduce((sum, one) => sum + one.slots, slots);
+    if (needed(all) > SLOTS || needed(all.filter((one) => one.user === user)) > SLOTS / 2) {
       return jsonReply({ error: "too many searches and downloads are running" }, 503);
     }
-    this.#open.set(stream, { pieces, user, places, askedMs: performance.now() });
+    this.#open.set(stream, { pieces, user, slots, askedMs: performance.now() });
     return { ...END, type, stream };
   }
 
@@ -44,7 +44,7 @@ export class Streams {
     const reply = jsonReply(value);
     if (reply.body.length <= PIECE_BYTES) return reply;
     const bytes = new TextEncoder().encode(reply.body);
-    return this.start(stream, user, reply.type, piecesOf(bytes), Math.ceil(bytes.length / PLACE_BYTES));
+    return this.start(stream, user, reply.type, piecesOf(bytes), Math.ceil(bytes.length / SLOT_BYTES));
   }
 
   async next(stream: number): Promise<Reply> {

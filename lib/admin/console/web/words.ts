@@ -1,6 +1,6 @@
 /** Numbers, times and settings in words. An unknown value is a dash. */
 
-import type { Place, TopicSummary } from "../api.ts";
+import type { TopicPartition, TopicSummary } from "../api.ts";
 
 const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const short = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
@@ -48,7 +48,7 @@ export function sum<T>(items: readonly T[], of: (item: T) => number | null | und
 }
 
 /** `orders: 0, 1 · payments: 40 partitions` */
-export function places(all: readonly Place[]): string {
+export function partitionList(all: readonly TopicPartition[]): string {
   return Array.from(
     Map.groupBy(all, ({ topic }) => topic),
     ([topic, own]) =>

@@ -3,7 +3,7 @@
  * what does not fit into the queues is dropped. Loaded only if it is configured.
  */
 
-import { type Clock, finishesWithin, othersTurn, repeat, type Timer } from "../../clock.ts";
+import { type Clock, finishesWithin, repeat, type Timer, yieldToEventLoop } from "../../clock.ts";
 import type { Logger } from "../logger.ts";
 import { inPieces, type Metric, metricsBy, type MetricSource } from "../metric.ts";
 import { type Attributes, encodeMetric, encodeSpans, type Span, withAttributes } from "./otlp_encoding.ts";
@@ -109,7 +109,7 @@ export class OtlpExporter {
       const isFull = parts.reduce((sum, { length }) => sum + length, 0) >= REQUEST_BYTES;
       if (isFull && !await sender.send(parts.splice(0))) return;
       parts.push(encodeMetric(this.#resource, piece, this.#startMs, this.options.clock.wallMs()));
-      if (piece.labels.length > ENCODED_AT_ONCE / 4) await othersTurn();
+      if (piece.labels.length > ENCODED_AT_ONCE / 4) await yieldToEventLoop();
     }
     await sender.send(parts);
   }

@@ -63,8 +63,8 @@ export function alterPartitionReassignmentsHandler(broker: ReassigningBroker): C
 async function reassign({ cluster }: ReassigningBroker, chosen: readonly ChosenLeader[]): Promise<void> {
   await cluster.chooseLeaders(chosen);
   const isAssigned = ({ topic, partition, replicas }: ChosenLeader) => {
-    const place = cluster.placeOf(topic, partition);
-    return place === null || (place.replicas ?? [place.chosen]).join() === replicas.join();
+    const leadership = cluster.leadershipOf(topic, partition);
+    return leadership === null || (leadership.replicas ?? [leadership.chosen]).join() === replicas.join();
   };
   await cluster.eventually(() => chosen.every(isAssigned), ASSIGNED_WAIT_MS);
 }
@@ -77,18 +77,18 @@ function choose(
   mayChangeFactor: boolean,
 ): ChosenLeader | Refusal {
   const partitionCount = topics.get(topic)?.partitionCount ?? 0;
-  const place = cluster.placeOf(topic, partition);
-  if (partition < 0 || partition >= partitionCount || place === null) {
+  const leadership = cluster.leadershipOf(topic, partition);
+  if (partition < 0 || partition >= partitionCount || leadership === null) {
     return refuse(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `there is no partition ${partition} of topic ${topic}`);
   }
-  const present = replicasOf(place);
+  const present = replicasOf(leadership);
   if (replicas === null) {
-    const target = reassignedTo(place);
-    const others = place.replicas?.filter((id) => id !== target) ?? [];
-    if (target !== null) return { topic, partition, replicas: [place.nodeId, ...others] };
+    const target = reassignedTo(leadership);
+    const others = leadership.replicas?.filter((id) => id !== target) ?? [];
+    if (target !== null) return { topic, partition, replicas: [leadership.nodeId, ...others] };
     return refuse(ErrorCode.NO_REASSIGNMENT_IN_PROGRESS, `partition ${partition} of topic ${topic} is not moving`);
   }
-  const refusal = replicasRefusal(replicas, [...cluster.nodeIds(), ...place.replicas ?? []]);
+  const refusal = replicasRefusal(replicas, [...cluster.nodeIds(), ...leadership.replicas ?? []]);
   if (refusal !== null) return refusal;
   if (mayChangeFactor || replicas.length === present.length) return { topic, partition, replicas };
   const problem = `the replication factor would change from ${present.length} to ${replicas.length}`;

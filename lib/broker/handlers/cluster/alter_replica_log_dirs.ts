@@ -40,7 +40,7 @@ export function alterReplicaLogDirsHandler(
             const isBeyond = partitionIndex < 0 || partitionIndex >= (topics.get(name)?.partitionCount ?? Infinity);
             const errorCode = isBeyond && isDataFolder
               ? ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-              : await folderMoves.wish(name, partitionIndex, path);
+              : await folderMoves.request(name, partitionIndex, path);
             results.set(name, (results.get(name) ?? new Map()).set(partitionIndex, errorCode));
           }
         }

@@ -34,10 +34,10 @@ export function describeLogDirsHandler(
     async handle(request) {
       const wanted = select(broker, request);
       // Partitions in an unavailable folder are omitted.
-      const places = await Promise.all(wanted.map((partition) => partition.located().catch(nullWhereFailed)));
+      const directories = await Promise.all(wanted.map((partition) => partition.located().catch(nullWhereFailed)));
       const results: LogDir[] = [];
       for (const folder of broker.dataFolders) {
-        const inside = wanted.filter((_, at) => places[at]?.startsWith(`${folder}/`));
+        const inside = wanted.filter((_, at) => directories[at]?.startsWith(`${folder}/`));
         const coming = [...broker.folderMoves.to(folder)].filter(({ topic, index }) =>
           wanted.some((partition) => partition.topic === topic && partition.index === index)
         );

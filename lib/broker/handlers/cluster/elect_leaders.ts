@@ -62,26 +62,26 @@ async function elect(
   partition: number,
   { electionType, timeoutMs }: { readonly electionType: number; readonly timeoutMs: number },
 ): Promise<Refusal | null> {
-  const place = cluster.placeOf(topic, partition);
-  if (place === null || partition >= (topics.get(topic)?.partitionCount ?? 0)) {
+  const leadership = cluster.leadershipOf(topic, partition);
+  if (leadership === null || partition >= (topics.get(topic)?.partitionCount ?? 0)) {
     return refuse(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `there is no partition ${partition} of topic ${topic}`);
   }
-  const isLed = cluster.isAlive(place.nodeId);
+  const isLed = cluster.isAlive(leadership.nodeId);
   if (electionType === ElectionType.unclean) {
     return isLed
       ? refuse(ErrorCode.ELECTION_NOT_NEEDED, "the partition has a leader")
       : refuse(ErrorCode.ELIGIBLE_LEADERS_NOT_AVAILABLE, "the controller is about to assign a new leader");
   }
-  const chosen = place.replicas?.[0] ?? place.chosen;
-  if (chosen === null || (chosen === place.nodeId && isLed)) {
+  const chosen = leadership.replicas?.[0] ?? leadership.chosen;
+  if (chosen === null || (chosen === leadership.nodeId && isLed)) {
     return refuse(ErrorCode.ELECTION_NOT_NEEDED, "the partition already has its preferred leader");
   }
   if (!cluster.isAlive(chosen)) {
     return refuse(ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE, `broker ${chosen} is not alive`);
   }
   if (cluster.isDrained(chosen)) return refuse(ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE, `broker ${chosen} is drained`);
-  await cluster.chooseLeaders([{ topic, partition, replicas: place.replicas ?? [chosen] }]);
-  const isThere = () => cluster.placeOf(topic, partition)?.nodeId === chosen;
+  await cluster.chooseLeaders([{ topic, partition, replicas: leadership.replicas ?? [chosen] }]);
+  const isThere = () => cluster.leadershipOf(topic, partition)?.nodeId === chosen;
   return await cluster.eventually(isThere, timeoutMs)
     ? null
     : refuse(ErrorCode.REQUEST_TIMED_OUT, `broker ${chosen} does not lead the partition yet`);

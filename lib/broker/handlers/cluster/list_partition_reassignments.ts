@@ -42,10 +42,10 @@ export function listPartitionReassignmentsHandler(
       const moving = asked.map(({ name, partitionIndexes }) => ({
         name,
         partitions: partitionIndexes.flatMap((partitionIndex) => {
-          const place = cluster.placeOf(name, partitionIndex);
-          const movesTo = place && reassignedTo(place);
-          if (place === null || movesTo === null) return [];
-          const { nodeId, replicas = [movesTo] } = place;
+          const leadership = cluster.leadershipOf(name, partitionIndex);
+          const movesTo = leadership && reassignedTo(leadership);
+          if (leadership === null || movesTo === null) return [];
+          const { nodeId, replicas = [movesTo] } = leadership;
           return [{
             partitionIndex,
             replicas: [nodeId, ...replicas],

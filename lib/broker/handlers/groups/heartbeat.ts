@@ -18,13 +18,13 @@ export function heartbeatHandler(
     request: heartbeatRequest,
     response: heartbeatResponse,
     handle({ groupId, memberId, groupInstanceId, generationId }) {
-      const beat = () => groups.of(groupId).heartbeat(groupId, memberId, groupInstanceId, generationId);
-      const errorCode = beat();
+      const heartbeat = () => groups.of(groupId).heartbeat(groupId, memberId, groupInstanceId, generationId);
+      const errorCode = heartbeat();
       if (errorCode !== ErrorCode.COORDINATOR_LOAD_IN_PROGRESS) return { throttleTimeMs: 0, errorCode };
       // The Java consumer fails on this error. Kafka reports success instead: sessions restart after loading.
       return later(
         finishesWithin(clock, LOAD_WAIT_MS, groups.of(groupId).loaded).then(() => {
-          const code = beat();
+          const code = heartbeat();
           return { throttleTimeMs: 0, errorCode: code === errorCode ? ErrorCode.NONE : code };
         }),
       );

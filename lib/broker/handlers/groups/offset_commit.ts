@@ -41,7 +41,7 @@ async function commit(
   access: Access,
 ): Promise<Response> {
   const offsets: OffsetToCommit[] = [];
-  const places: { errorCode: number }[] = [];
+  const accepted: { errorCode: number }[] = [];
   const answered = request.topics.map(({ name, topicId, partitions }) => {
     const topicName = apiVersion >= TOPIC_IDS_SINCE ? topics.readable.getById(topicId)?.name : name;
     const refusal = topicName === undefined ? ErrorCode.UNKNOWN_TOPIC_ID : access.check("Read", "topic", topicName);
@@ -52,8 +52,8 @@ async function commit(
       if (topic === undefined || partitionIndex < 0 || partitionIndex >= topic.partitionCount) {
         return { partitionIndex, errorCode: unknown as number };
       }
-      const place = { partitionIndex, errorCode: ErrorCode.NONE as number };
-      places.push(place);
+      const result = { partitionIndex, errorCode: ErrorCode.NONE as number };
+      accepted.push(result);
       const metadata = partition.committedMetadata ?? "";
       offsets.push({
         topic: topic.name,
@@ -63,7 +63,7 @@ async function commit(
         leaderEpoch,
         metadata,
       });
-      return place;
+      return result;
     });
     return { name, topicId, partitions: results, exists: topic !== undefined };
   });
@@ -78,6 +78,6 @@ async function commit(
   });
   const late = ErrorCode.COORDINATOR_NOT_AVAILABLE;
   const outcome = await within(clock, config.get("offsets.commit.timeout.ms"), committing, late);
-  places.forEach((place, at) => place.errorCode = Array.isArray(outcome) ? outcome[at] : outcome);
+  accepted.forEach((result, at) => result.errorCode = Array.isArray(outcome) ? outcome[at] : outcome);
   return { throttleTimeMs: 0, topics: listedTopics(answered, ({ exists }) => exists) };
 }

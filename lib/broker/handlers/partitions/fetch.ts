@@ -172,7 +172,7 @@ class Fetching {
     for (const { partition, errorCode, records } of reading.parts) {
       if (partition !== null) this.broker.traffic.of(partition.topic).fetched(errorCode, records.length);
     }
-    const parts = this.session.kind === "incremental" ? reading.parts.filter(hasNews) : reading.parts;
+    const parts = this.session.kind === "incremental" ? reading.parts.filter(hasChanges) : reading.parts;
     if (session !== null) remember(session, parts, this.session.kind === "incremental");
     const response = replyOf(ErrorCode.NONE, session?.id ?? 0, topicsOf(parts, this.context.apiVersion));
     const nodeEndpointsOf = nodeEndpoints(this.broker, this.context, parts);
@@ -185,7 +185,7 @@ function replyOf(errorCode: ErrorCode, sessionId: number, responses: TopicReply[
 }
 
 /** Whether an incremental response must include this partition. */
-function hasNews(part: PartitionRead): boolean {
+function hasChanges(part: PartitionRead): boolean {
   return part.records.length > 0 || part.errorCode !== ErrorCode.NONE || part.divergingEpoch.endOffset !== -1 ||
     part.highWatermark !== part.wanted.sentHighWatermark || part.logStartOffset !== part.wanted.sentLogStartOffset;
 }

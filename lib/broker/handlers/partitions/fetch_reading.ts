@@ -171,7 +171,7 @@ function readLog(
       return refuse(wanted, partition, ErrorCode.UNSUPPORTED_COMPRESSION_TYPE);
     }
   }
-  const place = { broker, terms, wanted, partition, log };
+  const fetch = { broker, terms, wanted, partition, log };
   const request: ReadRequest = {
     offset: wanted.fetchOffset,
     maxBytes: Math.max(0, Math.min(wanted.maxBytes, terms.maxBytes - bytesBefore)),
@@ -179,12 +179,12 @@ function readLog(
     limit: terms.isolation === "readCommitted" ? "lastStableOffset" : "highWatermark",
   };
   const outcome = log.read(request);
-  if (terms.apiVersion < RECORD_BATCHES_SINCE) return readConverted(place, request, outcome);
-  return outcome instanceof Promise ? outcome.then((settled) => partOf(place, settled)) : partOf(place, outcome);
+  if (terms.apiVersion < RECORD_BATCHES_SINCE) return readConverted(fetch, request, outcome);
+  return outcome instanceof Promise ? outcome.then((settled) => partOf(fetch, settled)) : partOf(fetch, outcome);
 }
 
 /** A partition's part of a request, with its open log. */
-interface RequestedPlace {
+interface PartitionFetch {
   readonly broker: Broker;
   readonly terms: FetchTerms;
   readonly wanted: FetchPartition;
@@ -197,27 +197,27 @@ interface RequestedPlace {
  * they have no legacy form, so the client could never advance past them.
  */
 async function readConverted(
-  place: RequestedPlace,
+  fetch: PartitionFetch,
   request: ReadRequest,
   first: ReadOutcome | Promise<ReadOutcome>,
 ): Promise<PartitionRead> {
-  const { terms: { apiVersion }, wanted: { fetchOffset } } = place;
+  const { terms: { apiVersion }, wanted: { fetchOffset } } = fetch;
   const magic: LegacyMagic = apiVersion >= 2 ? 1 : 0;
   let outcome = await first;
   for (;;) {
-    if (outcome.kind === "refused" || outcome.bytes.length === 0) return partOf(place, outcome);
+    if (outcome.kind === "refused" || outcome.bytes.length === 0) return partOf(fetch, outcome);
     const { bytes, release } = outcome;
     const end = endOfBatches(bytes);
-    const converted = await convert(place, bytes, magic, fetchOffset).finally(release);
-    if (!(converted instanceof Uint8Array)) return refuse(place.wanted, place.partition, converted.errorCode);
-    if (converted.length > 0) return partOf(place, { ...outcome, bytes: converted, release: () => {} });
-    outcome = await place.log.read({ ...request, offset: end });
+    const converted = await convert(fetch, bytes, magic, fetchOffset).finally(release);
+    if (!(converted instanceof Uint8Array)) return refuse(fetch.wanted, fetch.partition, converted.errorCode);
+    if (converted.length > 0) return partOf(fetch, { ...outcome, bytes: converted, release: () => {} });
+    outcome = await fetch.log.read({ ...request, offset: end });
   }
 }
 
 /** Converts to a message set batch by batch, since decompression is slow. On a fault, returns any earlier records. */
 async function convert(
-  { broker: { batchThread, yielder, clock }, terms: { signal } }: RequestedPlace,
+  { broker: { batchThread, yielder, clock }, terms: { signal } }: PartitionFetch,
   batches: Uint8Array,
   magic: LegacyMagic,
   fromOffset: number,
@@ -248,7 +248,7 @@ function endOfBatches(batches: Uint8Array): number {
 
 /** Reports an error of opening or reading a log, unless its topic was deleted meanwhile. */
 function failed(
-  { broker, terms, wanted, partition }: Omit<RequestedPlace, "log">,
+  { broker, terms, wanted, partition }: Omit<PartitionFetch, "log">,
   errorCode: ErrorCode,
 ): PartitionRead {
   return topicOf(broker, terms.apiVersion, wanted) === undefined
@@ -256,9 +256,9 @@ function failed(
     : refuse(wanted, partition, errorCode, broker);
 }
 
-function partOf(place: RequestedPlace, outcome: ReadOutcome): PartitionRead {
-  if (outcome.kind === "refused") return failed(place, outcome.errorCode);
-  const { terms, wanted, partition } = place;
+function partOf(fetch: PartitionFetch, outcome: ReadOutcome): PartitionRead {
+  if (outcome.kind === "refused") return failed(fetch, outcome.errorCode);
+  const { terms, wanted, partition } = fetch;
   const { bytes, abortedTransactions, release, highWatermark, lastStableOffset, logStartOffset } = outcome;
   partition.fetchedBytes += bytes.length;
   return {

@@ -72,7 +72,7 @@ async function answer(
   topic: string,
   asked: Asked,
 ): Promise<Answer> {
-  if (asked.timestamp < lowestPlace(apiVersion)) return refusal(asked, ErrorCode.UNSUPPORTED_VERSION);
+  if (asked.timestamp < lowestTimestamp(apiVersion)) return refusal(asked, ErrorCode.UNSUPPORTED_VERSION);
   const partition = readablePartition(broker, topic, asked.partitionIndex);
   if (partition === undefined) return refusal(asked, notLedReason(broker, topic, asked.partitionIndex));
   const refused = checkLeaderEpoch(partition, asked.currentLeaderEpoch);
@@ -98,7 +98,7 @@ async function answer(
 }
 
 /** Returns the lowest sentinel timestamp that a version supports. */
-function lowestPlace(apiVersion: number): number {
+function lowestTimestamp(apiVersion: number): number {
   if (apiVersion >= 11) return SpecialTimestamp.earliestPendingUpload;
   if (apiVersion >= 9) return SpecialTimestamp.latestTiered;
   if (apiVersion >= 8) return SpecialTimestamp.earliestLocal;

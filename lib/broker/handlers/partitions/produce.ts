@@ -45,14 +45,15 @@ import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import { CloseConnection, later, type Reply, type RequestContext } from "../../../network/server/handler.ts";
 import { currentLeader, nodeEndpoints, notLedReason, withoutStorageError } from "../shared/leader_hint.ts";
-import { type BatchOrigin, type BatchPlace, originOf } from "../../partitions/awaited_retries.ts";
+import { type BatchOrigin, type BatchTarget, originOf } from "../../partitions/awaited_retries.ts";
 import { preparationFor } from "./batch_rules.ts";
 import type { Partition } from "../../partitions/partitions.ts";
 import type { Topic } from "../../../cluster/topics/topic_registry.ts";
 import { produceErrorFor } from "../shared/transaction_errors.ts";
 import { type Admission, participate } from "../../shards/transaction_participation.ts";
-import type { ProducerIdentity, TopicPartition } from "../../../coordinator/transactions/transaction.ts";
+import type { ProducerIdentity } from "../../../coordinator/transactions/transaction.ts";
 import { isInternalTopic } from "../../../cluster/topics/topic_name.ts";
+import type { TopicPartition } from "../../../base/topic_partition.ts";
 
 type PartitionReply = ProduceResponse["responses"][number]["partitionResponses"][number];
 
@@ -67,7 +68,7 @@ const MAX_GROWTH_BYTES = 128 * 1024 * 1024;
 interface Write {
   /** Undefined if the topic is unknown. */
   readonly topic: Topic | undefined;
-  readonly place: BatchPlace;
+  readonly destination: BatchTarget;
   readonly records: Uint8Array | null;
   readonly reply: PartitionReply;
   /** The batch to append, once it is prepared. */
@@ -107,7 +108,13 @@ class Production {
         (topicName === undefined ? ErrorCode.NONE : access.check("Write", "topic", topicName));
       const partitionResponses = partitionData.map(({ index, records }) => {
         const reply = replyOf(index, errorCode);
-        this.#writes.push({ topic, place: { topic: hasIds ? topicId : name, index }, records, reply, batch: null });
+        this.#writes.push({
+          topic,
+          destination: { topic: hasIds ? topicId : name, index },
+          records,
+          reply,
+          batch: null,
+        });
         return reply;
       });
       if (partitionResponses.length > 0) this.#responses.push({ name, topicId, partitionResponses });
@@ -131,7 +138,7 @@ class Production {
   #screen(write: Write): void {
     const { topic, records, reply: { errorCode, index } } = write;
     if (errorCode !== ErrorCode.NONE) return;
-    if (isInternalTopic(topic?.name ?? write.place.topic)) {
+    if (isInternalTopic(topic?.name ?? write.destination.topic)) {
       return this.#refuse(write, ErrorCode.INVALID_TOPIC_EXCEPTION);
     }
     if (topic === undefined) return this.#refuse(write, this.#unknownTopic());
@@ -147,7 +154,9 @@ class Production {
     const appended = andThen(prepared, () =>
       this.#forEach((write) => {
         this.#append(write, admission);
-        if (isTransient(write.reply.errorCode)) this.broker.awaitedRetries.note(write.place, originOf(write.records));
+        if (isTransient(write.reply.errorCode)) {
+          this.broker.awaitedRetries.note(write.destination, originOf(write.records));
+        }
       }));
     return andThen(appended, () => this.#respond());
   }
@@ -272,13 +281,13 @@ class Production {
   }
 
   #append(write: Write, admission: Admission | null): void {
-    const { batch, place, reply } = write;
+    const { batch, destination, reply } = write;
     const target = this.#target(write);
     if (target === undefined || batch === null) return;
     const { topic, partition, log } = target;
     // Checked again at the moment of the append, so that no record follows the end marker of its transaction.
     if (!this.#isAdmitted(write, topic, admission)) return;
-    if (this.broker.awaitedRetries.mustWait(place, batch, log)) {
+    if (this.broker.awaitedRetries.mustWait(destination, batch, log)) {
       return this.#refuse(write, ErrorCode.NOT_LEADER_OR_FOLLOWER);
     }
     const noRoom = partition.space?.admit(batch.length);
@@ -355,7 +364,7 @@ class Production {
 
   /** A batch is acknowledged only if the session is still valid after its sync has returned. */
   async #whenDurable(
-    { place, reply }: Write,
+    { destination, reply }: Write,
     topic: Topic,
     log: PartitionLog,
     ticket: number,
@@ -365,7 +374,7 @@ class Production {
     // The connection is closed, so this reply is never sent.
     if (errorCode === null) return fail(reply, ErrorCode.REQUEST_TIMED_OUT);
     if (errorCode !== ErrorCode.NONE) {
-      this.broker.awaitedRetries.note(place, origin);
+      this.broker.awaitedRetries.note(destination, origin);
       fail(reply, this.#unlessDeleted(topic, errorCode));
     } else if (!await this.broker.session.confirm()) fail(reply, ErrorCode.NOT_LEADER_OR_FOLLOWER);
   }

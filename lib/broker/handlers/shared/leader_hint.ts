@@ -22,9 +22,11 @@ export function currentLeader(
   { cluster, nodeId }: Pick<Broker, "cluster" | "nodeId">,
   { topic, index, state }: Pick<ReadablePartition, "topic" | "index" | "state">,
 ): { leaderId: number; leaderEpoch: number } {
-  const place = cluster.placeOf(topic, index);
-  if (place === null || (place.nodeId === nodeId && state === "closed")) return { leaderId: -1, leaderEpoch: -1 };
-  return { leaderId: place.nodeId, leaderEpoch: place.leaderEpoch };
+  const leadership = cluster.leadershipOf(topic, index);
+  if (leadership === null || (leadership.nodeId === nodeId && state === "closed")) {
+    return { leaderId: -1, leaderEpoch: -1 };
+  }
+  return { leaderId: leadership.nodeId, leaderEpoch: leadership.leaderEpoch };
 }
 
 /** Returns the error for a partition that this broker does not lead, depending on whether it exists. */

@@ -58,7 +58,7 @@ export interface Broker {
   /** The data folders, the home folder first. */
   readonly dataFolders: readonly string[];
   /** Partition moves between data folders. */
-  readonly folderMoves: Pick<FolderMoves, "wish" | "to" | "isUsable">;
+  readonly folderMoves: Pick<FolderMoves, "request" | "to" | "isUsable">;
   readonly logger: Logger;
   readonly session: Session;
   readonly cluster: Cluster;

@@ -5,14 +5,14 @@ import { type Clock, finishesWithin } from "../../../base/clock.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
 import type { Broker } from "./served_broker.ts";
 import { type MutationQuota, unlimited } from "../../../security/quotas/client_quotas.ts";
-import { type ClusterFacts, planTopic, type TopicSpec } from "../../../cluster/topics/topic_plan.ts";
+import { type PlanContext, planTopic, type TopicSpec } from "../../../cluster/topics/topic_plan.ts";
 import type { Topic } from "../../../cluster/topics/topic_registry.ts";
 
 /** A change gets at least this long, or a request with a very short timeout could never succeed. */
 const MIN_CHANGE_MS = 1000;
 
 /** Returns the cluster state needed to validate new topics and partitions. */
-export function clusterFacts(broker: Pick<Broker, "cluster" | "config" | "topics">): ClusterFacts {
+export function planContext(broker: Pick<Broker, "cluster" | "config" | "topics">): PlanContext {
   return {
     namesLike: (key) => broker.topics.namesLike(key),
     brokerIds: broker.cluster.nodeIds(),
@@ -28,7 +28,7 @@ export function createTopic(
   timeoutMs?: number,
 ): Promise<Topic | Refusal> {
   return broker.topics.create(spec.name, () => {
-    const plan = planTopic(spec, clusterFacts(broker));
+    const plan = planTopic(spec, planContext(broker));
     return isRefusal(plan) ? plan : quota.take(plan.partitionCount) ?? plan;
   }, timeoutMs);
 }

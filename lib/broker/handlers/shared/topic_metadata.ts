@@ -29,19 +29,19 @@ export interface PartitionLeadership {
 }
 
 /** Returns the leader and replicas of a partition. Every live replica is in sync: there is one copy. */
-export function placeOf(
+export function partitionMetadata(
   { cluster, nodeId }: Pick<Broker, "cluster" | "nodeId">,
   topic: Pick<Topic, "name">,
   index: number,
 ): PartitionLeadership {
-  const place = cluster.placeOf(topic.name, index);
-  const replicaNodes = place === null ? [nodeId] : replicasOf(place);
-  const isrNodes = place === null ? [] : replicaNodes.filter((id) => cluster.isAlive(id));
-  const isLed = place !== null && cluster.isAlive(place.nodeId);
+  const leadership = cluster.leadershipOf(topic.name, index);
+  const replicaNodes = leadership === null ? [nodeId] : replicasOf(leadership);
+  const isrNodes = leadership === null ? [] : replicaNodes.filter((id) => cluster.isAlive(id));
+  const isLed = leadership !== null && cluster.isAlive(leadership.nodeId);
   return {
     errorCode: isLed ? ErrorCode.NONE : ErrorCode.LEADER_NOT_AVAILABLE,
-    leaderId: isLed ? place.nodeId : -1,
-    leaderEpoch: isLed ? place.leaderEpoch : -1,
+    leaderId: isLed ? leadership.nodeId : -1,
+    leaderEpoch: isLed ? leadership.leaderEpoch : -1,
     replicaNodes,
     isrNodes,
     offlineReplicas: replicaNodes.filter((id) => !isrNodes.includes(id)),

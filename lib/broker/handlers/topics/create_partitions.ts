@@ -13,7 +13,7 @@ import { repeatedKeys } from "../shared/repeated_keys.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import type { MutationQuota } from "../../../security/quotas/client_quotas.ts";
 import { YieldingItems } from "../../../base/async/yielding.ts";
-import { changeWithin, clusterFacts } from "../shared/topic_creation.ts";
+import { changeWithin, planContext } from "../shared/topic_creation.ts";
 import { planPartitions } from "../../../cluster/topics/topic_plan.ts";
 import { internalTopicRefusal, unknownTopic } from "../../../cluster/topics/topic_name.ts";
 
@@ -67,8 +67,8 @@ async function grow(
     return internalTopicRefusal(spec.name) ??
       unknownTopic(spec.name);
   }
-  const facts = clusterFacts(broker);
-  const replicationFactor = broker.cluster.placeOf(topic.name, 0)?.replicas?.length;
+  const facts = planContext(broker);
+  const replicationFactor = broker.cluster.leadershipOf(topic.name, 0)?.replicas?.length;
   if (validateOnly) {
     const plan = planPartitions(spec, { ...topic, replicationFactor }, facts);
     return isRefusal(plan) ? plan : null;

@@ -14,7 +14,7 @@ import type { Broker } from "../shared/served_broker.ts";
 import { type DescribedConfig, describeTopicConfig, describeValues } from "../../../config/description.ts";
 import { YieldingItems } from "../../../base/async/yielding.ts";
 import { effectiveSettings } from "../../../config/topic_config.ts";
-import { allowsCreation, changeWithin, clusterFacts, createTopic } from "../shared/topic_creation.ts";
+import { allowsCreation, changeWithin, createTopic, planContext } from "../shared/topic_creation.ts";
 import { MAX_PARTITIONS_PER_REQUEST, planTopic, type TopicSpec } from "../../../cluster/topics/topic_plan.ts";
 import type { Topic } from "../../../cluster/topics/topic_registry.ts";
 
@@ -72,7 +72,7 @@ export function createTopicsHandler(
 
 /** Returns the topic that would be created, for `validateOnly`. */
 function preview(broker: CreatingBroker, spec: CreateTopicsRequest["topics"][number]): Topic | Refusal {
-  const plan = planTopic(spec, clusterFacts(broker));
+  const plan = planTopic(spec, planContext(broker));
   if (isRefusal(plan)) return plan;
   const settings = effectiveSettings(plan.overrides, broker.config);
   return { ...plan, topicId: broker.topics.newId(), settings };

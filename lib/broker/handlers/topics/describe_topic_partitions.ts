@@ -13,7 +13,7 @@ import { ZERO_UUID } from "../../../protocol/schema.ts";
 import { authorizedOperations } from "../shared/authorized_operations.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import { placeOf } from "../shared/topic_metadata.ts";
+import { partitionMetadata } from "../shared/topic_metadata.ts";
 import { isInternalTopic, topicNameProblem } from "../../../cluster/topics/topic_name.ts";
 import type { Topic } from "../../../cluster/topics/topic_registry.ts";
 
@@ -100,7 +100,7 @@ function described(
     isInternal: isInternalTopic(topic.name),
     partitions: Array.from({ length: Math.max(0, end - first) }, (_, index) => ({
       partitionIndex: first + index,
-      ...placeOf(broker, topic, first + index),
+      ...partitionMetadata(broker, topic, first + index),
       // Nullable, but Kafka's own client does not accept null.
       eligibleLeaderReplicas: [],
       lastKnownElr: [],

@@ -16,7 +16,7 @@ import type { Broker } from "../shared/served_broker.ts";
 import type { MutationQuota } from "../../../security/quotas/client_quotas.ts";
 import { YieldingItems } from "../../../base/async/yielding.ts";
 import { allowsCreation, getOrCreateTopic, within } from "../shared/topic_creation.ts";
-import { brokerAddresses, placeOf } from "../shared/topic_metadata.ts";
+import { brokerAddresses, partitionMetadata } from "../shared/topic_metadata.ts";
 import { isInternalTopic, topicNameProblem } from "../../../cluster/topics/topic_name.ts";
 import type { Topic } from "../../../cluster/topics/topic_registry.ts";
 
@@ -141,7 +141,7 @@ function known(broker: MetadataBroker, topic: Topic): TopicMetadata {
     isInternal: isInternalTopic(topic.name),
     partitions: Array.from({ length: topic.partitionCount }, (_, partitionIndex) => ({
       partitionIndex,
-      ...placeOf(broker, topic, partitionIndex),
+      ...partitionMetadata(broker, topic, partitionIndex),
     })),
     topicAuthorizedOperations: NOT_ASKED,
   };

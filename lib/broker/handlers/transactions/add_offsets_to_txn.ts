@@ -3,7 +3,7 @@
 import { addOffsetsToTxnRequest, addOffsetsToTxnResponse } from "../../../protocol/messages/add_offsets_to_txn.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import { groupPlaceOf } from "../../../cluster/membership/shard_layout.ts";
+import { groupParticipant } from "../../../cluster/membership/shard_layout.ts";
 import { type Handler, later } from "../../../network/server/handler.ts";
 import { transactionErrorFor } from "../shared/transaction_errors.ts";
 
@@ -24,7 +24,7 @@ export function addOffsetsToTxnHandler(broker: Pick<Broker, "transactions">): Ha
 
 async function add({ transactions }: Pick<Broker, "transactions">, request: Request, apiVersion: number) {
   const { transactionalId, groupId } = request;
-  const code = await transactions.of(transactionalId).add(transactionalId, request, [groupPlaceOf(groupId)]);
+  const code = await transactions.of(transactionalId).add(transactionalId, request, [groupParticipant(groupId)]);
   const errorCode = transactionErrorFor(code, { knowsFenced: apiVersion >= FENCED_SINCE, knowsAbortable: true });
   return { throttleTimeMs: 0, errorCode };
 }

@@ -12,13 +12,13 @@ import {
 } from "../../../protocol/messages/add_partitions_to_txn.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import { isInternalTopic } from "../../../cluster/topics/topic_name.ts";
-import type { TopicPartition } from "../../../coordinator/transactions/transaction.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import { GROUP_SHARD_COUNT, GROUP_SHARDS } from "../../../cluster/membership/shard_layout.ts";
 import { later } from "../../../network/server/handler.ts";
 import { YieldingItems } from "../../../base/async/yielding.ts";
 import { transactionErrorFor } from "../shared/transaction_errors.ts";
+import type { TopicPartition } from "../../../base/topic_partition.ts";
 
 type Request = ValueOf<typeof addPartitionsToTxnRequest>;
 type Response = InputOf<typeof addPartitionsToTxnResponse>;
@@ -92,20 +92,22 @@ async function answer(
     const count = isFromBroker && topic === GROUP_SHARDS ? GROUP_SHARD_COUNT : topics.get(topic)?.partitionCount ?? 0;
     return partition >= 0 && partition < count ? ErrorCode.NONE : ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
   };
-  const places = asked.topics.flatMap(({ name, partitions }) =>
+  const participants = asked.topics.flatMap(({ name, partitions }) =>
     partitions.map((partition) => ({ topic: name, partition }))
   );
   // A broker has checked its own client.
   const denial = !isFromBroker && access.check("Write", "transactionalId", asked.transactionalId);
   if (denial) return sameForAll(asked, denial);
-  if (places.some(problemOf)) {
-    return resultsOf(places, (place) => problemOf(place) || ErrorCode.OPERATION_NOT_ATTEMPTED);
+  if (participants.some(problemOf)) {
+    return resultsOf(participants, (participant) => problemOf(participant) || ErrorCode.OPERATION_NOT_ATTEMPTED);
   }
   const { transactionalId, verifyOnly } = asked;
   const coordinator = transactions.of(transactionalId);
-  if (verifyOnly) return resultsOf(places, (place) => coordinator.verify(transactionalId, asked, [place]));
+  if (verifyOnly) {
+    return resultsOf(participants, (participant) => coordinator.verify(transactionalId, asked, [participant]));
+  }
   const known = { knowsFenced: apiVersion >= FENCED_SINCE, knowsAbortable: true };
-  return sameForAll(asked, transactionErrorFor(await coordinator.add(transactionalId, asked, places), known));
+  return sameForAll(asked, transactionErrorFor(await coordinator.add(transactionalId, asked, participants), known));
 }
 
 /** Returns one result for each partition as it was asked for, also if it is repeated. */
@@ -117,8 +119,11 @@ function sameForAll(asked: Request["transactions"][number], partitionErrorCode: 
 }
 
 /** Returns one result for each distinct partition. */
-function resultsOf(places: readonly TopicPartition[], codeOf: (place: TopicPartition) => ErrorCode): TopicResults {
-  return Array.from(Map.groupBy(places, ({ topic }) => topic), ([topic, own]) => ({
+function resultsOf(
+  participants: readonly TopicPartition[],
+  codeOf: (participant: TopicPartition) => ErrorCode,
+): TopicResults {
+  return Array.from(Map.groupBy(participants, ({ topic }) => topic), ([topic, own]) => ({
     name: topic,
     resultsByPartition: Array.from(new Set(own.map(({ partition }) => partition)), (partition) => ({
       partitionIndex: partition,

@@ -12,7 +12,7 @@ import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import { deniedCommit } from "../shared/offset_topics.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import { groupPlaceOf } from "../../../cluster/membership/shard_layout.ts";
+import { groupParticipant } from "../../../cluster/membership/shard_layout.ts";
 import { later, type Reply } from "../../../network/server/handler.ts";
 import { within } from "../shared/topic_creation.ts";
 import { transactionErrorFor } from "../shared/transaction_errors.ts";
@@ -82,7 +82,7 @@ async function commit(broker: Serving, request: Request, apiVersion: number, acc
   });
   if (offsets.length === 0) return { throttleTimeMs: 0, topics: answered };
   const refusal = groupId === "" ? ErrorCode.INVALID_GROUP_ID : groups.of(groupId).availability;
-  const place = groupPlaceOf(groupId);
+  const place = groupParticipant(groupId);
   const admission = refusal !== ErrorCode.NONE
     ? null
     : await participate(broker, transactionalId, request, [place], apiVersion >= JOINS_SINCE);

@@ -26,7 +26,7 @@ import type {
   LeavingMember,
   SyncRequest,
 } from "./classic_requests.ts";
-import { GroupMember, type MemberFacts, type MemberProtocol, NO_BYTES } from "./group_member.ts";
+import { GroupMember, type MemberMetadata, type MemberProtocol, NO_BYTES } from "./group_member.ts";
 import { InitialDelay } from "./initial_delay.ts";
 import { ReservedMemberIds } from "./reserved_member_ids.ts";
 import { type JoinReply, refusedJoin, refusedSync, type SyncReply } from "./replies.ts";
@@ -64,7 +64,7 @@ export class ClassicGroup {
   }
 
   /** Restores a member after a restart or downgrade. */
-  restore(memberId: string, facts: MemberFacts, assignment: Uint8Array, nowMs: number): void {
+  restore(memberId: string, facts: MemberMetadata, assignment: Uint8Array, nowMs: number): void {
     const member = new GroupMember(memberId, facts);
     member.assignment = assignment;
     member.isNew = false;

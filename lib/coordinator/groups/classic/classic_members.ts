@@ -4,7 +4,7 @@
  */
 
 import { ErrorCode } from "../../../base/errors.ts";
-import type { GroupMember, MemberFacts } from "./group_member.ts";
+import type { GroupMember, MemberMetadata } from "./group_member.ts";
 
 /** The member table of one classic group. */
 export class ClassicMembers {
@@ -15,7 +15,7 @@ export class ClassicMembers {
   #metadataBytes = 0;
 
   /** Returns the total bytes of protocol names and metadata if `facts` replaced `member`. */
-  bytesWith(facts: MemberFacts, member: GroupMember | undefined): number {
+  bytesWith(facts: MemberMetadata, member: GroupMember | undefined): number {
     return this.#metadataBytes - (member === undefined ? 0 : metadataBytes(member.facts)) + metadataBytes(facts);
   }
 
@@ -46,7 +46,7 @@ export class ClassicMembers {
     this.#count(facts, -1);
   }
 
-  update(member: GroupMember, facts: MemberFacts): void {
+  update(member: GroupMember, facts: MemberMetadata): void {
     this.#count(member.facts, -1);
     // A static member stays static even if it omits its instance id.
     member.facts = { ...facts, instanceId: member.facts.instanceId };
@@ -77,7 +77,7 @@ export class ClassicMembers {
     return longest;
   }
 
-  #count(facts: MemberFacts, step: 1 | -1): void {
+  #count(facts: MemberMetadata, step: 1 | -1): void {
     this.#metadataBytes += step * metadataBytes(facts);
     for (const name of new Set(facts.protocols.map((protocol) => protocol.name))) {
       const count = (this.#protocolCounts.get(name) ?? 0) + step;
@@ -91,7 +91,7 @@ export class ClassicMembers {
 const PROTOCOL_BYTES = 128;
 
 /** Counts names too, because they are retained as long as the metadata. */
-function metadataBytes({ protocols, clientId, instanceId }: MemberFacts): number {
+function metadataBytes({ protocols, clientId, instanceId }: MemberMetadata): number {
   const idLength = clientId.length + (instanceId?.length ?? 0);
   return protocols.reduce((sum, { name, metadata }) => sum + PROTOCOL_BYTES + name.length + metadata.length, idLength);
 }

@@ -1,7 +1,7 @@
 /** Requests to a classic group, independent of the wire format, and the group's side effects. */
 
 import type { ErrorCode } from "../../../base/errors.ts";
-import type { MemberFacts, MemberProtocol } from "./group_member.ts";
+import type { MemberMetadata, MemberProtocol } from "./group_member.ts";
 
 export type GroupState = "Empty" | "PreparingRebalance" | "CompletingRebalance" | "Stable";
 
@@ -20,7 +20,7 @@ export interface GroupEffects {
 export interface JoinRequest {
   readonly memberId: string;
   readonly protocolType: string;
-  readonly facts: MemberFacts;
+  readonly facts: MemberMetadata;
   /** Whether a new member must rejoin with the id it is given (KIP-394). */
   readonly needsKnownId: boolean;
   /** Whether the client supports skipping the assignment as leader (KIP-814). */

@@ -9,7 +9,7 @@ export interface MemberProtocol {
 }
 
 /** The fields of a member's JoinGroup request that are needed after a restart. */
-export interface MemberFacts {
+export interface MemberMetadata {
   readonly instanceId: string | null;
   readonly clientId: string;
   readonly clientHost: string;
@@ -37,7 +37,7 @@ export class GroupMember {
   /** Whether it has joined the generation but not yet sent SyncGroup. */
   owesSync = false;
 
-  constructor(readonly memberId: string, public facts: MemberFacts) {}
+  constructor(readonly memberId: string, public facts: MemberMetadata) {}
 
   heard(nowMs: number): number {
     const patienceMs = this.isNew ? NEW_MEMBER_TIMEOUT_MS : 0;

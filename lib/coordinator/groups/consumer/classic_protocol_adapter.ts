@@ -10,7 +10,7 @@
 import { ErrorCode } from "../../../base/errors.ts";
 import type { JoinRequest, LeavingMember, SyncRequest } from "../classic/classic_requests.ts";
 import { type AssignmentRules, type ConsumerGroupState } from "./consumer_group_state.ts";
-import { type ConsumerFacts, ConsumerMember } from "./consumer_member.ts";
+import { ConsumerMember, type ConsumerMetadata } from "./consumer_member.ts";
 import {
   CONSUMER_PROTOCOL_TYPE,
   type NamedPartitions,
@@ -37,7 +37,7 @@ export class ClassicProtocolAdapter {
     if (request.protocolType !== CONSUMER_PROTOCOL_TYPE || subscription === null || !this.#shareOne(request)) {
       return refusedJoin(ErrorCode.INCONSISTENT_GROUP_PROTOCOL);
     }
-    const facts: ConsumerFacts = {
+    const facts: ConsumerMetadata = {
       instanceId: said.instanceId,
       rackId: subscription.rackId,
       clientId: said.clientId,
@@ -126,7 +126,7 @@ export class ClassicProtocolAdapter {
 
   #memberFor(
     request: JoinRequest,
-    facts: ConsumerFacts,
+    facts: ConsumerMetadata,
     { ownedPartitions }: Subscription,
     maxSize: number,
   ): ConsumerMember | JoinReply {

@@ -11,8 +11,8 @@ import { ErrorCode } from "../../../base/errors.ts";
 import { ClassicProtocolAdapter } from "./classic_protocol_adapter.ts";
 import {
   assignmentEpoch,
-  type ConsumerFacts,
   ConsumerMember,
+  type ConsumerMetadata,
   JOINING_EPOCH,
   LEAVING_EPOCH,
   STATIC_LEAVING_EPOCH,
@@ -42,7 +42,7 @@ export interface ConsumerGroupRules extends AssignmentRules {
 export class ConsumerGroup {
   readonly type = "consumer";
   readonly state: ConsumerGroupState;
-  readonly guests: ClassicProtocolAdapter;
+  readonly classicMembers: ClassicProtocolAdapter;
 
   constructor(
     readonly groupId: string,
@@ -52,7 +52,7 @@ export class ConsumerGroup {
     readonly newMemberId: () => string,
   ) {
     this.state = new ConsumerGroupState(groupId, topics, wallMs);
-    this.guests = new ClassicProtocolAdapter(this.state, newMemberId);
+    this.classicMembers = new ClassicProtocolAdapter(this.state, newMemberId);
   }
 
   get phase(): ConsumerGroupPhase {
@@ -73,18 +73,18 @@ export class ConsumerGroup {
   }
 
   /** Handles a heartbeat that has passed {@link heartbeatProblem}. */
-  heartbeat(beat: ConsumerHeartbeat, rules: ConsumerGroupRules, nowMs: number, wallMs: number): HeartbeatReply {
-    if (beat.memberEpoch === LEAVING_EPOCH || beat.memberEpoch === STATIC_LEAVING_EPOCH) {
-      return this.#leave(beat, wallMs);
+  heartbeat(heartbeat: ConsumerHeartbeat, rules: ConsumerGroupRules, nowMs: number, wallMs: number): HeartbeatReply {
+    if (heartbeat.memberEpoch === LEAVING_EPOCH || heartbeat.memberEpoch === STATIC_LEAVING_EPOCH) {
+      return this.#leave(heartbeat, wallMs);
     }
-    const found = beat.memberEpoch === JOINING_EPOCH ? this.#join(beat, rules) : this.#find(beat);
+    const found = heartbeat.memberEpoch === JOINING_EPOCH ? this.#join(heartbeat, rules) : this.#find(heartbeat);
     if ("errorCode" in found) return refusedHeartbeat(found);
-    const invalid = beat.regex === found.facts.regex ? null : regexProblem(beat.regex);
+    const invalid = heartbeat.regex === found.facts.regex ? null : regexProblem(heartbeat.regex);
     if (invalid !== null) return refusedHeartbeat(invalid);
     const before = found.current;
-    this.state.update(found, factsAfter(found.facts, beat));
+    this.state.update(found, metadataAfter(found.facts, heartbeat));
     this.state.refreshTarget(rules, nowMs);
-    this.state.reconcile(found, beat.owned);
+    this.state.reconcile(found, heartbeat.owned);
     found.sessionEndMs = nowMs + rules.sessionTimeoutMs;
     if (found.current.state !== "unrevoked") found.answerDueMs = Infinity;
     else if (found.answerDueMs === Infinity || found.current !== before) {
@@ -92,10 +92,10 @@ export class ConsumerGroup {
     }
     this.state.wakeBy(found);
     const { epoch, assigned } = found.current;
-    const isFull = beat.rebalanceTimeoutMs !== -1 && (beat.topicNames !== null || beat.regex !== null) &&
-      beat.owned !== null;
+    const isFull = heartbeat.rebalanceTimeoutMs !== -1 && (heartbeat.topicNames !== null || heartbeat.regex !== null) &&
+      heartbeat.owned !== null;
     // A member that sends its previous epoch has missed a response, so the assignment is resent.
-    const isNews = isFull || beat.memberEpoch !== before.epoch || beat.memberEpoch === JOINING_EPOCH ||
+    const isNews = isFull || heartbeat.memberEpoch !== before.epoch || heartbeat.memberEpoch === JOINING_EPOCH ||
       !samePartitions(before.assigned, assigned);
     return {
       errorCode: ErrorCode.NONE,
@@ -147,15 +147,15 @@ export class ConsumerGroup {
     return this.offsetsProblem(memberId, isOnlyLate ? current.epoch : epoch, knowsEpochs);
   }
 
-  #join(beat: ConsumerHeartbeat, { maxSize }: ConsumerGroupRules): ConsumerMember | GroupRefusal {
+  #join(heartbeat: ConsumerHeartbeat, { maxSize }: ConsumerGroupRules): ConsumerMember | GroupRefusal {
     const { members } = this.state;
-    const memberId = beat.memberId === "" ? this.newMemberId() : beat.memberId;
-    const { instanceId } = beat;
+    const memberId = heartbeat.memberId === "" ? this.newMemberId() : heartbeat.memberId;
+    const { instanceId } = heartbeat;
     const known = members.get(memberId);
     const holder = instanceId === null ? known : this.state.byInstance(instanceId) ?? known;
     if (holder === undefined) {
       if (members.size >= maxSize) return groupIsFull(maxSize);
-      const member = new ConsumerMember(memberId, factsAfter(NO_FACTS, beat));
+      const member = new ConsumerMember(memberId, metadataAfter(NO_METADATA, heartbeat));
       this.state.enter(member);
       return member;
     }
@@ -168,14 +168,14 @@ export class ConsumerGroup {
     return this.state.replace(holder, memberId);
   }
 
-  #find(beat: ConsumerHeartbeat): ConsumerMember | GroupRefusal {
-    const member = this.#named(beat);
+  #find(heartbeat: ConsumerHeartbeat): ConsumerMember | GroupRefusal {
+    const member = this.#named(heartbeat);
     if ("errorCode" in member) return member;
     const { epoch, previousEpoch, assigned } = member.current;
-    if (beat.memberEpoch === epoch) return member;
-    const isRetry = !member.isAway && beat.memberEpoch === previousEpoch && beat.owned !== null &&
-      isSubset(beat.owned, assigned);
-    return isRetry ? member : fencedEpoch(beat.memberEpoch, epoch);
+    if (heartbeat.memberEpoch === epoch) return member;
+    const isRetry = !member.isAway && heartbeat.memberEpoch === previousEpoch && heartbeat.owned !== null &&
+      isSubset(heartbeat.owned, assigned);
+    return isRetry ? member : fencedEpoch(heartbeat.memberEpoch, epoch);
   }
 
   #named({ memberId, instanceId }: ConsumerHeartbeat): ConsumerMember | GroupRefusal {
@@ -185,22 +185,22 @@ export class ConsumerGroup {
     return member.memberId === memberId ? member : fencedInstance(memberId, instanceId, member.memberId);
   }
 
-  #leave(beat: ConsumerHeartbeat, wallMs: number): HeartbeatReply {
-    const member = this.#named(beat);
+  #leave(heartbeat: ConsumerHeartbeat, wallMs: number): HeartbeatReply {
+    const member = this.#named(heartbeat);
     if ("errorCode" in member) return refusedHeartbeat(member);
     const { memberId, current } = member;
-    if (beat.memberEpoch === STATIC_LEAVING_EPOCH) {
+    if (heartbeat.memberEpoch === STATIC_LEAVING_EPOCH) {
       // Release the partitions pending revocation. The assigned ones are kept for its return.
       const assignedAt = withEpochs(current.assigned, () => JOINING_EPOCH);
       this.state.setCurrent(member, { ...current, epoch: STATIC_LEAVING_EPOCH, revoking: NO_PARTITIONS, assignedAt });
       member.answerDueMs = Infinity;
     } else this.state.remove(member, wallMs);
-    const { memberEpoch } = beat;
+    const { memberEpoch } = heartbeat;
     return { errorCode: ErrorCode.NONE, errorMessage: null, memberId, memberEpoch, assignment: null };
   }
 }
 
-const NO_FACTS: ConsumerFacts = {
+const NO_METADATA: ConsumerMetadata = {
   instanceId: null,
   rackId: null,
   clientId: "",
@@ -213,19 +213,19 @@ const NO_FACTS: ConsumerFacts = {
 };
 
 /** Returns the member's metadata after applying this heartbeat. */
-function factsAfter(before: ConsumerFacts, beat: ConsumerHeartbeat): ConsumerFacts {
-  const { topicNames } = beat;
-  const regex = (beat.regex ?? before.regex) || null;
+function metadataAfter(before: ConsumerMetadata, heartbeat: ConsumerHeartbeat): ConsumerMetadata {
+  const { topicNames } = heartbeat;
+  const regex = (heartbeat.regex ?? before.regex) || null;
   return {
-    instanceId: beat.instanceId ?? before.instanceId,
-    rackId: beat.rackId ?? before.rackId,
-    clientId: beat.clientId,
-    clientHost: beat.clientHost,
-    rebalanceTimeoutMs: beat.rebalanceTimeoutMs === -1 ? before.rebalanceTimeoutMs : beat.rebalanceTimeoutMs,
+    instanceId: heartbeat.instanceId ?? before.instanceId,
+    rackId: heartbeat.rackId ?? before.rackId,
+    clientId: heartbeat.clientId,
+    clientHost: heartbeat.clientHost,
+    rebalanceTimeoutMs: heartbeat.rebalanceTimeoutMs === -1 ? before.rebalanceTimeoutMs : heartbeat.rebalanceTimeoutMs,
     topicNames: topicNames === null ? before.topicNames : [...new Set(topicNames)],
     regex,
-    ...regex !== null && beat.user !== undefined && { user: beat.user },
-    assignor: beat.assignor ?? before.assignor,
+    ...regex !== null && heartbeat.user !== undefined && { user: heartbeat.user },
+    assignor: heartbeat.assignor ?? before.assignor,
     classic: null,
   };
 }

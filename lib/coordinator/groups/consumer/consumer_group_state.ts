@@ -16,12 +16,12 @@ import { assignByRange } from "./assignors/range.ts";
 import { assignUniformly } from "./assignors/uniform.ts";
 import type { Assignor } from "./assignors/assignor.ts";
 import {
-  type ConsumerFacts,
   ConsumerMember,
+  type ConsumerMetadata,
   type Current,
   JOINING_EPOCH,
   NOTHING_YET,
-  sameFacts,
+  sameMetadata,
   sameSubscription,
   sameTexts,
 } from "./consumer_member.ts";
@@ -193,9 +193,9 @@ export class ConsumerGroupState {
   }
 
   /** Updates a member's metadata. A changed subscription bumps the group epoch. */
-  update(member: ConsumerMember, facts: ConsumerFacts): void {
+  update(member: ConsumerMember, facts: ConsumerMetadata): void {
     const before = member.facts;
-    if (sameFacts(before, facts)) return;
+    if (sameMetadata(before, facts)) return;
     this.classicCount += (facts.classic === null ? 0 : 1) - (before.classic === null ? 0 : 1);
     if (facts.instanceId !== before.instanceId) {
       this.#nameInstance(member.memberId, before.instanceId, facts.instanceId);

@@ -36,32 +36,32 @@ const MAX_TOPICS = 100_000;
  * @param offered the assignors that members may request
  */
 export function heartbeatProblem(
-  beat: ConsumerHeartbeat,
+  heartbeat: ConsumerHeartbeat,
   { needsMemberId, offered }: { readonly needsMemberId: boolean; readonly offered: readonly string[] },
 ): GroupRefusal | null {
-  const { memberEpoch: epoch, assignor } = beat;
-  const memberId = needsMemberId || epoch > 0 || epoch === LEAVING_EPOCH ? beat.memberId : null;
-  const empty = emptinessProblem("MemberId", memberId) ?? emptinessProblem("InstanceId", beat.instanceId) ??
-    emptinessProblem("RackId", beat.rackId);
+  const { memberEpoch: epoch, assignor } = heartbeat;
+  const memberId = needsMemberId || epoch > 0 || epoch === LEAVING_EPOCH ? heartbeat.memberId : null;
+  const empty = emptinessProblem("MemberId", memberId) ?? emptinessProblem("InstanceId", heartbeat.instanceId) ??
+    emptinessProblem("RackId", heartbeat.rackId);
   if (empty !== null) return empty;
   if (epoch < STATIC_LEAVING_EPOCH) return invalid(`MemberEpoch ${epoch} is invalid.`);
-  if (epoch === STATIC_LEAVING_EPOCH && beat.instanceId === null) return invalid("InstanceId can't be null.");
+  if (epoch === STATIC_LEAVING_EPOCH && heartbeat.instanceId === null) return invalid("InstanceId can't be null.");
   if (epoch === JOINING_EPOCH) {
-    if (beat.rebalanceTimeoutMs === -1) return invalid("RebalanceTimeoutMs must be provided in first request.");
-    if (beat.owned === null || beat.owned.size > 0) {
+    if (heartbeat.rebalanceTimeoutMs === -1) return invalid("RebalanceTimeoutMs must be provided in first request.");
+    if (heartbeat.owned === null || heartbeat.owned.size > 0) {
       return invalid("TopicPartitions must be empty when (re-)joining.");
     }
-    if (beat.topicNames === null && beat.regex === null) {
+    if (heartbeat.topicNames === null && heartbeat.regex === null) {
       return invalid("Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining.");
     }
   }
-  if ((beat.topicNames?.length ?? 0) > MAX_TOPICS) return invalid("SubscribedTopicNames has too many topics.");
+  if ((heartbeat.topicNames?.length ?? 0) > MAX_TOPICS) return invalid("SubscribedTopicNames has too many topics.");
   if (assignor !== null && !offered.includes(assignor)) {
     const message = `ServerAssignor ${assignor} is not supported. Supported assignors: ${offered.join(", ")}.`;
     return refusal(ErrorCode.UNSUPPORTED_ASSIGNOR, message);
   }
   // Joining changes the group, so it must fail early. Others are told first if they are no members.
-  return epoch === JOINING_EPOCH ? regexProblem(beat.regex) : null;
+  return epoch === JOINING_EPOCH ? regexProblem(heartbeat.regex) : null;
 }
 
 /** Returns the error for a field that is empty or blank, or null. */

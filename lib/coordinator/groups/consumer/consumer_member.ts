@@ -24,7 +24,7 @@ export interface ClassicSide {
 }
 
 /** The metadata that a member sends, as far as it is needed after a restart. */
-export interface ConsumerFacts {
+export interface ConsumerMetadata {
   readonly instanceId: string | null;
   readonly rackId: string | null;
   readonly clientId: string;
@@ -81,7 +81,7 @@ export class ConsumerMember {
   /** Deadline for revoking partitions or, in the classic protocol, for joining or syncing; in monotonic ms. */
   answerDueMs = Infinity;
 
-  constructor(readonly memberId: string, public facts: ConsumerFacts) {}
+  constructor(readonly memberId: string, public facts: ConsumerMetadata) {}
 
   /** Whether it is a static member that has left and may rejoin. */
   get isAway(): boolean {
@@ -94,12 +94,12 @@ export class ConsumerMember {
 }
 
 /** Whether the subscriptions are equal. */
-export function sameSubscription(a: ConsumerFacts, b: ConsumerFacts): boolean {
+export function sameSubscription(a: ConsumerMetadata, b: ConsumerMetadata): boolean {
   return a.regex === b.regex && a.user === b.user && sameTexts(a.topicNames, b.topicNames);
 }
 
 /** Whether all metadata is equal. */
-export function sameFacts(a: ConsumerFacts, b: ConsumerFacts): boolean {
+export function sameMetadata(a: ConsumerMetadata, b: ConsumerMetadata): boolean {
   return sameSubscription(a, b) && a.instanceId === b.instanceId && a.rackId === b.rackId &&
     a.clientId === b.clientId && a.clientHost === b.clientHost && a.rebalanceTimeoutMs === b.rebalanceTimeoutMs &&
     a.assignor === b.assignor && a.classic === b.classic;

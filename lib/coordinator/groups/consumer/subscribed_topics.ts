@@ -3,7 +3,7 @@
  * subscription share one list.
  */
 
-import type { ConsumerFacts } from "./consumer_member.ts";
+import type { ConsumerMetadata } from "./consumer_member.ts";
 import { SubscriptionRegex } from "../regex/subscription_regex.ts";
 import type { TopicView } from "./topic_view.ts";
 
@@ -58,7 +58,7 @@ export class SubscribedTopics {
   }
 
   /** Returns the subscribed topic names, sorted and unique. Some of the topics may not exist. */
-  of(facts: Pick<ConsumerFacts, "topicNames" | "regex" | "user" | "clientHost">): readonly string[] {
+  of(facts: Pick<ConsumerMetadata, "topicNames" | "regex" | "user" | "clientHost">): readonly string[] {
     const { topicNames, regex } = facts;
     if (regex === null && topicNames.length === 0) return NO_TOPICS;
     const matches = regex === null ? NO_TOPICS : this.#matching(regex);

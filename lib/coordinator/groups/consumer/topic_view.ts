@@ -1,14 +1,14 @@
 /** The topics of the cluster, as groups see them. */
 
-export interface TopicFacts {
+export interface TopicInfo {
   readonly name: string;
   readonly topicId: string;
   readonly partitionCount: number;
 }
 
 export interface TopicView {
-  byName(name: string): TopicFacts | undefined;
-  byId(topicId: string): TopicFacts | undefined;
+  byName(name: string): TopicInfo | undefined;
+  byId(topicId: string): TopicInfo | undefined;
   /** Returns the names that regexes are matched against. */
   names(): Iterable<string>;
   /** Returns those of the names that a member may describe. Absent if all members may describe all topics. */

@@ -73,7 +73,7 @@ export function planTopicResource(input: TopicPlanInput): TopicChanges {
   const { resource, policy, topic, ownId } = input;
   const parsed = parseTopic(resource);
   const topicName = topicNameOf(resource);
-  const elder = elderOf(input, topicName);
+  const elder = ownerOf(input, topicName);
   const isOwner = elder === null && !isInternalTopic(topicName);
   const plan = (action: TopicAction, ready: ConditionStatus = isReady): TopicChanges => ({
     action,
@@ -138,7 +138,7 @@ const isReady: ConditionStatus = {
 };
 
 /** Returns the older resource that owns the topic, or null. */
-function elderOf({ resource, rivals }: TopicPlanInput, topicName: string): KubeObject | null {
+function ownerOf({ resource, rivals }: TopicPlanInput, topicName: string): KubeObject | null {
   const elders = rivals.filter((other) =>
     other.metadata.name !== resource.metadata.name && topicNameOf(other) === topicName && isOlder(other, resource)
   );

@@ -54,7 +54,7 @@ export class TopicDeletion {
    */
   async release(resource: KubeObject, reasonToKeep: string | null): Promise<void> {
     const { logger, isActive } = this.context;
-    const topic = await this.topics.look(topicNameOf(resource));
+    const topic = await this.topics.read(topicNameOf(resource));
     const ownership = topic === null ? null : await this.topics.ownership(topic);
     if (topic === null || ownership === null || ownership.owner !== resource.metadata.uid) return;
     const deletionPolicy = ownPolicy(resource) ??

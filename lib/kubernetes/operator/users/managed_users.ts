@@ -26,16 +26,16 @@ import { StateFile, type StateOptions } from "../../../volume/state/state_file.t
 /** In the order in which they are set: a user can log in only after its limits are in place. */
 const parts = ["acls", "quotas", "login"] as const;
 
-const claimSchema = z.looseObject({
+const managedUserSchema = z.looseObject({
   resource: z.string(),
   username: z.string(),
   parts: z.array(z.enum(parts)),
   isSuspended: z.boolean(),
 });
-const fileSchema = z.looseObject({ version: z.literal(1), users: z.array(claimSchema) });
+const fileSchema = z.looseObject({ version: z.literal(1), users: z.array(managedUserSchema) });
 const NO_CLAIMS = { version: 1 as const, users: [] };
 
-type Claim = z.infer<typeof claimSchema>;
+type ManagedUser = z.infer<typeof managedUserSchema>;
 
 type Stores = { readonly acls: AclStore; readonly quotas: QuotaStore; readonly users: UserStore };
 
@@ -51,7 +51,7 @@ export interface WantedUser {
 /** Changes are durable when they resolve. Methods throw `DiskError`, or `KafkaError` if a store refuses. */
 export class ManagedUsers {
   readonly #file: StateFile<z.infer<typeof fileSchema>>;
-  #claims = new Map<string, Claim>();
+  #claims = new Map<string, ManagedUser>();
   /** They are kept, so that they notice when a file is removed. */
   #stores: Stores | null = null;
   #areStale = false;
@@ -99,18 +99,18 @@ export class ManagedUsers {
     await this.#record(resource, undefined);
   }
 
-  async #claimOf(resource: string): Promise<Claim | undefined> {
+  async #claimOf(resource: string): Promise<ManagedUser | undefined> {
     await this.#file.load();
     return this.#claims.get(resource);
   }
 
-  async #record(resource: string, claim: Claim | undefined): Promise<void> {
+  async #record(resource: string, claim: ManagedUser | undefined): Promise<void> {
     if (JSON.stringify(claim) === JSON.stringify(this.#claims.get(resource))) return;
-    const others = (users: Claim[]) => users.filter((one) => one.resource !== resource);
+    const others = (users: ManagedUser[]) => users.filter((one) => one.resource !== resource);
     throwIf(await this.#file.alter((file) => ({ ...file, users: others(file.users).concat(claim ?? []) })));
   }
 
-  async #release({ username, parts }: Claim, kept: Claim["parts"]): Promise<void> {
+  async #release({ username, parts }: ManagedUser, kept: ManagedUser["parts"]): Promise<void> {
     for (const part of parts.filter((part) => !kept.includes(part)).reverse()) {
       // No resync follows a removal, so it must see the latest state.
       this.#areStale = true;

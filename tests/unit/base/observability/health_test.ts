@@ -1,15 +1,15 @@
 import assert from "node:assert/strict";
 import {
-  type BrokerHealthFacts,
+  type BrokerHealthState,
   brokerIsAlive,
   brokerIsHealthy,
   brokerIsReady,
-  type ControllerFacts,
+  type ControllerHealthState,
   controllerIsHealthy,
   controllerIsReady,
 } from "../../../../lib/base/observability/health.ts";
 
-const well: BrokerHealthFacts = {
+const well: BrokerHealthState = {
   superseded: null,
   isStarted: true,
   hasSession: true,
@@ -24,7 +24,7 @@ const well: BrokerHealthFacts = {
 };
 
 /** Alive, ready, healthy. */
-function answers(facts: Partial<BrokerHealthFacts>): boolean[] {
+function answers(facts: Partial<BrokerHealthState>): boolean[] {
   return [brokerIsAlive, brokerIsReady, brokerIsHealthy].map((ask) => ask({ ...well, ...facts }).ok);
 }
 
@@ -70,14 +70,14 @@ Deno.test("Only a process that can never serve again is not alive", () => {
 });
 
 Deno.test("A controller that stands by is as ready as the active one", () => {
-  const facts: ControllerFacts = {
+  const facts: ControllerHealthState = {
     isStopping: false,
     isActive: false,
     isPresent: true,
     sinceRenewalMs: 100,
     sessionMs: 6000,
   };
-  const ask = (change: Partial<ControllerFacts>) =>
+  const ask = (change: Partial<ControllerHealthState>) =>
     [controllerIsReady, controllerIsHealthy].map((question) => question({ ...facts, ...change }).ok);
   assert.deepEqual(ask({}), [true, true]);
   assert.deepEqual(ask({ isActive: true }), [true, true]);

@@ -35,7 +35,7 @@ async function brokerOn(root: string, volume: Disk, names = ["base", "other"]) {
     admit: (bytes: number): string | null => (space.roomBytes -= bytes) < 0 ? "full" : null,
   };
   const hung = new Set<string>();
-  const guard = { spaceAt: () => space, isHung: (place: string) => hung.has(place) };
+  const guard = { spaceAt: () => space, isHung: (directory: string) => hung.has(directory) };
   const partitions = new Partitions({
     ...base,
     folders,
@@ -51,19 +51,19 @@ async function brokerOn(root: string, volume: Disk, names = ["base", "other"]) {
   });
   return {
     ...{ root, disk, partitions, moves, ledOn, folders, config, doubt, space, hung },
-    placeOf: async (index: number) => (await folders.locate(`${root}/base/t/${index}`, ID)).place,
+    leadershipOf: async (index: number) => (await folders.locate(`${root}/base/t/${index}`, ID)).directory,
     /** Leads partition 0. */
     lead: (epoch: number) => partitions.lead("t", 0, `${root}/base/t/0`, epoch, ID),
     /** Moves partition 0, and returns it as it is led afterwards. */
     async moveTo(folder: string): Promise<Partition> {
       const before = ledOn.length;
-      assert.equal(await moves.wish("t", 0, `${root}/${folder}`), ErrorCode.NONE);
+      assert.equal(await moves.request("t", 0, `${root}/${folder}`), ErrorCode.NONE);
       await until(() => ledOn.length > before, "the move");
       return partitions.get("t", 0)!;
     },
     /** Asks for a move of partition 0, and waits until it has ended in any way. */
     async tryMove(folder: string): Promise<void> {
-      await moves.wish("t", 0, `${root}/${folder}`);
+      await moves.request("t", 0, `${root}/${folder}`);
       await until(() => [...moves.to(`${root}/${folder}`)].length === 0, "the end of the move");
     },
     async [Symbol.asyncDispose]() {
@@ -106,14 +106,14 @@ async function appendTo(partition: Partition, value: string | Uint8Array = "x"):
 }
 
 Deno.test("A partition that is led moves, is led on under its epoch at its new place, and says so", async () => {
-  await world(async ({ root, moves, placeOf, lead, moveTo }) => {
+  await world(async ({ root, moves, leadershipOf, lead, moveTo }) => {
     const before = lead(4);
     await appendTo(before);
     const after = await moveTo("other/");
-    assert.equal(await placeOf(0), `${root}/other/${ID}/0`, "with or without a slash at the end");
+    assert.equal(await leadershipOf(0), `${root}/other/${ID}/0`, "with or without a slash at the end");
     assert.deepEqual([after === before, after.leaderEpoch], [false, 4]);
     assert.equal((await logOf(after)).logEndOffset, 1);
-    assert.equal(await moves.wish("t", 0, `${root}/other`), ErrorCode.NONE, "it is there already");
+    assert.equal(await moves.request("t", 0, `${root}/other`), ErrorCode.NONE, "it is there already");
     assert.deepEqual([...moves.to(`${root}/other`)], []);
   });
 });
@@ -140,7 +140,7 @@ for (const use of ["opens", "moves"]) {
   Deno.test(`A new leader that ${use} a partition finds it, though its machine remembers no location record`, async () => {
     await world(async ({ partitions, lead, moveTo }, remote) => {
       await appendTo(lead(1));
-      await remote.placeOf(0);
+      await remote.leadershipOf(0);
       await moveTo("other");
       await partitions.relinquishAll();
       const partition = remote.lead(2);
@@ -159,7 +159,7 @@ Deno.test("A late location record is ignored, though the cached listing lacks th
     await partitions.relinquishAll();
     await appendTo(lead(2));
     await folders.record(home, { folder: await folders.idOf(`${root}/other`), epoch: 1, from: null });
-    assert.equal(await remote.placeOf(0), home);
+    assert.equal(await remote.leadershipOf(0), home);
   });
 });
 
@@ -230,7 +230,7 @@ function once(operation: string, match: RegExp, meanwhile: () => Promise<unknown
 }
 
 Deno.test("A move ends when its partition's epoch is released, and leaves the next leader's records alone", async () => {
-  await world(async ({ root, disk, lead, tryMove, ledOn, placeOf }, remote) => {
+  await world(async ({ root, disk, lead, tryMove, ledOn, leadershipOf }, remote) => {
     const partition = lead(1);
     await appendTo(partition);
     disk.hook = once("syncFolder", /other\/.*\/0$/, () => {
@@ -238,17 +238,17 @@ Deno.test("A move ends when its partition's epoch is released, and leaves the ne
       return appendTo(remote.lead(2));
     });
     await tryMove("other");
-    assert.deepEqual([await placeOf(0), ledOn], [`${root}/base/t/0`, []]);
+    assert.deepEqual([await leadershipOf(0), ledOn], [`${root}/base/t/0`, []]);
     assert.equal((await logOf(remote.lead(3))).logEndOffset, 2);
   });
 });
 
 Deno.test("A move goes on if the session is in doubt for a moment", async () => {
-  await world(async ({ root, disk, doubt, lead, moveTo, placeOf }) => {
+  await world(async ({ root, disk, doubt, lead, moveTo, leadershipOf }) => {
     await appendTo(lead(1));
     disk.hook = once("syncFolder", /other\/.*\/0$/, () => Promise.resolve(doubt.isPending = true));
     assert.equal((await logOf(await moveTo("other"))).logEndOffset, 1);
-    assert.equal(await placeOf(0), `${root}/other/${ID}/0`);
+    assert.equal(await leadershipOf(0), `${root}/other/${ID}/0`);
   });
 });
 
@@ -315,35 +315,35 @@ for (const [operation, outcome] of [["makeFolder", "is"], ["syncFolder", "is not
 }
 
 Deno.test("What is not led here yet is moved when it is; unknown and unusable folders are refused", async () => {
-  await world(async ({ root, partitions, moves, ledOn, placeOf }) => {
-    assert.equal(await moves.wish("t", 1, "/nowhere"), ErrorCode.LOG_DIR_NOT_FOUND);
-    assert.equal(await moves.wish("t", 1, `${root}/other`), ErrorCode.NONE);
+  await world(async ({ root, partitions, moves, ledOn, leadershipOf }) => {
+    assert.equal(await moves.request("t", 1, "/nowhere"), ErrorCode.LOG_DIR_NOT_FOUND);
+    assert.equal(await moves.request("t", 1, `${root}/other`), ErrorCode.NONE);
     assert.deepEqual([...moves.to(`${root}/other`)], [], "it is nobody's yet");
     await Deno.mkdir(`${root}/base/t/1`, { recursive: true });
     partitions.lead("t", 1, `${root}/base/t/1`, 0, ID);
     await until(() => ledOn.includes("t/1"), "the move");
-    assert.equal(await placeOf(1), `${root}/other/${ID}/1`);
+    assert.equal(await leadershipOf(1), `${root}/other/${ID}/1`);
     await Deno.remove(`${root}/other/.kaas-folder.json`);
-    assert.equal(await moves.wish("t", 1, `${root}/other`), ErrorCode.KAFKA_STORAGE_ERROR);
+    assert.equal(await moves.request("t", 1, `${root}/other`), ErrorCode.KAFKA_STORAGE_ERROR);
   });
 });
 
 Deno.test("Nothing is moved to a cordoned folder", async () => {
-  await world(async ({ root, moves, config, lead, placeOf }) => {
+  await world(async ({ root, moves, config, lead, leadershipOf }) => {
     const cordon = () => config.replaceAltered("dynamic-default", new Map([["cordoned.log.dirs", [`${root}/other`]]]));
     cordon();
-    assert.equal(await moves.wish("t", 0, `${root}/other`), ErrorCode.INVALID_REPLICA_ASSIGNMENT);
+    assert.equal(await moves.request("t", 0, `${root}/other`), ErrorCode.INVALID_REPLICA_ASSIGNMENT);
     config.replaceAltered("dynamic-default", new Map());
-    assert.equal(await moves.wish("t", 0, `${root}/other`), ErrorCode.NONE);
+    assert.equal(await moves.request("t", 0, `${root}/other`), ErrorCode.NONE);
     cordon();
     lead(1);
     await until(() => [...moves.to(`${root}/other`)].length === 0, "the end of the queued move");
-    assert.equal(await placeOf(0), `${root}/base/t/0`);
+    assert.equal(await leadershipOf(0), `${root}/base/t/0`);
   });
 });
 
 Deno.test("A move stops at the reserve or the quota of its target, and takes its copy back", async () => {
-  await world(async ({ root, disk, lead, placeOf, space, tryMove }) => {
+  await world(async ({ root, disk, lead, leadershipOf, space, tryMove }) => {
     const log = await logOf(lead(4));
     for (let segment = 0; segment < 3; segment++) {
       await produce(log, batchOfBytes(10_000));
@@ -353,20 +353,20 @@ Deno.test("A move stops at the reserve or the quota of its target, and takes its
       space.roomBytes = isQuota ? Infinity : 25_000;
       if (isQuota) disk.hook = failing("write", /other\/.*2\.log$/, "no-space");
       await tryMove("other");
-      assert.equal(await placeOf(0), `${root}/base/t/0`);
+      assert.equal(await leadershipOf(0), `${root}/base/t/0`);
       assert.deepEqual([...Deno.readDirSync(`${root}/other/${ID}/0`)], []);
     }
   });
 });
 
 Deno.test("A partition that is being handed over to another broker stays in its folder", async () => {
-  await world(async ({ root, moves, ledOn, placeOf, lead }) => {
+  await world(async ({ root, moves, ledOn, leadershipOf, lead }) => {
     const partition = lead(4);
     await partition.opened();
-    assert.equal(await moves.wish("t", 0, `${root}/other`), ErrorCode.NONE);
+    assert.equal(await moves.request("t", 0, `${root}/other`), ErrorCode.NONE);
     await partition.relinquish({ hasSuccessor: true });
     await until(() => [...moves.to(`${root}/other`)].length === 0, "the end of the move");
-    assert.deepEqual([await placeOf(0), ledOn], [`${root}/base/t/0`, []]);
+    assert.deepEqual([await leadershipOf(0), ledOn], [`${root}/base/t/0`, []]);
   });
 });
 
@@ -378,7 +378,7 @@ for (
   ]]
 ) {
   Deno.test(`A move that hangs in ${step} lets the partition go on, and does no harm when it wakes up`, async () => {
-    await world(async ({ root, disk, hung, lead, moveTo, placeOf, partitions }) => {
+    await world(async ({ root, disk, hung, lead, moveTo, leadershipOf, partitions }) => {
       await appendTo(lead(1));
       if (target === "base") await moveTo("other");
       const [sick, wakes] = [`${root}/other/${ID}/0`, Promise.withResolvers<void>()];
@@ -391,7 +391,7 @@ for (
       }
       await disk.settled();
       await partitions.relinquishAll();
-      assert.deepEqual([await placeOf(0), (await logOf(lead(2))).logEndOffset], [`${root}/base/t/0`, 2]);
+      assert.deepEqual([await leadershipOf(0), (await logOf(lead(2))).logEndOffset], [`${root}/base/t/0`, 2]);
     });
   });
 }

@@ -1,15 +1,15 @@
 import assert from "node:assert/strict";
-import type { PartitionPlace } from "../../../../lib/broker/partitions/assignment_view.ts";
+import type { PartitionLeadership } from "../../../../lib/broker/partitions/assignment_view.ts";
 import { HandoverWaits } from "../../../../lib/broker/partitions/handover_waits.ts";
 import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
 
-const place = (nodeId: number, leaderEpoch: number, movesTo: number | null = null): PartitionPlace => ({
+const place = (nodeId: number, leaderEpoch: number, movesTo: number | null = null): PartitionLeadership => ({
   ...{ nodeId, leaderEpoch, movesTo },
   chosen: null,
 });
 
 /** Broker 1 of a cluster that shows `state.place` for every partition. */
-function broker(first: PartitionPlace | null) {
+function broker(first: PartitionLeadership | null) {
   const clock = new SimulatedClock();
   const state = { place: first, isValid: true, led: {}, moved: (_: boolean) => {} };
   const handovers = new HandoverWaits({
@@ -18,7 +18,7 @@ function broker(first: PartitionPlace | null) {
     session: { isValid: () => state.isValid, confirm: () => state.isValid },
     partitions: { get: () => state.led } as never,
     cluster: {
-      placeOf: () => state.place,
+      leadershipOf: () => state.place,
       eventually: (condition: () => boolean) =>
         new Promise<boolean>((resolve) => state.moved = (inTime) => resolve(inTime && condition())),
     } as never,

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { othersTurn } from "../../../../lib/base/clock.ts";
+import { yieldToEventLoop } from "../../../../lib/base/clock.ts";
 import type { BrokerSettingName } from "../../../../lib/config/settings.ts";
 import { CleanerPace } from "../../../../lib/storage/compaction/cleaner_thread_pace.ts";
 import { LogMaintenance } from "../../../../lib/broker/partitions/log_maintenance.ts";
@@ -304,7 +304,7 @@ Deno.test("A round over many open partitions lets other work run", async () => {
     await partition.log();
     broker.partitions.all = () => Array(1000).fill(partition).values();
     let othersRan = false;
-    void othersTurn().then(() => othersRan = true);
+    void yieldToEventLoop().then(() => othersRan = true);
     await maintenance.enforceRetention();
     assert.ok(othersRan);
     Reflect.deleteProperty(broker.partitions, "all");

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import type { Broker } from "../../../../lib/broker/handlers/shared/served_broker.ts";
-import { groupPlaceOf } from "../../../../lib/cluster/membership/shard_layout.ts";
+import { groupParticipant } from "../../../../lib/cluster/membership/shard_layout.ts";
 import { participate } from "../../../../lib/broker/shards/transaction_participation.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { type SimulatedBroker, withSimulatedBroker } from "../../../support/brokers/simulated_broker.ts";
 import { TransactionalClient } from "../../../support/clients/transactional_client.ts";
 
-const places = [{ topic: "t", partition: 0 }, { topic: "t", partition: 1 }];
+const participants = [{ topic: "t", partition: 0 }, { topic: "t", partition: 1 }];
 
 /** The broker as another one sees it, whose coordinators are all on `coordinator`; `during` runs while it is asked. */
 function elsewhere(
@@ -34,18 +34,21 @@ Deno.test("A coordinator elsewhere takes places in, or is asked whether they are
     const client = new TransactionalClient(coordinator, "x", 2);
     await client.init();
     const other = elsewhere(coordinator);
-    const asked = await participate(other, "x", client.identity, places, false);
-    assert.deepEqual(places.map((place) => asked.refusalOf(place)), [
+    const asked = await participate(other, "x", client.identity, participants, false);
+    assert.deepEqual(participants.map((participant) => asked.refusalOf(participant)), [
       ErrorCode.TRANSACTION_ABORTABLE,
       ErrorCode.TRANSACTION_ABORTABLE,
     ]);
-    const joined = await participate(other, "x", client.identity, [places[0]], true);
-    assert.equal(joined.refusalOf(places[0]), ErrorCode.NONE);
-    const again = await participate(other, "x", client.identity, places, false);
-    assert.deepEqual(places.map((place) => again.refusalOf(place)), [ErrorCode.NONE, ErrorCode.TRANSACTION_ABORTABLE]);
+    const joined = await participate(other, "x", client.identity, [participants[0]], true);
+    assert.equal(joined.refusalOf(participants[0]), ErrorCode.NONE);
+    const again = await participate(other, "x", client.identity, participants, false);
+    assert.deepEqual(participants.map((participant) => again.refusalOf(participant)), [
+      ErrorCode.NONE,
+      ErrorCode.TRANSACTION_ABORTABLE,
+    ]);
     const stranger = { ...client.identity, producerEpoch: 5 };
     assert.equal(
-      (await participate(other, "x", stranger, places, true)).refusalOf(places[0]),
+      (await participate(other, "x", stranger, participants, true)).refusalOf(participants[0]),
       ErrorCode.PRODUCER_FENCED,
     );
   });
@@ -56,29 +59,29 @@ Deno.test("An answer is worth nothing when the transaction ends in the place bef
     const client = new TransactionalClient(coordinator, "x", 2);
     await client.init();
     const { producerId } = client.identity;
-    const other = elsewhere(coordinator, ({ guards }) => guards.trip(places[0], producerId));
-    const admission = await participate(other, "x", client.identity, places, true);
-    assert.deepEqual(places.map((place) => admission.refusalOf(place)), [
+    const other = elsewhere(coordinator, ({ guards }) => guards.trip(participants[0], producerId));
+    const admission = await participate(other, "x", client.identity, participants, true);
+    assert.deepEqual(participants.map((participant) => admission.refusalOf(participant)), [
       ErrorCode.CONCURRENT_TRANSACTIONS,
       ErrorCode.NONE,
     ]);
-    other.guards.trip(places[1], producerId);
-    assert.equal(admission.refusalOf(places[1]), ErrorCode.CONCURRENT_TRANSACTIONS);
+    other.guards.trip(participants[1], producerId);
+    assert.equal(admission.refusalOf(participants[1]), ErrorCode.CONCURRENT_TRANSACTIONS);
     admission.release();
   });
 });
 
 Deno.test("An answer is worth nothing when the place has moved away and back meanwhile", async () => {
-  for (const place of [places[0], groupPlaceOf("g")]) {
+  for (const participant of [participants[0], groupParticipant("g")]) {
     await withSimulatedBroker(async (coordinator) => {
       const client = new TransactionalClient(coordinator, "x", 2);
       await client.init();
       const other = elsewhere(coordinator, async () => {
-        await coordinator.resign(place);
-        coordinator.lead(place, 5);
+        await coordinator.resign(participant);
+        coordinator.lead(participant, 5);
       });
-      const admission = await participate(other, "x", client.identity, [place], true);
-      assert.equal(admission.refusalOf(place), ErrorCode.CONCURRENT_TRANSACTIONS);
+      const admission = await participate(other, "x", client.identity, [participant], true);
+      assert.equal(admission.refusalOf(participant), ErrorCode.CONCURRENT_TRANSACTIONS);
       admission.release();
     });
   }
@@ -87,8 +90,8 @@ Deno.test("An answer is worth nothing when the place has moved away and back mea
 Deno.test("A coordinator that does not answer is not available", async () => {
   await withSimulatedBroker(async (coordinator) => {
     const other = elsewhere(coordinator, () => {}, true);
-    const admission = await participate(other, "x", { producerId: 1, producerEpoch: 0 }, places, true);
-    assert.equal(admission.refusalOf(places[0]), ErrorCode.COORDINATOR_NOT_AVAILABLE);
+    const admission = await participate(other, "x", { producerId: 1, producerEpoch: 0 }, participants, true);
+    assert.equal(admission.refusalOf(participants[0]), ErrorCode.COORDINATOR_NOT_AVAILABLE);
   });
 });
 
@@ -98,10 +101,10 @@ Deno.test("Nobody is asked about a place where the transaction has begun, until 
     await client.init();
     await client.produce("t", 0, ["a"]);
     const other = elsewhere(coordinator, () => assert.fail("the coordinator is asked"));
-    const admission = participate(other, "x", client.identity, [places[0]], false);
+    const admission = participate(other, "x", client.identity, [participants[0]], false);
     assert.ok(!(admission instanceof Promise));
-    assert.equal(admission.refusalOf(places[0]), ErrorCode.NONE);
+    assert.equal(admission.refusalOf(participants[0]), ErrorCode.NONE);
     await client.end(true);
-    assert.equal(admission.refusalOf(places[0]), ErrorCode.INVALID_PRODUCER_EPOCH);
+    assert.equal(admission.refusalOf(participants[0]), ErrorCode.INVALID_PRODUCER_EPOCH);
   });
 });

@@ -259,7 +259,7 @@ Deno.test("Whatever happens: epochs rise by one with each change, live brokers c
         const gaveUp = former.given.some(({ topic, partition, epoch }) =>
           topic === before.topic && partition === before.partition && epoch === before.epoch
         );
-        const brokerEpoch = assignment!.brokers.find(({ id }) => id === before.broker)?.tenure;
+        const brokerEpoch = assignment!.brokers.find(({ id }) => id === before.broker)?.brokerEpoch;
         assert.ok(
           !former.alive || gaveUp || former.brokerEpoch !== brokerEpoch,
           `taken from a live broker, ${message}`,
@@ -314,7 +314,7 @@ Deno.test("By load, the heaviest partitions that help are moved, and hardly unev
   const even = { ...facts, costOf: (_: string, p: number) => p < 3 ? 10 : 9 };
   const split: Assignment = {
     ...start,
-    brokers: [...start.brokers, { id: "y", health: "alive", lastSeen: "", tenure: 1 }],
+    brokers: [...start.brokers, { id: "y", health: "alive", lastSeen: "", brokerEpoch: 1 }],
     partitions: start.partitions.map((entry) => ({ ...entry, broker: entry.partition < 3 ? "x" : "y" })),
   };
   assert.equal(shown(planned(split, even)), "a/0=x@0 a/1=x@0 a/2=x@0 a/3=y@0 a/4=y@0 a/5=y@0");

@@ -110,7 +110,7 @@ class World {
           draining: false,
           assignmentVersion: this.#version,
           given: this.given,
-          wishes: [],
+          leaderChoices: [],
           changes: { count: latest.length, latest },
         },
       });

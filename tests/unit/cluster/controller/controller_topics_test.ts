@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { othersTurn } from "../../../../lib/base/clock.ts";
+import { yieldToEventLoop } from "../../../../lib/base/clock.ts";
 import {
   ControllerTopics,
   type ControllerTopicsOptions,
@@ -9,19 +9,19 @@ import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
 
 Deno.test("A new topic waits for its leaders only while a broker is alive", async () => {
   const clock = new SimulatedClock();
-  const sighting = { alive: true };
+  const observation = { alive: true };
   const changes = new ControllerTopics({
     clock,
-    brokers: { sightings: () => [sighting] },
+    brokers: { observations: () => [observation] },
     controller: () => ({ isActive: true, topicChanged() {} }),
     exists: () => true,
   } as unknown as ControllerTopicsOptions);
   let isDone = false;
   changes.partitionsAdded({ name: "orders", topicId: "id", partitionCount: 1 } as Topic).then(() => isDone = true);
   for (const alive of [true, false]) {
-    sighting.alive = alive;
+    observation.alive = alive;
     clock.advance(1000);
-    await othersTurn();
+    await yieldToEventLoop();
     assert.equal(isDone, !alive);
   }
 });

@@ -44,22 +44,22 @@ class World {
     await replaceJson(this.disk, `${FOLDER}/assignment.json`, assignment);
   }
 
-  async look(): Promise<void> {
+  async poll(): Promise<void> {
     // Longer than a volume may show old facts about a file.
     this.clock.advance(1500);
-    await this.follower.look();
+    await this.follower.poll();
   }
 }
 
 Deno.test("Each assignment of the controller is handed on once", async () => {
   const world = await World.make();
-  await world.look();
+  await world.poll();
   await world.elect(3);
   await world.assign(3, 7);
-  await world.look();
-  await world.look();
+  await world.poll();
+  await world.poll();
   await world.assign(3, 8);
-  await world.look();
+  await world.poll();
   assert.deepEqual(world.obeyed, [[3, 7], [3, 8]]);
   assert.equal(world.follower.latest?.assignmentVersion, 8);
 });
@@ -68,19 +68,19 @@ Deno.test("What a deposed controller writes is not obeyed, however late it comes
   const world = await World.make();
   await world.elect(3);
   await world.assign(3, 7);
-  await world.look();
+  await world.poll();
   await world.elect(4);
   await world.assign(3, 100);
-  await world.look();
+  await world.poll();
   await world.assign(4, 8);
-  await world.look();
+  await world.poll();
   await world.assign(3, 101);
-  await world.look();
+  await world.poll();
   assert.deepEqual(world.obeyed, [[3, 7], [4, 8]]);
   const late = await World.make();
   await late.elect(4);
   await late.assign(3, 100);
-  await late.look();
+  await late.poll();
   assert.deepEqual(late.obeyed, [], "nor by a broker that knows no other");
 });
 
@@ -88,14 +88,14 @@ Deno.test("An assignment that cannot be read leaves the last one in effect, and 
   const world = await World.make();
   await world.elect(1);
   await world.assign(1, 1);
-  await world.look();
+  await world.poll();
   await replaceFile(world.disk, `${FOLDER}/assignment.json`, new TextEncoder().encode("{}"));
-  await world.look();
-  await world.look();
+  await world.poll();
+  await world.poll();
   assert.deepEqual(world.problems, ["the assignment cannot be read"], "reported once");
   assert.equal(world.follower.latest?.assignmentVersion, 1);
   await world.assign(1, 2);
-  await world.look();
+  await world.poll();
   assert.deepEqual(world.obeyed, [[1, 1], [1, 2]]);
 });
 
@@ -105,13 +105,13 @@ Deno.test("However many ask for another look, there is one at a time, and one mo
   await world.assign(1, 1);
   const costOf = async (times: number) => {
     const before = world.disk.operations;
-    await Promise.all(Array.from({ length: times }, () => world.follower.lookAgain()));
+    await Promise.all(Array.from({ length: times }, () => world.follower.pollAgain()));
     return world.disk.operations - before;
   };
   const one = await costOf(1);
   assert.ok(one > 0);
   assert.equal(await costOf(1000), one);
-  const first = world.follower.look();
+  const first = world.follower.poll();
   assert.ok(await costOf(1000) <= 2 * one);
   await first;
 });
@@ -120,8 +120,8 @@ Deno.test("News of a version that has been delivered costs no read", async () =>
   const world = await World.make();
   await world.elect(1);
   await world.assign(1, 1);
-  await world.follower.lookAgain(1);
+  await world.follower.pollAgain(1);
   const before = world.disk.operations;
-  await world.follower.lookAgain(1);
+  await world.follower.pollAgain(1);
   assert.deepEqual([world.obeyed, world.disk.operations], [[[1, 1]], before]);
 });

@@ -8,7 +8,7 @@ import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
 import { SimulatedDisk } from "../../../simulation/machine/simulated_disk.ts";
 
 const DURATION_MS = 8000;
-const LOOK_MS = 250;
+const POLL_MS = 250;
 
 /** An observer of leases that the test renews. */
 class World {
@@ -40,14 +40,14 @@ class World {
 
   /** Looks again and again for so long. */
   async look(ms: number): Promise<void> {
-    for (let passed = 0; passed < ms; passed += LOOK_MS) {
-      this.clock.advance(LOOK_MS);
+    for (let passed = 0; passed < ms; passed += POLL_MS) {
+      this.clock.advance(POLL_MS);
       await this.watch.observe();
     }
   }
 
   alive(): string[] {
-    return this.watch.sightings().filter(({ alive }) => alive).map(({ record }) => record.holder).sort();
+    return this.watch.observations().filter(({ alive }) => alive).map(({ record }) => record.holder).sort();
   }
 }
 
@@ -56,28 +56,28 @@ Deno.test("A holder is alive until its lease stood still for its own duration, c
   await world.renew("a", 1);
   await world.renew("b", 1, { durationMs: 2 * DURATION_MS });
   await world.watch.observe();
-  await world.look(DURATION_MS - LOOK_MS);
+  await world.look(DURATION_MS - POLL_MS);
   assert.deepEqual(world.alive(), ["a", "b"]);
   await world.renew("a", 2);
-  await world.look(DURATION_MS - LOOK_MS);
+  await world.look(DURATION_MS - POLL_MS);
   assert.deepEqual(world.alive(), ["a", "b"]);
-  await world.look(LOOK_MS * 2);
+  await world.look(POLL_MS * 2);
   assert.deepEqual(world.alive(), []);
   await world.renew("b", 2);
-  await world.look(LOOK_MS);
+  await world.look(POLL_MS);
   assert.deepEqual(world.alive(), ["b"]);
 });
 
 Deno.test("Nobody is given up for what an observer did not see: after a time without a look each has its duration again", async () => {
   const world = await World.make();
   await world.renew("a", 1);
-  await world.look(LOOK_MS);
+  await world.look(POLL_MS);
   world.clock.advance(10 * DURATION_MS);
   await world.watch.observe();
   assert.deepEqual(world.alive(), ["a"]);
-  await world.look(DURATION_MS - LOOK_MS);
+  await world.look(DURATION_MS - POLL_MS);
   assert.deepEqual(world.alive(), ["a"]);
-  await world.look(LOOK_MS);
+  await world.look(POLL_MS);
   assert.deepEqual(world.alive(), []);
 });
 
@@ -87,7 +87,7 @@ Deno.test("Who has left, or is known to have died, is not waited for", async () 
   await world.watch.observe();
   await world.renew("a", 1, { released: true });
   world.dead.add("b");
-  await world.look(LOOK_MS);
+  await world.look(POLL_MS);
   assert.deepEqual(world.alive(), ["b", "c"], "whether one has died is looked at when it is overdue");
   await world.look(DURATION_MS / 2);
   assert.deepEqual(world.alive(), ["c"]);
@@ -96,12 +96,12 @@ Deno.test("Who has left, or is known to have died, is not waited for", async () 
 Deno.test("A wall clock that jumps, and a lease that cannot be read, change nothing", async () => {
   const world = await World.make();
   await world.renew("a", 1);
-  await world.look(LOOK_MS);
+  await world.look(POLL_MS);
   world.clock.jumpWall(600_000);
-  await world.look(LOOK_MS);
+  await world.look(POLL_MS);
   world.clock.jumpWall(-1_200_000);
   await replaceFile(world.disk, "/data/brokers/a.json", new TextEncoder().encode("{"));
-  await world.look(LOOK_MS);
+  await world.look(POLL_MS);
   assert.deepEqual(world.alive(), ["a"]);
   world.disk.faults = { ...world.disk.faults, names: 1 };
   await assert.rejects(world.watch.observe(), { name: "DiskError" });
@@ -115,7 +115,7 @@ Deno.test("A holder counts as dead only after its expiry is marked on the volume
   await world.look(2 * DURATION_MS);
   assert.deepEqual(world.alive(), ["a"]);
   world.disk.calm();
-  await world.look(LOOK_MS);
+  await world.look(POLL_MS);
   assert.deepEqual(world.alive(), []);
   await world.disk.stat("/data/brokers/a.json.1.expired");
 });
@@ -125,7 +125,7 @@ Deno.test("The view is incomplete until a lease that was never readable has expi
   await createMarker(world.disk, "/data/brokers/a.json");
   await world.look(DURATION_MS);
   assert.equal(world.watch.isComplete, false);
-  await world.look(LOOK_MS);
+  await world.look(POLL_MS);
   assert.equal(world.watch.isComplete, true);
 });
 
@@ -149,10 +149,10 @@ Deno.test("A slow poll does not bring back the end of a session that has a succe
 Deno.test("The late release of a predecessor does not end a session, which then expires as usual", async () => {
   const world = await World.make();
   await world.renew("a", 1, { epoch: 2 });
-  await world.look(LOOK_MS);
+  await world.look(POLL_MS);
   await world.renew("a", 9, { released: true });
-  await world.look(DURATION_MS - LOOK_MS);
+  await world.look(DURATION_MS - POLL_MS);
   assert.deepEqual(world.alive(), ["a"]);
-  await world.look(3 * LOOK_MS);
+  await world.look(3 * POLL_MS);
   assert.deepEqual(world.alive(), []);
 });

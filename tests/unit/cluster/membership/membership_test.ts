@@ -213,13 +213,13 @@ Deno.test("What a broker says of itself is on the volume when it has said it, an
   const world = await World.make();
   const membership = await world.join("a", { rack: "r" });
   const said = async () => {
-    const { rack, draining, wishes, given, changes, assignmentVersion } = await world.record(0);
-    return { rack, draining, wishes: wishes.length, given: given.length, changes, assignmentVersion };
+    const { rack, draining, leaderChoices, given, changes, assignmentVersion } = await world.record(0);
+    return { rack, draining, leaderChoices: leaderChoices.length, given: given.length, changes, assignmentVersion };
   };
   await membership.drain(true);
   // The next choice replaces this one.
-  await membership.wish([{ topic: "t", partition: 1, broker: "kaas-2" }]);
-  await membership.wish([{ topic: "t", partition: 0, broker: "kaas-1" }, {
+  await membership.chooseLeaders([{ topic: "t", partition: 1, broker: "kaas-2" }]);
+  await membership.chooseLeaders([{ topic: "t", partition: 0, broker: "kaas-1" }, {
     topic: "t",
     partition: 1,
     broker: "kaas-1",
@@ -228,7 +228,7 @@ Deno.test("What a broker says of itself is on the volume when it has said it, an
   const changed = Array.from({ length: 70 }, (_, i) => `t${i}`);
   await Promise.all(changed.map((name) => membership.topicChanged(name)));
   const facts = { rack: "r", draining: true, changes: { count: 70, latest: changed } };
-  assert.deepEqual(await said(), { ...facts, wishes: 2, given: 1, assignmentVersion: 0 });
+  assert.deepEqual(await said(), { ...facts, leaderChoices: 2, given: 1, assignmentVersion: 0 });
   membership.assigned(
     { version: 9, changesSeen: 67 },
     () => true,
@@ -236,7 +236,7 @@ Deno.test("What a broker says of itself is on the volume when it has said it, an
   );
   await membership.publish();
   const left = { ...facts, changes: { count: 70, latest: ["t67", "t68", "t69"] } };
-  assert.deepEqual(await said(), { ...left, wishes: 1, given: 0, assignmentVersion: 9 });
+  assert.deepEqual(await said(), { ...left, leaderChoices: 1, given: 0, assignmentVersion: 9 });
   membership.assigned({ version: 10, changesSeen: 70 }, () => true, () => true);
   await Promise.all(Array.from({ length: 1_002 }, (_, i) => membership.topicChanged(`u${i}`)));
   const { changes } = await said();

@@ -45,7 +45,7 @@ Deno.test("One folder is all that there is: nothing is recorded, and nothing is 
   await world(async ({ root, open }) => {
     const folders = await open(["base"]);
     assert.equal(folders.areSeveral, false);
-    assert.deepEqual(await folders.locate(`${root}/base/t/0`, ID), { place: `${root}/base/t/0`, folder: null });
+    assert.deepEqual(await folders.locate(`${root}/base/t/0`, ID), { directory: `${root}/base/t/0`, folder: null });
     assert.deepEqual(await folders.choose(2), [null, null]);
     assert.equal(await exists(`${root}/base/__cluster/folders.json`), false);
   });
@@ -55,15 +55,15 @@ Deno.test("New partitions are spread over folders with equal free space, and any
   await world(async ({ root, open, store }) => {
     const folders = await open(["base", "x", "y"]);
     await store(folders).createTopic({ name: "t", topicId: ID, config: {}, partitions: [0, 1, 2, 3, 4, 5] });
-    const places = async (by: DataFolders) =>
+    const directories = async (by: DataFolders) =>
       await Promise.all(
-        [0, 1, 2, 3, 4, 5].map(async (index) => (await by.locate(`${root}/base/t/${index}`, ID)).place),
+        [0, 1, 2, 3, 4, 5].map(async (index) => (await by.locate(`${root}/base/t/${index}`, ID)).directory),
       );
-    const found = await places(folders);
+    const found = await directories(folders);
     for (const name of ["base/t", `x/${ID}`, `y/${ID}`]) {
-      assert.equal(found.filter((place) => place.startsWith(`${root}/${name}/`)).length, 2, name);
+      assert.equal(found.filter((directory) => directory.startsWith(`${root}/${name}/`)).length, 2, name);
     }
-    assert.deepEqual(await places(await open(["base", "y", "x"])), found, "in whatever order folders are named");
+    assert.deepEqual(await directories(await open(["base", "y", "x"])), found, "in whatever order folders are named");
     await store(folders).addPartitions({ name: "t", topicId: ID }, [6, 7, 8]);
     const scanned = await store(folders).scan();
     assert.deepEqual(scanned[0].partitions, [0, 1, 2, 3, 4, 5, 6, 7, 8]);
@@ -92,8 +92,8 @@ Deno.test("A cordoned folder gets no new partitions, and keeps those it has", as
     assert.deepEqual(await folders.choose(3), [ids[1], ids[1], ids[1]]);
     cordoned.delete("base");
     assert.ok(!(await folders.choose(4)).includes(ids[0]));
-    const places = await Promise.all([0, 1, 2].map((index) => folders.locate(`${root}/base/t/${index}`, ID)));
-    assert.ok(places.some(({ folder }) => folder === ids[0]));
+    const directories = await Promise.all([0, 1, 2].map((index) => folders.locate(`${root}/base/t/${index}`, ID)));
+    assert.ok(directories.some(({ folder }) => folder === ids[0]));
   });
 });
 
@@ -119,7 +119,7 @@ Deno.test("A folder that does not show who it is takes its partitions down, and 
     await Deno.remove(`${root}/x`);
     await Deno.rename(`${root}/unmounted`, `${root}/x`);
     const back = await waiting.locate(`${root}/base/t/${elsewhere}`, ID);
-    assert.equal(back.place, `${root}/x/${ID}/${elsewhere}`, "when it is back it is found without a restart");
+    assert.equal(back.directory, `${root}/x/${ID}/${elsewhere}`, "when it is back it is found without a restart");
   });
 });
 
@@ -204,7 +204,7 @@ Deno.test("With an emptied location record, a partition is where its only segmen
     await store(folders).createTopic({ name: "t", topicId: ID, config: {}, partitions: [0, 1] });
     const [home, segment] = [`${root}/base/t/1`, `${segmentStem(0, 0)}.log`];
     const location = await folders.locate(home, ID);
-    await Deno.writeTextFile(`${location.place}/${segment}`, "");
+    await Deno.writeTextFile(`${location.directory}/${segment}`, "");
     await Deno.truncate(`${home}/.location.json`);
     assert.deepEqual(await folders.locate(home, ID), location);
     await Deno.rename(`${root}/x`, `${root}/away`);

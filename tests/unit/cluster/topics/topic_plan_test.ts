@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
 import {
-  type ClusterFacts,
+  type PlanContext,
   planPartitions,
   planTopic,
   type TopicSpec,
 } from "../../../../lib/cluster/topics/topic_plan.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 
-function cluster(names: string[] = [], config: BrokerConfig = BrokerConfig.of({ "num.partitions": 3 })): ClusterFacts {
+function cluster(names: string[] = [], config: BrokerConfig = BrokerConfig.of({ "num.partitions": 3 })): PlanContext {
   return {
     namesLike: (key) => names.filter((name) => name.replaceAll(".", "_") === key),
     brokerIds: [0],

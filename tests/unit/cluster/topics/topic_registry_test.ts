@@ -61,7 +61,7 @@ Deno.test("Topics that are created at once take the lock once, and are reported 
 
 Deno.test("No name that kaas gives its own files keeps a topic from being changed", async () => {
   await withAdminBroker(async (broker, restart) => {
-    const names = [".look.a-1.tmp", ".topic-id.json", ".config.json", ".nfs0001", ".x.a-1.tmp", "last"];
+    const names = [".probe.a-1.tmp", ".topic-id.json", ".config.json", ".nfs0001", ".x.a-1.tmp", "last"];
     for (const name of names) await created(broker, name);
     const { topics } = await restart();
     for (const name of names) assert.equal(await topics.delete(topics.get(name)!), null, name);

@@ -5,8 +5,8 @@ import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { changeEntries, consumerGroupRemovals } from "../../../../lib/coordinator/groups/consumer_group_store.ts";
 import { ConsumerGroupState } from "../../../../lib/coordinator/groups/consumer/consumer_group_state.ts";
 import {
-  type ConsumerFacts,
   ConsumerMember,
+  type ConsumerMetadata,
   NOTHING_YET,
 } from "../../../../lib/coordinator/groups/consumer/consumer_member.ts";
 import { readEntry, type StoredEntry } from "../../../../lib/coordinator/groups/group_store.ts";
@@ -22,7 +22,7 @@ import { type GroupWorld, ToyTopics, withGroups } from "../../../support/groups/
 import { MalformedFrame } from "../../../../lib/protocol/malformed_frame.ts";
 
 const TOPIC = "0f1e2d3c-4b5a-4978-8695-a4b3c2d1e0ff";
-const facts: ConsumerFacts = {
+const facts: ConsumerMetadata = {
   instanceId: "i",
   rackId: "r",
   clientId: "größe",

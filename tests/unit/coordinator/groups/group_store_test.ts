@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { ClassicGroup } from "../../../../lib/coordinator/groups/classic/classic_group.ts";
-import type { MemberFacts } from "../../../../lib/coordinator/groups/classic/group_member.ts";
+import type { MemberMetadata } from "../../../../lib/coordinator/groups/classic/group_member.ts";
 import {
   departuresEntry,
   groupEntry,
@@ -30,7 +30,7 @@ function group(): ClassicGroup {
   made.protocolType = "consumer";
   made.protocolName = "range";
   made.leaderId = "m1";
-  const facts: MemberFacts = {
+  const facts: MemberMetadata = {
     instanceId: "i",
     clientId: "client",
     clientHost: "/::1",

@@ -66,13 +66,13 @@ class World {
       clock: this.clock,
       environment: {
         newProducerId: () => Promise.resolve(this.noProducerIds ? null : this.nextProducerId++),
-        endPlaces: (places, marker) => {
+        writeMarkers: (participants, marker) => {
           this.lastMarker = marker;
-          for (const { topic, partition } of places) {
+          for (const { topic, partition } of participants) {
             this.#note(disk, `${marker.result} ${topic}/${partition} by ${marker.producerEpoch}`);
           }
           const code = this.outOfReach ? ErrorCode.KAFKA_STORAGE_ERROR : ErrorCode.NONE;
-          return unlessStopped(places.map(() => code));
+          return unlessStopped(participants.map(() => code));
         },
       },
       settings: () => this.settings,

@@ -10,7 +10,7 @@ import {
 
 const ID = 1000;
 const TIMEOUT_MS = 60_000;
-const places = [{ topic: "t", partition: 0 }];
+const participants = [{ topic: "t", partition: 0 }];
 
 function ready(epoch = 0): Transaction {
   const transaction = new Transaction("x");
@@ -21,7 +21,7 @@ function ready(epoch = 0): Transaction {
 
 function ongoing(epoch = 0): Transaction {
   const transaction = ready(epoch);
-  assert.equal(transaction.add(transaction.identity, places, 5).kind, "changed");
+  assert.equal(transaction.add(transaction.identity, participants, 5).kind, "changed");
   return transaction;
 }
 
@@ -123,8 +123,8 @@ Deno.test("A fenced producer can neither write nor commit, and cannot recover on
   for (const step of [() => {}, () => transaction.complete(2), () => init(transaction, null)]) {
     step();
     for (const protocol of [1, 2] as const) assert.equal(end(transaction, 0, true, protocol).kind, "refused");
-    assert.equal(transaction.add(own, places, 1).kind, "refused");
-    assert.equal(transaction.verify(own, places), ErrorCode.PRODUCER_FENCED);
+    assert.equal(transaction.add(own, participants, 1).kind, "refused");
+    assert.equal(transaction.verify(own, participants), ErrorCode.PRODUCER_FENCED);
   }
   assert.equal(code(end(transaction, 0, false, 2)), ErrorCode.PRODUCER_FENCED);
   assert.equal(code(init(transaction, own)), ErrorCode.PRODUCER_FENCED);
@@ -138,7 +138,7 @@ Deno.test("A producer that is fenced at its last epoch recovers under a new id, 
       code(aborts ? end(transaction, LAST_EPOCH, false, 2, { freshId }) : init(transaction, own, freshId));
     transaction.fence(1);
     transaction.complete(2);
-    assert.equal(code(transaction.add(transaction.identity, places, 3)), ErrorCode.PRODUCER_FENCED);
+    assert.equal(code(transaction.add(transaction.identity, participants, 3)), ErrorCode.PRODUCER_FENCED);
     assert.deepEqual([null, 7, null].map(recover), ["needs-producer-id", "changed", aborts ? "unchanged" : "changed"]);
     assert.deepEqual(transaction.identity, { producerId: 7, producerEpoch: 0 });
   }
@@ -148,10 +148,10 @@ Deno.test("Adding begins a transaction, adding the same again changes nothing, a
   const transaction = ready();
   const own = transaction.identity;
   assert.equal(transaction.startedAtMs, -1);
-  assert.equal(code(transaction.add(own, places, 5)), "changed");
+  assert.equal(code(transaction.add(own, participants, 5)), "changed");
   assert.equal(transaction.state, "Ongoing");
   assert.equal(transaction.startedAtMs, 5);
-  assert.equal(code(transaction.add(own, places, 6)), "unchanged");
+  assert.equal(code(transaction.add(own, participants, 6)), "unchanged");
   assert.equal(code(transaction.add(own, [{ topic: "t", partition: 1 }], 7)), "changed");
   assert.equal(code(transaction.add(own, [{ topic: "u", partition: 0 }], 8)), "changed");
   assert.equal(transaction.startedAtMs, 5);
@@ -165,7 +165,7 @@ Deno.test("Adding begins a transaction, adding the same again changes nothing, a
 Deno.test("Adding is refused to other ids and epochs, and while a transaction is being ended", () => {
   const transaction = ongoing(3);
   const as = (producerId: number, producerEpoch: number) =>
-    code(transaction.add({ producerId, producerEpoch }, places, 1));
+    code(transaction.add({ producerId, producerEpoch }, participants, 1));
   assert.equal(as(ID + 1, 3), ErrorCode.INVALID_PRODUCER_ID_MAPPING);
   assert.equal(as(ID, 2), ErrorCode.PRODUCER_FENCED);
   assert.equal(as(ID, 4), ErrorCode.PRODUCER_FENCED);
@@ -179,15 +179,15 @@ Deno.test("Adding is refused to other ids and epochs, and while a transaction is
 Deno.test("Only what was added may be written to, and only until the end", () => {
   const transaction = ongoing();
   const own = transaction.identity;
-  assert.equal(transaction.verify(own, places), ErrorCode.NONE);
+  assert.equal(transaction.verify(own, participants), ErrorCode.NONE);
   const other = [{ topic: "t", partition: 1 }];
   assert.equal(transaction.verify(own, other), ErrorCode.TRANSACTION_ABORTABLE);
-  assert.equal(transaction.verify(own, [...places, ...other]), ErrorCode.TRANSACTION_ABORTABLE);
-  assert.equal(transaction.verify({ ...own, producerId: 1 }, places), ErrorCode.INVALID_PRODUCER_ID_MAPPING);
+  assert.equal(transaction.verify(own, [...participants, ...other]), ErrorCode.TRANSACTION_ABORTABLE);
+  assert.equal(transaction.verify({ ...own, producerId: 1 }, participants), ErrorCode.INVALID_PRODUCER_ID_MAPPING);
   end(transaction, 0, true, 1);
-  assert.equal(transaction.verify(own, places), ErrorCode.CONCURRENT_TRANSACTIONS);
+  assert.equal(transaction.verify(own, participants), ErrorCode.CONCURRENT_TRANSACTIONS);
   transaction.complete(1);
-  assert.equal(transaction.verify(own, places), ErrorCode.TRANSACTION_ABORTABLE);
+  assert.equal(transaction.verify(own, participants), ErrorCode.TRANSACTION_ABORTABLE);
 });
 
 for (const commits of [true, false]) {
@@ -228,11 +228,11 @@ for (const commits of [true, false]) {
     assert.equal(transaction.producerEpoch, LAST_EPOCH + 1, "its markers are written with the last epoch of all");
     assert.equal(transaction.producerId, ID);
     const next = { producerId: 2000, producerEpoch: 0 };
-    assert.equal(code(transaction.add(next, places, 1)), ErrorCode.CONCURRENT_TRANSACTIONS);
+    assert.equal(code(transaction.add(next, participants, 1)), ErrorCode.CONCURRENT_TRANSACTIONS);
     transaction.complete(1);
     assert.equal(transaction.producerId, 2000);
     assert.equal(code(end(transaction, LAST_EPOCH, commits, 2)), "unchanged");
-    assert.equal(code(transaction.add(next, places, 1)), "changed");
+    assert.equal(code(transaction.add(next, participants, 1)), "changed");
   });
 }
 
@@ -272,7 +272,7 @@ Deno.test("The repeated end of one transaction does not end the next one", () =>
   const transaction = ongoing(6);
   end(transaction, 6, true, 2);
   transaction.complete(1);
-  transaction.add({ producerId: ID, producerEpoch: 7 }, places, 1);
+  transaction.add({ producerId: ID, producerEpoch: 7 }, participants, 1);
   assert.equal(code(end(transaction, 6, true, 2)), ErrorCode.PRODUCER_FENCED);
   assert.equal(transaction.state, "Ongoing");
 });

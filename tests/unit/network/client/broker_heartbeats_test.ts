@@ -21,7 +21,7 @@ function heartbeatsOf(nodeId: number) {
     links: links as never,
     sender,
   });
-  heartbeats.onNews = (version) => news.push(version);
+  heartbeats.onHeartbeat = (version) => news.push(version);
   return { heartbeats, sent, news, sender };
 }
 

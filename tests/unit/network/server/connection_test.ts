@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { nextTurn, othersTurn } from "../../../../lib/base/clock.ts";
+import { nextTurn, yieldToEventLoop } from "../../../../lib/base/clock.ts";
 import {
   Connection,
   LAST_REPLIES_MS,
@@ -332,7 +332,7 @@ Deno.test("Other work runs between costly requests that arrive together", async 
   await client.sendBytes(joined(upTo(10).map(heartbeatFrame)));
   assert.deepEqual(await receiveBeats(client, 10), upTo(10));
   assert.equal(turnsSeen.size, 10);
-  await othersTurn();
+  await yieldToEventLoop();
 });
 
 Deno.test("A malformed request closes its connection alone, after the replies to those before it", async () => {

@@ -24,7 +24,7 @@ async function withThread(
       dedupeBytes: 100_000,
       loadFactor: 0.9,
       ioBufferBytes: 100_000,
-      place: thread,
+      executor: thread,
       mayChange: () => true,
     });
   try {

@@ -11,7 +11,7 @@ Deno.test("A batch of which no record, or each, is the last of its key need not 
       const last = first + count - 1;
       assert.equal(records.verdictOn(first, last, count), "none");
       for (let offset = first; offset <= last; offset++) {
-        assert.equal(records.verdictOn(first, last, count), offset === first ? "none" : "look");
+        assert.equal(records.verdictOn(first, last, count), offset === first ? "none" : "inspect");
         records.add(offset);
       }
       assert.equal(records.verdictOn(first, last, count), "all");
@@ -19,7 +19,7 @@ Deno.test("A batch of which no record, or each, is the last of its key need not 
       assert.equal(records.verdictOn(first, last, count), "all", "what is behind it does not count");
       records.delete(last);
       assert.deepEqual([records.has(first), records.has(last)], [count > 1, false]);
-      assert.equal(records.verdictOn(first, last, count), count === 1 ? "none" : "look");
+      assert.equal(records.verdictOn(first, last, count), count === 1 ? "none" : "inspect");
     }
   }
 });
@@ -28,26 +28,26 @@ Deno.test("A batch that compaction has been over holds fewer records than offset
   const records = new LastRecords(0, 1 << 20);
   for (const offset of [10, 17, 19]) records.add(offset);
   assert.equal(records.verdictOn(10, 19, 3), "all");
-  assert.equal(records.verdictOn(10, 19, 4), "look");
+  assert.equal(records.verdictOn(10, 19, 4), "inspect");
 });
 
 Deno.test("What has to be looked into stays so, whatever becomes of its records", () => {
   const records = new LastRecords(0, 1 << 20);
   records.add(5);
-  records.look(5);
+  records.markForInspection(5);
   records.delete(5);
-  assert.equal(records.verdictOn(4, 6, 3), "look");
+  assert.equal(records.verdictOn(4, 6, 3), "inspect");
   assert.equal(records.verdictOn(6, 8, 3), "none");
 });
 
 Deno.test("In front of where they begin the bits know nothing, nor of a batch that spans very many offsets", () => {
   const records = new LastRecords(100, 1 << 20);
-  assert.equal(records.verdictOn(99, 101, 3), "look");
-  assert.equal(records.verdictOn(100, 2 ** 31, 1), "look");
+  assert.equal(records.verdictOn(99, 101, 3), "inspect");
+  assert.equal(records.verdictOn(100, 2 ** 31, 1), "inspect");
 });
 
 Deno.test("Memory has a bound", () => {
   const records = new LastRecords(0, 1);
   assert.deepEqual([0, 70_000, 140_000, 5].map((offset) => records.add(offset)), [true, true, false, true]);
-  assert.equal(records.look(140_000), false);
+  assert.equal(records.markForInspection(140_000), false);
 });

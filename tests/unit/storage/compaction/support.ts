@@ -16,7 +16,7 @@ export const options: CleaningOptions = {
   dedupeBytes: 100_000,
   loadFactor: 0.9,
   ioBufferBytes: 100_000,
-  place: inlineCleaner({ moved: () => {}, isDue: () => false, rest: () => Promise.resolve() }),
+  executor: inlineCleaner({ moved: () => {}, isDue: () => false, rest: () => Promise.resolve() }),
   mayChange: () => true,
 };
 

@@ -20,7 +20,7 @@ storageTest("A changed log start offset in the manifest removes no records", asy
   change(bench, "manifest.json", '"logStartOffset":1', '"logStartOffset":3');
   const next = await bench.takeOver(2);
   assert.deepEqual(await offsetsOf(next, 1), [1, 2, 3]);
-  assert.match(bench.messages.join(), /manifest is damaged \(wrong checksum\)/);
+  assert.match(bench.messages.join(), /ignored damaged manifest .*wrong checksum/);
   await next.relinquish();
 });
 

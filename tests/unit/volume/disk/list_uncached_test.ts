@@ -11,7 +11,7 @@ Deno.test("listUncached shows what a volume's cache hides, and leaves nothing be
     assert.deepEqual(await disk.list(folder), []);
     await Deno.writeTextFile(`${folder}/a`, "");
     // What a crash left of an earlier look.
-    await Deno.writeTextFile(`${folder}/.look.writer-1.tmp`, "");
+    await Deno.writeTextFile(`${folder}/.probe.writer-1.tmp`, "");
     assert.deepEqual(await disk.list(folder), []);
     assert.deepEqual((await listUncached(disk, folder)).map(({ name }) => name), ["a"]);
     assert.deepEqual([...Deno.readDirSync(folder)].map(({ name }) => name), ["a"]);

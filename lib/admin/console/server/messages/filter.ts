@@ -115,8 +115,8 @@ export function recordFilter(
   }
   const wanted = sought(filter.toLowerCase());
   const has = (text = "") => text.toLowerCase().includes(wanted);
-  const looksAt = (part: typeof filterIn) => filterIn === part || filterIn === "anywhere";
+  const reads = (part: typeof filterIn) => filterIn === part || filterIn === "anywhere";
   return ({ key, value, headers }) =>
-    (looksAt("key") && has(key?.text)) || (looksAt("value") && has(value?.text)) ||
-    (looksAt("header") && headers.some(([name, value]) => has(`${name}=${value?.text ?? ""}`)));
+    (reads("key") && has(key?.text)) || (reads("value") && has(value?.text)) ||
+    (reads("header") && headers.some(([name, value]) => has(`${name}=${value?.text ?? ""}`)));
 }

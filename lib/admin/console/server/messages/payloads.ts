@@ -75,7 +75,7 @@ export async function decodeRecord(record: ReadRecord, registry: SchemaRegistry 
 }
 
 /** Returns a record for the browser. For a list, it is shortened. */
-export function messageOf({ key, value, headers, ...place }: DecodedRecord, form: "listed" | "whole"): Message {
+export function messageOf({ key, value, headers, ...position }: DecodedRecord, form: "listed" | "whole"): Message {
   const limits = form === "listed" ? LISTED : WHOLE;
   const kept = headers.slice(0, limits.headers).filter(([name]) => name.length <= limits.headerLength);
   let isCut = kept.length < headers.length;
@@ -84,7 +84,7 @@ export function messageOf({ key, value, headers, ...place }: DecodedRecord, form
     return content && content.payload(length);
   };
   return {
-    ...place,
+    ...position,
     key: shown(key, limits.length),
     value: shown(value, limits.length),
     headers: kept.map(([name, content]) => [name, shown(content, limits.headerLength)]),

@@ -8,7 +8,7 @@
 import type { Leaders } from "../../../../network/client/leaders.ts";
 import { type Position, type ReadRecord, RecordReader } from "../../../../network/client/record_reader.ts";
 import { type Clock, sleep } from "../../../../base/clock.ts";
-import type { Message, OffsetRange, Place, Search, SearchEvent } from "../../api.ts";
+import type { Message, OffsetRange, Search, SearchEvent, TopicPartition } from "../../api.ts";
 import { recordFilter } from "./filter.ts";
 import { decodeRecord, messageOf } from "./payloads.ts";
 import type { SchemaRegistry } from "./schema_registry.ts";
@@ -78,7 +78,7 @@ async function* rangesFrom({ leaders }: Source, { topic, partition }: Search, fr
 /** Returns one complete message. @throws {CommandFailure} */
 export async function readMessage(
   source: Source,
-  { topic, partition, offset }: Place & { offset: number },
+  { topic, partition, offset }: TopicPartition & { offset: number },
 ): Promise<Message> {
   const reader = readerOf(source, topic, []);
   await reader.assign([{ topic, partition }], { offset }, { offset: offset + 1 });

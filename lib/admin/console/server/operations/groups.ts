@@ -5,7 +5,7 @@ import { deleteGroup, listGroups } from "../../../operations/groups.ts";
 import { existingTopics, partitionsOf } from "../../../operations/partitions.ts";
 import { brokerStatus } from "../../../operations/status.ts";
 import { known } from "../measurements.ts";
-import { change, list, offset, place, query, text } from "./operation.ts";
+import { change, list, offset, query, text, topicPartition } from "./operation.ts";
 import { groupReport } from "../../../operations/group_report.ts";
 import { commitResets, committedOf, planResets, refuseActive } from "../../../operations/reset_offsets.ts";
 
@@ -75,7 +75,7 @@ export const groups = {
     }));
   }),
   resetOffsets: change(
-    { group: text, offsets: list(z.object({ ...place, newOffset: offset })) },
+    { group: text, offsets: list(z.object({ ...topicPartition, newOffset: offset })) },
     async (input, client) => {
       await refuseActive(client, input.group);
       await commitResets(client, input.group, input.offsets);

@@ -8,7 +8,7 @@ import type { SearchEvent } from "../../api.ts";
 import { SchemaRegistry } from "../messages/schema_registry.ts";
 import { readMessage, searchEvents, type Source } from "../messages/search.ts";
 import type { Visitor } from "../visitor.ts";
-import { change, index, list, offset, place, query, text } from "./operation.ts";
+import { change, index, list, offset, query, text, topicPartition } from "./operation.ts";
 
 const searchSchema = z.object({
   topic: text,
@@ -45,7 +45,10 @@ export async function* search(visitor: Visitor, input: unknown): AsyncGenerator<
 }
 
 export const messages = {
-  message: query({ ...place, offset }, (input, client, visitor) => readMessage(sourceOf(client, visitor), input)),
+  message: query(
+    { ...topicPartition, offset },
+    (input, client, visitor) => readMessage(sourceOf(client, visitor), input),
+  ),
   produce: change(record, ({ topic, headers, ...content }, client) => {
     const writer = new RecordWriter(client.leaders(), systemRandom, topic);
     return writer.write([{ ...content, headers: headers.map(([key, value]) => ({ key, value })) }]);

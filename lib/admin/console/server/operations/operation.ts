@@ -30,7 +30,7 @@ export const change = definer(true);
 export const text = z.string().max(8000);
 export const index = z.int32().nonnegative();
 export const offset = z.int().nonnegative();
-export const place = { topic: text, partition: index };
+export const topicPartition = { topic: text, partition: index };
 
 /** An array that fails at its first invalid item. Zod would describe them all, in a thousand times their size. */
 export function list<T>(item: z.ZodType<T>) {

@@ -3,7 +3,7 @@
 import { partitionsOf } from "../../../operations/partitions.ts";
 import { describeTransaction, fenceProducer, listTransactions } from "../../../operations/transactions.ts";
 import type { Transaction } from "../../api.ts";
-import { change, offset, place, query, text } from "./operation.ts";
+import { change, offset, query, text, topicPartition } from "./operation.ts";
 import { abortHanging, hangingIn } from "../../../operations/hanging_transactions.ts";
 
 export const transactions = {
@@ -27,7 +27,7 @@ export const transactions = {
     ({ transactionalId }, client) => fenceProducer(client, transactionalId),
   ),
   abortHanging: change(
-    { ...place, startOffset: offset },
+    { ...topicPartition, startOffset: offset },
     ({ topic, partition, startOffset }, client) => abortHanging(client, { topic, partition }, startOffset),
   ),
 };

@@ -8,7 +8,7 @@ import { Action, Choice, Field, Form, Opener } from "../parts/forms.tsx";
 import { Badge, Bar, Figures, Loaded, Page, Section } from "../parts/layout.tsx";
 import { Table } from "../parts/table.tsx";
 import { change, useQuery } from "../server.ts";
-import { count, counted, places, seconds, sum } from "../words.ts";
+import { count, counted, partitionList, seconds, sum } from "../words.ts";
 
 const ALL_TOPICS = "All topics";
 const targets = {
@@ -131,7 +131,7 @@ function GroupDetails({ group }: { group: Group }) {
               ),
             },
             { title: "Host", value: (one) => one.host },
-            { title: "Partitions", value: (one) => places(one.partitions) },
+            { title: "Partitions", value: (one) => partitionList(one.partitions) },
           ]}
         />
       </Section>

@@ -7,7 +7,7 @@ import { Action, Field, Form } from "../parts/forms.tsx";
 import { Badge, Loaded, Page, Section } from "../parts/layout.tsx";
 import { Table } from "../parts/table.tsx";
 import { change, query, useQuery } from "../server.ts";
-import { count, dateTime, duration, places } from "../words.ts";
+import { count, dateTime, duration, partitionList } from "../words.ts";
 
 export function TransactionsPage() {
   const { isReadOnly } = useAccount();
@@ -46,7 +46,7 @@ export function TransactionsPage() {
               },
               { title: "Open for", value: (one) => one.openMs, format: duration },
               { title: "Producer", value: (one) => one.producerId, format: String, class: "wide" },
-              { title: "Partitions", value: (one) => places(one.partitions), class: "wide" },
+              { title: "Partitions", value: (one) => partitionList(one.partitions), class: "wide" },
               { title: "Actions", show: abort, class: "actions" },
             ]}
           />

@@ -3,7 +3,7 @@
  * over all boxes, which are the elements with `data-leader`. An element per partition would be too slow.
  */
 
-import type { Cluster, Place } from "../../api.ts";
+import type { Cluster, TopicPartition } from "../../api.ts";
 import { colorOf } from "./chart.tsx";
 
 const FLIGHT_MS = 900;
@@ -14,7 +14,7 @@ interface Point {
   y: number;
 }
 
-interface Square extends Place, Point {
+interface Square extends TopicPartition, Point {
   leader: number;
   color: string;
   from: Point;
@@ -77,7 +77,7 @@ export class PartitionMap {
   }
 
   /** Returns the partition under the pointer. */
-  at({ clientX, clientY }: MouseEvent): (Place & Point) | undefined {
+  at({ clientX, clientY }: MouseEvent): (TopicPartition & Point) | undefined {
     const { left, top } = this.canvas.getBoundingClientRect();
     const isWithin = (distance: number) => distance >= 0 && distance < this.#pitch;
     return [...this.#squares.values()].find(({ x, y }) => isWithin(clientX - left - x) && isWithin(clientY - top - y));

@@ -15,8 +15,8 @@ export const assignByRange: Assignor = (members, partitionCounts) => {
     const length = Math.floor(partitionCount / consumers.length);
     const longer = partitionCount % consumers.length;
     let partition = 0;
-    for (const [place, { memberId }] of consumers.entries()) {
-      const end = partition + length + (place < longer ? 1 : 0);
+    for (const [rank, { memberId }] of consumers.entries()) {
+      const end = partition + length + (rank < longer ? 1 : 0);
       for (; partition < end; partition++) builders.get(memberId)!.add(topicId, partition);
     }
   }

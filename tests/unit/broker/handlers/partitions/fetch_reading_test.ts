@@ -139,7 +139,9 @@ Deno.test("A partition that is led elsewhere is refused with the leader that is 
   await withAdminBroker(async (broker) => {
     await topicsWith(broker, ["t"]);
     await broker.partitions.drop("t", 0);
-    const cluster = Object.assign(Object.create(broker.cluster), { placeOf: () => ({ nodeId: 7, leaderEpoch: 3 }) });
+    const cluster = Object.assign(Object.create(broker.cluster), {
+      leadershipOf: () => ({ nodeId: 7, leaderEpoch: 3 }),
+    });
     const reading = await read({ ...broker, cluster }, [wanted("t")]);
     assert.equal(reading.parts[0].errorCode, ErrorCode.NOT_LEADER_OR_FOLLOWER);
     assert.deepEqual(reading.parts[0].currentLeader, { leaderId: 7, leaderEpoch: 3 });

@@ -7,8 +7,8 @@ import {
   nodeEndpoints,
   notLedReason,
 } from "../../../../../lib/broker/handlers/shared/leader_hint.ts";
-import type { PartitionPlace } from "../../../../../lib/broker/partitions/assignment_view.ts";
-import type { PartitionState } from "../../../../../lib/broker/partitions/readable_partition.ts";
+import type { PartitionLeadership } from "../../../../../lib/broker/partitions/assignment_view.ts";
+import type { LogPhase } from "../../../../../lib/broker/partitions/readable_partition.ts";
 import type { Partition } from "../../../../../lib/broker/partitions/partitions.ts";
 import type { BrokerAddress } from "../../../../../lib/broker/partitions/cluster_view.ts";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
@@ -18,15 +18,15 @@ const addresses: BrokerAddress[] = [
   { nodeId: 2, host: "two", port: 9092, rack: null },
 ];
 
-function brokerThatKnows(place: PartitionPlace | null): Broker {
+function brokerThatKnows(place: PartitionLeadership | null): Broker {
   return {
     nodeId: 1,
-    cluster: { placeOf: () => place, addresses: (listener: string) => listener === "INSIDE" ? addresses : [] },
+    cluster: { leadershipOf: () => place, addresses: (listener: string) => listener === "INSIDE" ? addresses : [] },
     topics: { readable: { get: (name: string) => name === "t" ? { partitionCount: 3 } : undefined } },
   } as unknown as Broker;
 }
 
-const partition = (state: PartitionState) => ({ topic: "t", index: 0, state });
+const partition = (state: LogPhase) => ({ topic: "t", index: 0, state });
 const on = (name: string) => ({ listener: { name } }) as RequestContext;
 const hint = (leaderId: number) => ({ currentLeader: { leaderId, leaderEpoch: 5 } });
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { groupPlaceOf } from "../../../../../lib/cluster/membership/shard_layout.ts";
+import { groupParticipant } from "../../../../../lib/cluster/membership/shard_layout.ts";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { apiVersionsRequest, apiVersionsResponse } from "../../../../../lib/protocol/messages/api_versions.ts";
@@ -64,7 +64,7 @@ Deno.test("WriteTxnMarkers refuses older epochs of the producer and of the coord
   });
 });
 
-for (const place of [{ topic: "t", partition: 0 }, groupPlaceOf("g")]) {
+for (const place of [{ topic: "t", partition: 0 }, groupParticipant("g")]) {
   const there = { name: place.topic, partitionIndexes: [place.partition], transactionResult: true };
   const begin = async (client: TransactionalClient) => {
     await client.add("t", [0]);

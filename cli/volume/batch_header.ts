@@ -6,7 +6,7 @@ import { compressionName } from "../../lib/protocol/records/compression.ts";
 import { readEndTransactionMarker } from "../../lib/protocol/records/control.ts";
 
 /** The fields of a batch header. Offsets are inclusive; timestamps are in ms since 1970. */
-export interface BatchFacts {
+export interface BatchHeader {
   readonly position: number;
   readonly sizeBytes: number;
   readonly baseOffset: number;
@@ -28,7 +28,7 @@ export interface BatchFacts {
 }
 
 /** Reads the header of the complete, valid batch in `bytes`. `position` is its byte position in the file. */
-export function batchFacts(bytes: Uint8Array, position: number): BatchFacts {
+export function batchHeader(bytes: Uint8Array, position: number): BatchHeader {
   return {
     position,
     sizeBytes: batch.sizeInBytes(bytes),

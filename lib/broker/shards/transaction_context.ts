@@ -11,7 +11,7 @@ import type { TransactionCoordinators } from "./transaction_coordinators.ts";
 import type { TransactionGuards } from "./transaction_guards.ts";
 
 /** The dependencies of transaction verification and marker writing. */
-export interface TransactionPlaces {
+export interface TransactionContext {
   readonly nodeId: number;
   readonly clock: Clock;
   readonly session: Session;
