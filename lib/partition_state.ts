@@ -48,7 +48,7 @@ export interface NamedFile {
 
 /** One segment, by the names and sizes of its files. */
 export interface SegmentState extends SegmentName {
-  /** Name of its files without the suffix. */
+  /** Name of the segment's files without the suffix. */
   readonly stem: string;
   readonly live: boolean;
   /** Exclusive: the base offset of the next live segment. Null for the last one, which ends with its last batch. */

@@ -8,12 +8,12 @@ import type { Disk } from "../volume/disk/disk.ts";
 import { listIfExists } from "../volume/disk/list_if_exists.ts";
 import { readState, survey } from "../storage/journal/journal_files.ts";
 
-/** Damaged files, and their way back. */
+/** Damaged files, and how to repair them. */
 interface Damage {
   readonly files: readonly string[];
   /** What the repair does and loses, for the operator. */
   readonly effect: string;
-  /** Durable when it resolves. @throws {DiskError} */
+  /** Resolves when the repair is durable. @throws {DiskError} */
   repair(): Promise<void>;
 }
 

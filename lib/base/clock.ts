@@ -1,6 +1,6 @@
 /** Injectable time and randomness, so that tests and simulations control both. Imports nothing. */
 
-/** A pending timer; cancelling one that has fired is harmless. */
+/** A pending timer. Cancelling a timer that has fired is harmless. */
 export interface Timer {
   cancel(): void;
 }
@@ -92,7 +92,7 @@ function repeating(schedule: Clock["schedule"], intervalMs: Interval, run: () =>
       try {
         running = run();
       } catch (error) {
-        reportError(error); // it must not end this loop, or others that share the beat
+        reportError(error); // a failed run must end neither this loop nor the loops that share its tick
       }
       if (running instanceof Promise) void running.finally(wait);
       else wait();
@@ -110,7 +110,7 @@ function repeating(schedule: Clock["schedule"], intervalMs: Interval, run: () =>
 /** A timer may fire this much too early. */
 const TIMER_SLACK_MS = 2;
 
-/** The coming beats of each clock, by monotonic ms. */
+/** The pending ticks of each clock, by monotonic ms. */
 const ticks = new WeakMap<Clock, Map<number, { readonly timer: Timer; readonly waiting: Set<() => void> }>>();
 
 /**
@@ -139,7 +139,7 @@ export function atNextTick(clock: Clock, intervalMs: number, fire: () => void): 
   };
 }
 
-/** How far past its limit a stored time is believed. */
+/** A stored time that exceeds its timeout by more than this is taken for a clock error. */
 const CREDIBLE_OVERRUN_MS = 15 * 60_000;
 
 /**

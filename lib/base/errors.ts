@@ -199,7 +199,7 @@ export function isRetriable(code: number): boolean {
   return retriable.has(code);
 }
 
-/** A failure that maps to a Kafka error code. `message` goes into the response if it has a field for it. */
+/** A failure that maps to a Kafka error code. `message` goes into the response if the API has such a field. */
 export class KafkaError extends Error {
   override readonly name = "KafkaError";
 
@@ -228,7 +228,7 @@ export interface Refusal {
   readonly message: string;
 }
 
-/** Longest message, in characters: it may quote what a client sent, and the wire carries 32,767 bytes at most. */
+/** Maximum length in characters. A message may quote a client's input, and the wire carries at most 32,767 bytes. */
 const MAX_MESSAGE_LENGTH = 1000;
 
 /** Creates a refusal. A long message is truncated. */

@@ -8,7 +8,7 @@ export interface Part {
 }
 
 /**
- * Combines parts, each of which may depend on those before it. `start` ends at the first failure, or when `stop` is
+ * Combines parts, each of which may depend on the earlier parts. `start` ends at the first failure, or when `stop` is
  * called. `stop` runs once: it stops every part, even after a failure, and then throws the first error.
  */
 export function inOrder(...parts: readonly Part[]): { start(): Promise<void>; stop(): Promise<void> } {

@@ -1,16 +1,16 @@
 /** Who is asking. Authentication produces a principal; authorization, quotas and the audit trail use it. */
 
-/** An identity. Immutable: a connection gets another object when it logs in, so caches may be keyed by it. */
+/** An identity. Immutable: a connection gets another object when it logs in, so caches may be keyed by object. */
 export interface Principal {
   /** The user's name, without `User:`. For a delegation token, its owner's. */
   readonly name: string;
   /** `User:NAME`, as in ACLs and `super.users`. A broker's does not start with `User:`. */
   readonly id: string;
-  /** Whether this is a broker or controller of this cluster. Those may do everything, and have no quotas. */
+  /** Whether this is a broker or controller of this cluster, and therefore exempt from ACLs and quotas. */
   readonly isBroker: boolean;
   /** Whether the user logged in with a delegation token. */
   readonly byToken: boolean;
-  /** The browser's address, if a console acts for the user. It counts instead of the connection's. */
+  /** The browser's address, if a console acts for the user. Replaces the connection's address. */
   readonly clientHost?: string;
 }
 

@@ -1,6 +1,6 @@
 /**
  * The settings of one consumer group (KIP-848). Each overrides a broker setting, within bounds that the broker sets.
- * They are independent of the group itself: they can be set before it exists, and outlive it. Pure.
+ * The settings can exist before the group does, and outlive the group. Pure.
  */
 
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../base/errors.ts";
@@ -32,7 +32,7 @@ const limits = {
   "consumer.session.timeout.ms": limitsOf("session.timeout.ms"),
 };
 
-/** Returns the value in effect for a group with these overrides, in ms. It is clamped, since the bounds may change. */
+/** Returns the value in effect for a group with these overrides, in ms, clamped to the current bounds. */
 export function groupSettingValue(name: GroupSettingName, own: OwnValues | undefined, config: BrokerConfig): number {
   const { fallback, min, max } = limits[name];
   const value = own?.get(name) as number | undefined ?? config.get(fallback);

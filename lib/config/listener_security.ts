@@ -113,7 +113,7 @@ export function listenerSecurities(config: BrokerConfig): ListenerSecurity[] {
     .filter(({ name }) => !quorum.includes(name.toUpperCase()));
 }
 
-/** Returns the listener at which other brokers reach this one; undefined if the one that is named does not exist. */
+/** Returns the inter-broker listener; undefined if the settings name a listener that does not exist. */
 export function interBrokerListener(config: BrokerConfig): ListenerSecurity | undefined {
   const protocol = config.get("security.inter.broker.protocol");
   const wanted = config.get("inter.broker.listener.name") ?? (protocol === "PLAINTEXT" ? null : protocol);

@@ -7,7 +7,7 @@
  * - the holder gives up earlier, regardless of the API server: after {@link RENEW_SHARE} of the duration, measured from
  *   the *start* of the last renewal on the monotonic clock;
  * - a jump of the wall clock ends no term, but the machine may have slept: see {@link LeaseElection.isCertain};
- * - a deleted lease is recreated by its holder; others that knew it wait for its duration from when they miss it;
+ * - a deleted lease is recreated by its holder; candidates that saw the lease wait one duration after it vanishes;
  * - no error ends the campaign;
  * - every update carries the resource version that was read, so only one candidate wins;
  * - `leaseTransitions` never decreases, even on release or deletion of the object, and respects `atLeast`.
@@ -64,7 +64,7 @@ export class LeaseElection {
   #renewedAt: Moment | null = null;
   /** The last observed version of the Lease (null if it was missing), and when it was first observed. */
   #seen: { readonly version: string | null; readonly sinceMs: number } | null = null;
-  /** The duration in the last observed Lease. It is 0 before the first, so that a new cluster need not wait. */
+  /** The duration in the last observed Lease; initially 0, so that a new cluster need not wait. */
   #recordedMs = 0;
   #transitions = 0;
   #floor = 0;

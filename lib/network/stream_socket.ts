@@ -36,7 +36,7 @@ export class StreamSocket {
     stream.on("close", () => this.close());
   }
 
-  /** Takes data from the stream. It is copied, if possible straight to the reader, so the caller may reuse `chunk`. */
+  /** Copies data from the stream, if possible straight to the reader, so the caller may reuse `chunk`. */
   receive(chunk: Uint8Array): void {
     const rest = this.#deliver(chunk);
     this.#wake();

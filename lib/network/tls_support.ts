@@ -2,5 +2,5 @@
 
 import { TLSSocket } from "node:tls";
 
-/** False on Deno 2.6. Its `node:tls` cannot serve, nor check that an unvalidated server has its certificate's key. */
+/** False on Deno 2.6, whose `node:tls` cannot serve, nor check that an unvalidated server has its private key. */
 export const hasFullTls = "getPeerX509Certificate" in TLSSocket.prototype;

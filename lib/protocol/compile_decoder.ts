@@ -1,8 +1,8 @@
 /**
  * Compiles one version of a message declaration into a straight-line decoder.
  *
- * The generated code keeps its position in a local variable and advances it once per run of fixed-size fields. It
- * builds each object from one literal with the keys in declared order, so that all versions share a shape.
+ * The generated code keeps its position in a local variable and advances it once per run of fixed-size fields. Each
+ * object is built from one literal with the keys in declared order, so that all versions share a shape.
  *
  * Invariants of the generated code:
  * - It never allocates for a length or count that exceeds the remaining bytes, nor for more than {@link
@@ -103,7 +103,7 @@ function readInt64Exact(view: DataView, at: number): Int64 {
   return Number.isSafeInteger(value) ? value : view.getBigInt64(at);
 }
 
-/** Returns the field's minimum encoded size. It is at least 1, so that the remaining bytes always bound a count. */
+/** Returns the field's minimum encoded size, but at least 1, so that the remaining bytes always bound a count. */
 function minBytes(spec: FieldSpec, version: number, flexible: boolean): number {
   const fixed = FIXED[spec.kind];
   if (fixed !== undefined) return fixed.bytes;

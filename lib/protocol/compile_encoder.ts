@@ -2,7 +2,7 @@
  * Compiles one version of a message declaration into a straight-line encoder.
  *
  * The generated code keeps the writer's buffer and position in local variables and checks capacity once per run of
- * fixed-size fields. It ignores fields that the version lacks. If a field is nullable only in other versions, null is
+ * fixed-size fields. Fields that the version lacks are ignored. If a field is nullable only in other versions, null is
  * encoded as the empty value.
  */
 

@@ -46,7 +46,7 @@ export function responseHeaderVersion(response: AnyMessage, version: number): Re
 /**
  * Parses the header of a request frame (without its length prefix).
  *
- * `headerVersionOf` returns the header version for an API version. It can safely return 1 for an unknown version:
+ * `headerVersionOf` returns the header version for an API version, and can safely return 1 for an unknown version:
  * headers v1 and v2 are identical up to and including the client id.
  *
  * @throws MalformedFrame when the header is truncated.

@@ -1,6 +1,6 @@
 /**
- * The error for bytes that do not match the schema of their API and version. It is thrown at most once per frame and
- * only closes the connection that sent the frame.
+ * The error for bytes that do not match the schema of their API and version. The error is thrown at most once per frame
+ * and only closes the connection that sent the frame.
  */
 
 /** Thrown when bytes cannot be decoded as the expected message. */

@@ -58,8 +58,8 @@ export function readUuid(bytes: Uint8Array, position: number): string {
 /**
  * Reads the rest of an unsigned varint whose first byte, `first`, has its continuation bit set; moves `cursor`.
  *
- * @throws MalformedFrame when it does not fit 32 bits.
- * @throws RangeError when it is truncated.
+ * @throws MalformedFrame when the varint does not fit 32 bits.
+ * @throws RangeError when the varint is truncated.
  */
 export function readVarintRest(view: DataView, cursor: Cursor, first: number): number {
   let value = first & 127;

@@ -94,7 +94,7 @@ class Field<Value, Input, Optional extends boolean> {
     return new Field({ ...this.spec, declaredDefault: value });
   }
 
-  /** Makes this a tagged field from `version` on. It is encoded only if it differs from its default. */
+  /** Makes this a tagged field from `version` on. Only a value other than the default is encoded. */
   tagged(tag: number, version: number): Field<Value, Input, true> {
     return new Field({ ...this.spec, tag, since: version });
   }
@@ -132,8 +132,9 @@ export const uint16 = () => scalar<number>("uint16");
 export const int32 = () => scalar<number>("int32");
 export const uint32 = () => scalar<number>("uint32");
 /**
- * A 64-bit integer that kaas assigns, such as a log offset or a producer id, or that is only compared with one. Those
- * are safe integers. Any other value decodes to ±2⁵³, so it equals none of them and is ordered correctly.
+ * A 64-bit integer that kaas assigns, such as a log offset or a producer id, or that is only compared with such a
+ * value. kaas assigns only safe integers. Any other value decodes to ±2⁵³, so it equals none of them and is ordered
+ * correctly.
  */
 export const int64 = () => scalar<number>("int64");
 /** A 64-bit integer that a client chooses, and that is stored or sent back. */

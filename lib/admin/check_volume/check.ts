@@ -54,7 +54,7 @@ export interface Trial {
 }
 
 export interface Check {
-  /** Also the name of its folder. */
+  /** Also the name of the check's folder. */
   readonly name: string;
   readonly meaning: string;
   /** Fraction of the time budget; 0 for a check with a fixed amount of work. */

@@ -1,6 +1,6 @@
 /**
- * Runs all checks on a volume in a temporary folder, which is removed even after a failure or an abort. Its name is not
- * a valid topic name, so running brokers ignore it.
+ * Runs all checks on a volume in a temporary folder, which is removed even after a failure or an abort. The folder's
+ * name is not a valid topic name, so running brokers ignore it.
  */
 
 import { type Clock, until } from "../../base/clock.ts";

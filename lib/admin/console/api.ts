@@ -91,7 +91,7 @@ export interface Broker {
   state: "up" | "stopped" | "down";
   isDraining: boolean;
   isController: boolean;
-  /** How many of its workers are up. */
+  /** How many of the broker's workers are up. */
   workers: number;
   rates: Rates | null;
 }
@@ -257,7 +257,7 @@ export interface Transaction {
   transactionalId: string;
   state: string;
   producerId: number;
-  /** Null unless it is open. */
+  /** Null unless the transaction is open. */
   openMs: number | null;
   partitions: readonly TopicPartition[];
 }

@@ -6,7 +6,7 @@
 import type * as Sucrase from "sucrase";
 import type { WebFiles } from "./server/files.ts";
 
-// Imported by its name, Deno would ask the registry about it when the console is first opened.
+// Import by URL: for a bare name, Deno would query the registry when the console is first opened.
 const { transform }: typeof Sucrase = await import(import.meta.resolve("sucrase"));
 
 const packages: Record<string, string> = {

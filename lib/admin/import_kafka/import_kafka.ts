@@ -178,7 +178,7 @@ class Import {
     return [...metadata.topics.values()].sort((a, b) => a.name < b.name ? -1 : 1);
   }
 
-  /** Names the replicas that the metadata log does not account for. It may be older than they are. */
+  /** Reports the replicas that the metadata log does not list: that log may be older than the replicas. */
   #reportStrays({ topics, deleted }: KraftMetadata): void {
     const byName = new Map(topics.values().map((topic) => [topic.name, topic]));
     const deletedIds = new Set<string | undefined>(deleted.map(uuidText));

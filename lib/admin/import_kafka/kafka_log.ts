@@ -114,8 +114,8 @@ export async function endOf(disk: Disk, replica: Replica): Promise<ReplicaEnd> {
 }
 
 /**
- * Returns the most recent of a partition's replicas. Each applies retention on its own, so of those that end alike it
- * takes what clients saw, the leader's, or else the longest.
+ * Returns the most recent replica of a partition. Replicas apply retention separately, so among equal ends the leader's
+ * replica wins, since clients read from there, or else the longest.
  */
 export function newest(ends: readonly ReplicaEnd[], leader = -1): ReplicaEnd {
   const lead = (a: ReplicaEnd, b: ReplicaEnd) =>

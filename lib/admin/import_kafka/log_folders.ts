@@ -19,13 +19,13 @@ export interface Replica {
   readonly topicId: string | undefined;
   readonly nodeId: number;
   readonly path: string;
-  /** The names in its folder, sorted. */
+  /** The file names in the replica's directory, sorted. */
   readonly files: readonly string[];
   readonly segments: readonly { readonly path: string; readonly baseOffset: number; readonly bytes: number }[];
   readonly startOffset: number;
-  /** As its broker last saved it. The records before it were acknowledged. */
+  /** From the broker's last checkpoint. Records below this offset were acknowledged. */
   readonly highWatermark: number;
-  /** Whether it was closed in order, and so cannot end in an unfinished write. */
+  /** Whether the log was closed cleanly, and so cannot end in an unfinished write. */
   readonly isClosed: boolean;
 }
 
@@ -33,16 +33,16 @@ export interface Replica {
 export interface LogFolder {
   readonly path: string;
   readonly clusterId: string | undefined;
-  /** False if its broker runs, or has crashed. */
+  /** False if the folder's broker runs, or has crashed. */
   readonly isClean: boolean;
-  /** Whether its cluster has a metadata log, rather than ZooKeeper. */
+  /** Whether the cluster has a metadata log, rather than ZooKeeper. */
   readonly isKraft: boolean;
   readonly replicas: readonly Replica[];
 }
 
 /**
  * Lists a log folder. Partitions that are being deleted or moved have a suffix, and are left out.
- * @throws {ImportError} if it is not one
+ * @throws {ImportError} if the folder is not a Kafka log directory
  * @throws {DiskError}
  */
 export async function readLogFolder(disk: Disk, folder: string): Promise<LogFolder> {

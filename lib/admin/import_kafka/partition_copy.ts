@@ -1,5 +1,5 @@
 /**
- * Copies one partition. Its batches stay as they are. Its segments are cut anew, because in kaas a segment has one
+ * Copies one partition. Batches are unchanged, but segments get new boundaries, because in kaas a segment has one
  * leader epoch, and ends with the offset before the next segment. A takeover then makes the indexes and side files.
  */
 
@@ -42,7 +42,7 @@ export interface Copying extends Reading {
   readonly config: LogConfig;
   /** The partition's last leader epoch in Kafka. */
   readonly leaderEpoch: number;
-  /** The producers whose open transactions are committed. Those of others are aborted. */
+  /** The producers whose open transactions are committed. All other open transactions are aborted. */
   readonly committing: ReadonlySet<number>;
   onCopied(bytes: number): void;
 }

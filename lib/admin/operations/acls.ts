@@ -21,7 +21,7 @@ import { Refused } from "../../network/client/refused.ts";
 export interface AclSource {
   list(): Promise<readonly Acl[]>;
   create(acls: readonly Acl[]): Promise<void>;
-  /** Returns what it has removed. */
+  /** Returns the removed ACLs. */
   remove(filters: readonly AclFilter[]): Promise<readonly Acl[]>;
   /** Returns the brokers' settings, or null if they cannot be read. */
   policy(): Promise<(AclPolicy & { readonly isTrial: boolean }) | null>;

@@ -67,7 +67,7 @@ export async function abortHanging(client: ClusterClient, key: TopicPartition, s
   if (producer === undefined) {
     throw new CommandFailure(`no open transaction starts at ${startOffset} of ${name}`);
   }
-  // Its producer could still commit it in the other partitions.
+  // The producer of a live transaction could still commit in the other partitions, which would break atomicity.
   if (!(await hangingIn(client, keys, -Infinity)).some((one) => one.startOffset === startOffset)) {
     throw new CommandFailure(`the transaction at ${startOffset} of ${name} does not hang: abort it by its id`);
   }

@@ -36,7 +36,7 @@ const endpointSlices: ResourceKind = {
 
 /**
  * Finds a cluster by name. Without a name, returns the only cluster in the namespace.
- * @throws {CommandFailure} if it does not exist
+ * @throws {CommandFailure} if the cluster does not exist
  * @throws {UsageError} if there are several and no name was given
  * @throws {KubeError}
  */

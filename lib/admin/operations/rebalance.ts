@@ -50,9 +50,9 @@ export async function planRebalance(
   return { policy, moves, shares, isPolicyNew };
 }
 
-/** Counts the moves in progress, and those that the controller has yet to start: it learns of brokers and loads late. */
+/** Counts moves in progress and moves yet to start, since the controller learns of brokers and loads with a delay. */
 export async function movesLeft(folder: string, volume: VolumeCluster, assignment: Assignment, policy: BalancePolicy) {
-  // About a session that it knows, the controller has later news than the first look at the volume.
+  // For a session that the assignment lists, the controller's view is newer than our first read of the volume.
   const brokers = (await readVolume(folder, { watch: false })).brokers.map((broker): ReportedBroker => {
     const known = assignment.brokers.find(({ id, brokerEpoch }) =>
       id === brokerName(broker.nodeId) && brokerEpoch === broker.brokerEpoch

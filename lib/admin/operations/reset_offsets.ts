@@ -101,7 +101,7 @@ function wantedOffset(
   }
 }
 
-/** Durable when it resolves. @throws {Refused} */
+/** Commits the new offsets. Resolves when they are durable. @throws {Refused} */
 export async function commitResets(
   client: ClusterClient,
   groupId: string,

@@ -20,7 +20,7 @@ export async function brokerStatus(
   return await client.node(nodeId, describeStatusRequest, describeStatusResponse, wanted);
 }
 
-/** Returns how many seconds each offset is behind. Those that no leader can tell are left out. @throws {CommandFailure} */
+/** Returns the lag of each offset in seconds, where its leader knows the lag. @throws {CommandFailure} */
 export async function secondsBehind(
   client: ClusterClient,
   offsets: readonly Committed[],

@@ -47,7 +47,7 @@ export interface ActiveProducer extends TopicPartition {
   readonly producerEpoch: number;
   readonly lastTimestamp: Int64;
   readonly coordinatorEpoch: number;
-  /** First offset of its open transaction; -1 if there is none. */
+  /** First offset of the producer's open transaction; -1 if there is none. */
   readonly transactionStart: number;
 }
 

@@ -1,4 +1,4 @@
-/** Lets concurrent tasks go on together, so that they share the cost of their next step, such as taking a lock. */
+/** Lets concurrent tasks proceed together, so that they share the cost of their next step, such as taking a lock. */
 
 import { type Clock, finishesWithin } from "../clock.ts";
 

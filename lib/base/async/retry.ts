@@ -35,7 +35,7 @@ export interface RetryOptions {
   readonly backoff: BackoffRange;
   /** Decides whether to try again. `attempts` includes the attempt that has just failed. */
   isRetriable(error: unknown, attempts: number): boolean | Promise<boolean>;
-  /** How long to go on after the first failure, which may itself have been a timeout. Default: no limit. */
+  /** How long to keep trying after the first failure, which may itself have been a timeout. Default: no limit. */
   readonly timeoutMs?: number;
 }
 

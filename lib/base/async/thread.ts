@@ -1,6 +1,6 @@
 /**
- * A helper thread that serves calls. It starts with the first message, and starts again with the next one after it was
- * terminated. Messages are queued until it is ready. It runs `thread_entry.ts`.
+ * A helper thread that serves calls. A message starts the thread if it is not running, and is queued until the thread
+ * is ready. The thread runs `thread_entry.ts`.
  */
 
 /** Deno aborts the process if a thread that starts gets no descriptor. This allows for the opens in flight. */

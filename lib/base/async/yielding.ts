@@ -55,7 +55,7 @@ export class YieldingItems {
         this.#yielder.worked(Infinity);
       }
       const part = Promise.all(some.map(run));
-      // It may reject before it is awaited.
+      // A part may reject before it is awaited.
       part.catch(() => {});
       parts.push(part);
     }

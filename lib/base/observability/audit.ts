@@ -81,7 +81,7 @@ export class Audit {
     this.counts[kind]++;
     const { from, linesPerWindow } = kinds[kind];
     if (this.#rank < auditLevels.indexOf(from)) return;
-    // Strangers have their own limit, so that they cannot hide what users do.
+    // Unauthenticated clients have a separate limit, so that their events cannot displace the events of users.
     const name = actor.principal ? kind : `${kind} of strangers`;
     const window = this.#windows.get(name) ?? this.#open(name, kind);
     if (window.written >= linesPerWindow) return void window.omitted++;

@@ -1,4 +1,4 @@
-/** Writes metrics in the text formats of Prometheus and OpenMetrics. The text is streamed, and other work goes on. */
+/** Writes metrics in the text formats of Prometheus and OpenMetrics. Streaming lets other work run meanwhile. */
 
 import { yieldToEventLoop } from "../clock.ts";
 import { type HistogramMetric, inPieces, Labels, type Metric, metricsBy, type NumberMetric } from "./metric.ts";
@@ -13,7 +13,7 @@ const BOUNDS = [...HISTOGRAM_BOUNDS_MS.map((ms) => ms / 1000), "+Inf"];
 /** The lines of each metric, by its `HELP` and `TYPE` lines. */
 export type MetricTexts = Map<string, string>;
 
-/** Returns the metrics of a broker's other workers; null for one that does not answer. */
+/** Returns the metrics of a broker's other workers; null for a worker that does not answer. */
 export type WorkerMetrics = (isOpenMetrics: boolean) => Promise<readonly (MetricTexts | null)[]>;
 
 /** Returns the response to a scrape with this `Accept` header. */
@@ -42,7 +42,7 @@ export async function metricTexts(
   return texts;
 }
 
-/** The formats want all series of a metric in one place. */
+/** Both formats require the series of a metric to be contiguous. */
 async function* mergedChunks(metrics: Iterable<Metric>, isOpenMetrics: boolean, others: WorkerMetrics) {
   const all = (await Promise.all([metricTexts(metrics, isOpenMetrics, 0), others(isOpenMetrics)])).flat();
   const encoder = new TextEncoder();

@@ -2,9 +2,9 @@
  * Liveness, readiness and health of a process, as pure functions of its state.
  *
  * - *Alive*: false once the process can never serve again and should be restarted.
- * - *Ready*: whether clients should be sent to it. True once it has tried to open every partition assigned at startup,
- *   as long as it has a session. A stalled partition does not make it unready: the others are served, a restart would
- *   not help, and a rollout must not wait for it.
+ * - *Ready*: whether clients should be sent to the broker. True once the broker has tried to open every partition
+ *   assigned at startup, as long as it has a session. A stalled partition does not affect readiness: other partitions
+ *   are served, a restart would not help, and a rollout must not wait for the stall to end.
  * - *Healthy*: whether there is no problem at all. A failure calls for an operator, not for a restart.
  */
 
@@ -27,7 +27,7 @@ export interface BrokerHealthState {
   readonly isStopping: boolean;
   /** Number of partitions and coordinator shards assigned to it. */
   readonly duties: number;
-  /** Whether it is being drained. */
+  /** Whether the broker is being drained. */
   readonly isDraining: boolean;
   /** One line per stalled partition, with the reason. */
   readonly stalled: readonly string[];
@@ -39,9 +39,9 @@ export interface BrokerHealthState {
 export interface ControllerHealthState {
   readonly isStopping: boolean;
   readonly isActive: boolean;
-  /** Whether its presence lease on the volume is renewed in time. */
+  /** Whether the controller's presence lease on the volume is renewed in time. */
   readonly isPresent: boolean;
-  /** Why it cannot take part in the election on Kubernetes. */
+  /** Why the controller cannot take part in the election on Kubernetes. */
   readonly electionProblem?: string | null;
   /** The watches and reconcile loops that are failing. */
   readonly operatorProblems?: readonly string[];

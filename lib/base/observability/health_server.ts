@@ -1,7 +1,7 @@
 /**
  * The health listener. `GET /livez`, `/readyz` and `/healthz` return 200, or 503 with reasons. Their status is open to
- * all; the details of `/healthz`, `/metrics` and further paths are not. They run on the main event loop, so a hung
- * process does not respond.
+ * all; the details of `/healthz`, `/metrics` and further paths are not. All handlers run on the main event loop, so a
+ * hung process does not respond.
  */
 import { metricsResponse, type WorkerMetrics } from "./exposition.ts";
 import { type HttpOptions, HttpServer } from "./http_server.ts";

@@ -1,9 +1,9 @@
 /**
  * An HTTP server with a limit on its connections, which use the same file descriptors as logs and Kafka clients.
  *
- * At the limit, the address with the most connections loses the one that has gone longest without a request. So idle
- * connections need no timeout, and cannot lock out a probe. Unfinished responses are limited in the same way: with
- * HTTP/2, one connection can ask for 200 and read none.
+ * At the limit, the address with the most connections loses its longest idle connection. So idle connections need no
+ * timeout, and cannot lock out a probe. Unfinished responses are limited in the same way: with HTTP/2, one connection
+ * can ask for 200 and read none.
  */
 
 import { finishesWithin, sleep, systemClock } from "../clock.ts";
@@ -45,7 +45,7 @@ const serveSocket: (
 /** Serves from its creation until it is closed. */
 export class HttpServer {
   readonly port: number;
-  /** In the order of their latest requests. */
+  /** Ordered by the time of each connection's latest request. */
   readonly #connections = new Set<HttpConnection>();
   readonly #accepting: Promise<void>;
   readonly #stop = new AbortController();
@@ -123,7 +123,7 @@ export class HttpServer {
     );
     const connection: HttpConnection = { clientHost, closing, server, responses: 0 };
     connections.add(connection);
-    // It rejects if the client breaks off.
+    // `finished` rejects if the client disconnects.
     server.finished.catch(() => {}).then(() => connections.delete(connection));
   }
 

@@ -28,7 +28,7 @@ export interface Logger {
   error(message: string, fields?: LogFields): void;
   /** Returns whether this level is enabled, so that callers can skip computing expensive fields. */
   writes(level: LogLevel): boolean;
-  /** Returns the lowest enabled level. It is shared with all loggers derived by {@link with}. */
+  /** Returns the lowest enabled level, which is shared with all loggers derived by {@link with}. */
   level(): LogLevel;
   /** Sets the level of this logger and of all that share its output. */
   setLevel(level: LogLevel): void;

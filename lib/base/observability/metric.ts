@@ -23,7 +23,7 @@ interface Series<Type, Value> {
   readonly help: string;
   readonly type: Type;
   readonly labels: readonly Labels[];
-  /** One for each of `labels`. */
+  /** One value for each entry of `labels`. */
   readonly values: readonly Value[];
 }
 

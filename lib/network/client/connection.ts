@@ -17,7 +17,7 @@ import type { Socket } from "../server/connection.ts";
 import { type Clock, finishesWithin, nextTurn } from "../../base/clock.ts";
 import { formatAddress, type HostAndPort } from "../../base/ip_address.ts";
 
-/** A request failed because of a network error, a timeout or a protocol mismatch. It may still have been executed. */
+/** A network error, a timeout or a protocol mismatch. The broker may still have executed the request. */
 export class ConnectionFailure extends CommandFailure {}
 
 /** Sends a request and resolves to its response. */

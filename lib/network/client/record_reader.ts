@@ -28,7 +28,7 @@ import { EARLIEST, LATEST, offsetsAt } from "./offsets.ts";
 import { Refused } from "./refused.ts";
 import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
 
-/** A place in a partition. `last` counts offsets back from the end, `timeMs` is in ms since 1970. */
+/** A position in a partition. `last` counts offsets back from the end, `timeMs` is in ms since 1970. */
 export type Position =
   | "start"
   | "end"
@@ -59,7 +59,7 @@ const RESPONSE_BYTES = 4 * PARTITION_BYTES;
 /** Reads some partitions, each in order. Its methods throw what {@link Leaders.ask} throws. */
 export class RecordReader {
   readonly #isolationLevel: number;
-  /** In the order of fetching. Those served last come last, so that none starves. */
+  /** Fetch order. A partition that was just served moves to the back, so that no partition starves. */
   readonly #ranges = new Set<Range>();
   #isIdle = false;
 
@@ -130,7 +130,7 @@ export class RecordReader {
   }
 
   /**
-   * Fetches once, and waits briefly if there is nothing. Records are decoded as they are taken; those that are not
+   * Fetches once, and waits briefly if there is nothing. Records are decoded as they are taken; records that are not
    * taken come again with the next poll. Records that retention deletes before they are read are skipped.
    */
   async poll(): Promise<Iterable<ReadRecord>> {
@@ -168,7 +168,7 @@ export class RecordReader {
     this.#isIdle = fetched.size === 0;
     const served = open.filter((range) => fetched.has(range));
     return served.values().flatMap((range) => {
-      // It goes to the back only now, so that those that the caller does not get to come first next time.
+      // Move a range back only when it is read, so that unread ranges come first in the next poll.
       if (this.#ranges.delete(range)) this.#ranges.add(range);
       return recordsIn(range, fetched.get(range)!, this.maxHeaders);
     });

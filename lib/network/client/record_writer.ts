@@ -108,7 +108,7 @@ export class RecordWriter {
     return batchAround(writer, { ...identity, compression: this.compression, baseSequence: sequences[partition] ?? 0 });
   }
 
-  /** Calls `stored` for each batch, except for those that have to be split. */
+  /** Calls `stored` for each batch, except for batches that have to be split. */
   async #send(batches: readonly Batch[], stored: (batch: Batch, baseOffset: number) => void): Promise<void> {
     const { brokers } = this.leaders;
     const halfBytes = this.#batchBytes / 2;

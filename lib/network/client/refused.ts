@@ -2,7 +2,7 @@
 
 import { ErrorCode, errorName, KafkaError } from "../../base/errors.ts";
 
-/** Its message names `what` was refused, and gives the broker's reason or else explains the code. */
+/** The message names `what` was refused, and gives the broker's reason or else explains the code. */
 export class Refused extends KafkaError {
   constructor(what: string, errorCode: number, message: string | null = null) {
     const why = message ?? sentences[errorCode] ?? errorName(errorCode);

@@ -33,8 +33,8 @@ import { ConnectionWaits } from "./connection_waits.ts";
 /** Maximum number of requests in flight per connection. */
 export const MAX_UNANSWERED = 100;
 /**
- * A connection starts no request while those that wait for a response are this long in total. Fast producers then take
- * turns, instead of queueing all their requests ahead of those of the others.
+ * A connection starts no request while its unanswered requests total this many bytes. Fast producers then take turns,
+ * instead of queueing all their requests ahead of those of the others.
  */
 export const MAX_PENDING_BYTES = 8 << 20;
 /** Time allowed for pending responses after EOF, or after a request that closes the connection. */
@@ -78,7 +78,7 @@ export interface ConnectionServices {
 /** Counts since the start of the process. */
 export interface NetworkCounters {
   connectionsAccepted: number;
-  /** Closed as they arrived, because of a limit. */
+  /** Connections that were closed on arrival, because of a limit. */
   connectionsRefused: number;
   requests: number;
   receivedBytes: number;
@@ -128,7 +128,7 @@ export class Connection implements ExchangeOwner {
   #parked: { readonly exchange: Exchange; readonly frame: Uint8Array } | null = null;
   /** The request whose handler keeps the frame, so that no other may start. */
   #holder: Exchange | null = null;
-  /** The time that its handlers have run since it last yielded. */
+  /** The time spent in handlers since the connection last yielded. */
   #workedMs = 0;
   #writing = false;
   #advanceQueued = false;
@@ -228,7 +228,7 @@ export class Connection implements ExchangeOwner {
       this.#reader.done();
     }
     if (this.#phase === "closed") return dispose(exchange);
-    // The client will send it again, so nothing that follows it may be appended first.
+    // The client will resend the failed request, so later requests must not be appended before the retry.
     if (exchange.state === "fatal" && this.#phase !== "finishing") this.#beginFinishing(LAST_REPLIES_MS);
     // Batch responses that become ready together, e.g. after a shared sync.
     if (this.#advanceQueued) return;
@@ -258,7 +258,7 @@ export class Connection implements ExchangeOwner {
     let discarded: Uint8Array | null = null;
     while (!this.#isClosed()) {
       const isFinishing = this.#phase === "finishing";
-      // While finishing, input is discarded. It is read only to detect EOF.
+      // While finishing, input is read only to detect EOF, and discarded.
       const room = isFinishing ? discarded ??= new Uint8Array(4096) : this.#reader.room();
       if (room === null) {
         if (this.connectionState.login?.isPending) return this.close("sent too much before logging in");

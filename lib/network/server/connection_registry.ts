@@ -87,7 +87,7 @@ export class ConnectionRegistry {
     { listener, clientHost, clientPort }: Omit<ConnectionOrigin, "connectionId">,
   ): number {
     const { counters } = this.#services;
-    // It is counted first, so that two workers cannot both take the last place.
+    // Count the connection before the check, so that two workers cannot both take the last slot.
     if (this.#isRefused(clientHost, this.#count(clientHost, 1)) || this.#limits.isTooFrequent?.(clientHost)) {
       this.#count(clientHost, -1);
       counters.connectionsRefused++;

@@ -1,6 +1,6 @@
 /**
- * Waits that end when their connection closes. A request that waits for a hung volume holds its frame. Without this,
- * clients that reconnect and retry would fill the memory.
+ * Waits that end when their connection closes. A request that waits for a hung volume holds its frame. If such waits
+ * went on, clients that reconnect and retry would fill the memory.
  */
 
 import { whenSettled } from "../../base/clock.ts";

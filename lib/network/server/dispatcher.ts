@@ -81,7 +81,7 @@ export interface RequestMeter {
  */
 export type ExchangeState = "pending" | "ready" | "silent" | "fatal";
 
-/** One request and its reply; the handler sees it as its context. */
+/** One request and its reply. Handlers receive this object as their context. */
 export class Exchange implements RequestContext {
   state: ExchangeState = "pending";
   /** Whether the handler still needs the frame, so that no further request may start. */
@@ -92,9 +92,9 @@ export class Exchange implements RequestContext {
   release: (() => void) | null = null;
   /** The client's throttle time. */
   throttleMs = 0;
-  /** The length of its frame, once it has started. */
+  /** The length of the request frame; 0 until the request starts. */
   requestBytes = 0;
-  /** When it was started, in monotonic ms; NaN if it is not observed. */
+  /** When the request started, in monotonic ms; NaN if it is not observed. */
   startedMs = NaN;
   readonly apiKey: number;
   readonly apiVersion: number;
@@ -333,7 +333,7 @@ export class Dispatcher {
   }
 }
 
-/** Such requests have no quota. All clients are anonymous until they have logged in, also brokers, and would share one. */
+/** Log-in requests have no quota: all clients and brokers are anonymous at that point, and would share a quota. */
 function isLoggingIn({ apiKey, connectionState: { login } }: Exchange): boolean {
   return login?.isPending || apiKey === saslHandshakeRequest.apiKey || apiKey === saslAuthenticateRequest.apiKey;
 }

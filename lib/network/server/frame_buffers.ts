@@ -1,5 +1,5 @@
 /**
- * A pool of buffers for frames too large for a connection's read buffer. They are reused because a newly allocated
+ * A pool of buffers for frames too large for a connection's read buffer. Buffers are reused because a newly allocated
  * megabyte costs 256 page faults.
  *
  * Invariant: the pool never holds on to more than {@link KEPT_BYTES}, whatever clients send. Further buffers can be reused
@@ -24,8 +24,9 @@ export class FrameBuffers {
   }
 
   /**
-   * Returns a buffer, with arbitrary content, for a frame of declared length `claimedBytes`. It fits the whole frame if
-   * the pool has such a buffer. Otherwise it fits `nowBytes`, so that a declared length alone allocates nothing.
+   * Returns a buffer, with arbitrary content, for a frame of declared length `claimedBytes`. The buffer fits the whole
+   * frame if the pool has such a buffer. Otherwise it fits `nowBytes`, so that a declared length alone allocates
+   * nothing.
    */
   take(claimedBytes: number, nowBytes: number): Uint8Array {
     return this.#spare(sizeFor(claimedBytes)) ?? this.#spareOrNew(sizeFor(Math.min(claimedBytes, nowBytes)));

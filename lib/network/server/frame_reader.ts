@@ -18,7 +18,7 @@ const LENGTH_BYTES = 4;
 const FIRST_BUFFER_BYTES = 8 * 1024;
 /** Maximum size of a connection's own buffer, and so of a small frame including its length prefix. */
 export const SMALL_BUFFER_BYTES = 64 * 1024;
-/** The same with TLS, which has buffers of its own. A larger one would save no system call. */
+/** The read buffer size with TLS. The TLS layer has its own buffers, so a larger size would save no system call. */
 export const SMALL_TLS_BUFFER_BYTES = 16 * 1024;
 
 /** A frame that is being received into its own buffer. */

@@ -69,7 +69,7 @@ export interface Handler<Req, Res> {
   readonly response: Message<unknown, Res>;
   /**
    * Whether one reply may hold many megabytes. Such a request starts only when every earlier reply of its connection is
-   * written, so that a connection holds one of them at most.
+   * written, so that a connection holds one large reply at most.
    */
   readonly largeReplies?: boolean;
   /** Whether this is an inter-broker API, which is not advertised to clients. */

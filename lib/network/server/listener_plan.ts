@@ -18,7 +18,7 @@ export function planListeners(config: BrokerConfig, hostname: string): ListenerA
   const problems: string[] = [];
   const listeners = endpointsOf("listeners", config.get("listeners"), problems);
   const advertised = endpointsOf("advertised.listeners", config.get("advertised.listeners") ?? [], problems);
-  // Kafka's quorum listeners are often unprotected, since clients cannot use them. They must not serve clients here.
+  // Kafka's quorum listeners are often unprotected, since clients cannot use them, so kaas must not serve them.
   const quorum = config.get("controller.listener.names").map((name) => name.toUpperCase());
   for (const endpoints of [listeners, advertised]) {
     for (const name of endpoints.keys()) if (quorum.includes(name.toUpperCase())) endpoints.delete(name);

@@ -14,7 +14,7 @@ export interface TlsSession {
   readonly serverName: string | null;
 }
 
-/** Runs a TLS handshake. It awaits `turn` before each step that may be expensive. */
+/** Runs a TLS handshake, and awaits `turn` before each step that may be expensive. */
 export type TlsHandshake = (turn: () => Promise<void>) => Promise<TlsSession>;
 
 /** The body of a SaslAuthenticate response. */
@@ -25,7 +25,7 @@ export interface SaslReply {
   readonly sessionLifetimeMs: number;
 }
 
-/** The authentication state of one connection. It ends the connection when the client fails or loses its right. */
+/** The authentication state of one connection. Closes the connection if a log-in fails or is revoked. */
 export interface Login {
   /** Whether the next frame is a SASL token without a request header, as after SaslHandshake v0. */
   readonly expectsBareToken: boolean;

@@ -26,7 +26,7 @@ const KEPT_BATCHES = 32;
 class ReplyBatch {
   readonly writer = new Writer();
   readonly releases: (() => void)[] = [];
-  /** How many replies it holds. */
+  /** The number of replies in the buffer. */
   count = 0;
   #joined: Uint8Array | null = null;
 

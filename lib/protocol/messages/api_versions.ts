@@ -33,7 +33,7 @@ export const apiVersionsResponse = message(
   },
 );
 
-/** Returns the response to a request version outside `minVersion`–`maxVersion`. It must be encoded as version 0. */
+/** Returns the response to a request version outside `minVersion`–`maxVersion`, to be encoded as version 0. */
 export function unsupportedApiVersions(
   { minVersion, maxVersion }: { readonly minVersion: number; readonly maxVersion: number },
 ): InputOf<typeof apiVersionsResponse> {

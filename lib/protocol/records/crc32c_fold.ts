@@ -28,7 +28,7 @@ const SCALES = [16, 4, 1];
 const VECTOR_BYTES = 16;
 /** Bytes copied into wasm memory at a time. */
 const CHUNK_BYTES = 64 * 1024;
-/** Minimum size of the last chunk. It must exceed the output size of the first stage. */
+/** Minimum size of the last chunk, which must exceed the output size of the first stage. */
 const LAST_CHUNK_BYTES = 4096;
 /** A stage is skipped unless it shrinks the input by more than this. */
 const DETOUR_BYTES = 1024;

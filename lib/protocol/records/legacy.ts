@@ -1,6 +1,6 @@
 /**
- * Message sets of magic 0 and 1, used by clients older than Kafka 0.11. They are up-converted to one magic-2 batch on
- * Produce 0–2 and down-converted on Fetch 0–3. These formats are never stored.
+ * Message sets of magic 0 and 1, used by clients older than Kafka 0.11. Such sets are up-converted to one magic-2 batch
+ * on Produce 0–2 and down-converted on Fetch 0–3. These formats are never stored.
  *
  *     offset int64, size int32, CRC-32 uint32 (of the rest), magic int8, attributes int8,
  *     [timestamp int64, magic 1], key bytes (int32 length, −1 null), value bytes

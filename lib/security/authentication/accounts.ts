@@ -24,7 +24,7 @@ import { KeyedMutex, Mutex } from "../../base/async/mutex.ts";
 /** What a client has proved. */
 export interface Proof {
   readonly principal: Principal;
-  /** Wall-clock time at which its token expires. */
+  /** Wall-clock time at which the client's token expires. */
   readonly expiresMs?: number;
   /** Returns false once the credential has been changed, removed or revoked. */
   isValid?(): boolean;
@@ -39,7 +39,7 @@ export interface AccountsOptions {
 /** A client that is logging in. */
 export interface LoginAttempt {
   readonly clientHost: string;
-  /** Aborted when it has left. */
+  /** Aborted when the client disconnects. */
   readonly signal?: AbortSignal;
 }
 
@@ -51,7 +51,7 @@ const MAX_PLAIN_LENGTH = 8192;
 export class Accounts {
   /** The key of made-up salts. Where clients see them, it must not differ between brokers or restarts. */
   saltKey: Uint8Array | string = randomText();
-  /** One at a time, because hashing shares its threads with the volume. */
+  /** Passwords are hashed one at a time, because hashing shares its threads with the volume. */
   readonly #hashes = new Mutex();
   /** Addresses take turns, so that a flood delays only its own. */
   readonly #byHost = new KeyedMutex();
@@ -75,7 +75,7 @@ export class Accounts {
   async token(mechanism: ScramMechanism, id: string, applicant: LoginAttempt): Promise<ScramAccount<Proof>> {
     const { tokens, clock } = this.options;
     const token = tokens?.get(id);
-    // With a user's made-up salt here, a stranger could compare the two and so find out which users exist.
+    // Tokens get their own fake salts. If users shared them, a comparison would reveal which users exist.
     const label = `\0token ${id}`;
     if (!tokens || !token) return { credential: this.#madeUp(mechanism, label), proof: null };
     const password = tokens.hmacOf(id).toString("base64");

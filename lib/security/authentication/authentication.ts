@@ -64,7 +64,7 @@ export class Authentication {
     this.#listeners = new Map(this.#securities.map((security) => [security.name, this.#loginsOf(security)]));
   }
 
-  /** Whether some listener asks its clients who they are. HTTP endpoints must then ask too. */
+  /** Whether any listener authenticates clients. HTTP endpoints must then authenticate too. */
   get isSecured(): boolean {
     return this.#securities.some(({ hasSasl, clientAuth }) => hasSasl || clientAuth !== "none");
   }
@@ -106,14 +106,14 @@ export class Authentication {
     return this.options.tls.find(({ security }) => listener === undefined || security.name === listener);
   }
 
-  /** Reads all TLS files now. Resolves to the problems of those that were refused. */
+  /** Reads all TLS files now. Resolves to the problems of the files that were refused. */
   async reloadTls(): Promise<string[]> {
     return (await Promise.all(this.options.tls.map((one) => one.reload()))).flat();
   }
 
   /**
-   * Checks an HTTP Authorization header: Basic against the users, Bearer like OAUTHBEARER. Resolves to null if it is
-   * missing, or after a delay if it is wrong. Only failures are audited.
+   * Checks an HTTP Authorization header: Basic against the users, Bearer like OAUTHBEARER. Resolves to null if the
+   * header is missing, or after a delay if it is wrong. Only failures are audited.
    */
   async httpPrincipal(authorization: string | null, clientHost: string): Promise<Principal | null> {
     return authorization ? (await this.httpLogin(authorization, clientHost))?.principal ?? null : null;

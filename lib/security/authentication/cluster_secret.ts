@@ -1,6 +1,6 @@
 /**
- * The secret by which brokers and controllers know one another: `DATA/__cluster/secret.json`. The first process that needs
- * it creates it. They log in with SCRAM, so the secret is never sent and both sides prove that they have it.
+ * The secret by which brokers and controllers know one another: `DATA/__cluster/secret.json`. The file is created on
+ * first use. Processes log in with SCRAM, so the secret is never sent and both sides prove that they have it.
  *
  * Over TLS, the SCRAM key also depends on the server's certificate. A man in the middle presents another one and fails, so
  * brokers need neither a trust store nor matching host names.
@@ -16,7 +16,7 @@ import { hmac, isSameSecret, MIN_ITERATIONS, randomText, type SaltedPassword } f
 import { StateFile, type StateOptions } from "../../volume/state/state_file.ts";
 import type { SendRequest } from "../../network/client/connection.ts";
 
-/** The SASL mechanism of brokers. It is never listed, and shares no names with users. */
+/** The SASL mechanism of brokers, which is never listed, and shares no names with users. */
 export const BROKER_MECHANISM = "KAAS-BROKER";
 export const BROKER_SCRAM = "SCRAM-SHA-256";
 

@@ -8,7 +8,7 @@ const SMALL_FRAME_BYTES = 16 * 1024 - 4;
 const MAX_LARGE_SENDERS = 64;
 /** The pause between turns, so that log-ins never take the whole event loop. */
 const REST_MS = 2;
-/** A busy broker rests longer. It then takes a step for each such time, or a whole burst would miss its deadline. */
+/** Timers fire late on a busy broker. One step runs per this many ms of delay, or a burst would time out. */
 const MS_PER_STEP = 4;
 const MAX_STEPS_PER_TURN = 32;
 
@@ -20,7 +20,7 @@ interface Pending {
 export class PendingLogins {
   readonly #byHost = new Map<string, Set<Pending>>();
   readonly #largeSenders = new Set<Pending>();
-  /** Log-ins that wait for their first step, and those that wait for a later one. */
+  /** Log-ins that wait for their first step, and log-ins that wait for a later step. */
   readonly #beginning = new Map<Pending, () => void>();
   readonly #continuing = new Map<Pending, () => void>();
   #count = 0;
@@ -33,8 +33,8 @@ export class PendingLogins {
   ) {}
 
   /**
-   * Adds a connection. If there are too many, the address with the most loses the one that has been without progress
-   * longest, so a flood locks nobody else out.
+   * Adds a connection. If there are too many, the address with the most loses the connection that has been without
+   * progress longest, so a flood locks nobody else out.
    */
   add(connection: Pending): void {
     if (this.#count >= this.maxCount) {
@@ -92,7 +92,7 @@ export class PendingLogins {
     this.#isPacing = false;
   }
 
-  /** Makes a connection the last to lose its place. In a large burst, each would otherwise lose it before its last step. */
+  /** Moves a connection to the end of the eviction order. Otherwise a large burst would evict every log-in halfway. */
   #progressed(connection: Pending): void {
     const own = this.#byHost.get(connection.clientHost);
     if (!own?.delete(connection)) return;

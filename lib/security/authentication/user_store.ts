@@ -96,8 +96,8 @@ export class UserStore {
   }
 
   /**
-   * Applies the changes that `plan` returns. It is called when this store has the latest users. Resolves to null when
-   * the changes are durable and in effect in this process.
+   * Applies the changes that `plan` returns. `plan` is called once this store has the latest users. Resolves to null
+   * when the changes are durable and in effect in this process.
    */
   alter(plan: () => CredentialChange[] | Refusal): Promise<Refusal | null> {
     return this.#file.alter((stored) => {

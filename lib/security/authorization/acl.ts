@@ -51,7 +51,7 @@ export interface Acl {
   readonly permission: keyof typeof permissionCodes;
 }
 
-/** Selects ACLs by the parts that it has. With `match`, it selects all patterns that cover `name`. */
+/** Selects ACLs by the fields that are set. `match` selects all patterns that cover `name`. */
 export type AclFilter = Partial<Omit<Acl, "patternType">> & { readonly patternType?: Acl["patternType"] | "match" };
 
 /** Returns the bit set of these operations. */

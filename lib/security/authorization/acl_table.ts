@@ -2,7 +2,7 @@
  * The decisions that follow from a set of ACLs, by the rules of Kafka's StandardAuthorizer:
  *
  * 1. A super user may do everything.
- * 2. A matching Deny refuses. It implies no other operation.
+ * 2. A matching Deny refuses, and implies no other operation.
  * 3. A matching Allow permits. Read, Write, Delete and Alter imply Describe; AlterConfigs implies DescribeConfigs.
  * 4. Everything else is refused, unless the resource has no ACL at all and `allow.everyone.if.no.acl.found` is set.
  */

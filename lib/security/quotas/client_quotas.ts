@@ -130,7 +130,7 @@ export class ClientQuotas {
     };
   }
 
-  /** Charges an address for a new connection. Returns the rate that it would exceed, or null if it may connect. */
+  /** Charges an address for a new connection. Returns the exceeded rate, or null if the address may connect. */
   connecting(ip: string): number | null {
     const quota = this.#options.table().findForAddress(ip);
     if (quota === null) return null;

@@ -108,7 +108,7 @@ function knownPart({ user, clientId, ip, values }: StoredQuota): QuotaEntry {
   return { entity, values: known };
 }
 
-/** Returns an entry's unknown or invalid quotas. They are written back as a separate entry. */
+/** Returns an entry's unknown or invalid quotas, which are written back as a separate entry. */
 function foreignPart(quota: StoredQuota): StoredQuota {
   return { ...quota, values: Object.fromEntries(Object.entries(quota.values).filter((entry) => !isKnown(...entry))) };
 }

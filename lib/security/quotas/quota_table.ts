@@ -54,7 +54,7 @@ export interface QuotaEntry {
 export interface AppliedQuota {
   /** Per second. */
   readonly rate: number;
-  /** The same for all connections that share the rate. */
+  /** A key that is equal for all connections that share the rate. */
   readonly scope: string;
 }
 

@@ -1,6 +1,6 @@
 /**
- * A token bucket whose level may go negative; refills pay off the debt. It does no I/O and reads no clock. The rate is
- * passed to each call, because quotas can change while a bucket is in use.
+ * A token bucket whose level may go negative; refills pay off the debt. The bucket does no I/O and reads no clock. The
+ * rate is passed to each call, because quotas can change while a bucket is in use.
  */
 
 /** A bucket's refill rate and capacity. */

@@ -26,7 +26,7 @@ export interface ScramCredential {
   readonly iterations: number;
 }
 
-/** A hashed password. It suffices to log in, and so is never stored. */
+/** A hashed password. The hash suffices to log in, and so is never stored. */
 export interface SaltedPassword {
   readonly salt: Uint8Array;
   readonly iterations: number;
@@ -55,7 +55,7 @@ export async function saltPassword(
   return { salt, iterations, saltedPassword: new Uint8Array(await crypto.subtle.deriveBits(algorithm, key, bits)) };
 }
 
-/** Turns random bytes into a salt that looks like those of Kafka's tools, so that a made-up one does not stand out. */
+/** Formats random bytes like the salts of Kafka's tools, so that a fake salt cannot be recognized. */
 export function saltFrom(bytes: Buffer): Buffer {
   return Buffer.from(BigInt.asUintN(130, BigInt(`0x${bytes.toString("hex")}`)).toString(36));
 }

@@ -16,16 +16,16 @@ import {
 export class LoginFailure extends Error {
   override readonly name = "LoginFailure";
 
-  /** @param user only if it exists: an unknown name may be a password in the wrong field */
+  /** @param user only if the user exists: an unknown name may be a password in the wrong field */
   constructor(reason: string, readonly user: string | null = null) {
     super(reason);
   }
 }
 
-/** An exchange. It returns only if the client has proved who it is. @throws {LoginFailure} */
+/** The server's side of a SASL exchange, which returns only for an authenticated client. @throws {LoginFailure} */
 export type SaslExchange<Proof> = AsyncGenerator<string, { readonly proof: Proof; readonly reply: string }, string>;
 
-/** The credential for a name. An unknown name has one that is made up, and no proof. */
+/** The credential for a name. An unknown name gets a fake credential, and no proof. */
 export interface ScramAccount<Proof> {
   readonly credential: ScramCredential;
   readonly proof: Proof | null;

@@ -28,7 +28,7 @@ export class Certificate {
   readonly subject: string;
   readonly commonName: string | null;
   readonly issuer: string;
-  /** Its entry in a set of {@link revokedIds}. */
+  /** The certificate's entry in a set of {@link revokedIds}. */
   readonly id: string;
   readonly notBeforeMs: number;
   readonly notAfterMs: number;
@@ -39,7 +39,7 @@ export class Certificate {
   readonly #signatureAlgorithm: string;
   readonly #extensions = new Map<string, { readonly isCritical: boolean; readonly der: Buffer }>();
 
-  /** @throws {Error} if it is malformed */
+  /** @throws {Error} if the certificate is malformed */
   constructor(readonly der: Uint8Array) {
     const fields = membersOf(membersOf(parseDer(der))[0]);
     const version = hasTag(fields[0], 0) ? contentOf(membersOf(fields.shift())[0]).toString("hex") : "00";
@@ -74,7 +74,7 @@ export class Certificate {
     }
   }
 
-  /** Returns why it cannot be in a client's chain at `depth`, where 0 is the client's own; null if it can. */
+  /** Returns why this certificate is not valid at `depth` of a client's chain, where 0 is the leaf; or null. */
   problemAt(depth: number, isTrusted: boolean): string | null {
     // For a version 1 certificate, the runtime does not check that the client has the key.
     if (!this.isVersion3) return isTrusted && depth > 0 ? null : "is not of X.509 version 3";
@@ -107,8 +107,8 @@ export interface Trust {
 }
 
 /**
- * Returns the path from a client's certificate, the first of `presented`, to a trusted one. It continues through
- * trusted certificates, so that revoking any of them counts.
+ * Returns the path from a client's certificate, the first of `presented`, to a trusted certificate. The path continues
+ * through trusted certificates, so that revoking any of them counts.
  * @throws {Error} with the reason, if there is no valid path
  */
 export function verifiedPath(presented: readonly Certificate[], trust: Trust, nowMs: number): Certificate[] {

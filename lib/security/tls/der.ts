@@ -41,7 +41,7 @@ export function hasTag(node: Asn1, tag: keyof typeof forge.asn1.Type | number): 
     : node.tagClass === Class.UNIVERSAL && node.type === Type[tag];
 }
 
-/** Returns the blocks whose label ends with `label`. They may be on one line, as in a properties file. */
+/** Returns the blocks whose label ends with `label`. A block may be on one line, as in a properties file. */
 export function pemBlocks(text: string, label: string): { label: string; der: Buffer; text: string }[] {
   const blocks = [...text.replaceAll("\\n", "\n").matchAll(/-----BEGIN ([A-Z0-9 ]+)-----(.*?)-----END \1-----/gs)];
   if (blocks.length !== text.split("-----BEGIN ").length - 1) throw new Error("a PEM block is incomplete");

@@ -81,7 +81,7 @@ export class ListenerTls {
     return [this.identity.cert, ...this.authorities.map(({ pem }) => pem)];
   }
 
-  /** Puts changed files into effect. Resolves to the problems of those that were refused. */
+  /** Puts changed files into effect. Resolves to the problems of the files that were refused. */
   reload(): Promise<string[]> {
     return this.#reloads.run(async () => {
       for (const source of this.#sources) await this.#reload(source);

@@ -171,9 +171,9 @@ interface Handle {
 }
 
 /**
- * Works around two traits of the runtime. A paused TLS socket goes on reading into memory, without limit, unless its TCP
+ * Works around two traits of the runtime. A paused TLS socket keeps reading into memory, without limit, unless its TCP
  * handle is stopped. And each read allocates and fills two buffers, since the option `onread` is ignored for a wrapped
- * socket. This does what that option would, if the runtime's internals are the known ones.
+ * socket. This function does what that option would, if the runtime's internals are the known ones.
  *
  * During the handshake, all input waits for a `turn`. The client decides which of its bytes sets off the expensive part.
  */
@@ -211,7 +211,7 @@ function streamOf(socket: TLSSocket, tcp: TcpSocket, turn: () => Promise<void>):
   return stream;
 }
 
-/** For runtimes whose `node:tls` cannot serve, such as Deno 2.6. It only encrypts, and binds again for a new key. */
+/** For runtimes whose `node:tls` cannot serve, such as Deno 2.6. Only encrypts, and binds again for a new key. */
 function bindBasicTls(address: Deno.ListenTlsOptions, tls: ListenerTls): Acceptor {
   const { security } = tls;
   if (

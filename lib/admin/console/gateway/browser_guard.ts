@@ -1,4 +1,4 @@
-/** Keeps other web pages away from the console, also those that are open in the user's own browser. */
+/** Keeps other web pages away from the console, including pages that are open in the user's own browser. */
 
 /** Sent with every response. Trusted Types make the browser refuse to turn any text into markup. */
 export const protectiveHeaders = {

@@ -7,7 +7,7 @@ export interface Home {
   readonly dataFolder: string;
   readonly isReadOnly: boolean;
   readonly registryUrl: string | null;
-  /** Its listener for other brokers. */
+  /** This broker's listener for other brokers. */
   readonly listener: { readonly bound: HostAndPort; readonly advertised: HostAndPort; readonly hasTls: boolean };
   /** The key with which brokers log in. Null if they do not care who is asking. */
   readonly brokersKey: Uint8Array | null;

@@ -10,7 +10,7 @@ const MAX_PER_USER = 32;
 export class Sessions {
   readonly #byToken = new Map<string, Proof & { readonly expiresMs: number }>();
 
-  /** Returns the token of a new session. It may take the place of the user's oldest. */
+  /** Returns the token of a new session. At the limit, the user's oldest session ends. */
   open(proof: Proof): string {
     const own = [...this.#byToken.keys()].filter((token) => this.principalOf(token)?.id === proof.principal.id);
     if (own.length >= MAX_PER_USER) this.close(own[0]);

@@ -1,12 +1,12 @@
 /**
  * Responses that the browser takes piece by piece: searches, and answers too large to pass the broker's event loop at
- * once. They hold memory until they are read, so there are only so many places, and one user gets half at most.
+ * once. Such responses hold memory until they are read, so slots are limited, and one user gets half at most.
  */
 
 import { jsonReply, type Reply } from "../gateway/calls.ts";
 
 const SLOTS = 32;
-/** An answer takes one place for this much. */
+/** A response takes one slot for this many bytes. */
 const SLOT_BYTES = 16 << 20;
 const PIECE_BYTES = 256 << 10;
 /** A stream is cancelled if the browser takes nothing for this long. */
@@ -28,7 +28,7 @@ export class Streams {
     }, UNREAD_MS);
   }
 
-  /** Returns the start of the response, or a refusal if the places are taken. */
+  /** Returns the start of the response, or a refusal if all slots are taken. */
   start(stream: number, user: string | null, type: string, pieces: Pieces, slots = 1): Reply {
     const all = [...this.#open.values()];
     const needed = (some: typeof all) => some.reduce((sum, one) => sum + one.slots, slots);

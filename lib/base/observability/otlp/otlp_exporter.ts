@@ -80,7 +80,7 @@ export class OtlpExporter {
     else this.#dropped.traces++;
   }
 
-  /** Queues a client's `MetricsData`, with attributes that say who sent it. Returns false if it is malformed. */
+  /** Queues a client's `MetricsData` with attributes that identify the client. Returns false for malformed data. */
   forward(metricsData: Uint8Array, attributes: Attributes): boolean {
     if (this.#queuedBytes >= MAX_QUEUED_BYTES || this.#pushes.length >= MAX_QUEUED_PUSHES) {
       this.#dropped.client_metrics++;
@@ -120,7 +120,7 @@ export class OtlpExporter {
     }
   }
 
-  /** Each push is a request of its own, so that one that the collector refuses does not take others with it. */
+  /** Sends each push separately, so that the collector's refusal of a push does not lose other pushes. */
   async #sendPushes(): Promise<void> {
     for (let push; (push = this.#pushes.shift()) !== undefined;) {
       await this.#senders.client_metrics?.send([push]);

@@ -2,7 +2,7 @@
  * The Secrets that the operator reads and writes, and the certificates in them. Names and keys are Strimzi's.
  *
  * A cluster has two certificate authorities: `cluster` signs the brokers' certificate, and `clients` those of users.
- * Their Secrets have no owner, so they outlive the cluster like its volume. Existing ones are used as they are.
+ * Their Secrets have no owner, so they outlive the cluster like its volume. Existing Secrets are used as they are.
  */
 
 import { Buffer } from "node:buffer";
@@ -97,7 +97,7 @@ export class Secrets {
     if (await this.get(name) === null) {
       const request = { commonName: name, issuer: null, nowMs: clock.wallMs(), days: AUTHORITY_DAYS };
       const { cert, key } = await issueCertificate(request);
-      // With its certificate, so that a crash before the second Secret loses nothing.
+      // Store the certificate with the key, so that a crash before the second Secret loses nothing.
       await this.#createUnowned(name, { "ca.key": key, "ca.crt": cert });
     }
     const cert = await this.require(name, "ca.crt");
@@ -119,7 +119,7 @@ export class Secrets {
     const held = { cert: secretText(present, `${prefix}.crt`), key: secretText(present, `${prefix}.key`) };
     const nowMs = clock.wallMs();
     const fits = present?.metadata.annotations?.[ISSUED_FOR] === issuedFor;
-    // One that was issued while the clock was ahead is not valid yet.
+    // A certificate that was issued while the clock was ahead is not valid yet.
     const isValid = [nowMs, nowMs + RENEWAL_MS].every((atMs) => keyPairProblem(held, atMs) === null);
     if (fits && isValid) return { ...held, ...facts };
     const issuer = { cert: authority, key: await this.require(`${cluster}-${role}-ca`, "ca.key") };

@@ -185,7 +185,7 @@ export function mirroring(resource: KubeObject, spec: KafkaTopicSpec): KubeObjec
   return { ...resource, metadata: { ...metadata, annotations }, spec };
 }
 
-/** A user may go back to an earlier spec, and a restored resource counts its generations anew. So both must match. */
+/** Spec and generation must both match: a user may revert a spec, and a restore resets the generation. */
 function mirrorMark(
   generation: number | undefined,
   { partitions, config = {} }: Pick<KafkaTopicSpec, "partitions" | "config">,

@@ -52,7 +52,7 @@ export interface WantedUser {
 export class ManagedUsers {
   readonly #file: StateFile<z.infer<typeof fileSchema>>;
   #claims = new Map<string, ManagedUser>();
-  /** They are kept, so that they notice when a file is removed. */
+  /** The stores outlive a reconcile, so that they notice when a file is removed. */
   #stores: Stores | null = null;
   #areStale = false;
 
@@ -86,13 +86,13 @@ export class ManagedUsers {
     for (const part of managed) await this.#put(part, wanted);
   }
 
-  /** Leaves a resource's user as it is, even if the resource is deleted, until it is {@link set} again. */
+  /** Stops managing a resource's user until the next {@link set}. Deleting the resource then keeps the user. */
   async suspend(resource: string): Promise<void> {
     const claim = await this.#claimOf(resource);
     await this.#record(resource, claim && { ...claim, isSuspended: true });
   }
 
-  /** Removes what a resource has managed, unless it was suspended. By default, that is as it was last recorded. */
+  /** Removes what a resource has managed, unless it was suspended. `wasSuspended` defaults to the recorded state. */
   async remove(resource: string, wasSuspended?: boolean): Promise<void> {
     const claim = await this.#claimOf(resource);
     if (claim !== undefined && !(wasSuspended ?? claim.isSuspended)) await this.#release(claim, []);

@@ -4,7 +4,7 @@
  *     magic 184D2204, flags, block size, [content size 8], [dictionary id 4], header checksum,
  *     { length uint32 (top bit: uncompressed), block, [checksum uint32] } …, 0 uint32, [content checksum uint32]
  *
- * npm's lz4js is not usable here. It writes linked blocks, which the Java consumer rejects. It also reads block
+ * npm's lz4js is not usable here: it writes linked blocks, which the Java consumer rejects. lz4js also reads block
  * checksums at the wrong position, decodes only one frame, checks neither bounds nor checksums, and allocates 5 MiB on
  * import.
  *

@@ -18,7 +18,7 @@ function spend(items: number): void {
   if (!(itemsLeft >= 0)) throw new Error(`more than ${MAX_ITEMS} items`);
 }
 
-// avsc believes the length of an array or map, so a few bytes could fill the memory. It has no option for a limit.
+// avsc trusts the declared length of an array or map and has no limit, so a few bytes could fill the memory.
 for (const [type, items] of [[avro.types.ArrayType, "itemsType"], [avro.types.MapType, "valuesType"]] as const) {
   const prototype = type.prototype as unknown as Readable & Record<typeof items, Readable>;
   const read = prototype._read;

@@ -38,7 +38,7 @@ function textOf(value: unknown): string {
   try {
     if (!texts.has(value)) texts.set(value, exactJson(value));
   } catch {
-    // It is nested too deeply.
+    // The value is nested too deeply.
     texts.set(value, "");
   }
   return texts.get(value)!;

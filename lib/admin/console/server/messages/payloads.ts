@@ -21,7 +21,7 @@ export class Content {
     this.bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
-  /** What a search looks at. It also finds text within binary data. */
+  /** The text that a search matches. Binary data is searched as UTF-8. */
   get text(): string {
     return this.decoded.text ??= this.bytes.toString();
   }

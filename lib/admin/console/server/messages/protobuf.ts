@@ -5,7 +5,7 @@ import protobuf from "protobufjs";
 const MAX_FIELDS = 1 << 20;
 let fieldsLeft = 0;
 
-// With its defaults, a message of two bytes can have hundreds of fields. protobufjs has no option for a limit.
+// With default values, a message of two bytes can have hundreds of fields. protobufjs has no option for a limit.
 const { setup } = protobuf.Type.prototype;
 protobuf.Type.prototype.setup = function () {
   const { decode } = setup.call(this);

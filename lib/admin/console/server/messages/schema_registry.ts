@@ -18,7 +18,7 @@ const PREFIX_BYTES = 5;
 const TIMEOUT_MS = 3000;
 const MAX_SCHEMAS = 1000;
 const MAX_REFERENCES = 100;
-/** Any binary data can look like an ID. After this many failures, the registry is left alone until they expire. */
+/** Any binary data can look like an ID. This many recent failures suspend lookups in the registry. */
 const MAX_FAILURES = 20;
 const FAILURE_MS = 10_000;
 

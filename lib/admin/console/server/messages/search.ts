@@ -1,8 +1,9 @@
 /**
  * Searches and follows a topic. Work happens only while the browser asks for the next event, so closing the page ends it.
  *
- * A search reads a window of offsets from each partition, and further windows until it has a page or has used its budget.
- * It returns the ranges that are left. Continuing with them neither repeats nor misses a record.
+ * A search reads a window of offsets from each partition, and further windows until it has a page or has used its
+ * budget. The search returns the ranges that are left. Continuing with those ranges neither repeats nor misses a
+ * record.
  */
 
 import type { Leaders } from "../../../../network/client/leaders.ts";

@@ -50,7 +50,7 @@ export const groups = {
     const { type, state, members, offsets } = await groupReport(client, name);
     return {
       ...{ name, type, state, members, topics: topicsOf(offsets) },
-      // The report fails without a leader. A partition has no lag in it if it is deleted or has no commit.
+      // A null lag means a deleted partition or no commit: a missing leader would have failed the report.
       ...totals(offsets.filter(({ lag }) => lag !== null)),
       offsets: offsets.map(({ currentOffset, logEndOffset: end, ...rest }) => ({
         ...rest,

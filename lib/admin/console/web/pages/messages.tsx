@@ -12,7 +12,7 @@ import { bytes, count, counted, dateTime } from "../words.ts";
 
 const MAX_ROWS = 1000;
 const MAX_LIVE_ROWS = 200;
-/** A search opens every partition. With more than these, a mere look at the topic reads only the first. */
+/** A search opens every partition. For a topic with more, the initial view reads only the first partition. */
 const MAX_UNASKED_PARTITIONS = 500;
 const starts = { newest: "Newest", live: "Live", oldest: "Oldest", offset: "An offset", time: "A time" };
 const scopes = { anywhere: "Anywhere", key: "Key", value: "Value", header: "Header", expression: "Expression" };

@@ -8,7 +8,7 @@ interface FieldProps {
   label: string;
   name?: string;
   type?: "text" | "number" | "password" | "search" | "datetime-local";
-  /** Makes it a text area. */
+  /** Makes the field a text area. */
   rows?: number;
   defaultValue?: string;
   placeholder?: string;
@@ -123,7 +123,7 @@ export function Dialog({ title, isWide, onClose, children }: {
 
 interface OpenerProps {
   label: string;
-  /** What the action applies to. It completes the title. */
+  /** What the action applies to; appended to the title. */
   subject?: string;
   isPrimary?: boolean;
   children: ComponentChildren;

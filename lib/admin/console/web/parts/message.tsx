@@ -1,4 +1,4 @@
-/** Shows one message. Its content only ever becomes text nodes, and only a bounded part of it. */
+/** Shows one message. A bounded part of the content is rendered, and only as text nodes. */
 
 import { useEffect, useMemo, useState } from "preact/hooks";
 import type { Message, Payload } from "../../api.ts";

@@ -1,6 +1,6 @@
 /**
- * Draws each partition as a square inside its leader's box, and lets it fly when the leader changes. One canvas lies
- * over all boxes, which are the elements with `data-leader`. An element per partition would be too slow.
+ * Draws each partition as a square inside its leader's box, and animates the move when the leader changes. One canvas
+ * lies over all boxes, which are the elements with `data-leader`. An element per partition would be too slow.
  */
 
 import type { Cluster, TopicPartition } from "../../api.ts";

@@ -10,7 +10,7 @@ export interface Column<Row> {
   title: string;
   /** What the column is sorted and filtered by. */
   value?(row: Row): Value;
-  /** Makes it a column of numbers. */
+  /** Marks a numeric column, and formats its values. */
   format?: typeof count;
   /** Defaults to the value. */
   show?(row: Row): ComponentChildren;
