@@ -1,7 +1,7 @@
 /** How admin commands get at a data folder. */
 
 import { errorText } from "../../lib/base/observability/logger.ts";
-import { requireKnownFormat, UnknownFormatError } from "../../lib/cluster/membership/format_version.ts";
+import { requireKnownFormat, UnknownFormatError } from "../../lib/volume/state/format_version.ts";
 import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import type { CommandContext } from "../command_context.ts";

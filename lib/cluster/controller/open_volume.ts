@@ -9,7 +9,7 @@ import type { Logger } from "../../base/observability/logger.ts";
 import { DataFolders } from "../topics/data_folders.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import { refuseKafkaFolders, requireSharedFolder } from "./startup_checks.ts";
-import { requireKnownFormat } from "../membership/format_version.ts";
+import { requireKnownFormat } from "../../volume/state/format_version.ts";
 
 /** An opened volume. */
 export interface Volume {

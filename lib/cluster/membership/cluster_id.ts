@@ -10,7 +10,7 @@ import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
 import type { Logger } from "../../base/observability/logger.ts";
-import { FORMAT_VERSION } from "./format_version.ts";
+import { FORMAT_VERSION } from "../../volume/state/format_version.ts";
 
 const clusterSchema = z.looseObject({ clusterId: z.string().min(1) });
 

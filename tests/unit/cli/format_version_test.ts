@@ -5,7 +5,7 @@ import { readdirSync } from "node:fs";
 import { systemRandom } from "../../../lib/base/clock.ts";
 import { silentLogger } from "../../../lib/base/observability/logger.ts";
 import { clusterIdOf } from "../../../lib/cluster/membership/cluster_id.ts";
-import { requireKnownFormat } from "../../../lib/cluster/membership/format_version.ts";
+import { requireKnownFormat } from "../../../lib/volume/state/format_version.ts";
 import { replaceJson } from "../../../lib/volume/disk/atomic_replace.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { writeRustFolder } from "../../support/volumes/rust_folder.ts";

@@ -4,8 +4,8 @@
  */
 
 import * as z from "zod";
-import { DamagedFileError, readJson } from "../../volume/disk/atomic_replace.ts";
-import type { Disk } from "../../volume/disk/disk.ts";
+import { DamagedFileError, readJson } from "../disk/atomic_replace.ts";
+import type { Disk } from "../disk/disk.ts";
 
 export const FORMAT_VERSION = 1;
 
