@@ -125,7 +125,7 @@ export function partitionStateOf(files: Iterable<NamedFile>): PartitionState {
     else foreign.push(file.name);
   }
   const all = [...bySegment.values()];
-  const segments = judge(all.filter((segment) => segment.files.has("log")));
+  const segments = classify(all.filter((segment) => segment.files.has("log")));
   const orphans = all.filter((segment) => !segment.files.has("log")).flatMap((segment) => [...segment.files.values()]);
   return {
     segments,
@@ -146,7 +146,7 @@ interface SegmentFiles {
 }
 
 /** Sorts segments and decides which are live: those with no higher epoch at or before their base offset. */
-function judge(found: SegmentFiles[]): SegmentState[] {
+function classify(found: SegmentFiles[]): SegmentState[] {
   found.sort((a, b) => a.name.baseOffset - b.name.baseOffset || a.name.epoch - b.name.epoch);
   const dead = new Set<SegmentFiles>();
   let highest = -1; // among the preceding segments

@@ -46,7 +46,7 @@ export class ListenerSecurity {
     return this.hasSasl ? String(this.#own("ssl.client.auth") ?? "none") : this.get("ssl.client.auth");
   }
 
-  /** Whether other brokers reach this one here. */
+  /** Whether this is the inter-broker listener. */
   get isInterBroker(): boolean {
     return interBrokerListener(this.config)?.name === this.name;
   }
@@ -120,7 +120,7 @@ export function interBrokerListener(config: BrokerConfig): ListenerSecurity | un
   return listenerSecurities(config).find(({ name }) => wanted === null || scopeOf(name) === scopeOf(wanted));
 }
 
-/** Returns the problems of all listeners. A setting that no listener reads is one: it was meant to protect something. */
+/** Returns the problems of all listeners, including unread settings, which were meant to protect something. */
 export function securityProblems(config: BrokerConfig): string[] {
   const listeners = listenerSecurities(config);
   const problems = listeners.flatMap((listener) => listener.problems());

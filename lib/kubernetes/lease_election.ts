@@ -41,7 +41,7 @@ export interface LeaseElectionOptions {
 const RENEW_SHARE = 2 / 3;
 /** Attempts to acquire or renew per lease duration. */
 const POLLS_PER_DURATION = 5;
-/** The first pause after a failure. Later ones grow to the usual interval. */
+/** The first pause after a failure. Later pauses grow to the usual interval. */
 const MIN_PAUSE_MS = 100;
 /** Losing a race is normal. More conflicts in a row than this are a problem. */
 const USUAL_CONFLICTS = 3;

@@ -96,7 +96,7 @@ export class StreamSocket {
   #deliverUnread(): void {
     const unread = this.#unread;
     while (unread.length > 0 && (unread[0] = this.#deliver(unread[0])).length === 0) {
-      // Freed at once, which is much cheaper than the garbage collections that it would cause.
+      // Free the buffer now, which is much cheaper than leaving it to the garbage collector.
       (unread.shift()!.buffer as ArrayBuffer).transfer(0);
     }
     this.#unreadBytes -= this.#received;

@@ -37,7 +37,7 @@ export interface View {
 }
 
 /** The inputs of a check. */
-export interface Trial {
+export interface CheckContext {
   readonly own: View;
   readonly other: View;
   /** Whether the two views are two mounts, each with a cache of its own. */
@@ -60,14 +60,14 @@ export interface Check {
   /** Fraction of the time budget; 0 for a check with a fixed amount of work. */
   readonly share: number;
   /** May throw {@link DiskError}s, which {@link runCheck} turns into a verdict. */
-  run(trial: Trial): Promise<CheckOutcome>;
+  run(context: CheckContext): Promise<CheckOutcome>;
 }
 
 /** Runs a check. An unexpected disk error ends it; see {@link outcomeOf}. @throws the abort reason */
-export async function runCheck(check: Check, trial: Trial): Promise<CheckResult> {
+export async function runCheck(check: Check, context: CheckContext): Promise<CheckResult> {
   const { name, meaning } = check;
   try {
-    const { verdict, finding, counts = {} } = await check.run(trial);
+    const { verdict, finding, counts = {} } = await check.run(context);
     return { name, verdict, finding, meaning, counts };
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
@@ -113,7 +113,7 @@ export async function writeNew(disk: Disk, path: string, bytes: Uint8Array): Pro
  * @throws the abort reason, and any error from `ask`
  */
 export async function delayUntil(
-  { clock, boundMs, signal }: Pick<Trial, "clock" | "boundMs" | "signal">,
+  { clock, boundMs, signal }: Pick<CheckContext, "clock" | "boundMs" | "signal">,
   ask: () => Promise<boolean>,
 ): Promise<number | null> {
   if (await ask()) return 0;
@@ -123,6 +123,6 @@ export async function delayUntil(
 }
 
 /** Returns a suffix for a finding that says whether one or two mounts were tested. */
-export function throughWhat({ areTwoMounts }: Trial): string {
+export function throughWhat({ areTwoMounts }: CheckContext): string {
   return areTwoMounts ? " (through two mounts)" : " (through one mount)";
 }

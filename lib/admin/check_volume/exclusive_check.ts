@@ -15,16 +15,16 @@ export const exclusiveCheck: Check = {
   name: "exclusive-create",
   meaning: "Two brokers could both take the same name or epoch, and both believe that they lead.",
   share: 0.15,
-  async run(trial) {
-    const views = Array.from({ length: CONTENDERS }, () => [trial.own, trial.other]).flat();
+  async run(context) {
+    const views = Array.from({ length: CONTENDERS }, () => [context.own, context.other]).flat();
     let rounds = 0;
-    while (trial.hasRound(rounds, LEAST_ROUNDS)) {
+    while (context.hasRound(rounds, LEAST_ROUNDS)) {
       const fault = await race(views, `name-${rounds}`, rounds);
       rounds++;
       if (fault !== null) return { ...fault, counts: { rounds } };
     }
     const finding = `${counted(rounds, "name")}, ${views.length} contenders for each: always exactly one winner`;
-    return { verdict: "pass", finding: finding + throughWhat(trial), counts: { rounds } };
+    return { verdict: "pass", finding: finding + throughWhat(context), counts: { rounds } };
   },
 };
 

@@ -2,7 +2,7 @@
 
 import { replaceFile } from "../../volume/disk/atomic_replace.ts";
 import type { FileHandle } from "../../volume/disk/disk.ts";
-import { type Check, type CheckOutcome, isKind, throughWhat, type Trial, type View, writeNew } from "./check.ts";
+import { type Check, type CheckContext, type CheckOutcome, isKind, throughWhat, type View, writeNew } from "./check.ts";
 import { counted } from "../../base/counted.ts";
 
 const LEAST_SYNCS = 20;
@@ -13,13 +13,13 @@ export const syncCheck: Check = {
   name: "fsync",
   meaning: "Writes would not be durable: acknowledged records could be lost.",
   share: 0.05,
-  async run(trial) {
-    const { disk, folder } = trial.own;
+  async run(context) {
+    const { disk, folder } = context.own;
     const handle = await disk.open(`${folder}/synced`, "create");
     let syncs = 0;
     try {
       const block = new Uint8Array(4096).fill(0x6b);
-      while (trial.hasRound(syncs, LEAST_SYNCS)) {
+      while (context.hasRound(syncs, LEAST_SYNCS)) {
         await handle.write((syncs % 256) * block.byteLength, block);
         await handle.sync();
         await replaceFile(disk, `${folder}/state`, block);
@@ -39,13 +39,13 @@ export const appendCheck: Check = {
   name: "append",
   meaning: "Records would be written over others, or with holes between them.",
   share: 0.05,
-  async run(trial) {
+  async run(context) {
     let expected = new Uint8Array();
-    await writeNew(trial.own.disk, `${trial.own.folder}/log`, expected);
+    await writeNew(context.own.disk, `${context.own.folder}/log`, expected);
     let rounds = 0;
-    for (; trial.hasRound(rounds, 16) && rounds < 64; rounds++) {
+    for (; context.hasRound(rounds, 16) && rounds < 64; rounds++) {
       // Alternate views, like a new leader that continues a log written on another machine.
-      const view = rounds % 2 === 0 ? trial.own : trial.other;
+      const view = rounds % 2 === 0 ? context.own : context.other;
       const appended = new Uint8Array(997 + rounds * 31).fill(rounds + 1);
       const handle = await view.disk.open(`${view.folder}/log`, "write");
       try {
@@ -70,7 +70,7 @@ export const appendCheck: Check = {
       }
     }
     const finding = `${counted(rounds, "write")} at the end of a reopened file: sizes and bytes as written`;
-    return { verdict: "pass", finding: finding + throughWhat(trial), counts: { rounds } };
+    return { verdict: "pass", finding: finding + throughWhat(context), counts: { rounds } };
   },
 };
 
@@ -92,7 +92,7 @@ export const namesCheck: Check = {
   name: "file-names",
   meaning: "Some topic names that Kafka allows could not be used, or two topics would share one folder.",
   share: 0,
-  async run({ own }: Trial) {
+  async run({ own }: CheckContext) {
     const remarks: string[] = [];
     const longest = await longestName(own);
     if (longest < MAX_NAME_BYTES) {

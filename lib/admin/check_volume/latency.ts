@@ -4,7 +4,7 @@
  */
 
 import { DiskError } from "../../volume/disk/disk.ts";
-import { type CheckVerdict, outcomeOf, type Trial, type View, writeNew } from "./check.ts";
+import { type CheckContext, type CheckVerdict, outcomeOf, type View, writeNew } from "./check.ts";
 
 const LEAST_SAMPLES = 20;
 const MAX_SAMPLES = 20_000;
@@ -30,10 +30,10 @@ export interface Measurement {
   /** Fraction of the time budget. */
   readonly share: number;
   /** Warning threshold for the 99th percentile, in ms. */
-  readonly comfortableMs: number;
+  readonly acceptableMs: number;
   readonly whenSlow: string;
   /** Sets up the measurement. `once` is timed, `between` runs untimed between samples, `end` closes handles. */
-  prepare(trial: Trial): Promise<{ once(): Promise<void>; between?(): Promise<void>; end?(): Promise<void> }>;
+  prepare(context: CheckContext): Promise<{ once(): Promise<void>; between?(): Promise<void>; end?(): Promise<void> }>;
 }
 
 export const measurements: readonly Measurement[] = [
@@ -41,7 +41,7 @@ export const measurements: readonly Measurement[] = [
     name: "write-sync",
     what: "write of 16 KiB and fdatasync",
     share: 0.1,
-    comfortableMs: 50,
+    acceptableMs: 50,
     whenSlow: "slow, but works: a producer with acks=all waits that long; give it larger batches",
     async prepare({ own }) {
       const handle = await own.disk.open(`${own.folder}/log`, "create");
@@ -61,7 +61,7 @@ export const measurements: readonly Measurement[] = [
     name: "rename-sync",
     what: "rename and fsync of the folder",
     share: 0.08,
-    comfortableMs: 100,
+    acceptableMs: 100,
     whenSlow: "slow, but works: topic changes, moves and state commits take that much longer",
     async prepare({ own }) {
       const between = () => replaceTemporary(own);
@@ -79,7 +79,7 @@ export const measurements: readonly Measurement[] = [
     name: "open-close",
     what: "open and close of a file",
     share: 0.04,
-    comfortableMs: 20,
+    acceptableMs: 20,
     whenSlow: "slow, but works: a takeover opens some files for each partition",
     async prepare({ own }) {
       await writeNew(own.disk, `${own.folder}/opened`, new Uint8Array(100));
@@ -90,20 +90,20 @@ export const measurements: readonly Measurement[] = [
     name: "list",
     what: "listing of a folder with 1,000 names",
     share: 0.08,
-    comfortableMs: 200,
+    acceptableMs: 200,
     whenSlow: "slow, but works: folders are listed at startup and on takeover",
-    async prepare(trial) {
-      const { disk, folder } = trial.own;
+    async prepare(context) {
+      const { disk, folder } = context.own;
       let made = 0;
       const maker = async () => {
-        while (made < LISTED_NAMES && !trial.signal.aborted) {
+        while (made < LISTED_NAMES && !context.signal.aborted) {
           await writeNew(disk, `${folder}/name-${made++}`, new Uint8Array());
         }
       };
       // Wait for all before rethrowing, so that nothing is in flight when the folder is removed.
       const ends = await Promise.allSettled(Array.from({ length: NAMES_AT_ONCE }, maker));
       for (const end of ends) if (end.status === "rejected") throw end.reason;
-      trial.signal.throwIfAborted();
+      context.signal.throwIfAborted();
       return { once: async () => void await disk.list(folder) };
     },
   },
@@ -114,17 +114,17 @@ async function replaceTemporary({ disk, folder }: View): Promise<void> {
 }
 
 /** Measures until the trial's time is over. @throws the abort signal's reason */
-export async function measure(measurement: Measurement, trial: Trial): Promise<Latency> {
-  const { name, what, comfortableMs, whenSlow } = measurement;
+export async function measure(measurement: Measurement, context: CheckContext): Promise<Latency> {
+  const { name, what, acceptableMs, whenSlow } = measurement;
   const times: number[] = [];
   try {
-    const work = await measurement.prepare(trial);
+    const work = await measurement.prepare(context);
     try {
-      while (trial.hasRound(times.length, LEAST_SAMPLES) && times.length < MAX_SAMPLES) {
+      while (context.hasRound(times.length, LEAST_SAMPLES) && times.length < MAX_SAMPLES) {
         if (times.length > 0) await work.between?.();
-        const startMs = trial.clock.monotonicMs();
+        const startMs = context.clock.monotonicMs();
         await work.once();
-        times.push(trial.clock.monotonicMs() - startMs);
+        times.push(context.clock.monotonicMs() - startMs);
       }
     } finally {
       await work.end?.();
@@ -135,7 +135,7 @@ export async function measure(measurement: Measurement, trial: Trial): Promise<L
   }
   times.sort((a, b) => a - b);
   const p99Ms = percentile(times, 0.99);
-  const isSlow = p99Ms > comfortableMs;
+  const isSlow = p99Ms > acceptableMs;
   return {
     name,
     what,

@@ -6,7 +6,15 @@
 import { DiskError, type FileHandle } from "../../volume/disk/disk.ts";
 import type { LockFinding } from "../../volume/disk/machine.ts";
 import { unreachable } from "../../base/errors.ts";
-import { type Check, type CheckOutcome, delayUntil, failureText, isKind, type Trial, writeNew } from "./check.ts";
+import {
+  type Check,
+  type CheckContext,
+  type CheckOutcome,
+  delayUntil,
+  failureText,
+  isKind,
+  writeNew,
+} from "./check.ts";
 import { contentOf, versionOf } from "./content.ts";
 
 /** Space for one segment of the default size. */
@@ -17,20 +25,20 @@ export const deletionCheck: Check = {
   name: "delete-while-open",
   meaning: "Deleted topics and segments would not free their space or their names.",
   share: 0,
-  async run(trial) {
-    const { disk, folder } = trial.own;
+  async run(context) {
+    const { disk, folder } = context.own;
     const [closed, open] = [`${folder}/closed`, `${folder}/open`];
     await disk.makeFolder(closed);
     await writeNew(disk, `${closed}/file`, new Uint8Array(10));
     await disk.remove(`${closed}/file`);
-    if (await delayUntil(trial, () => canRemoveFolder(trial, closed)) === null) {
+    if (await delayUntil(context, () => canRemoveFolder(context, closed)) === null) {
       return { verdict: "fail", finding: "a folder whose only file was closed and removed could not be removed" };
     }
     await disk.makeFolder(open);
     const handle = await disk.open(`${open}/file`, "create");
-    const seen = await removeOpen(trial, open, handle);
-    if (await delayUntil(trial, () => canRemoveFolder(trial, open)) === null) {
-      const finding = `a folder could not be removed ${trial.boundMs} ms after its last removed file was closed`;
+    const seen = await removeOpen(context, open, handle);
+    if (await delayUntil(context, () => canRemoveFolder(context, open)) === null) {
+      const finding = `a folder could not be removed ${context.boundMs} ms after its last removed file was closed`;
       return { verdict: "fail", finding };
     }
     return seen;
@@ -38,8 +46,8 @@ export const deletionCheck: Check = {
 };
 
 /** Removes the file that `handle` has open, checks for leftovers, and closes the handle. */
-async function removeOpen(trial: Trial, folder: string, handle: FileHandle): Promise<CheckOutcome> {
-  const { disk } = trial.own;
+async function removeOpen(context: CheckContext, folder: string, handle: FileHandle): Promise<CheckOutcome> {
+  const { disk } = context.own;
   const remedy = "kaas closes a file before it removes it, and retries busy folders later";
   try {
     await handle.write(0, new Uint8Array(10));
@@ -57,7 +65,7 @@ async function removeOpen(trial: Trial, folder: string, handle: FileHandle): Pro
         `until it is closed; ${remedy}`;
       return { verdict: "warn", finding, counts: { hidden: hidden.length } };
     }
-    if (!await canRemoveFolder(trial, folder)) {
+    if (!await canRemoveFolder(context, folder)) {
       const finding = `the folder of a removed file stays as long as the file is open; ${remedy}`;
       return { verdict: "warn", finding, counts: { hidden: 0 } };
     }
@@ -68,7 +76,7 @@ async function removeOpen(trial: Trial, folder: string, handle: FileHandle): Pro
   }
 }
 
-async function canRemoveFolder({ own }: Trial, folder: string): Promise<boolean> {
+async function canRemoveFolder({ own }: CheckContext, folder: string): Promise<boolean> {
   try {
     await own.disk.remove(folder);
     return true;

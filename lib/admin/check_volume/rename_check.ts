@@ -9,12 +9,12 @@
 import { DiskError } from "../../volume/disk/disk.ts";
 import {
   type Check,
+  type CheckContext,
   type CheckOutcome,
   delayUntil,
   failureText,
   isKind,
   throughWhat,
-  type Trial,
   type View,
   writeNew,
 } from "./check.ts";
@@ -38,11 +38,11 @@ export const renameCheck: Check = {
   name: "atomic-rename",
   meaning: "A broker that starts or takes over could read half a state file, or find none, and lose that state.",
   share: 0.2,
-  async run(trial) {
-    const { own, other } = trial;
+  async run(context) {
+    const { own, other } = context;
     const target = (view: View) => `${view.folder}/state`;
     await writeNew(own.disk, target(own), contentOf(0));
-    if (await delayUntil(trial, () => isThere(other, target(other))) === null) {
+    if (await delayUntil(context, () => isThere(other, target(other))) === null) {
       return { verdict: "fail", finding: "a new file could not be found through the other mount" };
     }
     const watches = Array.from(
@@ -54,7 +54,7 @@ export const renameCheck: Check = {
     const fault = () => watches.find((one) => one.fault !== null)?.fault ?? null;
     let renames = 0;
     try {
-      while (fault() === null && (trial.hasRound(renames, LEAST_RENAMES) || seen() < LEAST_READS)) {
+      while (fault() === null && (context.hasRound(renames, LEAST_RENAMES) || seen() < LEAST_READS)) {
         const temporary = `${own.folder}/next-${renames}`;
         await writeNew(own.disk, temporary, contentOf(++renames));
         await own.disk.rename(temporary, target(own));
@@ -63,11 +63,11 @@ export const renameCheck: Check = {
       for (const one of watches) one.isOver = true;
       await Promise.all(reading);
     }
-    return outcome(trial, renames, watches);
+    return outcome(context, renames, watches);
   },
 };
 
-function outcome(trial: Trial, renames: number, watches: readonly Watch[]): CheckOutcome {
+function outcome(context: CheckContext, renames: number, watches: readonly Watch[]): CheckOutcome {
   const reads = watches.reduce((sum, one) => sum + one.reads, 0);
   const staleReads = watches.reduce((sum, one) => sum + one.staleReads, 0);
   const counts = { renames, reads, staleReads };
@@ -75,7 +75,7 @@ function outcome(trial: Trial, renames: number, watches: readonly Watch[]): Chec
   if (fault != null) return { verdict: "fail", finding: fault, counts };
   const stale = staleReads === 0 ? "" : `, ${staleReads} of them after reopening`;
   const finding = `${counted(reads, "read")} during ${counted(renames, "rename")} each found a whole file${stale}`;
-  return { verdict: "pass", finding: finding + throughWhat(trial), counts };
+  return { verdict: "pass", finding: finding + throughWhat(context), counts };
 }
 
 /** Reads until it is stopped or finds a fault. Never rejects. */

@@ -6,7 +6,15 @@
 import { type Clock, until } from "../../base/clock.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import type { LockFinding } from "../../volume/disk/machine.ts";
-import { type Check, type CheckResult, delayUntil, outcomeOf, runCheck, type Trial, type View } from "./check.ts";
+import {
+  type Check,
+  type CheckContext,
+  type CheckResult,
+  delayUntil,
+  outcomeOf,
+  runCheck,
+  type View,
+} from "./check.ts";
 import { exclusiveCheck } from "./exclusive_check.ts";
 import { appendCheck, namesCheck, syncCheck } from "./file_checks.ts";
 import { failedLatency, type Latency, measure, type Measurement, measurements } from "./latency.ts";
@@ -96,9 +104,9 @@ export async function checkVolume(options: VolumeCheckOptions): Promise<VolumeRe
 async function runOne(options: VolumeCheckOptions, own: View, other: View, check: Check): Promise<CheckResult> {
   options.onBegin(check.name);
   try {
-    const trial = await trialOf(options, own, other, check);
-    const result = await runCheck(check, trial);
-    await removeFolder(options, trial.own.folder);
+    const context = await contextOf(options, own, other, check);
+    const result = await runCheck(check, context);
+    await removeFolder(options, context.own.folder);
     return result;
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
@@ -109,9 +117,9 @@ async function runOne(options: VolumeCheckOptions, own: View, other: View, check
 async function measureOne(options: VolumeCheckOptions, own: View, other: View, which: Measurement): Promise<Latency> {
   options.onBegin(which.name);
   try {
-    const trial = await trialOf(options, own, other, which);
-    const latency = await measure(which, trial);
-    await removeFolder(options, trial.own.folder);
+    const context = await contextOf(options, own, other, which);
+    const latency = await measure(which, context);
+    await removeFolder(options, context.own.folder);
     return latency;
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
@@ -120,12 +128,12 @@ async function measureOne(options: VolumeCheckOptions, own: View, other: View, w
 }
 
 /** Creates the folder for a check, waits until both views see it, and starts the check's time budget. */
-async function trialOf(
+async function contextOf(
   { clock, signal, second, budgetMs, boundMs }: VolumeCheckOptions,
   own: View,
   other: View,
   { name, share }: { readonly name: string; readonly share: number },
-): Promise<Trial> {
+): Promise<CheckContext> {
   const at = (view: View): View => ({ disk: view.disk, folder: `${view.folder}/${name}` });
   const views = { own: at(own), other: at(other) };
   await own.disk.makeFolder(views.own.folder);

@@ -9,11 +9,11 @@
 import { replaceFile } from "../../volume/disk/atomic_replace.ts";
 import {
   type Check,
+  type CheckContext,
   type CheckOutcome,
   delayUntil,
   isKind,
   throughWhat,
-  type Trial,
   type View,
   writeNew,
 } from "./check.ts";
@@ -27,23 +27,25 @@ export const closeToOpenCheck: Check = {
   meaning:
     "A broker that takes a partition over could miss the last acknowledged records, and hand out their offsets again.",
   share: 0.1,
-  async run(trial) {
-    await writeNew(trial.own.disk, `${trial.own.folder}/content`, contentOf(0));
-    if (await delayUntil(trial, () => sees(trial.other, "content", 0)) === null) return neverFound(trial, "a new file");
+  async run(context) {
+    await writeNew(context.own.disk, `${context.own.folder}/content`, contentOf(0));
+    if (await delayUntil(context, () => sees(context.other, "content", 0)) === null) {
+      return neverFound(context, "a new file");
+    }
     let rounds = 0;
-    while (trial.hasRound(rounds, LEAST_ROUNDS)) {
-      const [writer, reader] = rounds % 2 === 0 ? [trial.own, trial.other] : [trial.other, trial.own];
+    while (context.hasRound(rounds, LEAST_ROUNDS)) {
+      const [writer, reader] = rounds % 2 === 0 ? [context.own, context.other] : [context.other, context.own];
       await sees(reader, "content", rounds);
       await overwrite(writer, "content", contentOf(++rounds));
-      const delayMs = await delayUntil(trial, () => sees(reader, "content", rounds));
+      const delayMs = await delayUntil(context, () => sees(reader, "content", rounds));
       if (delayMs !== 0) {
-        const later = delayMs === null ? `did not appear within ${trial.boundMs} ms` : `appeared ${delayMs} ms later`;
+        const later = delayMs === null ? `did not appear within ${context.boundMs} ms` : `appeared ${delayMs} ms later`;
         const finding = `a file that was written and closed was stale at the next open; the new content ${later}`;
         return { verdict: "fail", finding, counts: { rounds } };
       }
     }
     const finding = `${counted(rounds, "file")} written and closed, each read whole at the next open`;
-    return { verdict: "pass", finding: finding + throughWhat(trial), counts: { rounds } };
+    return { verdict: "pass", finding: finding + throughWhat(context), counts: { rounds } };
   },
 };
 
@@ -51,16 +53,16 @@ export const renamedCheck: Check = {
   name: "rename-visible",
   meaning: "Brokers would keep using old assignments and leases after they were replaced.",
   share: 0.1,
-  run: (trial) =>
-    names(trial, "a file that was renamed into place", async ({ own, other }, round) => {
+  run: (context) =>
+    names(context, "a file that was renamed into place", async ({ own, other }, round) => {
       const fresh = `fresh-${round}`;
       await sees(other, "state", round - 1);
       await sees(other, fresh, round);
       await replaceFile(own.disk, `${own.folder}/state`, contentOf(round));
-      const replaced = await delayUntil(trial, () => sees(other, "state", round));
+      const replaced = await delayUntil(context, () => sees(other, "state", round));
       if (replaced === null) return null;
       await replaceFile(own.disk, `${own.folder}/${fresh}`, contentOf(round));
-      const appeared = await delayUntil(trial, () => sees(other, fresh, round));
+      const appeared = await delayUntil(context, () => sees(other, fresh, round));
       await own.disk.remove(`${own.folder}/${fresh}`);
       return appeared === null ? null : Math.max(replaced, appeared);
     }),
@@ -70,29 +72,29 @@ export const listingCheck: Check = {
   name: "listing-visible",
   meaning: "Other brokers would not notice when brokers and topics are added or removed.",
   share: 0.1,
-  run: (trial) =>
-    names(trial, "a file that was created or removed", async ({ own, other }, round) => {
+  run: (context) =>
+    names(context, "a file that was created or removed", async ({ own, other }, round) => {
       const name = `listed-${round}`;
       const isListed = async () => (await other.disk.list(other.folder)).some((entry) => entry.name === name);
       await isListed();
       await writeNew(own.disk, `${own.folder}/${name}`, new Uint8Array(1));
-      const appeared = await delayUntil(trial, isListed);
+      const appeared = await delayUntil(context, isListed);
       await own.disk.remove(`${own.folder}/${name}`);
-      const gone = appeared === null ? null : await delayUntil(trial, async () => !await isListed());
+      const gone = appeared === null ? null : await delayUntil(context, async () => !await isListed());
       return appeared === null || gone === null ? null : Math.max(appeared, gone);
     }),
 };
 
 /** Runs rounds of a name change. `change` returns the visibility delay in ms, or null on timeout. */
 async function names(
-  trial: Trial,
+  context: CheckContext,
   what: string,
-  change: (trial: Trial, round: number) => Promise<number | null>,
+  change: (context: CheckContext, round: number) => Promise<number | null>,
 ): Promise<CheckOutcome> {
   let [rounds, late, maxDelayMs] = [0, 0, 0];
-  while (trial.hasRound(rounds, LEAST_ROUNDS)) {
-    const delayMs = await change(trial, ++rounds);
-    if (delayMs === null) return { ...neverFound(trial, what), counts: { rounds, late, maxDelayMs } };
+  while (context.hasRound(rounds, LEAST_ROUNDS)) {
+    const delayMs = await change(context, ++rounds);
+    if (delayMs === null) return { ...neverFound(context, what), counts: { rounds, late, maxDelayMs } };
     if (delayMs > 0) late++;
     maxDelayMs = Math.max(maxDelayMs, delayMs);
     // Delayed rounds are slow, and a few are enough.
@@ -100,7 +102,7 @@ async function names(
   }
   const counts = { rounds, late, maxDelayMs };
   if (late === 0) {
-    const finding = `${counted(rounds, "change")} visible immediately${throughWhat(trial)}`;
+    const finding = `${counted(rounds, "change")} visible immediately${throughWhat(context)}`;
     return { verdict: "pass", finding, counts };
   }
   const finding = `${what} was seen late ${late} of ${counted(rounds, "time")}, up to ${maxDelayMs} ms: ` +
@@ -109,7 +111,7 @@ async function names(
   return { verdict: "warn", finding, counts };
 }
 
-function neverFound({ boundMs }: Trial, what: string): CheckOutcome {
+function neverFound({ boundMs }: CheckContext, what: string): CheckOutcome {
   return { verdict: "fail", finding: `${what} was not seen through the other view within ${boundMs} ms` };
 }
 

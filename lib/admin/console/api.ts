@@ -109,7 +109,7 @@ export interface Cluster {
   brokers: Broker[];
   /** `leaders` has the node id for each partition, or -1. */
   topics: { name: string; leaders: number[] }[];
-  /** Recent ones, the latest first. */
+  /** Recent moves, the latest first. */
   moves: Move[];
 }
 
@@ -197,7 +197,7 @@ export interface Message {
   key: Payload | null;
   value: Payload | null;
   headers: [name: string, value: Payload | null][];
-  /** Whether anything was shortened. The operation `message` returns all of it. */
+  /** Whether anything was shortened. The operation `message` returns the whole record. */
   isCut: boolean;
 }
 

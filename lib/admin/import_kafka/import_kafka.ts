@@ -60,7 +60,7 @@ export interface ImportReport {
 
 /**
  * Runs the import; durable when it resolves.
- * @throws {ImportError} if the folders are not fit for it; nothing has been written then
+ * @throws {ImportError} if the folders cannot be imported; nothing has been written then
  * @throws {DiskError}
  */
 export async function importKafka(options: ImportOptions): Promise<ImportReport> {
@@ -220,7 +220,7 @@ class Import {
     this.#report.missing.push(`${topic}-${partition} is from another replica, and may lack records: ${message}.`);
   }
 
-  /** Calls `read` with a replica, and with the next best while it meets damage. */
+  /** Calls `read` with a replica, and with the next best replica whenever `read` finds damage. */
   async #withSpares<T>(replica: Replica, read: (replica: Replica) => Promise<T>): Promise<T> {
     try {
       return await read(replica);
@@ -286,7 +286,7 @@ class Import {
 
   #overridesOf(topic: string, metadata: KraftMetadata): TopicOverrides {
     const texts = new Map(metadata.settingsOf(topic));
-    // Without the cluster's defaults, retention could delete what Kafka kept. Dynamic ones have the topic's units.
+    // Without the cluster's defaults, retention could delete what Kafka kept. Dynamic defaults use topic units.
     for (const [name, [synonym]] of Object.entries(brokerSynonyms)) {
       const text = metadata.defaults.get(synonym.name);
       if (text !== undefined && !texts.has(name) && brokerSetting(synonym.name)?.effect === "applied") {

@@ -28,7 +28,7 @@ export interface PartitionRow {
   readonly chosen: number | null;
 }
 
-/** Returns one row for each broker, given those of all workers in the order of their node ids. */
+/** Returns one row for each broker, given the rows of all workers in the order of their node ids. */
 export function brokerRows(nodes: readonly BrokerRow[]): (BrokerRow & { readonly workers?: readonly BrokerRow[] })[] {
   return Array.from(byBroker(nodes), ([nodeId, workers]) => {
     const [first] = workers;

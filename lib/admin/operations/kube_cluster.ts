@@ -44,9 +44,9 @@ export async function findKubeCluster(api: KubeApi, name: string | undefined): P
   const resources = (await listIfServed(api, kafkaClusters)).filter((one) =>
     one.metadata.deletionTimestamp === undefined
   );
-  const entrances = await listIfServed(api, services, { labelSelector: `${CLUSTER_LABEL},${BOOTSTRAP}` });
+  const endpoints = await listIfServed(api, services, { labelSelector: `${CLUSTER_LABEL},${BOOTSTRAP}` });
   const nameOf = (service: KubeObject) => service.metadata.labels![CLUSTER_LABEL];
-  const known = [...new Set([...resources.map(({ metadata }) => metadata.name), ...entrances.map(nameOf)])].sort();
+  const known = [...new Set([...resources.map(({ metadata }) => metadata.name), ...endpoints.map(nameOf)])].sort();
   const chosen = name ?? known[0];
   if (name === undefined && known.length > 1) {
     throw new UsageError([`--cluster: namespace ${api.namespace} has several: ${known.join(", ")}`]);
@@ -56,7 +56,7 @@ export async function findKubeCluster(api: KubeApi, name: string | undefined): P
     const others = known.length > 0 ? `; there is ${known.join(", ")}` : "; check --namespace";
     throw new CommandFailure(`namespace ${api.namespace} has ${which}${others}`);
   }
-  const own = entrances.filter((service) => nameOf(service) === chosen);
+  const own = endpoints.filter((service) => nameOf(service) === chosen);
   const fromStatus = resources.filter(({ metadata }) => metadata.name === chosen).flatMap(statusAddresses);
   return {
     name: chosen,

@@ -2,12 +2,12 @@
  * Coalesces an operation that many ask for at once, such as the sync of a busy folder: all calls made while it is in
  * flight share the next run.
  *
- * Invariant: a call is settled only by a run that started after it.
+ * Invariant: a call is settled only by a run that started after the call.
  */
 
 export class Coalesced<T> {
   readonly #running = new Map<string, Promise<unknown>>();
-  /** The runs that start when the running ones have finished. */
+  /** The runs that start when the current runs have finished. */
   readonly #next = new Map<string, Promise<T>>();
 
   constructor(private readonly operation: (path: string) => Promise<T>) {}

@@ -9,7 +9,7 @@ import { Mutex } from "./mutex.ts";
 /** Longest run without yielding, in ms. */
 const LONG_MS = 5;
 
-/** Yields to the event loop whenever its steps add up to a long run. Many small requests can stall it, too. */
+/** Yields to the event loop whenever steps add up to a long run, as many small requests can. */
 export class Yielder {
   readonly #yieldToEventLoop: () => Promise<void>;
   #workedMs = 0;

@@ -23,7 +23,7 @@ const WINDOW_MS = 10_000;
 /** Clients choose most of the texts. */
 const MAX_FIELD_LENGTH = 1000;
 
-/** Who did something. A request's context is one. */
+/** Who did something. A request's context implements this interface. */
 export interface Actor {
   /** Absent if the client has not logged in. */
   readonly principal?: Principal;
@@ -61,7 +61,7 @@ export class Audit {
 
   /**
    * Records a failed authentication or a refused operation. A repetition within the window is only counted.
-   * @param rule names what has refused it; called only if the event is written
+   * @param rule names the rule that denied access; called only if the event is written
    */
   denied(message: string, actor: Actor, fields: LogFields = {}, rule?: () => string): void {
     this.#record("denial", message, actor, fields, rule);
@@ -82,7 +82,7 @@ export class Audit {
     const { from, linesPerWindow } = kinds[kind];
     if (this.#rank < auditLevels.indexOf(from)) return;
     // Unauthenticated clients have a separate limit, so that their events cannot displace the events of users.
-    const name = actor.principal ? kind : `${kind} of strangers`;
+    const name = actor.principal ? kind : `unauthenticated ${kind}`;
     const window = this.#windows.get(name) ?? this.#open(name, kind);
     if (window.written >= linesPerWindow) return void window.omitted++;
     const { principal, clientHost, clientId, listener } = actor;

@@ -21,11 +21,11 @@ export interface BrokerHealthState {
   /** Time since the session was last renewed, or since startup. */
   readonly sinceRenewalMs: number;
   readonly sessionMs: number;
-  /** Partitions assigned at startup that it has not yet tried to open. */
+  /** Partitions assigned at startup that the broker has not yet tried to open. */
   readonly toOpen: number;
   /** Set once shutdown was requested. */
   readonly isStopping: boolean;
-  /** Number of partitions and coordinator shards assigned to it. */
+  /** Number of partitions and coordinator shards assigned to the broker. */
   readonly duties: number;
   /** Whether the broker is being drained. */
   readonly isDraining: boolean;
@@ -67,26 +67,26 @@ export function brokerIsAlive({ superseded }: BrokerHealthState): HealthReport {
   return verdict([superseded]);
 }
 
-export function brokerIsReady(facts: BrokerHealthState): HealthReport {
+export function brokerIsReady(state: BrokerHealthState): HealthReport {
   return verdict([
-    facts.superseded,
-    facts.isStarted ? null : "starting: waiting for cluster state from the volume",
+    state.superseded,
+    state.isStarted ? null : "starting: waiting for cluster state from the volume",
     // A broker also has no session after a clean shutdown.
-    facts.isStarted && !facts.hasSession && !(facts.isStopping && facts.duties === 0)
+    state.isStarted && !state.hasSession && !(state.isStopping && state.duties === 0)
       ? "no session: leading no partitions until a new session is written to the volume"
       : null,
-    facts.isStarted && facts.toOpen > 0 ? `${counted(facts.toOpen)} to be opened` : null,
-    facts.isStopping && facts.duties === 0 ? HANDED_OVER : null,
+    state.isStarted && state.toOpen > 0 ? `${counted(state.toOpen)} to be opened` : null,
+    state.isStopping && state.duties === 0 ? HANDED_OVER : null,
   ]);
 }
 
-export function brokerIsHealthy(facts: BrokerHealthState): HealthReport {
-  const { stalled } = facts;
+export function brokerIsHealthy(state: BrokerHealthState): HealthReport {
+  const { stalled } = state;
   const more = stalled.length - LISTED_PARTITIONS;
   return verdict([
-    ...brokerIsReady(facts).reasons,
-    volumeProblem(facts),
-    ...facts.volumeProblems,
+    ...brokerIsReady(state).reasons,
+    volumeProblem(state),
+    ...state.volumeProblems,
     ...stalled.slice(0, LISTED_PARTITIONS),
     more > 0 ? `and ${counted(more)} more` : null,
   ]);
@@ -103,8 +103,8 @@ export function controllerIsReady(
   ]);
 }
 
-export function controllerIsHealthy(facts: ControllerHealthState): HealthReport {
-  return verdict([...controllerIsReady(facts).reasons, volumeProblem(facts), ...facts.operatorProblems ?? []]);
+export function controllerIsHealthy(state: ControllerHealthState): HealthReport {
+  return verdict([...controllerIsReady(state).reasons, volumeProblem(state), ...state.operatorProblems ?? []]);
 }
 
 /** Reports an overdue renewal. A session is renewed every quarter of its duration. */

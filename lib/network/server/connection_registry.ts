@@ -1,4 +1,4 @@
-/** Tracks all connections of a worker: enforces the limits, closes idle ones, and closes all at shutdown. */
+/** Tracks all connections of a worker: enforces the limits, closes idle connections, and closes all at shutdown. */
 
 import { repeat, type Timer } from "../../base/clock.ts";
 import { parseAddress, parseHostAddress } from "../../base/ip_address.ts";
@@ -6,7 +6,7 @@ import type { BrokerConfig } from "../../config/broker_config.ts";
 import { Connection, type ConnectionOrigin, type ConnectionServices, type Socket } from "./connection.ts";
 
 /** A listener rests for a millisecond after this many clients that have yet to log in. Log-ins are slower anyway. */
-const STRANGERS_PER_REST = 2;
+const LOGINS_PER_PAUSE = 2;
 
 /** The current limits. They may change at runtime. */
 export interface ConnectionLimits {
@@ -64,7 +64,7 @@ export class ConnectionRegistry {
   readonly #connections = new Set<Connection>();
   readonly #countByHost = new Map<string, number>();
   #nextId = 1;
-  #strangers = 0;
+  #loginCount = 0;
   /** The share of the process's file descriptors. */
   #maxOpen = Infinity;
   #sweep: Timer | null = null;
@@ -81,7 +81,9 @@ export class ConnectionRegistry {
     return this.#connections;
   }
 
-  /** Serves a socket as a connection, or closes it if a limit is reached. Returns the ms to wait before the next. */
+  /**
+   * Serves a socket, or closes it if a limit is reached. Returns the ms to wait before the next accept.
+   */
   admit(
     socket: Socket,
     { listener, clientHost, clientPort }: Omit<ConnectionOrigin, "connectionId">,
@@ -103,8 +105,8 @@ export class ConnectionRegistry {
     this.#connections.add(connection);
     this.#sweep ??= repeat(this.#services.clock, () => this.#sweepIntervalMs(), () => this.#closeIdle());
     connection.serve().then(() => this.#remove(connection));
-    const rests = connection.connectionState.login?.isPending && ++this.#strangers % STRANGERS_PER_REST === 0;
-    return Math.max(this.#limits.accepted?.() ?? 0, rests ? 1 : 0);
+    const pauses = connection.connectionState.login?.isPending && ++this.#loginCount % LOGINS_PER_PAUSE === 0;
+    return Math.max(this.#limits.accepted?.() ?? 0, pauses ? 1 : 0);
   }
 
   /** Limits the connections because file descriptors are scarce. Closes the newest ones that exceed the limit. */

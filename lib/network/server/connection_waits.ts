@@ -18,7 +18,7 @@ export class ConnectionWaits {
     const { promise, resolve, reject } = Promise.withResolvers<T | null>();
     const watcher = whenSettled(work, () => {
       this.#pending.delete(work);
-      // A map that has grown old keeps its deleted entries alive through minor collections, which makes those slow.
+      // An old-generation map keeps deleted entries alive through minor collections, which slows them down.
       if (this.#pending.size === 0) this.#pending = new Map();
       work.then(resolve, reject);
     });

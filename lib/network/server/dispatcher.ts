@@ -308,7 +308,7 @@ export class Dispatcher {
     this.#answerError(exchange, known ? error.code : ErrorCode.UNKNOWN_SERVER_ERROR);
   }
 
-  /** Sets a response with only an error code. If it has no such field, marks the exchange fatal and returns false. */
+  /** Sets a response with only an error code. Without such a field, marks the exchange fatal and returns false. */
   #answerError(exchange: Exchange, errorCode: ErrorCode): boolean {
     const response = errorResponse(exchange.handler.response, exchange.responseVersion, errorCode);
     exchange.response = response;

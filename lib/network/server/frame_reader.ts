@@ -46,7 +46,7 @@ export class FrameReader {
   /** Size of the largest complete frame so far. */
   #provenBytes = 0;
 
-  /** `maxFrameBytes` is the maximum frame length, excluding the length prefix. `admits` can refuse shorter ones. */
+  /** `maxFrameBytes` is the maximum frame length, excluding the length prefix. `admits` can refuse shorter frames. */
   constructor(
     maxFrameBytes: number,
     buffers: FrameBuffers,

@@ -74,7 +74,7 @@ export interface Handler<Req, Res> {
   readonly largeReplies?: boolean;
   /** Whether this is an inter-broker API, which is not advertised to clients. */
   readonly betweenBrokers?: boolean;
-  /** Returns whether ApiVersions lists the API for this client. By default it does. */
+  /** Returns whether ApiVersions lists the API for this client. Default: true. */
   isListedFor?(context: RequestContext): boolean;
   /**
    * Handles a request. Returns null if the request has no response.

@@ -17,7 +17,7 @@ import { Backoff } from "../../base/async/retry.ts";
 const ACCEPT_BACKOFF = { minMs: 10, maxMs: 1000 };
 /** Accept failures are logged at most this often. */
 const LOG_INTERVAL_MS = 10_000;
-/** In a burst of connections, the open ones get their turn after this many. */
+/** In a burst of connections, the listener yields to open connections after this many accepts. */
 const ACCEPTS_PER_TURN = 4;
 
 /** A listener's bind and advertised addresses. */

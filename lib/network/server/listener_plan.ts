@@ -45,13 +45,13 @@ export function planListeners(config: BrokerConfig, hostname: string): ListenerA
   problems.push(...securityProblems(config));
   if (problems.length > 0) return { problems };
   return [...listeners].map(([name, { host, port }]) => {
-    const told = advertised.get(name);
+    const endpoint = advertised.get(name);
     return {
       name,
       hostname: host,
       port,
-      advertisedHost: told?.host || (isWildcard(host) ? hostname : host),
-      advertisedPort: told === undefined || told.port === 0 ? null : told.port,
+      advertisedHost: endpoint?.host || (isWildcard(host) ? hostname : host),
+      advertisedPort: endpoint === undefined || endpoint.port === 0 ? null : endpoint.port,
     };
   });
 }

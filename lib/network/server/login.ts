@@ -3,7 +3,7 @@
 import type { ErrorCode } from "../../base/errors.ts";
 import type { Principal } from "../../base/principal.ts";
 
-/** The server name that a broker sends to another one, to say that it will log in without a certificate. */
+/** The TLS server name by which a broker announces that it will log in without a certificate. */
 export const BROKER_SERVER_NAME = "kaas-broker.invalid";
 
 /** The outcome of a TLS handshake. Certificates are DER. */

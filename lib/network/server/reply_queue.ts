@@ -163,7 +163,7 @@ export class ReplyQueue {
     if (batch !== null) this.#dismiss(batch);
   }
 
-  /** Drops all responses except those being written. Pending ones are released when they complete. */
+  /** Drops all responses except those being written. Pending responses are released when they complete. */
   discard(): void {
     this.#ended = true;
     const waiting = this.#waiting.slice(this.#head);

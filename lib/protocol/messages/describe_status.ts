@@ -37,7 +37,7 @@ export const describeStatusResponse = message(
       fromNodeId: int32(),
       /** `handover`, `failover`, `stall` or `unknown`. */
       cause: string(),
-      /** When this broker had opened it, in wall-clock ms. */
+      /** When this broker had opened the partition, in wall-clock ms. */
       atMs: int64(),
       unavailableMs: float64(),
     })),
@@ -66,7 +66,7 @@ export const describeStatusResponse = message(
         lagMs: int64(),
       })),
     })),
-    /** Oldest first. Only the coordinator has it, and only for a caller who may describe all of the group's topics. */
+    /** Oldest first. Only from the coordinator, and only for a caller who may describe all of the group's topics. */
     lagHistory: array(struct({ atMs: int64(), lag: int64(), lagMs: int64() })).tagged(0, 0),
   },
 );

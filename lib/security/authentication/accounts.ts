@@ -49,7 +49,7 @@ const MAX_WAITING_HASHES = 4096;
 const MAX_PLAIN_LENGTH = 8192;
 
 export class Accounts {
-  /** The key of made-up salts. Where clients see them, it must not differ between brokers or restarts. */
+  /** The key of fake salts. Salts that clients see must not differ between brokers or restarts. */
   saltKey: Uint8Array | string = randomText();
   /** Passwords are hashed one at a time, because hashing shares its threads with the volume. */
   readonly #hashes = new Mutex();

@@ -42,7 +42,7 @@ export interface AuthenticationOptions extends StateOptions {
   readonly tls: readonly ListenerTls[];
 }
 
-/** A part of a process. Nobody can log in before it has started. */
+/** Authenticates the clients of a process. Nobody can log in before `start`. */
 export class Authentication {
   readonly users: UserStore;
   /** Null unless `delegation.token.secret.key` is set. */
@@ -149,7 +149,7 @@ export class Authentication {
     const [, name, password] = /^([^:]+):(.+)$/s.exec(fromBase64(value ?? "").toString()) ?? [];
     if (name === undefined) throw new LoginFailure("malformed Authorization header");
     const configured = listeners.flatMap((security) => configuredPasswords(security, name));
-    // PLAIN accepts any stored credential. Without it, one of a disabled mechanism opens no listener.
+    // PLAIN accepts any stored credential. Without PLAIN, a disabled mechanism's credential opens no listener.
     const enabled = new Set(listeners.flatMap(({ mechanisms }) => mechanisms));
     const scram = [...enabled].filter(isScramMechanism);
     const only = scram.length === 1 && !enabled.has("PLAIN") ? scram[0] : undefined;

@@ -2,12 +2,12 @@
 
 import { type Clock, nextTurn, sleep } from "../../base/clock.ts";
 
-/** Enough for everything but an unusually large OAuth token. With its length, it fits the connection's own buffer. */
+/** Enough for all but an unusually large OAuth token. Frame and length prefix fit the connection's own buffer. */
 const SMALL_FRAME_BYTES = 16 * 1024 - 4;
 /** How many clients may send larger frames at once. */
 const MAX_LARGE_SENDERS = 64;
 /** The pause between turns, so that log-ins never take the whole event loop. */
-const REST_MS = 2;
+const PAUSE_MS = 2;
 /** Timers fire late on a busy broker. One step runs per this many ms of delay, or a burst would time out. */
 const MS_PER_STEP = 4;
 const MAX_STEPS_PER_TURN = 32;
@@ -86,7 +86,7 @@ export class PendingLogins {
       const startMs = this.clock.monotonicMs();
       // The steps must end before the rest begins. Otherwise its timer is due at once, and no socket is polled.
       await nextTurn();
-      await sleep(this.clock, REST_MS);
+      await sleep(this.clock, PAUSE_MS);
       steps = Math.min(Math.floor((this.clock.monotonicMs() - startMs) / MS_PER_STEP) || 1, MAX_STEPS_PER_TURN);
     }
     this.#isPacing = false;

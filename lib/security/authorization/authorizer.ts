@@ -28,7 +28,7 @@ const denials: Record<ResourceKind, ErrorCode> = {
   user: ErrorCode.DELEGATION_TOKEN_AUTHORIZATION_FAILED,
 };
 
-/** A client with a principal. A request's context is one. */
+/** A client with a principal. A request's context implements this interface. */
 export interface Caller extends Actor {
   readonly principal: Principal;
 }

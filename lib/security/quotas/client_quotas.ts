@@ -13,7 +13,7 @@ import type { Principal } from "../../base/principal.ts";
 import type { AppliedQuota, QuotaKind, QuotaTable } from "./quota_table.ts";
 import { type BucketTerms, TokenBucket, waitMs } from "./token_bucket.ts";
 
-/** Minimum number of buckets that triggers a sweep of the full ones. */
+/** Minimum number of buckets that triggers a sweep of the full buckets. */
 const SWEEP_FROM = 1000;
 
 /** The client that a quota applies to. */

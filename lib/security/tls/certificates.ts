@@ -135,7 +135,7 @@ export function verifiedPath(presented: readonly Certificate[], trust: Trust, no
   return path;
 }
 
-/** Returns the certificates of a verified path that it needs from the trust store. */
+/** Returns the certificates of a verified path that come from the trust store. */
 export function trustedPart(path: readonly Certificate[], presented: readonly Certificate[]): Certificate[] {
   return path.filter((one, at) => at === path.length - 1 || !isIn(presented, one));
 }

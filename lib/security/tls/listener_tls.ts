@@ -141,7 +141,7 @@ export class ListenerTls {
           ? [security.get("ssl.keystore.certificate.chain"), security.get("ssl.keystore.key")]
           : files.map((file) => storeAsPem(file, security.get("ssl.keystore.password")));
         const identity = identityIn(texts.join("\n"), security.get("ssl.key.password"), clock.wallMs());
-        // The runtime would not check that whoever presents it to a broker has its key.
+        // The runtime would not check that whoever presents such a certificate to a broker has the key.
         if (security.isInterBroker && !identity.certificate.isVersion3) {
           throw new Error(
             "the inter-broker listener needs a certificate of X.509 version 3; issue it with a subjectAltName",

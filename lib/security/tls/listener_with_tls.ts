@@ -151,7 +151,7 @@ class Handshakes {
     if (suites.length > 0 && !suites.includes(standardName)) {
       throw new Error(`${standardName} is not in ssl.cipher.suites`);
     }
-    // A session resumed from another listener can bring certificates that this one has not asked for.
+    // A session resumed from another listener can bring certificates that this listener has not asked for.
     let next = security.clientAuth === "none" ? null : socket.getPeerCertificate(true);
     const chain = new Set<DetailedPeerCertificate>();
     for (; next?.raw && !chain.has(next) && chain.size < MAX_CHAIN_LENGTH; next = next.issuerCertificate) {

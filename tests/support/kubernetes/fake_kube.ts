@@ -168,18 +168,18 @@ export class FakeKube {
     const stored = { ...object, metadata: { ...object.metadata, resourceVersion: String(++this.#version) } };
     const before = this.#objects.get(key) ?? null;
     this.#objects.set(key, stored);
-    this.#tell(kind, { type, object: stored }, before);
+    this.#emitEvent(kind, { type, object: stored }, before);
     return stored;
   }
 
   #gone(kind: ResourceKind, key: string, object: KubeObject): KubeObject {
     this.#objects.delete(key);
     const last = { ...object, metadata: { ...object.metadata, resourceVersion: String(++this.#version) } };
-    this.#tell(kind, { type: "DELETED", object: last }, object);
+    this.#emitEvent(kind, { type: "DELETED", object: last }, object);
     return last;
   }
 
-  #tell({ plural }: ResourceKind, event: Change["event"], before: KubeObject | null): void {
+  #emitEvent({ plural }: ResourceKind, event: Change["event"], before: KubeObject | null): void {
     const change = { version: this.#version, plural, event, before };
     this.#changes.push(change);
     for (const watcher of this.#watchers) if (watcher.plural === plural) show(change, watcher);

@@ -44,17 +44,17 @@ export class Gateway {
   readonly #schemes: readonly string[];
   #idle: ReturnType<typeof setTimeout> | undefined;
 
-  /** @param entrances the listeners whose ways of logging in the console accepts */
+  /** @param loginListeners the listeners whose ways of logging in the console accepts */
   constructor(
     private readonly broker: RunningBroker,
     private readonly settings: HostSettings & ConsoleSettings,
-    private readonly entrances: readonly ListenerSecurity[],
+    private readonly loginListeners: readonly ListenerSecurity[],
   ) {
     const own = broker.advertised.map(({ host }) => host);
     this.#hosts = [...settings.hosts, ...own, settings.address?.hostname ?? "localhost"].map((name) =>
       name.toLowerCase()
     );
-    const mechanisms = entrances.flatMap(({ mechanisms }) => mechanisms);
+    const mechanisms = loginListeners.flatMap(({ mechanisms }) => mechanisms);
     this.#schemes = [...new Set(mechanisms.map((name) => name === "OAUTHBEARER" ? "Bearer" : "Basic"))];
   }
 
@@ -107,7 +107,7 @@ export class Gateway {
     const { authentication, authorizer } = this.broker;
     const authorization = headers.get("authorization") ?? "";
     const isOffered = this.#schemes.includes(authorization.split(" ")[0]);
-    const proof = isOffered ? await authentication.httpLogin(authorization, clientHost, this.entrances) : null;
+    const proof = isOffered ? await authentication.httpLogin(authorization, clientHost, this.loginListeners) : null;
     if (proof === null) return jsonReply({ error: "these credentials are not valid" }, 401);
     authorizer.audit.loggedIn({ principal: proof.principal, clientHost }, { mechanism: "console" });
     return jsonReply(this.#sessions.open(proof));
@@ -138,8 +138,8 @@ export class Gateway {
     const { name, hasTls } = interBrokerListener(config)!;
     const at = listeners.findIndex((one) => one.name === name);
     const isOpen = !authentication.isSecured && authorizer.mode === "off" && !hasTls;
-    const [entrance] = this.entrances;
-    const { host, port } = advertised.find((one) => one.name === entrance.name)!;
+    const [loginListener] = this.loginListeners;
+    const { host, port } = advertised.find((one) => one.name === loginListener.name)!;
     return {
       ...{ dataFolder, isReadOnly, registryUrl },
       listener: { bound: listeners[at], advertised: advertised[at], hasTls },
@@ -147,8 +147,8 @@ export class Gateway {
       brokersKey: isOpen ? null : await secret.derive("brokers"),
       kcat: [
         ...["-b", formatAddress({ host, port })],
-        ...entrance.protocol === "PLAINTEXT" ? [] : ["-X", `security.protocol=${entrance.protocol}`],
-        ...entrance.hasSasl ? ["-X", `sasl.mechanism=${entrance.mechanisms[0]}`] : [],
+        ...loginListener.protocol === "PLAINTEXT" ? [] : ["-X", `security.protocol=${loginListener.protocol}`],
+        ...loginListener.hasSasl ? ["-X", `sasl.mechanism=${loginListener.mechanisms[0]}`] : [],
       ],
     };
   }

@@ -19,11 +19,13 @@ export interface RunningConsole {
 export function startConsole(broker: RunningBroker, settings: HostSettings, logger: Logger): RunningConsole | null {
   if (settings.console === null) return null;
   // A password must not open the console where it would not open a listener.
-  const entrances = listenerSecurities(settings.config)
+  const loginListeners = listenerSecurities(settings.config)
     .filter(({ hasSasl, clientAuth }) => !broker.authentication.isSecured || (hasSasl && clientAuth !== "required"));
   try {
-    if (entrances.length === 0) throw new Error("it needs a SASL listener that does not require a client certificate");
-    return listen(broker, { ...settings, ...settings.console }, entrances, logger);
+    if (loginListeners.length === 0) {
+      throw new Error("it needs a SASL listener that does not require a client certificate");
+    }
+    return listen(broker, { ...settings, ...settings.console }, loginListeners, logger);
   } catch (error) {
     logger[settings.console.address ? "warn" : "info"]("the console is off", {
       reason: errorText(error, { forPeople: true }),
@@ -35,19 +37,19 @@ export function startConsole(broker: RunningBroker, settings: HostSettings, logg
 function listen(
   broker: RunningBroker,
   settings: HostSettings & ConsoleSettings,
-  entrances: ListenerSecurity[],
+  loginListeners: ListenerSecurity[],
   logger: Logger,
 ): RunningConsole {
   const { hostname, port: wantedPort } = settings.address ?? DEFAULT_ADDRESS;
   const isLocal = /^(localhost|127\.[\d.]+|::1)$/i.test(hostname);
-  const tls = isLocal ? undefined : broker.authentication.tlsOf(entrances.find(({ hasTls }) => hasTls)?.name);
+  const tls = isLocal ? undefined : broker.authentication.tlsOf(loginListeners.find(({ hasTls }) => hasTls)?.name);
   let gateway: Promise<Gateway> | undefined;
   const onError = (error: unknown) => {
     logger.error("the console failed", { error });
     return Response.json({ error: "the console failed; see the broker's log" }, { status: 500 });
   };
   const answer = async (request: Request, clientHost: string) => {
-    gateway ??= import("./gateway.ts").then(({ Gateway }) => new Gateway(broker, settings, entrances));
+    gateway ??= import("./gateway.ts").then(({ Gateway }) => new Gateway(broker, settings, loginListeners));
     return await (await gateway).answer(request, clientHost);
   };
   const serve = (port: number) =>

@@ -81,7 +81,7 @@ async function answer(task: Task & { id: number }): Promise<Reply> {
   }
 }
 
-/** Serves the main thread until it ends this one. */
+/** Serves calls from the main thread until this thread is terminated. */
 export function serveConsole(): void {
   self.onmessage = ({ data: task }) =>
     void answer(task).then(

@@ -55,7 +55,7 @@ const MAX_RESOURCES = 100;
 /** The envelope of a Java client's push has three fields for each metric. */
 const MAX_FIELDS = 50_000;
 
-/** Counts fields. A megabyte of empty ones compresses to nothing, and would stall the event loop. */
+/** Counts fields. A megabyte of empty fields compresses to nothing, and would stall the event loop. */
 class BoundedReader extends protobuf.Reader {
   #left = MAX_FIELDS;
 

@@ -26,7 +26,7 @@ export class OtlpSender {
     return !this.#isFailing;
   }
 
-  /** Ends the requests in flight. Later ones fail. */
+  /** Ends the requests in flight. Later requests fail. */
   close(): void {
     this.#closing.abort();
     this.#client?.close();

@@ -105,7 +105,7 @@ export class Secrets {
     return cert;
   }
 
-  /** Returns the key pair `<prefix>.crt` and `<prefix>.key` of a Secret, or a new one if it is due or no longer fits. */
+  /** Returns a Secret's `<prefix>.crt` and `<prefix>.key`, or a new pair if they expire soon or no longer match. */
   async keyPair(
     present: KubeObject | null,
     prefix: string,
@@ -115,20 +115,20 @@ export class Secrets {
     const { clock, cluster } = this.context;
     const authority = await this.authorityCertificate(role);
     const issuedFor = createHash("sha256").update(JSON.stringify([authority, subject])).digest("hex");
-    const facts = { authority, annotations: { [ISSUED_FOR]: issuedFor } };
+    const fields = { authority, annotations: { [ISSUED_FOR]: issuedFor } };
     const held = { cert: secretText(present, `${prefix}.crt`), key: secretText(present, `${prefix}.key`) };
     const nowMs = clock.wallMs();
     const fits = present?.metadata.annotations?.[ISSUED_FOR] === issuedFor;
     // A certificate that was issued while the clock was ahead is not valid yet.
     const isValid = [nowMs, nowMs + RENEWAL_MS].every((atMs) => keyPairProblem(held, atMs) === null);
-    if (fits && isValid) return { ...held, ...facts };
+    if (fits && isValid) return { ...held, ...fields };
     const issuer = { cert: authority, key: await this.require(`${cluster}-${role}-ca`, "ca.key") };
     const unusable = (why: string) => new SecretError(`the Secret ${cluster}-${role}-ca cannot sign: ${why}`);
     const problem = keyPairProblem(issuer, nowMs);
     if (problem !== null) throw unusable(problem);
     const issued = await issueCertificate({ ...subject, issuer, nowMs, days: CERTIFICATE_DAYS }).catch(() => null);
     if (issued === null) throw unusable("its key is not RSA");
-    return { ...issued, ...facts };
+    return { ...issued, ...fields };
   }
 
   async #createUnowned(name: string, values: Texts): Promise<void> {

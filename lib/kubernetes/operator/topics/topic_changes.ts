@@ -52,7 +52,7 @@ export interface TopicChanges {
 
 export interface TopicPlanInput {
   readonly resource: KubeObject;
-  /** The resources for the same topic; may include this one. */
+  /** The resources for the same topic; may include `resource`. */
   readonly rivals: readonly KubeObject[];
   readonly policy: TopicPolicy;
   /** Id of the topic that the resource owns; undefined if it has none yet. */
@@ -73,8 +73,8 @@ export function planTopicResource(input: TopicPlanInput): TopicChanges {
   const { resource, policy, topic, ownId } = input;
   const parsed = parseTopic(resource);
   const topicName = topicNameOf(resource);
-  const elder = ownerOf(input, topicName);
-  const isOwner = elder === null && !isInternalTopic(topicName);
+  const owner = ownerOf(input, topicName);
+  const isOwner = owner === null && !isInternalTopic(topicName);
   const plan = (action: TopicAction, ready: ConditionStatus = isReady): TopicChanges => ({
     action,
     ready,
@@ -86,8 +86,8 @@ export function planTopicResource(input: TopicPlanInput): TopicChanges {
   if (suspension !== null) return plan({ kind: "settled" }, suspension);
   if ("problem" in parsed) return plan({ kind: "settled" }, notReady("InvalidSpec", parsed.problem));
   const { spec } = parsed;
-  if (elder !== null) {
-    const problem = `topic ${topicName} belongs to KafkaTopic ${elder.metadata.name}, which is older`;
+  if (owner !== null) {
+    const problem = `topic ${topicName} belongs to KafkaTopic ${owner.metadata.name}, which is older`;
     return plan({ kind: "settled" }, notReady("NameConflict", problem));
   }
   const followsTopic = resource.metadata.labels?.[MANAGED_BY_LABEL] === "clients";
@@ -139,10 +139,10 @@ const isReady: ConditionStatus = {
 
 /** Returns the older resource that owns the topic, or null. */
 function ownerOf({ resource, rivals }: TopicPlanInput, topicName: string): KubeObject | null {
-  const elders = rivals.filter((other) =>
+  const older = rivals.filter((other) =>
     other.metadata.name !== resource.metadata.name && topicNameOf(other) === topicName && isOlder(other, resource)
   );
-  return elders.length === 0 ? null : elders.reduce((a, b) => isOlder(a, b) ? a : b);
+  return older.length === 0 ? null : older.reduce((a, b) => isOlder(a, b) ? a : b);
 }
 
 function isOlder(a: KubeObject, b: KubeObject): boolean {

@@ -1,5 +1,5 @@
 /**
- * Decides whether a topic is deleted with its KafkaTopic. When in doubt, it is kept.
+ * Decides whether a topic is deleted with its KafkaTopic. When in doubt, the topic is kept.
  *
  * The policy in force is stored in the resource's status and in the topic's folder, so it outlives the KafkaCluster and
  * the controller. The folder also names the one resource whose deletion counts.
@@ -8,7 +8,7 @@ import { KubeError, type KubeObject } from "../../api.ts";
 import { notReady, statusOf } from "../shared/conditions.ts";
 import { type DeletionPolicy, kafkaClusters, kafkaTopics, type TopicPolicy, topicPolicyOf } from "../shared/kinds.ts";
 import type { OperatorContext } from "../shared/operator_context.ts";
-import { tell } from "../shared/reporting.ts";
+import { emitEvent } from "../shared/reporting.ts";
 import type { TopicAdmin, TopicIdentity } from "./topic_admin.ts";
 import { topicNameOf } from "./topic_changes.ts";
 
@@ -69,7 +69,7 @@ export class TopicDeletion {
     logger.info("deleting topic", fields);
     const refusal = await this.topics.delete(topic);
     if (refusal === null) return;
-    await tell(this.context, resource, notReady(refusal.reason, refusal.message));
+    await emitEvent(this.context, resource, notReady(refusal.reason, refusal.message));
     throw new Error(`cannot delete topic ${topic.name}: ${refusal.message}`);
   }
 

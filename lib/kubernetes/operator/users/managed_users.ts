@@ -44,7 +44,7 @@ export interface WantedUser {
   readonly username: string;
   readonly acls?: readonly Acl[];
   readonly quotas?: QuotaValues;
-  /** While the password cannot be read, it is null and the credential stays. */
+  /** A password that cannot be read is null, which keeps the stored credential. */
   readonly login?: { readonly mechanism: ScramMechanism; readonly password: string | null };
 }
 
@@ -190,7 +190,7 @@ async function loginChange(store: UserStore, { username: name, login }: WantedUs
   return changes.length === 0 ? null : () => store.alter(() => changes);
 }
 
-/** Running brokers still have the content of a lost file. Rewriting it from here would replace that. */
+/** Running brokers still hold a lost file's content in memory. A write from here would discard that content. */
 function assertNotLost({ isLost }: Stores[keyof Stores], part: typeof parts[number]): void {
   if (!isLost) return;
   const file = part === "login" ? "credentials.json" : `${part}.json`;

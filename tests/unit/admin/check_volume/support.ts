@@ -8,7 +8,7 @@ import type { Clock } from "../../../../lib/base/clock.ts";
 import type { Disk, FileHandle } from "../../../../lib/volume/disk/disk.ts";
 import { probeLocks } from "../../../../lib/volume/disk/machine.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
-import { type Check, type CheckResult, runCheck, type Trial } from "../../../../lib/admin/check_volume/check.ts";
+import { type Check, type CheckContext, type CheckResult, runCheck } from "../../../../lib/admin/check_volume/check.ts";
 import { checkVolume, type VolumeCheckOptions } from "../../../../lib/admin/check_volume/run.ts";
 import { openBelow } from "../../../support/processes/open_descriptors.ts";
 
@@ -72,7 +72,7 @@ export function diskWithHandles(change: (handle: FileHandle) => Partial<FileHand
 
 /** Runs one check with its least amount of work; `other` is the disk of the second view. */
 export function runOne(check: Check, folder: string, own: Disk, other: Disk = own): Promise<CheckResult> {
-  const trial: Trial = {
+  const context: CheckContext = {
     own: { disk: own, folder },
     other: { disk: other, folder },
     areTwoMounts: own !== other,
@@ -81,7 +81,7 @@ export function runOne(check: Check, folder: string, own: Disk, other: Disk = ow
     boundMs: 5000,
     hasRound: (done, least) => done < least,
   };
-  return runCheck(check, trial);
+  return runCheck(check, context);
 }
 
 /** All checks with their least amount of work. */

@@ -23,7 +23,7 @@ for (const [type, items] of [[avro.types.ArrayType, "itemsType"], [avro.types.Ma
   const prototype = type.prototype as unknown as Readable & Record<typeof items, Readable>;
   const read = prototype._read;
   prototype._read = function (tap) {
-    // The first block is counted before it is allocated, and later ones item by item.
+    // The first block is counted before it is allocated, and later blocks item by item.
     const { pos } = tap;
     let counted = Math.abs(tap.readLong());
     tap.pos = pos;

@@ -82,7 +82,7 @@ export class SchemaRegistry {
       : { format: "Avro", toJson: (await import("./avro.ts")).avroDecoder(schemas) };
   }
 
-  /** Returns the schema after all that it depends on. */
+  /** Returns the schema's dependencies, followed by the schema. */
   async #withReferences({ schema, references }: Registered, seen: Set<string>): Promise<string[]> {
     const schemas: string[] = [];
     for (const { subject, version } of references ?? []) {

@@ -65,7 +65,7 @@ interface FormProps {
   isDangerous?: boolean;
   isDisabled?: boolean;
   isInline?: boolean;
-  /** Gets the values by field name. The form shows what it throws. */
+  /** Receives the values by field name. The form shows any error that is thrown. */
   run(values: Record<string, string>): unknown;
   children?: ComponentChildren;
 }

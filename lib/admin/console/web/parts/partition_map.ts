@@ -90,10 +90,10 @@ export class PartitionMap {
     context.scale(devicePixelRatio, devicePixelRatio);
     const size = this.#pitch - (this.#pitch > 12 ? 3 : this.#pitch > 2 ? 1 : 0);
     const nowMs = performance.now();
-    let isFlying = false;
+    let isMoving = false;
     for (const square of this.#squares.values()) {
       const { x, y } = positionOf(square, nowMs);
-      isFlying ||= nowMs - square.sinceMs < FLIGHT_MS;
+      isMoving ||= nowMs - square.sinceMs < FLIGHT_MS;
       context.globalAlpha = (this.#highlighted ?? square.topic) === square.topic ? 1 : 0.2;
       context.fillStyle = square.color;
       if (size < 8) context.fillRect(x, y, size, size);
@@ -103,7 +103,7 @@ export class PartitionMap {
         context.fill();
       }
     }
-    if (isFlying) this.#frame = requestAnimationFrame(() => this.#draw());
+    if (isMoving) this.#frame = requestAnimationFrame(() => this.#draw());
   }
 }
 

@@ -1,4 +1,4 @@
-/** The settings of a topic or a broker, with their documentation and source. Changed ones come first. */
+/** The settings of a topic or a broker, with their documentation and source. Changed settings come first. */
 
 import type { Right, Setting, SettingsOwner } from "../../api.ts";
 import { change, useQuery } from "../server.ts";
