@@ -202,7 +202,7 @@ securityTest(
       "listener.name.mutual.ssl.truststore.password": PASSWORD,
       "listener.name.ssl.ssl.keystore.certificate.chain": pki.read("broker.crt"),
       "listener.name.ssl.ssl.keystore.key": pki.read("broker.key"),
-      "listener.name.brief.connections.max.reauth.ms": "2000",
+      "listener.name.brief.connections.max.reauth.ms": "6000",
       "sasl.enabled.mechanisms": saslMechanisms.join(),
       "sasl.oauthbearer.jwks.endpoint.url": `${provider.issuer}/jwks`,
       "sasl.oauthbearer.expected.issuer": provider.issuer,

@@ -91,13 +91,13 @@ async function answers(wire: WireBroker, request: AnyMessage, response: AnyMessa
   return true;
 }
 
-for (const { request, response } of handlersOf({} as Broker)) {
-  const api = request.name.replace(/Request$/, "");
-  Deno.test(`${api} answers in each of its versions, whatever the client id`, async () => {
-    await withWireBroker(async (wire) => {
-      for (let version = request.minVersion; version <= request.maxVersion; version++) {
-        assert.ok(await answers(wire, request, response, version), `version ${version} closes the connection`);
-      }
-    });
-  });
-}
+Deno.test("Each API answers in each of its versions, whatever the client id", (t) =>
+  withWireBroker(async (wire) => {
+    for (const { request, response } of handlersOf({} as Broker)) {
+      await t.step(request.name, async () => {
+        for (let version = request.minVersion; version <= request.maxVersion; version++) {
+          assert.ok(await answers(wire, request, response, version), `version ${version} closes the connection`);
+        }
+      });
+    }
+  }));

@@ -10,15 +10,39 @@ export type Tier = "quick" | "rest" | "full" | "soak";
 const QUICK_SUITES = ["unit", "conformance", "broker", "simulation", "smoke"];
 
 const CLUSTER_SWARM = "tests/simulation/cluster/cluster_swarm_test.ts";
-const STORAGE_SWARM = "tests/simulation/storage/storage_swarm_test.ts";
 
-/** These start first, in this order, so that no long file runs alone at the end. The suites of the rest follow. */
+/** The quick tier runs round 0 of each test's seeds. The rest continues the costly simulations. */
+const FURTHER_ROUNDS = [
+  jobOf(CLUSTER_SWARM, rounds(1, 7)),
+  jobOf(CLUSTER_SWARM, rounds(8, 7)),
+  jobOf("tests/simulation/storage/storage_swarm_test.ts", rounds(1, 4)),
+  jobOf("tests/simulation/storage/storage_crash_points_test.ts", rounds(1, 2)),
+  jobOf("tests/simulation/storage/storage_damage_test.ts", rounds(1, 2)),
+  jobOf("tests/simulation/storage/compaction_crash_test.ts", rounds(1, 2)),
+  jobOf("tests/simulation/storage/compaction_test.ts", rounds(1, 2)),
+  jobOf("tests/simulation/transactions/transactions_cluster_test.ts", rounds(1, 2)),
+];
+
+/** These start first, in this order, so that no long file runs alone at the end. */
 export const LONGEST = [
   CLUSTER_SWARM,
-  "tests/simulation/cluster",
+  "tests/simulation/storage",
+  "tests/clients/transactions_test.ts",
+  "tests/kubernetes/operator_test.ts",
+  "tests/oracle",
   "tests/kubernetes",
+  "tests/package",
   "tests/cluster",
   "tests/clients",
+  "tests/console",
+  "tests/authentication",
+  "tests/binary",
+  "tests/fuzz",
+  "tests/broker/group_limits_test.ts",
+  "tests/broker/flawed_volume_test.ts",
+  "tests/smoke",
+  "tests/broker",
+  "tests/unit/cli",
 ];
 
 /** Returns the jobs of a tier, longest first. With `paths`, returns the files under them, whatever their suite. */
@@ -44,12 +68,7 @@ function jobsOf(tier: Tier, files: readonly string[]): Job[] {
     case "rest":
       return jobsOf("full", files.filter((file) => !isQuick(file)));
     case "full":
-      return [
-        jobOf(CLUSTER_SWARM, rounds(1, 7)),
-        jobOf(CLUSTER_SWARM, rounds(8, 7)),
-        jobOf(STORAGE_SWARM, rounds(1, 4)),
-        ...jobsOf("quick", files),
-      ];
+      return [...FURTHER_ROUNDS, ...jobsOf("quick", files)];
     case "soak": {
       const first = Math.floor(Math.random() * 1e6);
       const longer = { ...rounds(first, 10), KAAS_TEST_FUZZ_SECONDS: "120", KAAS_TEST_VERSIONS: "all" };
@@ -69,7 +88,7 @@ function rounds(first: number, count: number) {
 
 function rankOf(file: string): number {
   const rank = LONGEST.findIndex((path) => isUnder(file, path));
-  return rank >= 0 ? rank : LONGEST.length + Number(isQuick(file));
+  return rank >= 0 ? rank : LONGEST.length;
 }
 
 function isQuick(file: string): boolean {

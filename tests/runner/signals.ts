@@ -19,23 +19,25 @@ export async function pauseAtRandom(test: Deno.ChildProcess, jobId: string): Pro
     // The test stops first and continues last, so that it sends no signals of its own in between.
     signal(test.pid, "SIGSTOP");
     const pause = sleep(PAUSE_MS);
-    const others = runningProcesses(jobId).filter((pid) => pid !== test.pid);
-    for (const pid of others) signal(pid, "SIGSTOP");
+    const others = runningProcesses(jobId).filter(({ pid }) => pid !== test.pid);
+    // `script` stops itself when it sees its child stop. Stopped from here, it would see that only after the pause.
+    for (const { pid, name } of others) if (name !== "script") signal(pid, "SIGSTOP");
     await pause;
-    for (const pid of [...others, test.pid]) signal(pid, "SIGCONT");
+    for (const { pid } of [...others, test]) signal(pid, "SIGCONT");
   }
 }
 
 export function killAll(test: Deno.ChildProcess, jobId: string): void {
-  for (const pid of [test.pid, ...runningProcesses(jobId)]) signal(pid, "SIGKILL");
+  for (const { pid } of [test, ...runningProcesses(jobId)]) signal(pid, "SIGKILL");
 }
 
-function runningProcesses(jobId: string): number[] {
+function runningProcesses(jobId: string): { pid: number; name: string }[] {
   // Deno itself reads /proc only with all rights. A SIGSTOP that is still pending is bit 18 of ShdPnd.
   const script = `grep -lzxF "KAAS_TEST_JOB=$0" /proc/[0-9]*/environ | sed s/environ/status/ |
-    xargs -r grep -LE '^State:.T|^ShdPnd:.*[4-7c-f]....$'`;
+    xargs -r grep -LE '^State:.T|^ShdPnd:.*[4-7c-f]....$' | xargs -r grep -H ^Name:`;
   const { stdout } = new Deno.Command("sh", { args: ["-c", script, jobId], stderr: "null" }).outputSync();
-  return new TextDecoder().decode(stdout).match(/\d+/g)?.map(Number) ?? [];
+  const lines = new TextDecoder().decode(stdout).matchAll(/^\/proc\/(\d+)\/status:Name:\t(.*)/gm);
+  return Array.from(lines, ([, pid, name]) => ({ pid: Number(pid), name }));
 }
 
 function signal(pid: number, name: Deno.Signal): void {

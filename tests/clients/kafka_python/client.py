@@ -49,4 +49,4 @@ def consume(request):
 for request in map(json.loads, sys.stdin):
     login = request.get("login", login)
     result = {"logIn": lambda _: {}, "produce": produce, "consume": consume}[request["op"]](request)
-    print(json.dumps({"id": request["id"], "result": result}))
+    print(json.dumps({"id": request["id"], "result": result}), flush=True)

@@ -202,9 +202,9 @@ export class Volume {
   /** Where the last name of a path belongs; null when its folder is not there. */
   place(path: string): Place | null {
     const names = namesIn(path);
-    const name = names.pop();
+    const name = names.at(-1);
     if (name === undefined) return null;
-    const folder = this.find(names.join("/"));
+    const folder = this.find(names.slice(0, -1).join("/"));
     return folder?.kind === "folder" ? { folder, name } : null;
   }
 
@@ -290,6 +290,14 @@ function bytesBelow(node: Node): number {
   return bytes;
 }
 
-function namesIn(path: string): string[] {
-  return path.split("/").filter((name) => name !== "" && name !== ".");
+/** Brokers use the same few paths again and again. Splitting them each time took up to a tenth of a simulation. */
+const splitPaths = new Map<string, readonly string[]>();
+
+function namesIn(path: string): readonly string[] {
+  let names = splitPaths.get(path);
+  if (names === undefined) {
+    if (splitPaths.size >= 1000) splitPaths.clear();
+    splitPaths.set(path, names = path.split("/").filter((name) => name !== "" && name !== "."));
+  }
+  return names;
 }

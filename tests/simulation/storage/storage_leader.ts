@@ -36,7 +36,7 @@ export async function readLog(
   for (let offset = from; offset < log.highWatermark;) {
     const outcome = await log.read({ offset, maxBytes: someBytes(random), minOneBatch: true, limit: "highWatermark" });
     if (disk.crashed) return batches;
-    demand(outcome.kind === "batches", `read at ${offset} refused: ${JSON.stringify(outcome)}`);
+    if (outcome.kind !== "batches") demand(false, `read at ${offset} refused: ${JSON.stringify(outcome)}`);
     demand(outcome.bytes.byteLength > 0, `read at ${offset} of ${from}..${log.highWatermark} gave nothing`);
     for (const batch of batchesIn(outcome.bytes)) {
       demand(nextOffset(batch) > offset, `read at ${offset} gave a batch that ends at ${nextOffset(batch)}`);

@@ -32,6 +32,8 @@ final class Recreate {
     Map<String, Object> producing = new HashMap<>();
     producing.put("bootstrap.servers", bootstrap);
     producing.put("enable.idempotence", request.flag("idempotent"));
+    // The first batch for a new topic is retried. Without idempotence, a second request in flight would overtake it.
+    if (!request.flag("idempotent")) producing.put("max.in.flight.requests.per.connection", 1);
     Map<String, Object> consuming = new HashMap<>();
     consuming.put("bootstrap.servers", bootstrap);
     consuming.put("auto.offset.reset", "earliest");
