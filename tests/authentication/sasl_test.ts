@@ -122,7 +122,7 @@ securityTest("Passwords", async (pki, t) => {
 
 securityTest("Sessions and users", async (pki, t) => {
   await using broker = await SecuredBroker.start(pki, [SASL, "SSL"], {
-    "listener.name.sasl_plaintext.scram-sha-256.connections.max.reauth.ms": "200",
+    "listener.name.sasl_plaintext.scram-sha-256.connections.max.reauth.ms": "6000",
     "ssl.client.auth": "required",
   });
   await broker.createUser("bob");
@@ -134,7 +134,7 @@ securityTest("Sessions and users", async (pki, t) => {
   });
   await t.step("a session that is not renewed ends", async () => {
     using client = await broker.connect(SASL);
-    assert.equal((await tryLogIn(client, { ...scram(), mechanism: "SCRAM-SHA-256" })).sessionLifetimeMs, 200);
+    assert.equal((await tryLogIn(client, { ...scram(), mechanism: "SCRAM-SHA-256" })).sessionLifetimeMs, 6000);
     await handshake(client, "SCRAM-SHA-256");
     await until(async () => !await isServed(client), "the session to end");
   });

@@ -43,6 +43,7 @@ export const LONGEST = [
   "tests/smoke",
   "tests/broker",
   "tests/unit/cli",
+  "tests/unit/storage",
 ];
 
 /** Returns the jobs of a tier, longest first. With `paths`, returns the files under them, whatever their suite. */

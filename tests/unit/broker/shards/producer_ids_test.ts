@@ -57,7 +57,7 @@ for (const [nodeId, maxWasted] of [[0, 12_000], [10_001, 1_012_000]]) {
           try {
             for (let i = 0; i < 1_001; i++) {
               const id = await ids.next();
-              assert.ok(!used.has(id), `call ${call}, seed ${seed}: ${id} again\n${disk.log().join("\n")}`);
+              if (used.has(id)) assert.fail(`call ${call}, seed ${seed}: ${id} again\n${disk.log().join("\n")}`);
               used.add(id);
             }
           } catch (error) {
