@@ -135,9 +135,9 @@ interface Parsed<T> {
 const LARGE_FILE_BYTES = 256 * 1024;
 /** Two writes that are further apart than this have different modification times on any file system. */
 const SETTLED_MS = 3000;
-/** For this long after a change, the next one is expected. */
+/** For this long after a change, the file is read without first checking its attributes. */
 const BURST_MS = 500;
-/** After this long the file is read instead. Unlike an open, a read fails if the volume hangs. */
+/** Timeout of the attribute check, after which the file is read: unlike an open, a read fails on a hung volume. */
 const MARK_TIMEOUT_MS = 1000;
 
 /** A JSON file that is read repeatedly; see {@link readJson}. */

@@ -71,7 +71,7 @@ export interface FileHandle {
   truncate(size: number): Promise<void>;
   /** Returns the current size in bytes. */
   size(): Promise<number>;
-  /** Returns a text that tells this file from an earlier or later one with the same path. */
+  /** Returns a string that distinguishes this file from an earlier or later file with the same path. */
   identity(): Promise<string>;
   /** Rejects further operations, waits for those in flight, and closes the descriptor. Idempotent; never rejects. */
   close(): Promise<void>;

@@ -27,7 +27,7 @@ export interface DiskFailure {
   readonly cause: string;
 }
 
-/** Returns such a disk. `module` is the program's main module. The thread starts with the first operation. */
+/** Creates the disk. `module` is the program's main module. The thread starts with the first operation. */
 export function threadDisk(module: string, clock: Clock, writerId: string): Disk {
   const thread = new Thread<DiskCall, DiskFailure>({
     name: "disk",
@@ -63,7 +63,7 @@ export function threadDisk(module: string, clock: Clock, writerId: string): Disk
         into.set(bytes);
         return bytes.length;
       },
-      // A view would be sent with the whole buffer behind it.
+      // Copy the bytes: posting a view would clone its whole underlying buffer.
       write: (position, bytes) => call("write", path, [position, new Uint8Array(bytes)], handle),
       sync: () => call("sync", path, [], handle),
       truncate: (size) => call("truncate", path, [size], handle),

@@ -9,7 +9,7 @@ import { type Disk, type Entry, ignoreNotFound } from "./disk.ts";
 
 /**
  * Removes the temporaries among `entries`, which are from a current listing of `folder`.
- * @throws {DiskError} if one remains. Renaming it would not do: another NFS client keeps its handle of a folder.
+ * @throws {DiskError} if one remains. A rename would not fence: another NFS client keeps its handle of a folder.
  */
 export async function fenceTemporaries(disk: Disk, folder: string, entries: readonly Entry[]): Promise<void> {
   for (const { name } of entries) {

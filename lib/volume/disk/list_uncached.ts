@@ -10,7 +10,7 @@ export type Freshness = "cached" | "current";
 
 /**
  * Lists a folder, including recent changes by other machines. Network file systems serve {@link Disk.list} from a cache
- * for up to a minute, but a local change invalidates it. So this creates an empty file for a moment.
+ * for up to a minute, but a local change invalidates it. So this creates a temporary probe file.
  * @throws {DiskError} `"not-found"` if the folder does not exist
  */
 export async function listUncached(disk: Disk, folder: string): Promise<Entry[]> {
@@ -18,17 +18,17 @@ export async function listUncached(disk: Disk, folder: string): Promise<Entry[]>
     const change = temporaryName(disk, PROBE);
     await (await disk.open(`${folder}/${change}`, "create")).close();
     const entries = await disk.list(folder).finally(() => disk.remove(`${folder}/${change}`).catch(ignoreNotFound));
-    // Remove such files left by crashed processes. A live process can do without its file.
+    // Remove probe files left by crashes. Removing that of a live process does no harm.
     for (const { name } of entries.filter(isProbe)) {
       if (name !== change) await disk.remove(`${folder}/${name}`).catch(ignoreNotFound);
     }
-    // Another process has removed the file, or the folder cannot be read: Deno 2.6 then reports it as empty.
+    // Retry if empty: another process removed the probe file, or Deno 2.6 reported an unreadable folder as empty.
     if (entries.length > 0) return entries.filter((entry) => !isProbe(entry));
   }
   throw new DiskError("io", "list", folder);
 }
 
-/** A folder with such a name is a topic. */
+/** Matches files only: a topic may have a name that looks like a probe file. */
 function isProbe({ name, isFolder }: Entry): boolean {
   return !isFolder && name.startsWith(`.${PROBE}.`) && isTemporaryName(name);
 }

@@ -171,7 +171,7 @@ export function requireDescriptors(count: number): void {
 export interface MachineLocks {
   lockForLife(path: string, waitMs: number): Promise<LockOutcome>;
   isLockFree(path: string): Promise<boolean>;
-  /** Without it, a lock lasts until the process exits. */
+  /** If absent, a lock lasts until the process exits. */
   unlock?(path: string): Promise<void>;
 }
 

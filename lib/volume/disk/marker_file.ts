@@ -1,4 +1,4 @@
-/** Empty files whose name is the message. Creating one is atomic, and it has no content that could be damaged. */
+/** Empty files that carry information only in their names. Creation is atomic, and there is no content to damage. */
 
 import { type Disk, DiskError } from "./disk.ts";
 

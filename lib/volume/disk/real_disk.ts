@@ -89,7 +89,7 @@ class RealFileHandle implements FileHandle {
 
   identity(): Promise<string> {
     return this.#exclusively("identify", async () => {
-      // Inode numbers are reused.
+      // Include the birth time, because inode numbers are reused.
       const { ino, birthtime } = await this.#stat();
       return `${ino} ${birthtime?.getTime()}`;
     });

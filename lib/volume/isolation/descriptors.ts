@@ -9,7 +9,7 @@ import { type Clock, repeat, type Timer } from "../../base/clock.ts";
 import { DiskError } from "../disk/disk.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 
-/** For listings and whole-file reads in flight, helper threads, and connections to other brokers. */
+/** Descriptors kept for listings and whole-file reads in flight, helper threads, and connections to other brokers. */
 const RESERVE = 64;
 /** Enough for the journals and a few logs. */
 const MIN_FILES = 32;
@@ -75,7 +75,7 @@ export class Descriptors {
     this.#admit();
   }
 
-  /** Records an EMFILE: what is open now is the limit. Closes idle files, and connections if they leave too little. */
+  /** Records an EMFILE: the current count becomes the limit. Closes idle files and, if necessary, connections. */
   exhausted(): void {
     const nowMs = this.clock.monotonicMs();
     if (nowMs - this.#learnedAtMs < SETTLE_MS) return this.#evict();
@@ -97,7 +97,7 @@ export class Descriptors {
     const workers = this.workers?.size ?? 1;
     const connections = (this.clients?.total() ?? 0) / workers;
     const usable = Math.max(2 * MIN_FILES, Math.floor(limit / workers) - RESERVE);
-    // Connections that exist are worth more than cached handles.
+    // Prefer keeping existing connections to caching file handles.
     const files = Math.min(usable / 2, Math.max(usable / 8, usable - connections));
     this.#maxFiles = Math.floor(Math.min(MAX_FILES, Math.max(MIN_FILES, files)));
     this.#evict();

@@ -44,7 +44,7 @@ export interface FolderWriter {
   isMounted(): Promise<boolean>;
   /** Returns the bytes that it has accepted but not written yet. */
   unwrittenBytes(): number;
-  /** Resolves when those are written, or have failed. */
+  /** Resolves when the accepted bytes are written, or their write has failed. */
   flush(): Promise<unknown>;
 }
 
@@ -73,12 +73,12 @@ export class FolderSpace {
     this.folder = options.folder;
   }
 
-  /** The last measurement; null if the volume did not tell. */
+  /** The last measurement; null if the volume reported no size. */
   get size(): { readonly totalBytes: number; readonly freeBytes: number } | null {
     return this.#freeBytes === Infinity ? null : { totalBytes: this.#totalBytes, freeBytes: this.#freeBytes };
   }
 
-  /** Whether only the room of the ballast is left. */
+  /** Whether a write has failed with ENOSPC, and the ballast has not been rewritten since. */
   get isExhausted(): boolean {
     return this.#isExhausted;
   }
@@ -135,12 +135,12 @@ export class FolderSpace {
     // A controller has no ballast, and a starting broker does not know its node id yet.
     const ballast = writer === null ? await Ballast.any(disk, folder) : Ballast.of(disk, folder, writer.nodeId);
     if (!await ballast?.size()) return;
-    // Records that were accepted earlier must not take the room.
+    // Flush first, so that records accepted earlier do not use up the ballast's space.
     if (writer !== null) await finishesWithin(clock, config.get("broker.session.timeout.ms") / 4, writer.flush());
     await ballast?.release();
   }
 
-  /** Brings the ballast to its size, if there is room. */
+  /** Resizes the ballast to its configured size, if there is room. */
   async #tend(ballast: Ballast): Promise<void> {
     const { clock, config } = this.options;
     const { signal } = this.#stopping;

@@ -1,6 +1,6 @@
 /**
- * The {@link Disk} of a broker or controller. It confines trouble to the files that have it, by sharing out what all
- * file operations compete for: threads (`thread_share.ts`), descriptors (`descriptors.ts`) and space (`folder_space.ts`).
+ * The {@link Disk} of a broker or controller. It confines a fault to the affected files, by rationing what all file
+ * operations compete for: threads (`thread_share.ts`), descriptors (`descriptors.ts`) and space (`folder_space.ts`).
  *
  * Sessions, the other control files, and each data folder have threads of their own. Files below `__cluster` never wait
  * for a descriptor, and their writes are retried while room is being made.
@@ -25,7 +25,7 @@ const BACKOFF = { minMs: 16, maxMs: SETTLE_MS / 2 };
 const SPACE_RETRIES = 6;
 /** Retries after EMFILE last `SETTLE_MS` longer: an overestimated descriptor limit is corrected only after that time. */
 const DESCRIPTOR_RETRIES = SPACE_RETRIES + 2;
-/** How long a shutdown goes on with the healthy files after it has met a hung one. */
+/** How long a shutdown keeps closing healthy files once a file is hung. */
 const STOP_GRACE_MS = 8000;
 const STOP_POLL_MS = 250;
 
@@ -34,7 +34,7 @@ export interface GuardedDiskOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly config: BrokerConfig;
-  /** Returns `disk` behind threads of its own. Without it, a share that is all hung has to wait. */
+  /** Returns `disk` with a new thread pool. If absent, operations wait while all threads of their share are hung. */
   readonly sparePool?: () => Disk;
 }
 

@@ -69,7 +69,7 @@ export class GuardedHandle implements FileHandle {
 
   close(): Promise<void> {
     return this.#closing ??= this.#exclusively("close", async (pool) => {
-      // If the file hangs, it must do so here, and not in a pool that has no thread to spare.
+      // Open in `pool` first, so that a hung file blocks a thread there, and not in a pool with none to spare.
       await this.#handleIn(pool).catch(ignoreDiskError);
       await this.#closeAllBut(null);
       this.guard.closed();
@@ -105,7 +105,7 @@ export class GuardedHandle implements FileHandle {
     if (present !== undefined) return present;
     const handle = await pool.open(this.path, this.mode === "read" ? "read" : "write");
     try {
-      // The new descriptor is asked first, in case the file hangs.
+      // Stat the new descriptor first, so that a hung file does not block a thread of the old pool.
       const isSame = await handle.identity() === await this.#handles.get(this.pool)!.identity();
       if (!isSame) throw new DiskError("stale", "reopen", this.path);
     } catch (error) {

@@ -4,7 +4,7 @@
  * An operation that hangs keeps its thread, and cannot be cancelled. Invariants:
  * - A share never uses more of the main pool than its own threads, so it cannot hold up another share.
  * - One scope, such as a partition, has at most {@link PER_SCOPE} operations running or ready to run.
- * - While slow operations occupy half of the share, spare pools make up for them, so other scopes go on.
+ * - While slow operations occupy half of the share, spare pools make up for them, so other scopes progress.
  * - A scope is *hung* while one of its operations has run for `hungMs`. Only time in which this process ran counts.
  */
 
@@ -44,7 +44,7 @@ export interface ThreadShareOptions {
   readonly hungMs: number;
   /** Whether operations are rare. Stopping the timer after each then costs less than the wake-up for its last tick. */
   readonly isQuiet?: boolean;
-  /** Returns the same volume behind threads of its own. */
+  /** Returns the same volume with a new thread pool. */
   readonly sparePool?: () => Disk;
   /** Called when an operation has become hung, and when it has returned after all. */
   onHung(operation: Operation<unknown>, isHung: boolean): void;
@@ -168,13 +168,13 @@ export class ThreadShare {
     this.#dispatch();
   }
 
-  /** Passes a task's place in its scope on to the next one. */
+  /** Gives a task's slot to the next waiting task of its scope. */
   #leave({ scope, operation }: Task): void {
     const next = scope.waiting.shift();
     if (next !== undefined) this.#ready.push(next);
     else if (--scope.admitted === 0) this.#scopes.delete(operation.scope);
     if (this.#scopes.size > 0) return;
-    // A collection that has grown old keeps its deleted entries alive through minor collections, which makes those slow.
+    // Replace the collections: in V8's old generation they keep deleted entries alive, which slows minor GCs.
     this.#scopes = new Map();
     this.#running = new Set();
     if (this.options.isQuiet) this.rest();

@@ -150,7 +150,7 @@ export class ChangeLock {
   async #acquire(): Promise<string | null> {
     const { disk, clock, random, dataFolder, holder } = this.options;
     const startMs = clock.monotonicMs();
-    // Claims sort by arrival. The earliest contender keeps claiming and the others stand back, so none starves.
+    // Claims sort by arrival. The earliest contender keeps claiming and the others back off, so none starves.
     const ticket = `${String(clock.wallMs()).padStart(15, "0")}-${random.uuid()}`;
     const isFirst = (others: readonly string[]) => others.every((other) => other > ticket);
     const pause = () => sleep(clock, Math.min(MAX_POLL_MS, MIN_POLL_MS + (clock.monotonicMs() - startMs) / 16));
@@ -199,7 +199,7 @@ export class ChangeLock {
       }
       logger.warn("taking over the change lock", { from: name.slice(name.indexOf("@") + 1) });
       await this.#remove(path);
-      // Its holder may have created a topic and not synced the name.
+      // The claim's holder may have created a topic without syncing its name.
       await disk.syncFolder(dataFolder);
     }
     this.#progress = live;
@@ -252,7 +252,7 @@ export class ChangeLock {
         if (isMissing(error)) return;
         if (!(error instanceof DiskError && (error.kind === "not-empty" || error.kind === "exists"))) throw error;
       }
-      // A recursive removal could empty a topic that its holder is still able to rename into place.
+      // Move the contents away: a recursive removal could empty a topic that the holder can still rename into place.
       await disk.makeFolder(deleted);
       try {
         for (const { name } of await listUncached(disk, path)) {

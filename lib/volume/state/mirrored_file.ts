@@ -19,7 +19,7 @@ export type Content<T> = { readonly value: T; readonly text: string } | "missing
 /** A file and its copy. Every method throws `DiskError`. */
 export class MirroredFile<T> {
   readonly #copy: string;
-  /** By path. They parse only what has changed, since files of megabytes are polled. */
+  /** One reader per path. Each skips parsing unchanged content, since files of megabytes are polled. */
   readonly #readers: Record<string, JsonFile<Content<T>>> = {};
 
   /**
@@ -49,12 +49,12 @@ export class MirroredFile<T> {
     return copy === "missing" ? content : copy;
   }
 
-  /** Replaces both; durable when it resolves. A file that is not shared yet can pass its disk as the fence. */
+  /** Durably replaces the file and its copy. For a file that is not shared yet, pass the disk as the fence. */
   write(fence: Pick<Fence, "rename">, text: string): Promise<void> {
     return replaceFiles(this.disk, this.#filesWith(text), undefined, fence);
   }
 
-  /** Creates both in a new folder that nobody reads yet. They are durable once the folder is synced. */
+  /** Creates the file and its copy in an unpublished folder. They are durable once the folder is synced. */
   async create(text: string): Promise<void> {
     await settleAll(this.#filesWith(text).map((file) => writeSynced(this.disk, file.path, file)));
   }
@@ -64,7 +64,7 @@ export class MirroredFile<T> {
     return [this.path, this.#copy].map((path) => ({ path, bytes, isPrivate: this.isPrivate }));
   }
 
-  /** Restores either one from the other if they differ. `key` is the one that changes of this file use. */
+  /** Restores the file or its copy from the other if they differ. `key` is the file's key in the change lock. */
   async repair(lock: ChangeLock, key: string, logger: Pick<Logger, "warn">): Promise<void> {
     const [file, copy] = [textOf(await this.#read(this.path)), textOf(await this.#read(this.#copy))];
     if (file === copy) return;

@@ -40,7 +40,7 @@ export interface StateFormat<T> {
   readonly isPrivate?: boolean;
   /** The content while there is no file. */
   readonly initial: T;
-  /** The content to assume if the real one is lost. It must be safe whatever that was. */
+  /** The content to assume if the file and its copy are damaged. Must be safe whatever they contained. */
   readonly fallback: T;
   /** Throws if the content is invalid. */
   parse(json: unknown): T;
@@ -139,13 +139,13 @@ export class StateFile<T extends object> {
       })).catch(refusalOfChange);
   }
 
-  /** A network volume may remember that the file was missing, although another process has created it since. */
+  /** Clears a network volume's cached "not found", since another process may have created the file. */
   async #forgetMissing(): Promise<void> {
     await this.options.disk.makeFolder(this.#folder);
     await listUncached(this.options.disk, this.#folder);
   }
 
-  /** Most of these files never exist, which a read takes three times as many operations to find out. */
+  /** Checks for existence first: most state files never exist, and a failed read takes three times the operations. */
   async #poll(): Promise<void> {
     if (this.#current?.text !== null || await this.#mayExist()) await this.load();
   }
