@@ -86,7 +86,7 @@ export class CleanerThread implements CleaningExecutor {
     const conditions = this.#conditions = new CleanerThrottle();
     this.#updateConditions();
     this.#thread.send({ kind: "begin", order, conditions: conditions.memory });
-    // With the keys of another pass, this one would drop the latest values of its own.
+    // Refuse calls of an interrupted pass: with the next pass's key table, it would drop the latest values.
     const ifCurrent = <T>(call: () => Promise<T>) =>
       conditions.isEnding ? Promise.reject(new CleaningInterrupted("the cleaner has moved on")) : call();
     return {

@@ -5,7 +5,7 @@ import type { Pace } from "./cleaner_pace.ts";
 
 /** Longest run without yielding, in ms. */
 const RUN_MS = 5;
-/** Shorter debts are not waited for, in ms. */
+/** The throttle skips sleeps shorter than this, in ms. */
 const SHORTEST_WAIT_MS = 1;
 /** Longest single sleep, so that a cancellation is noticed in between. */
 const LONGEST_REST_MS = 100;
@@ -51,7 +51,7 @@ export class CleanerPace implements Pace {
     this.#runEndsMs = clock.monotonicMs() + runMs();
   }
 
-  /** Returns the time needed to pay off the debt at the current limit. */
+  /** Returns how long to sleep until the bytes transferred are within the current rate limit. */
   #debtMs(): number {
     const { clock, bytesPerSecond } = this.#options;
     const nowMs = clock.monotonicMs();

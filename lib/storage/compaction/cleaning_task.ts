@@ -140,7 +140,7 @@ export class InlineCleaningTask implements CleaningTask {
 
   async finish(path: string): Promise<void> {
     const file = this.#unfinished.get(path);
-    // The thread that wrote it has ended, so nothing vouches for its content.
+    // The thread that wrote the file has ended, so a sync can no longer prove that its writes succeeded.
     if (file === undefined) throw new CleaningInterrupted("the cleaned file is no longer open");
     this.#unfinished.delete(path);
     try {

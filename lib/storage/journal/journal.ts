@@ -138,8 +138,8 @@ export class Journal {
   }
 
   /**
-   * Resolves when these entries, if any, and all earlier ones are durable. They are iterated when their turn comes, and
-   * must not be modified after the call. A crash may keep only the first entries of a long append.
+   * Resolves when these entries, if any, and all earlier ones are durable. They are iterated only when they are
+   * written, and must not be modified after the call. A crash may keep only the first entries of a long append.
    * @throws {KafkaError}
    */
   append(entries: Iterable<JournalEntry>): Promise<void> {

@@ -49,7 +49,7 @@ export interface JournalLocation {
   readonly epoch: number;
 }
 
-/** Offsets have no checksum. One above this is damaged. */
+/** Offsets have no checksum. An offset above this limit is damaged. */
 const MAX_OFFSET = 2 ** 52;
 /** A batch is closed once it reaches this size. */
 const MAX_BATCH_BYTES = 512 * 1024;
@@ -161,7 +161,7 @@ interface StoredState {
   readonly live: JournalState;
   /** Paths of the files that are damaged. */
   readonly damaged: readonly string[];
-  /** Set if entries may be lost: the path of the file that permits going on, and whether it exists. */
+  /** Set if entries may be lost: the path of the file that permits salvaging, and whether it exists. */
   readonly consent: { readonly path: string; readonly isGiven: boolean } | null;
 }
 

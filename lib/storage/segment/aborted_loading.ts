@@ -25,7 +25,7 @@ export interface AbortedSource {
 export async function loadAborted(source: AbortedSource, segment: Segment): Promise<boolean> {
   const segments = source.segments.filter((one) => one.baseOffset < segment.baseOffset).concat(segment);
   const bytes = await readIfExists(source.disk, segment.abortedPath);
-  // The file was there at the takeover. Only the removal of the segment takes it away.
+  // The file existed at the takeover, so a missing file is damage unless the segment is being removed.
   const isRemoved = bytes === null && segment.isEnding;
   const saved = isRemoved ? new AbortedTransactions() : bytes && AbortedTransactions.decode(bytes);
   const aborted = saved ?? await findAborted(source, segments);
@@ -44,7 +44,7 @@ async function findAborted(source: AbortedSource, segments: readonly Segment[]):
   /** The first offsets of the open transactions by producer ID, oldest first. */
   const open = new Map<number, number>();
   for (const segment of hasAborts ? segments : []) {
-    // Damage may hide a commit marker. The producer's next abort must not take in the committed records.
+    // Damage may hide a commit marker. The producer's next abort must not include the committed records.
     await scan(source, segment, () => open.clear(), (bytes, start) => {
       const id = producerId(bytes, start);
       const offset = baseOffset(bytes, start);

@@ -32,7 +32,7 @@ export function verifiedBaseOffset(
   const isInOrder = stored > previousEnd && Number.isSafeInteger(stored);
   if (nextBase !== null) {
     if (nextBase === previousEnd + span) {
-      // After a gap, a flipped bit in the next batch can give the same picture.
+      // After a gap, a flipped bit in the next batch can produce the same offsets.
       const isNextFlipped = isInOrder && !differInOneBit(stored, previousEnd) &&
         differInOneBit(nextBase, stored + span);
       return isNextFlipped ? stored : previousEnd;

@@ -2,16 +2,16 @@
  * Reads what a consumer will ask for next while it is busy with its last response. The partitions of one fetch are read
  * one after the other, but their read-aheads run side by side.
  *
- * Only bytes are kept, and written bytes never change. The read that takes them checks them like any others.
+ * Only raw bytes are cached, and written bytes never change. They are validated when a read takes them.
  */
 
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import type { BufferPool, Loan } from "./buffer_pool.ts";
 import type { SegmentFile } from "./segment_file.ts";
 
-/** Smaller reads cost too little to be worth it. This also bounds the number of ranges. */
+/** Smaller reads are too cheap to gain from read-ahead. The minimum also bounds the number of ranges. */
 const MIN_BYTES = 64 * 1024;
-/** A range that nobody has taken for this long makes way for others. */
+/** A range that no read has taken for this long is evicted. */
 const KEPT_MS = 5000;
 
 /** A range of a file that has been read ahead, or is being read. */
@@ -59,7 +59,7 @@ export class ReadAhead {
     return null;
   }
 
-  /** A read that hangs keeps counting against the limit. */
+  /** Evicts a range. Its bytes count against the limit until its read returns, even if that hangs. */
   #drop(range: ReadRange): void {
     this.#ranges.delete(range);
     void range.isRead.then(() => {

@@ -3,7 +3,7 @@
  *
  * A takeover may be paused between finding the log end and starting a segment there. If that segment appeared later, it
  * would hide records that a successor has found since. Each takeover makes its claim before it lists the folder, so of
- * two, one sees the other. The lower epoch then gives up, or loses its claim; see `disk/fence.ts`.
+ * two takeovers, at least one sees the other. The lower epoch then gives up, or loses its claim; see `disk/fence.ts`.
  */
 
 import { temporaryPath } from "../../volume/disk/atomic_replace.ts";
