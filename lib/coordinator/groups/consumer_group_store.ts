@@ -16,7 +16,7 @@ import {
 import { NO_PARTITIONS, type TopicPartitions } from "./consumer/topic_partitions.ts";
 import { consumerGroupType, currentAssignmentType, memberType, targetAssignmentType } from "./entry_types.ts";
 
-/** By their numbers in the journal and in `__consumer_offsets`. */
+/** Indexed by the state's number in the journal and in `__consumer_offsets`. */
 const states: readonly ReconciliationState[] = ["stable", "unrevoked", "unreleased"];
 
 export interface StoredConsumerGroup {

@@ -428,7 +428,7 @@ export class GroupCoordinator {
     if (!mayDowngrade(migrationPolicy) || group.state.members.size > maxSize) return;
     const classic = downgraded(group, this.#registry.newClassicGroup(kept), nowMs);
     kept.group = classic;
-    // If a static member only changed its protocol, everybody keeps its assignment.
+    // If a static member only changed its protocol, every member keeps its assignment.
     classic.begin(group.phase !== "Stable" || group.state.isRaised, nowMs, wallMs);
     kept.effects.save();
     this.#registry.save(kept, consumerGroupRemovals(groupId, group.state.members.keys()));

@@ -185,7 +185,7 @@ export class GroupOffsets {
 
   /**
    * Deletes all offsets of a deleted topic. Resolves when that is durable or has failed. The shard's previous owner may
-   * have known of the deletion earlier, and have taken offsets for a new topic of that name. Those stay.
+   * have known of the deletion earlier, and have accepted offsets for a new topic of that name. These are kept.
    */
   async topicDeleted(topic: string, topicId?: string): Promise<void> {
     const select: OffsetSelector = (offsets) =>

@@ -164,7 +164,7 @@ export class GroupRegistry {
         if (kept.group.type === "classic") this.save(kept, [groupEntry(kept.group)]);
       },
       answer: (give, refuse) => {
-        // A request may have waited for longer than the session lasted.
+        // The broker's session may have ended while the request waited.
         if (this.#journal?.isDeposed) refuse(ErrorCode.NOT_COORDINATOR);
         else if (kept.saving === null) give();
         else kept.saving.then(give, () => refuse(ErrorCode.COORDINATOR_NOT_AVAILABLE));
@@ -212,7 +212,7 @@ export class GroupRegistry {
     if (entries.length > 0) kept.isSaved = true;
     if (kept.departures.hasChanged) {
       const leftAtMs = kept.departures.settle(kept.offsets.topics());
-      // First, so that no crash keeps a member's removal without it.
+      // Departures come first: a crash must not keep a member's removal but lose the start of its offsets' retention.
       if (leftAtMs.size > 0) entries = [departuresEntry(kept.groupId, leftAtMs), ...entries];
     }
     if (this.#journal === null || entries.length === 0) return;
@@ -277,7 +277,7 @@ export class GroupRegistry {
   /** Deletes a group without members, with its offsets and reserved member ids. Resolves once durable. */
   delete(kept: GroupEntry): Promise<ErrorCode> {
     const entries = [...(kept.isSaved ? removalOf(kept) : []), departuresRemoval(kept.groupId)];
-    // Whoever joins or commits meanwhile starts a new group, which is saved after the tombstones.
+    // A concurrent join or commit starts a new group, which is saved after the tombstones.
     const fresh = kept.group = this.newClassicGroup(kept);
     kept.isSaved = false;
     const apply = () => {
@@ -378,7 +378,7 @@ function hadMembers(group: ClassicGroup | ConsumerGroup): boolean {
   return group.type === "consumer" || group.protocolType !== null;
 }
 
-/** Whether the group is no more than a name. */
+/** Whether the group has no offsets or reserved member ids, and never had members. */
 function isBlank({ group, offsets }: GroupEntry): boolean {
   return group.isIdle && !hadMembers(group) && offsets.isEmpty;
 }

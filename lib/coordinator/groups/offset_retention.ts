@@ -47,7 +47,7 @@ export class Departures {
     }
   }
 
-  /** Dates the noted departures, and forgets all but `topics`. Returns the times to store, in wall-clock ms. */
+  /** Timestamps new departures, and forgets all but `topics`. Returns the times to store, in wall-clock ms. */
   settle(topics: ReadonlySet<string>): Map<string, number> {
     const [nowMs, wallMs] = [this.clock.monotonicMs(), this.clock.wallMs()];
     const before = new Map(this.#leftAtMs);

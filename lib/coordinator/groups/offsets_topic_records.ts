@@ -26,7 +26,7 @@ import { MalformedFrame } from "../../protocol/malformed_frame.ts";
 /** Pending offsets have no record: one appears when their transaction commits. */
 const recordTypes = new Set<number>(Object.values(RecordType));
 
-/** Removes the members of the group "", which never has any. */
+/** A record without effect: the tombstone of the group "", which never has members. */
 const NO_CHANGE: JournalEntry = { key: Uint8Array.of(0, RecordType.GROUP_METADATA, 0, 0), value: null };
 
 /** Whether the journal entries with this key have a record. */

@@ -7,7 +7,7 @@ import type { JournalEntry } from "../../storage/journal/journal.ts";
 import type { ProducerStatus } from "../../protocol/records/control.ts";
 import { producerType } from "./entry_types.ts";
 
-/** No marker is in flight for this long. */
+/** How long an idle producer's epochs are kept: longer than any marker can be in flight. */
 const RETENTION_MS = 24 * 3_600_000;
 
 type Epochs = Omit<ProducerStatus, "isOpen">;

@@ -356,7 +356,7 @@ export class TransactionCoordinator {
         if (transaction !== null) this.#keep(transaction);
       }
       this.#journal = journal;
-      // If the session has ended meanwhile, a successor may have read another state, and no marker must be sent.
+      // Confirm the session before sending markers: if it has ended, a successor may have loaded a different state.
       await journal.append([]);
       this.#refusal = ErrorCode.NONE;
       for (const kept of this.#kept.values()) this.#resume(kept);

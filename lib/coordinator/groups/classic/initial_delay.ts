@@ -2,8 +2,8 @@
  * How long an empty group waits for its members. With a configured delay, this is Kafka's rule (KIP-134): each delay in
  * which a member arrived is followed by another.
  *
- * Without one, the first delay is very short, so that a lone member starts at once. If that was too early for a fleet,
- * the round that its next member starts waits for the rest. A fleet thus takes at most one more generation.
+ * Without a configured delay, the first is very short, so that a lone member starts at once. If more members start
+ * together (a fleet), the second round waits for all of them. A fleet thus takes at most one more generation.
  */
 
 const LONE_MS = 100;

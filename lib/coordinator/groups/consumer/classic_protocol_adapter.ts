@@ -118,7 +118,7 @@ export class ClassicProtocolAdapter {
     return codes;
   }
 
-  /** Without consumer-protocol members, whose heartbeats compute the next target, a classic member must join for it. */
+  /** The epoch that members must rejoin to reach. If all members are classic, only a rejoin computes a new target. */
   get #epochToReach(): number {
     const { classicCount, members, targetEpoch, epoch } = this.group;
     return classicCount < members.size ? targetEpoch : epoch;

@@ -60,7 +60,7 @@ export function heartbeatProblem(
     const message = `ServerAssignor ${assignor} is not supported. Supported assignors: ${offered.join(", ")}.`;
     return refusal(ErrorCode.UNSUPPORTED_ASSIGNOR, message);
   }
-  // Joining changes the group, so it must fail early. Others are told first if they are no members.
+  // Validate a join before it changes the group. For other heartbeats, membership errors take precedence.
   return epoch === JOINING_EPOCH ? regexProblem(heartbeat.regex) : null;
 }
 

@@ -20,7 +20,7 @@ interface Matches {
   readonly progress: Map<string, boolean> | null;
 }
 
-/** By name, the version since which each topic has been there. All groups share it. */
+/** By topic name, the view version in which the topic first appeared. Shared by all groups. */
 const arrivals = new WeakMap<TopicView, { readonly version: number; readonly since: ReadonlyMap<string, number> }>();
 
 function arrivalsOf(topics: TopicView): ReadonlyMap<string, number> {
@@ -92,11 +92,11 @@ export class SubscribedTopics {
     return (low >>> 0) + (high & 0x1f_ffff) * 2 ** 32;
   }
 
-  /** Matches only new topics. One for which there is no time keeps its earlier result until a later renewal. */
+  /** Matches only new topics. If the time slice runs out, the rest keep their earlier result until a later renewal. */
   #matching(regex: string): readonly string[] {
     const { version } = this.#topics;
     const earlier = this.#earlier.get(regex);
-    // Repeating a complete one would take the time that the others wait for.
+    // Reuse a complete result, so that the time slice is left for unfinished regexes.
     if (earlier?.progress === null && earlier.version === version) this.#matches.set(regex, earlier);
     const known = this.#matches.get(regex);
     if (known !== undefined) return known.names;

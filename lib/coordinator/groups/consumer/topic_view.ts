@@ -16,7 +16,7 @@ export interface TopicView {
     names: readonly string[],
     member: { readonly user?: string; readonly clientHost: string },
   ): readonly string[];
-  /** Times the matching of regexes. Without it, that is never spread over several requests. */
+  /** The clock for time slices of regex matching. If absent, matching always finishes within one request. */
   monotonicMs?(): number;
   /** Changes whenever a topic is created, deleted or expanded, or the ACLs change. */
   readonly version: number;
