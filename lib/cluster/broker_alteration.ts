@@ -23,7 +23,7 @@ export function alterBroker(
     find: (name) => alterable(name, layer),
     listOf(name) {
       if (brokerSetting(name)?.type !== "list") return null;
-      // This broker's own value must not become everybody's.
+      // A cluster-wide change must not start from this broker's own override.
       const inEffect = config.layersOf(name as BrokerSettingName).find((one) =>
         one.layer !== "dynamic-broker" || one.layer === layer
       );
@@ -35,7 +35,7 @@ export function alterBroker(
   return problem === null ? altered : refuse(ErrorCode.INVALID_REQUEST, problem);
 }
 
-/** Takes out the changes that set a key store or trust store to what it is. That is how Kafka's tools ask for a reload. */
+/** Removes changes that set a key or trust store to its current value, which Kafka's tools send to reload TLS. */
 export function withoutTlsReloads(
   config: BrokerConfig,
   alteration: Alteration,
@@ -60,7 +60,7 @@ export function withoutTlsReloads(
 function alterable(name: string, layer: AlteredLayer): Setting | Refusal {
   const setting = brokerSetting(name) ?? scopedSetting(name)?.setting;
   if (setting === undefined) {
-    // Kafka stores any name, for plug-ins. But nobody should believe that a missing feature is now on.
+    // Kafka stores any name, for plug-ins. Refuse settings of missing features, or they would seem to be enabled.
     return missingFeatureOf(name.replace(/^listener\.name\.[^.]+\./, "")) === null
       ? unknownSetting(name)
       : refuse(ErrorCode.INVALID_CONFIG, explainUnknownBrokerSetting(name));

@@ -130,7 +130,7 @@ export class ConfigStore {
     });
   }
 
-  /** Like {@link alter}, for a subscription to client metrics. One without settings is removed. */
+  /** Like {@link alter}, for a subscription to client metrics. A subscription without settings is removed. */
   alterSubscription(name: string, alter: (present?: OwnValues) => OwnValues | Refusal): Promise<Refusal | null> {
     return this.#files.subscriptions.alter((stored) => {
       const altered = alter(this.options.config.clientSubscriptions.get(name));

@@ -46,7 +46,7 @@ export interface PlannedTopic {
   readonly name: string;
   readonly topicId: string;
   readonly partitionCount: number;
-  /** What it was created with; 1 if absent. */
+  /** The factor at creation; 1 if absent. */
   readonly replicationFactor?: number | undefined;
   readonly revision: number;
   readonly digest?: number | undefined;
@@ -150,10 +150,10 @@ class Plan {
   readonly #eligible: readonly string[];
   readonly #load: Map<string, number>;
   readonly #given = new Map<string, PlannedBroker["given"][number]>();
-  /** The partitions in `#given`, which is slower to ask. */
+  /** The partitions in `#given`, for a lookup without building a string key. */
   readonly #released: PartitionMap<TopicPartition>;
   readonly #brokerEpochs = new Map<string, number>();
-  /** The brokers that several partitions avoid. None if that is most of them: the cause is then the volume. */
+  /** Brokers on which several partitions stalled. Empty if most brokers qualify: the volume is then at fault. */
   readonly #sick: ReadonlySet<string>;
 
   constructor(
@@ -192,7 +192,7 @@ class Plan {
     let found = 0;
     for (const { name, partitionCount, topicId, replicationFactor = 1 } of topics) {
       const isAnother = topicId !== undefined && ids.has(name) && ids.get(name) !== topicId;
-      // Added partitions take after the first one.
+      // Added partitions inherit the replication factor of partition 0.
       const model = isAnother ? undefined : before.get(name, 0);
       const factor = model === undefined ? replicationFactor : model.replicas?.length ?? model.factor ?? 1;
       for (let partition = 0; partition < partitionCount; partition++) {
@@ -209,7 +209,7 @@ class Plan {
     }
     if (found < this.held.length) this.#uncountDeleted(topics);
     const lists = new ReplicaLists(entries, this.input.brokers, this.#eligible);
-    // A manual choice is withdrawn only when its broker has seen it in the assignment.
+    // Keep a manually chosen list unchanged: its broker repeats the request until the assignment shows that list.
     return entries.map((one) =>
       !hasList(one) || this.input.wanted(one.topic, one.partition) ? one : lists.update(one, added.has(one))
     );
@@ -364,8 +364,8 @@ class Plan {
   }
 
   /**
-   * Returns the eligible brokers in the partition's list, or all of them if none is. Those that it avoids are left out,
-   * unless it avoids every eligible one.
+   * Returns the eligible brokers in the partition's list, or all of them if none is. Brokers on which the partition
+   * stalled are left out, unless no other is eligible.
    */
   #candidates(entry: PartitionAssignment): readonly string[] {
     const listed = entry.replicas?.filter((id) => this.#eligible.includes(id));
@@ -390,7 +390,7 @@ class Plan {
     return others.length === 0 ? entry.broker : this.#leastLoaded(others);
   }
 
-  /** A broker that is sick has little load, since its partitions leave it. It is chosen last. */
+  /** Faulty brokers are chosen last: their load is low only because stalled partitions leave them. */
   #leastLoaded(among: readonly string[] = this.#eligible): string {
     const healthy = this.#sick.size === 0 ? among : among.filter((id) => !this.#sick.has(id));
     return (healthy.length > 0 ? healthy : among).reduce((least, id) =>

@@ -36,13 +36,13 @@ import { partitionKey } from "../../base/topic_partition.ts";
 export interface TopicSource {
   /** Reloads the named topics, or all, from the volume. @throws {DiskError} */
   refresh(names: readonly string[] | "all"): Promise<void>;
-  /** Returns whether this process created the topic, and it is still as it was. A `reporter` must be this process too. */
+  /** Returns whether this process created the topic, and it is unchanged since. Any `reporter` must be this process. */
   isOwnCreation?(name: string, reporter?: number): boolean;
   /** Returns the topics as of the last refresh. */
   all(): Iterable<Omit<PlannedTopic, "revision">>;
   /** Returns whether a topic could not be reloaded, or its deletion may still fail. */
   isInDoubt?(name: string): boolean;
-  /** Returns a hash of the partition count and settings of one of them. */
+  /** Returns a hash of the partition count and settings of a topic. */
   digestOf?(name: string): number;
 }
 
@@ -82,7 +82,7 @@ const POLL_INTERVAL_MS = 100;
 const MOVING_POLL_INTERVAL_MS = 5;
 /** Interval between reloads of all topics, to catch unreported changes. */
 const REFRESH_INTERVAL_MS = 30_000;
-/** With many topics, the interval is this much for each, so that an idle controller stays idle. */
+/** Lengthens that interval when there are many topics, so that an idle controller does little I/O. */
 const REFRESH_MS_PER_TOPIC = 200;
 /** Delay of that reload when the live sessions change: a broker may have died mid-change, but failover comes first. */
 const EARLY_REFRESH_MS = 1000;
@@ -210,7 +210,7 @@ export class Controller {
         const refreshesAll = this.#refreshWanted === "all";
         await this.#refreshTopics();
         if (refreshesAll) {
-          // That used a listing, which may be cached and lack a topic.
+          // A full reload uses a listing, which may be cached and lack a topic.
           this.#wantRefresh(this.#disputed(current));
           await this.#refreshTopics();
           const intervalMs = Math.max(REFRESH_INTERVAL_MS, REFRESH_MS_PER_TOPIC * (current?.topics?.length ?? 0));
@@ -227,7 +227,7 @@ export class Controller {
         }
       } catch (error) {
         this.#report("controller cannot update the assignment; retrying", error);
-        // After an unexpected error it steps down: the next term starts from what is on the volume.
+        // Step down after an unexpected error: the next term starts from the state on the volume.
         if (!isVolumeError(error)) return await sleep(clock, VERIFY_INTERVAL_MS);
         await sleep(clock, POLL_INTERVAL_MS);
         continue;
@@ -237,7 +237,7 @@ export class Controller {
     }
   }
 
-  /** A failover between brokers must be quick. The workers of a single broker die together. */
+  /** Polls fast for a quick failover, unless there is only one broker: its workers die together. */
   #restMs(): number {
     if (this.#orders.sawMoves) return MOVING_POLL_INTERVAL_MS;
     const { brokers } = this.options;
@@ -245,7 +245,7 @@ export class Controller {
     return brokers.pollIntervalMs(live.size === 1 ? LEASE_POLL_MS : POLL_INTERVAL_MS);
   }
 
-  /** A cached listing may lack a broker that the previous controller knew. It must not be taken for dead. */
+  /** Bypasses the cache if the listing lacks an assigned broker, which would otherwise be treated as dead. */
   async #findBrokersOf(assignment: Assignment | null): Promise<void> {
     const seen = new Set(this.#brokers().map(({ record }) => brokerName(record.nodeId)));
     if (assignment?.brokers.some(({ id }) => !seen.has(id))) {
@@ -492,8 +492,8 @@ export class Controller {
   }
 
   /**
-   * Returns whether a topic that `assignment` lacks is known to be current and empty. One from before this controller's
-   * first assignment may have been led or deleted under another.
+   * Returns whether a topic that `assignment` lacks is known to be current and empty. A topic from before this
+   * controller's first assignment may have been led or deleted under an earlier controller.
    */
   #isJustCreated(name: string, assignment: Assignment | null): boolean {
     return assignment?.controllerEpoch === this.#lease?.epoch && this.options.topics.isOwnCreation?.(name) === true;
@@ -526,7 +526,7 @@ export class Controller {
   }
 
   #report(problem: string, error: unknown): void {
-    // Nothing would restart the campaign, and each successor might meet the same error.
+    // Never rethrow: nothing would restart the campaign, and each successor might hit the same error.
     if (isVolumeError(error)) this.options.onProblem(problem, error);
     else reportError(error);
   }

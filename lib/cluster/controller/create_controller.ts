@@ -40,7 +40,7 @@ export interface Election {
   /** Its name, the same for all candidates. */
   readonly name: string;
   readonly isHeld: boolean;
-  /** Whether it is held even if the machine has slept since the last renewal. */
+  /** True if the Lease is still valid when time spent in suspension is counted. */
   readonly isCertain: boolean;
   /** The number of leader transitions, a lower bound for controller epochs. */
   readonly transitions: number;

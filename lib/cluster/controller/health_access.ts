@@ -1,6 +1,6 @@
 /**
- * Who may read metrics, partition states and the reasons of `/healthz`, on brokers and controllers. It takes Describe on
- * the cluster, which also lists all topics and groups over Kafka's protocol.
+ * Who may read metrics, partition states and the reasons of `/healthz`, on brokers and controllers. Access requires
+ * Describe on the cluster, which also lists all topics and groups over Kafka's protocol.
  */
 
 import { Authentication } from "../../security/authentication/authentication.ts";

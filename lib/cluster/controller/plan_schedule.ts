@@ -1,6 +1,6 @@
 /**
- * Decides when the controller plans. A plan visits every partition, and holds up the moves in progress. So it is made at
- * once only for news. What the last plan may have left to do, or a withdrawn request, can wait a moment.
+ * Decides when the controller plans. A plan visits every partition, and holds up the moves in progress. So only new
+ * input triggers a plan at once. Work left by the last plan, or a withdrawn request, waits for `FOLLOW_UP_MS`.
  */
 
 import type { Assignment } from "../membership/assignment.ts";
@@ -9,7 +9,7 @@ const FOLLOW_UP_MS = 100;
 
 /** What a plan depends on, besides the topics. */
 export interface PlanBasis {
-  /** A fingerprint of all that is not a request. */
+  /** A fingerprint of the brokers, the controller epoch and the planning inputs. */
   readonly facts: string;
   /** A fingerprint of each released partition and each manually chosen leader. */
   readonly requests: ReadonlySet<string>;

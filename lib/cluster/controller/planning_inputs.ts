@@ -59,7 +59,7 @@ export class PlanningInputs {
     return this.#orders.drains.has(brokerIdOf(nodeId));
   }
 
-  /** Records whether a broker is alive, and returns whether it is gone for good. */
+  /** Records whether a broker is alive, and returns whether it has been dead for `GONE_AFTER_MS`. */
   isGone({ nodeId, epoch }: { readonly nodeId: number; readonly epoch: number }, alive: boolean): boolean {
     const nowMs = this.options.clock.monotonicMs();
     if (alive) this.#ended.delete(nodeId);

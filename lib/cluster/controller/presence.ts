@@ -10,7 +10,7 @@ import { controllersFolder, type VolumeView } from "./create_controller.ts";
 /** A lease that has not been renewed for this long is removed. Allows for clock skew. */
 const ABANDONED_MS = 60 * 60_000;
 
-/** Stopping it releases the lease. */
+/** A held presence lease. `stop` releases it. */
 export interface Presence extends Part {
   readonly lease: HeldLease;
   /**

@@ -1,7 +1,7 @@
 /**
- * Makes and mends replica lists. A partition has one copy, so its list only says which brokers should lead it. Pure.
+ * Builds and repairs replica lists. A partition has one copy, so its list only names the brokers to lead it. Pure.
  *
- * A list keeps its length, and changes here only when one of its brokers is gone for good, or on
+ * A list keeps its length, and changes here only when one of its brokers is permanently gone, or on
  * `kaas admin rebalance --release`. A partition with replication factor 1 has no list: its replica is its leader.
  */
 
@@ -9,11 +9,11 @@ import type { PartitionAssignment } from "../membership/assignment.ts";
 import { brokerIdByName, brokerName, nodeIdOf } from "../membership/broker_record.ts";
 import { workerOf } from "../membership/worker_ids.ts";
 
-/** A broker that may stand in lists. */
+/** A broker that may appear in replica lists. */
 export interface ListedBroker {
   readonly id: string;
   readonly rack?: string | null;
-  /** Whether it has been dead for so long that others take its place. */
+  /** Whether the broker has been dead for so long that it is replaced in replica lists. */
   readonly gone?: boolean;
 }
 
@@ -24,9 +24,9 @@ export function hasList({ replicas, factor }: PartitionAssignment): boolean {
 
 /** The lists of one assignment. */
 export class ReplicaLists {
-  /** The brokers that are not gone. */
+  /** The rack of each broker that is not gone. */
   readonly #racks: ReadonlyMap<string, string | null | undefined>;
-  /** In how many lists each broker stands, and in how many it is first. */
+  /** Per broker: the number of lists that contain it, and the number that start with it. */
   readonly #replicaCounts = new Map<string, number>();
   readonly #firsts = new Map<string, number>();
   /** The name of the broker of each worker but the first. */
@@ -60,7 +60,7 @@ export class ReplicaLists {
       ? present
       : least([present, ...this.eligible], (id) => [firstsOf(id)]);
     const kept = [...entry.replicas ?? []];
-    // A worker takes the place of another one of its broker, so that the list keeps its other brokers.
+    // Replace a worker of the same broker, so that the list keeps its other brokers.
     const sibling = kept.findIndex((id) => this.#isSameBroker(id, first));
     if (sibling >= 0 && !kept.includes(first)) kept[sibling] = first;
     const replicas = [...new Set([first, ...kept])].slice(0, length);

@@ -61,7 +61,7 @@ export interface StartControllerOptions {
 /** A controller that campaigns or is active. */
 export interface RunningController {
   readonly name: string;
-  /** Whether it is the one that assigns partitions. */
+  /** Whether this controller holds the lease and assigns partitions. */
   readonly isActive: boolean;
   /** Port of the health listener, or null if there is none. */
   readonly healthPort: number | null;

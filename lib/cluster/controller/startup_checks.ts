@@ -34,7 +34,7 @@ export async function refuseKafkaFolders({ disk, logger, config }: Setup): Promi
     if (await stat(`${folder}/${UNFINISHED_IMPORT}`) !== null) {
       throw new Error(`the import into ${folder} has not finished; if it has failed, empty the folder and repeat it`);
     }
-    // A folder of that name is a topic.
+    // Match files only: a topic may be named `meta.properties`.
     if ((await stat(`${folder}/meta.properties`))?.isFolder !== false) continue;
     const problem = `${folder} is a log folder of Apache Kafka: copy its topics to a new folder with ` +
       `"kaas admin import-kafka ${folder} --data NEW", and start kaas on that`;

@@ -2,7 +2,7 @@
 
 import { type Assignment, leadershipKey, type PartitionAssignment, type Vacancy } from "../membership/assignment.ts";
 
-/** A broker may skip assignments, so those of this period repeat a vacancy. */
+/** How long later assignments repeat a vacancy, because a broker may skip versions. */
 const REPEATED_MS = 2000;
 
 /** The vacancies of the assignment that is being planned. */

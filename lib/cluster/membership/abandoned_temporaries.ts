@@ -7,7 +7,7 @@ import { isTemporaryName } from "../../partition_state.ts";
 /** An older temporary file is abandoned, even allowing for a slow volume and clock skew. */
 const FORGOTTEN_MS = 24 * 3600 * 1000;
 
-/** Removes them from `folder` and its direct subfolders. After a disk error, the rest is left for the next run. */
+/** Cleans `folder` and its direct subfolders. After a disk error, the rest is left for the next run. */
 export async function removeAbandonedTemporaries(disk: Disk, clock: Clock, folder: string): Promise<void> {
   try {
     const entries = await disk.list(folder);

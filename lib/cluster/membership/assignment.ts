@@ -20,7 +20,7 @@ const partitionSchema = z.looseObject({
   replicas: z.array(z.string()).min(1).optional(),
   /** The length of a list that is still to be made, because the cluster has fewer brokers. */
   factor: z.int().positive().optional(),
-  /** The brokers on which it has stalled lately, and when it last did, in wall-clock ms. It avoids them. */
+  /** The brokers to avoid because the partition stalled on them, and the time of the last stall in wall-clock ms. */
   stalled: z.looseObject({ on: z.array(z.string()), atMs: z.number() }).optional(),
 });
 
@@ -45,12 +45,12 @@ const topicSchema = z.looseObject({
 
 const vacancySchema = z.looseObject({
   cause: z.string(),
-  /** When the former leader stopped serving, by its wall clock. For one that died, its last renewal. */
+  /** When the former leader stopped serving, by its wall clock. If it died, its last renewal. */
   sinceMs: z.number(),
   assignedMs: z.number(),
   /** The {@link leadershipKey} of each partition under its former leader. */
   ended: z.array(z.string()),
-  /** By the same key: the offset below which the former leader has synced the log, if it said so. */
+  /** By the same key: the offset below which the former leader has synced the log, if reported. */
   syncedOffsets: z.record(z.string(), z.int()).optional(),
 });
 
@@ -84,7 +84,7 @@ export type PartitionAssignment = z.infer<typeof partitionSchema>;
 /** One topic. Brokers reread it from the volume when its entry changes. */
 export type AssignedTopic = z.infer<typeof topicSchema>;
 
-/** Partitions that have just got a new leader. Without it, a takeover is slower and has no metrics. */
+/** Partitions that have just got a new leader. Without this hint, a takeover is slower and has no metrics. */
 export type Vacancy = z.infer<typeof vacancySchema>;
 /** The whole file. Keys that kaas does not know are kept. */
 export type Assignment = z.infer<typeof assignmentSchema>;

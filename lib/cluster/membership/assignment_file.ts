@@ -37,7 +37,7 @@ interface Line {
 export class AssignmentFile extends JsonFile<Assignment> {
   /** The lines that were last read or written. */
   #lines: readonly Line[] = [];
-  /** The index of those lines. Each version passes through here, so this is where the next one is derived. */
+  /** The index of `#lines`. Every version passes through this class, which derives each index from the last. */
   #index: PartitionIndex | undefined;
 
   constructor(disk: Disk, folder: string, clock?: Clock) {
@@ -48,7 +48,7 @@ export class AssignmentFile extends JsonFile<Assignment> {
     try {
       if (hasAt(bytes, 0, HEAD)) return this.#fromLines(checkedContent(bytes));
     } catch {
-      // It may have been edited by hand. If it is damaged, parsing the whole fails too.
+      // The file may have been edited by hand. If it is damaged, the full parse below fails too.
     }
     return super.decode(bytes);
   }

@@ -34,7 +34,7 @@ export async function writeLoads(disk: Disk, dataFolder: string, nodeId: number,
   await replaceJson(disk, `${folderOf(dataFolder)}/${nodeId}.json`, { bytesPerSecond: Object.fromEntries(loads) });
 }
 
-/** Reads the loads of these nodes, skipping damaged files. The files of dead ones stay for ever. @throws {DiskError} */
+/** Reads the loads of these nodes, skipping damaged files. Dead nodes leave stale files. @throws {DiskError} */
 export async function readLoads(
   disk: Disk,
   dataFolder: string,

@@ -11,7 +11,7 @@ const partitionAt = z.object({
   topic: z.string(),
   partition: z.int(),
   epoch: z.int(),
-  /** The epochs of a topic that is created anew start again. Absent for shards. */
+  /** Distinguishes a recreated topic, whose epochs restart. Absent for shards. */
   topicId: z.string().nullish(),
   /** When it stopped being served, in wall-clock ms. Only for metrics. */
   endedMs: z.number().optional(),
@@ -94,7 +94,7 @@ export function listenerForBrokers(
   return record?.listeners.find(({ interBroker }) => interBroker) ?? null;
 }
 
-/** Returns whether a release is about an earlier topic than `assigned`, which has its name now. */
+/** Returns whether a release refers to a deleted topic with the same name as `assigned`. */
 export function isOfOtherTopic({ topicId }: PartitionAt, assigned: { readonly topicId: string } | undefined): boolean {
   return topicId != null && assigned !== undefined && assigned.topicId !== topicId;
 }

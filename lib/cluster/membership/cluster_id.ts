@@ -14,7 +14,7 @@ import { FORMAT_VERSION } from "../../volume/state/format_version.ts";
 
 const clusterSchema = z.looseObject({ clusterId: z.string().min(1) });
 
-/** The id as found in both places; null where it is absent. */
+/** Both copies of the id; null where a copy is absent. */
 interface StoredClusterId {
   readonly inFile: string | null;
   readonly inName: string | null;

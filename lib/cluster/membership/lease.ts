@@ -11,8 +11,8 @@
  * - A candidate that was paused, and passed over, may still write its lease. It then finds the higher claim, and the
  *   lease starts as expired.
  * - `isValid` is false as soon as the last renewal is older than the duration, whatever the volume does.
- * - If only the wall clock says so, the lease is *in doubt*: the clock was set, or the machine was suspended. It is
- *   invalid until the volume shows that nobody has acted on the silence (see `lease_marks.ts`).
+ * - If only the wall clock shows expiry, the lease is *in doubt*: the clock was set, or the machine was suspended. It
+ *   is invalid until the volume shows that no process has treated it as expired (see `lease_marks.ts`).
  * - A damaged file is rewritten by its holder. If that does not happen within the duration, it counts as expired.
  * - Expiry is final. Others may have acted on it, so the holder has to acquire a new lease.
  *
@@ -188,7 +188,7 @@ export class HeldLease {
   }
 
   /**
-   * Returns whether the volume shows a successor. One that has won an election does not wait for expiry.
+   * Returns whether the volume shows a successor. The winner of an external election does not wait for expiry.
    * @throws {DiskError}
    */
   async isTaken(): Promise<boolean> {
@@ -313,7 +313,7 @@ async function succeed(options: LeaseOptions, previous: LeaseRecord): Promise<nu
   return epoch;
 }
 
-/** Wins an epoch above all that the volume shows, once an unknown holder has had its time. @throws {LeaseHeldError} */
+/** Waits out any unknown holder, then wins an epoch above all on the volume. @throws {LeaseHeldError} */
 async function succeedUnknown(options: LeaseOptions, found: "missing" | "damaged"): Promise<number> {
   const claimed = await new LeaseMarks(options.disk, options.path).highestEpoch();
   if (found === "damaged" || claimed > 0) await waitForHolder(options, 0);

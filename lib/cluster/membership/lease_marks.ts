@@ -4,8 +4,8 @@
  *     <lease>.<epoch>           a candidate has claimed this epoch
  *     <lease>.<epoch>.expired   an observer is about to treat the holder of this epoch as dead
  *
- * Whoever acts on a holder's silence first creates one of them, and then reads the lease again. So a holder that renews
- * and then finds no such mark knows that nobody has acted, and that anybody who is about to will see the renewal.
+ * Before a process treats a lease as expired, it creates a mark and rereads the lease. So if a holder renews and then
+ * finds no mark, no process has acted on an expiry, and any that is about to will see the renewal.
  */
 
 import { type Disk, type Entry, ignoreNotFound } from "../../volume/disk/disk.ts";
@@ -38,7 +38,7 @@ export class LeaseMarks {
     return Math.max(0, ...this.#among(await listUncached(this.disk, this.#folder)).map(({ epoch }) => epoch));
   }
 
-  /** Returns whether anybody may have acted on the silence of the holder of `epoch`. */
+  /** Returns whether another process may have treated the lease of `epoch` as expired. */
   async isChallenged(epoch: number): Promise<boolean> {
     return this.#among(await listUncached(this.disk, this.#folder))
       .some((mark) => mark.epoch > epoch || (mark.epoch === epoch && mark.isExpiry));

@@ -81,7 +81,7 @@ export class LeaseWatch<Record extends LeaseRecord> {
       const seen = this.#seen.get(path);
       // A poll that overlapped this one may have seen a later state, such as a new session after a released one.
       if (record && seen?.record && seen.record !== before.get(path) && isEarlier(record, seen.record)) continue;
-      // A paused predecessor has written late. That says nothing about the holder.
+      // Ignore a late write by a paused predecessor: the current holder may still be alive.
       if (record && seen?.record && mayBeHeld(seen) && record.epoch < seen.record.epoch) continue;
       if (seen === undefined || (record !== null && isRenewal(record, seen.record))) {
         this.#seen.set(path, { path, file, record, changedAtMs: nowMs, gone: false });

@@ -306,10 +306,10 @@ export class Membership implements Session {
     this.sinceRenewalMs();
     this.#lease = null;
     if (loss.kind === "lapsed") logger.error("session expired: leading no partitions until a new one starts");
-    // Files that hang must not keep the broker from serving the others.
+    // Bound the wait: hung files must not keep the broker from serving its other partitions.
     if (this.#listener) await finishesWithin(clock, durationMs, this.#listener.sessionLost(loss).catch(reportError));
     this.#released = [];
-    // They would overrule what an operator has chosen in the meantime.
+    // Stale choices would overrule what an operator has chosen in the meantime.
     this.#leaderChoices.clear();
     if (loss.kind === "taken") {
       return this.#superseded.resolve(`node id ${this.nodeId} was taken by a broker on ${loss.by.process.host}`);

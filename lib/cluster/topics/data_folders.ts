@@ -10,9 +10,9 @@
  * The first folder is the home folder. It holds everything except the partitions located elsewhere. Invariants:
  * - One record decides a partition's location, so there are never two live copies. Only the leader changes it
  *   (`folder_move.ts`).
- * - A new leader fences a record that a deposed one is still writing. One that knows of only one folder does not, so a
- *   record is also ignored if the previous folder has a segment or manifest with a higher leader epoch. That folder is
- *   needed until a leader that is still in office confirms the record by dropping the epoch.
+ * - A new leader fences a record that a deposed leader is still writing. A leader that knows of only one folder does
+ *   not, so a record is also ignored if the previous folder has a segment or manifest with a higher leader epoch. That
+ *   folder is needed until a current leader confirms the record by dropping the epoch.
  * - The home folder stays the first. Otherwise a second cluster would start on the partitions of this one.
  * - A process that started before a folder was added does not serve the partitions in it.
  * - A known folder without its identity file (e.g. not mounted) is neither used nor recreated.
@@ -60,7 +60,7 @@ export interface DataFoldersOptions {
   isCordoned?(path: string): boolean;
   /** Returns whether a folder is full. It then gets no new partitions, unless all that are not cordoned are. */
   isFull?(path: string): boolean;
-  /** Returns whether an operation in a folder hangs. It is then avoided like a full one. */
+  /** Returns whether an operation in a folder hangs. Such a folder is avoided as if it were full. */
   hasHang?(path: string): boolean;
 }
 
@@ -131,7 +131,7 @@ export class DataFolders {
       if (!(error instanceof DamagedFileError)) throw error;
       options.logger.warn("list of data folders is damaged; using the configured folders", { file: path });
       folders.#mayLackFolders = true;
-      // All count as used before, so that one that is not mounted is not taken for new.
+      // Treat every folder as known, so that an unmounted folder is not initialized as new.
       folders.#known = await Promise.all(
         folders.#others.map(async ({ path }) => ({ id: await idFor(options.clusterId, path), path })),
       );
@@ -222,7 +222,7 @@ export class DataFolders {
     if (!this.areSeveral) return { directory: homeDirectory, folder: null };
     const { disk } = this.options;
     if (freshness === "current") {
-      // The listing also makes this machine forget that there was no record.
+      // The uncached listing also clears a cached "not found" for the record.
       const entries = await listUncached(disk, homeDirectory);
       await fenceTemporaries(disk, homeDirectory, entries.filter(({ name }) => name.includes(LOCATION)));
     }
@@ -231,7 +231,7 @@ export class DataFolders {
     if (record.from !== undefined && record.epoch !== undefined) {
       const former = await this.directoryIn(record.from, homeDirectory, topicId);
       if (await this.#wasTakenOver(former, record.epoch)) return { directory: former, folder: record.from };
-      // Its writer may have failed before it was durable.
+      // The record's writer may have crashed before syncing it.
       if (freshness === "current") await disk.syncFolder(homeDirectory);
     }
     return { directory: await this.directoryIn(record.folder, homeDirectory, topicId), folder: record.folder };
@@ -266,11 +266,11 @@ export class DataFolders {
       // Folders may have been added since this process started.
       const listed = await readKnown(this.options.disk, this.home).catch(nullIfDamaged);
       for (const { id, path } of listed ?? this.#known) {
-        // A folder that is not mounted must not pass for one without segments.
+        // An unmounted folder must not be mistaken for a folder without segments.
         await this.isUsable(path);
         if (await this.#highestEpoch(await this.directoryIn(id, homeDirectory, topicId)) >= 0) holders.push(id);
       }
-      // An unfinished move leaves two copies. With none, it may be in a folder that this process does not know.
+      // Two copies mean an unfinished move. With none, the partition may be in a folder unknown to this process.
       if (holders.length !== 1) throw new DiskError("io", "locate partition", path, { cause: error });
       return { folder: holders[0] };
     }

@@ -47,7 +47,7 @@ const POSTPONE_MS = 1000;
 /** How long the listeners get to close a deleted topic. A hung file must not hold up other topics. */
 const CLOSE_TIMEOUT_MS = 1000;
 
-/** The topic is never created or deleted, so its id is the same on every volume. */
+/** `__consumer_offsets` is never created or deleted, so its id is the same on every volume. */
 const OFFSETS_TOPIC_ID = "6b616173-6f66-4673-a574-730000000001";
 
 /** An immutable snapshot of a topic. */
@@ -56,7 +56,7 @@ export interface Topic {
   readonly topicId: string;
   /** Partitions are numbered from 0 to this, exclusive. */
   readonly partitionCount: number;
-  /** What it was created with; 1 if absent. The assignment has the current replica lists. */
+  /** The factor at creation; 1 if absent. The assignment has the current replica lists. */
   readonly replicationFactor?: number | undefined;
   readonly overrides: TopicOverrides;
   /** The values in effect: overrides over the broker's defaults. */
@@ -69,7 +69,7 @@ export interface TopicListener {
   partitionsAdded?(topic: Topic, firstPartition: number, leaders: ManualLeaders): void | Promise<void>;
   /** The topic can no longer be looked up: close every handle on its files. Its deletion may still fail. */
   topicClosing?(topic: Topic): void | Promise<void>;
-  /** The topic is gone for good. */
+  /** The topic's deletion is final. */
   topicDeleted?(topic: Topic): void | Promise<void>;
   /** A request to create the topic found that it exists. Another broker may have created it a moment ago. */
   topicFound?(topic: Topic): void | Promise<void>;
@@ -77,7 +77,7 @@ export interface TopicListener {
   nameFreed?(name: string): void | Promise<void>;
   /** The values in effect may have changed. */
   topicConfigured?(topic: Topic): void;
-  /** The topic's own settings were changed here, a change failed and may have taken effect, or one was read late. */
+  /** The topic's overrides changed here, a failed change may have taken effect, or a late reload found a change. */
   topicAltered?(name: string): void;
 }
 
@@ -175,7 +175,7 @@ export class Topics {
     });
     const repair = () => this.#locked(name, DEFAULT_CHANGE_TIMEOUT_MS, () => Promise.resolve());
     if (needsRepair) await repair();
-    // The topic is served without these files, and a failure here would hold up the assignment.
+    // Best effort: the topic is served without its settings files, and a failure would hold up the assignment.
     else if (lacksConfig) await repair().catch(ignoreDiskError);
   }
 
@@ -193,7 +193,7 @@ export class Topics {
     const before = this.#markOf(name);
     const reloading = this.reload(name);
     try {
-      // A hung read fails, but a write may never return: that of a change, or the one that refreshes the listing.
+      // Bound the wait: a hung read fails, but the write of a change or of a listing's probe file may never return.
       const limitMs = this.#changing.has(collisionKey(name)) ? POSTPONE_MS : config.get("broker.session.timeout.ms");
       if (await finishesWithin(clock, limitMs, reloading)) return;
     } catch (error) {
@@ -205,11 +205,11 @@ export class Topics {
       this.#postponed.delete(name);
       await this.#reloadOrPostpone(name).catch((error) => {
         if (!(error instanceof DiskError)) throw error;
-        // Nothing else would read it again.
+        // Retry, because nothing else would reload the topic.
         this.#postponed.add(name);
         clock.schedule(POSTPONE_MS, catchUp);
       });
-      // The assignment was planned or applied without this. The report brings a new one.
+      // The last assignment used stale topic data. Notify the controller so that it plans again.
       if (this.#markOf(name) !== before) await this.#tell((listener) => listener.topicAltered?.(name));
     };
     whenSettled(reloading, () => clock.schedule(POSTPONE_MS, catchUp));
@@ -260,7 +260,7 @@ export class Topics {
     return { ...this.#foreignConfig.get(topicId), ...overridesToJson(overrides) };
   }
 
-  /** Puts into effect what the volume has under a name. */
+  /** Updates the registry to match the topic that is stored under `name`, if any. */
   async #adopt(name: string, stored: StoredTopic | null): Promise<void> {
     const present = this.#byName.get(name);
     if (present !== undefined && present.topicId !== stored?.topicId) {
@@ -359,7 +359,7 @@ export class Topics {
       if (isRefusal(planned)) return planned;
       await this.#tell((listener) => listener.nameFreed?.(name));
       const write = () => this.#writeExclusively(planned, leftMs);
-      // Chosen leaders are reported at once, since any plan of a controller in this process assigns the topic.
+      // Skip the barrier for chosen leaders: a controller in this process could assign the topic without them.
       const topic = await (planned.leaders.size > 0 ? write() : this.#written.after(write));
       return isRefusal(topic) ? topic : { topic, leaders: planned.leaders };
     });
@@ -372,7 +372,7 @@ export class Topics {
     return outcome;
   }
 
-  /** New partitions would use up the reserve, which the existing ones need. */
+  /** Refuses new partitions on a full volume: they would use up the reserve that existing partitions need. */
   #refusalIfFull(): Refusal | null {
     const reason = this.#options.noRoom?.();
     return reason ? refuse(ErrorCode.KAFKA_STORAGE_ERROR, reason) : null;
@@ -401,7 +401,7 @@ export class Topics {
         const taken = await this.#refusalIfTaken(fence, name);
         if (taken !== null) return taken;
         await publish(fence);
-        // The broker's defaults may have changed until now.
+        // Compute the settings only now: the broker's defaults may have changed during the write.
         const topic = this.#picture(stored, partitionCount, overrides);
         this.#put(topic);
         this.#created.add(topic);
@@ -410,7 +410,7 @@ export class Topics {
     return await this.#options.store.stageTopic(stored, commit);
   }
 
-  /** Checks a new topic's name against the volume, and rereads the topics that are in its way. */
+  /** Checks a new topic's name against the volume, and rereads the topics with colliding names. */
   async #refusalIfTaken(fence: Fence, name: string): Promise<Refusal | null> {
     const key = collisionKey(name);
     const entries = await fence.listDataFolder();
@@ -435,7 +435,7 @@ export class Topics {
           await this.#retire("topicClosing", present);
           await store.deleteTopic(fence, present, async () => await closedEverywhere?.(present));
         } catch (error) {
-          // It has missed any change of the broker's defaults.
+          // Restore the topic with fresh settings: the broker's defaults may have changed while it was unregistered.
           this.#put(this.#picture(present, present.partitionCount, present.overrides));
           throw error;
         } finally {
@@ -449,7 +449,7 @@ export class Topics {
     });
   }
 
-  /** Increases a topic's partition count if `plan` allows it. It is asked again if another broker adds some first. */
+  /** Increases a topic's partition count if `plan` allows it. `plan` reruns if another broker adds some first. */
   async addPartitions(
     topic: Topic,
     count: number,
@@ -618,7 +618,7 @@ export function stateOf({ partitionCount, overrides }: Pick<Topic, "partitionCou
   return `${partitionCount} ${[...overrides].join(" ")}`;
 }
 
-/** Refuses a name that leads to something on the volume. `present` are the names in the data folder. */
+/** Refuses a name whose path already exists on the volume. `present` are the names in the data folder. */
 function folderTaken(name: string, present: readonly string[]): Refusal {
   const twin = present.find((other) => other.toLowerCase() === name.toLowerCase());
   return twin === undefined || present.includes(name)

@@ -44,7 +44,7 @@ export interface StoredTopic {
   readonly name: string;
   /** A UUID in canonical form. */
   readonly topicId: string;
-  /** What it was created with; 1 if absent. */
+  /** The factor at creation; 1 if absent. */
   readonly replicationFactor?: number | undefined;
   /** The content of its `.config.json`; null if that and its copy are damaged, and absent if they do not exist. */
   readonly config?: StoredConfig | null;
@@ -89,14 +89,14 @@ const SCANNED_AT_ONCE = 64;
 const idSchema = z.object({ topicId: z.string().regex(UUID), replicationFactor: z.int().positive().optional() });
 const assignedSchema = z.object({
   topics: z.array(idSchema.extend({ name: z.string() })),
-  // There may be too many to validate.
+  // The entries are not validated, because there may be very many.
   partitions: z.custom<readonly { topic: string }[]>(Array.isArray).default([]),
 });
 
 /** The topic folders of a volume. Every method resolves when its change is durable, and throws {@link DiskError}. */
 export class FolderTopicStore {
   readonly #options: TopicStoreOptions;
-  /** Many topics may be created or deleted at once, and many partitions of one topic opened. */
+  /** Coalesced, because many topics may be created or deleted at once, and many partitions of one topic opened. */
   readonly #syncs = new Coalesced((folder) => this.#options.disk.syncFolder(folder));
   readonly #stats = new Coalesced((folder) => this.#options.disk.stat(folder));
   readonly #ids = new Coalesced((folder) => idFile(this.#options.disk, folder).read());
@@ -192,7 +192,7 @@ export class FolderTopicStore {
     }
   }
 
-  /** Removes a staging folder, unless it was published. The rename comes first, so that it cannot be both. */
+  /** Removes an unpublished staging folder. Renames it first, so that a half-removed folder cannot be published. */
   async #discard(staging: string): Promise<void> {
     const { disk, dataFolder } = this.#options;
     const discarded = `${dataFolder}/${DELETED_FOLDER}/${staging.slice(-UUID_LENGTH)}`;
@@ -211,7 +211,7 @@ export class FolderTopicStore {
     const directories = await folders?.choose(partitions.length) ?? [];
     for (const [at, partition] of partitions.entries()) {
       const path = `${staging}/${partition}`;
-      // A sweep whose clock is ahead may have taken the staging folder. It must not come back without its content.
+      // No parents: a sweep whose clock is ahead may have removed the staging folder, which must not return empty.
       await disk.makeFolder(path, { parents: false });
       if (directories[at] == null) continue;
       await folders!.makeDirectory(directories[at], path, topicId);
@@ -295,7 +295,7 @@ export class FolderTopicStore {
     const { disk, dataFolder } = this.#options;
     const folder = `${dataFolder}/${name}`;
     try {
-      // Saves the search for each file of a topic that does not exist.
+      // Fail early if the topic does not exist, instead of looking up each of its files.
       if (listing === "current") await disk.stat(folder);
       if (listing === "current" && await this.#isOtherCase(name)) return null;
       const id = await idFile(disk, folder).read();
@@ -320,10 +320,10 @@ export class FolderTopicStore {
     }
   }
 
-  /** Reads a topic, or returns null. One without a valid id gets the id that the assignment has for it, or a new one. */
+  /** Reads a topic, or returns null. A missing or damaged id is restored from the assignment, or else generated. */
   async readTopic(fence: Fence, name: string): Promise<StoredTopic | null> {
     const { disk, dataFolder, random, logger } = this.#options;
-    // Also makes NFS forget the folder of an earlier topic with this name.
+    // The listing also evicts the folder of an earlier topic with this name from the NFS cache.
     await fence.listDataFolder();
     const folder = `${dataFolder}/${name}`;
     let topic = await this.peekTopic(name, "current");
@@ -340,7 +340,7 @@ export class FolderTopicStore {
       logger.error("topic is not served: its id is lost", { topic: name, file: file.path });
       return null;
     }
-    // What took both id files, such as a backup without dot files, may have taken the settings too.
+    // Whatever lost both id files, such as a backup without dot files, may have lost the settings too.
     const settings = configFile(disk, folder);
     if (assigned !== null && await file.read() === "missing" && await settings.read() === "missing") {
       logger.error("topic settings may be lost; no records are deleted until they are set again", { topic: name });
@@ -352,7 +352,7 @@ export class FolderTopicStore {
     return await this.readTopic(fence, name);
   }
 
-  /** Returns whether a name leads to a folder that is spelled otherwise, as it can on macOS and Windows. */
+  /** Returns whether a name resolves to a folder that differs in case, as it can on macOS and Windows. */
   async #isOtherCase(name: string): Promise<boolean> {
     const { disk, dataFolder } = this.#options;
     // Every volume has this folder, in lower case.
@@ -362,7 +362,7 @@ export class FolderTopicStore {
 
   /**
    * Returns how many partitions each topic has in the assignment, by topic id. Their folders have all existed. Empty if
-   * it cannot be read, as on NFS just when it is replaced.
+   * the assignment cannot be read, as on NFS just when it is replaced.
    */
   async assignedCounts(): Promise<Map<string, number>> {
     const { topics = [], partitions = [] } = await this.#assignment().catch(ignoreDiskError) ?? {};
@@ -462,7 +462,7 @@ function partitionsOf(entries: readonly Entry[]): number[] {
     .map(({ name }) => Number(name)).sort((a, b) => a - b);
 }
 
-/** Also matches its copy and its temporary files. */
+/** Matches the settings file, its copy and its temporary files. */
 function isConfig({ name }: Entry): boolean {
   return name.includes(CONFIG_NAME);
 }
