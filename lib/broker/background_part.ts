@@ -27,7 +27,7 @@ export function backgroundPart(
   const stopping = new AbortController();
   const sweeping: Part = {
     start() {
-      // The first sweep is not put off, since a broker may restart more often than the interval.
+      // Sweep at once on start, since a broker may restart more often than the interval.
       sweeps = repeat(clock, () => hasSwept ? SWEEP_INTERVAL_MS : 0, async () => {
         hasSwept = true;
         await store.sweep();

@@ -11,10 +11,10 @@ import type { LeadingPart } from "./leading_part.ts";
 import type { ClusterNodeOptions } from "./node_options.ts";
 import type { SessionPart } from "./session_part.ts";
 
-/** Interval at which a further worker checks whether it has to read the leases. */
+/** Interval at which a worker other than the first checks whether it must read the leases. */
 const WORKER_POLL_MS = 500;
 
-/** Stopping it resigns as controller. */
+/** The controller and its heartbeats. `stop` resigns as controller. */
 export interface ControllingPart extends Part {
   readonly controller: Controller;
   readonly heartbeats: BrokerHeartbeats;
@@ -32,7 +32,7 @@ export function controllingPart(
     clock,
     folder: `${dataFolder}/__cluster`,
     file,
-    // The controller knows of its own writes. Further workers rely on heartbeats, since their polls add up.
+    // The controller sees its own writes. Workers after the first rely on heartbeats, to limit the total polling.
     pollsSlowly: (): boolean => controller.isActive || !isFirstWorker,
     onAssignment: (assignment) => leadership.apply(assignment),
     onProblem: (problem, error) => logger.error(problem, { error: errorText(error) }),
@@ -79,8 +79,8 @@ export function controllingPart(
 }
 
 /**
- * Reads the leases as often as they are renewed, and sooner if the assignment has news of them. Polling costs the square
- * of the number of workers.
+ * Reads the leases as often as they are renewed, and sooner if the assignment shows a change of brokers. The cost of
+ * polling grows with the square of the number of workers.
  */
 function pollingOnNews(
   { clock, durationMs }: VolumeView,

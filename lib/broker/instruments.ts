@@ -1,6 +1,6 @@
 /**
- * Where a program that embeds a broker can reach into it. Only the npm package's test cluster does; no flag, setting or
- * request leads here, and the code that injects faults is not in the executable.
+ * Hooks for a program that embeds a broker. Only the npm package's test cluster uses them; no flag, setting or request
+ * leads here, and the code that injects faults is not in the executable.
  */
 
 import type { Clock } from "../base/clock.ts";
@@ -8,7 +8,7 @@ import type { Broker } from "./handlers/shared/served_broker.ts";
 import type { Connection } from "../network/server/connection.ts";
 import type { AnyHandler } from "../network/server/handler.ts";
 
-/** The inside of a running broker. */
+/** The objects of a running broker that the hooks can access. */
 export interface Internals {
   readonly broker: Broker;
   readonly connections: ReadonlySet<Connection>;

@@ -32,7 +32,7 @@ export interface Coordinators {
   readonly guards: TransactionGuards;
 }
 
-/** It leads nothing until it is given an assignment. Stopping it throws if a partition cannot be closed cleanly. */
+/** Leads nothing before the first assignment. `stop` throws if a partition cannot be closed cleanly. */
 export interface LeadingPart extends Part, Coordinators {
   readonly lock: ChangeLock;
   readonly store: FolderTopicStore;

@@ -15,7 +15,7 @@ import { AssignmentView } from "./partitions/assignment_view.ts";
 import { ClusterView } from "./partitions/cluster_view.ts";
 import type { ClusterNodeOptions } from "./node_options.ts";
 
-/** Stopping it ends the session. */
+/** The session and the cluster view. `stop` ends the session. */
 export interface SessionPart extends Part {
   readonly membership: Membership;
   readonly volume: VolumeView;
@@ -58,7 +58,7 @@ export async function sessionPart(options: ClusterNodeOptions): Promise<SessionP
   const volume = { disk, clock, dataFolder, machine, locks, nodeId, durationMs };
   const brokers = watchBrokers(volume);
   const file = new AssignmentFile(disk, `${dataFolder}/__cluster`, clock);
-  // Who led which partition before. A damaged file is ignored here; the controller reports it.
+  // The previous leaders. A damaged file is ignored here; the controller reports it.
   const before = await file.read().catch(() => null);
   const assignment = new AssignmentView(membership.name, before);
   const requests = new ControllerRequests(membership);

@@ -6,7 +6,6 @@ import type { LeadingPart } from "./leading_part.ts";
 import type { ClusterNodeOptions } from "./node_options.ts";
 import type { SessionPart } from "./session_part.ts";
 
-/** Creates the part. */
 export function spacePart(
   { guard, folders }: ClusterNodeOptions,
   { membership: { nodeId } }: SessionPart,

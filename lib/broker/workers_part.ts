@@ -16,9 +16,9 @@ export function workersPart(clock: Clock, disk: GuardedDisk, node: ClusterNode, 
   return inOrder(polling(clock, DESCRIPTOR_POLL_MS, () => disk.descriptors.followWorkers()), {
     start: () => others?.started(),
     stop() {
-      // A controller would pass partitions from the workers that have stopped to those that are about to.
+      // Stop the controller, or it would move partitions from stopped workers to workers that are about to stop.
       if (node.successors().length === 0) void node.controller.stop();
-      // A failure is thrown by the part that waits for them.
+      // `start_broker.ts` awaits the same shutdown later, and throws its failure.
       others?.stop().catch(() => {});
     },
   });

@@ -17,7 +17,7 @@ import { crc32c } from "../../protocol/records/crc32c.ts";
 import { RecordsFault } from "../../protocol/records/fault.ts";
 import { type ClientSelectors, wantedFrom } from "./client_subscriptions.ts";
 
-/** Beyond this, the client that has been silent for longest is forgotten. */
+/** Beyond this many clients, the least recently seen is evicted. */
 const MAX_INSTANCES = 16_384;
 const MAX_TEXT_LENGTH = 256;
 const RESERVED_IDS = [ZERO_UUID, ZERO_UUID.replace(/0$/, "1")];
@@ -46,7 +46,7 @@ export class ClientTelemetry {
 
   constructor(private readonly options: ClientTelemetryOptions) {}
 
-  /** As in Kafka, clients are told of the APIs only if their metrics have somewhere to go. */
+  /** As in Kafka, the telemetry APIs are advertised only if there is a receiver. */
   get isEnabled(): boolean {
     return this.options.receiver !== null;
   }
@@ -74,7 +74,7 @@ export class ClientTelemetry {
     };
   }
 
-  /** Takes a push. NONE does not mean that it has reached the collector. */
+  /** Accepts a push. NONE does not mean that the metrics have reached the collector. */
   push(request: ValueOf<typeof pushTelemetryRequest>, context: RequestContext): ErrorCode {
     const { nodeId, clock, config, receiver } = this.options;
     const { clientInstanceId, subscriptionId, terminating, compressionType, metrics } = request;

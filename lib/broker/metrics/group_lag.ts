@@ -27,7 +27,7 @@ export interface MeasuredGroup {
   readonly groupId: string;
   readonly members: number;
   readonly partitions: readonly PartitionLag[];
-  /** It covers no topics but those of `partitions`, so the right to see them is the right to see it. */
+  /** Covers only the topics of `partitions`, so authorization for those topics also covers the history. */
   history: readonly LagSample[];
 }
 

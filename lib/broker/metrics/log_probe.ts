@@ -31,7 +31,7 @@ const MAX_WAIT_MS = 3000;
 const PROBED_AT_ONCE = 4;
 /** A lookup gives up after this many batches without a record. */
 const MAX_SKIPPED_BATCHES = 64;
-/** Timestamps that are kept for each partition, so that a group that stands still causes no reads. */
+/** Timestamps that are kept for each partition, so that an idle group causes no reads. */
 const KEPT_TIMESTAMPS = 64;
 
 export interface LogProbeOptions {
@@ -43,19 +43,19 @@ export interface LogProbeOptions {
 
 /** Probes the logs of one broker. */
 export class LogProbe {
-  /** A partition's files do not change until it is opened. */
+  /** Extents of unopened partitions, whose files do not change. */
   readonly #closed = new WeakMap<Partition, ClosedExtent>();
   readonly #timestamps = new WeakMap<Partition, Map<number, number>>();
   #lookups = 0;
 
   constructor(private readonly options: LogProbeOptions) {}
 
-  /** Returns what is known without the volume. */
+  /** Returns a partition's extent if it is known without I/O. */
   extentOf(partition: Partition): ClosedExtent | undefined {
     return partition.openLog ?? (partition.state === "closed" ? undefined : this.#closed.get(partition));
   }
 
-  /** Makes the extent of a partition known, unless the volume fails. */
+  /** Reads and caches the extent of an unopened partition. Ignores disk errors. */
   async survey(partition: Partition): Promise<void> {
     if (partition.state !== "unopened" || this.#closed.has(partition)) return;
     const extent = await partition.located().then((directory) => closedExtent(this.options.disk, directory))
@@ -64,13 +64,13 @@ export class LogProbe {
     else if (extent !== undefined) this.#closed.set(partition, extent);
   }
 
-  /** Returns the lag of each position. What the volume does not tell within three seconds is unknown. */
+  /** Returns the lag of each position. Values that cannot be read within `MAX_WAIT_MS` are unknown. */
   async lagsOf(positions: readonly LogPosition[]): Promise<Lag[]> {
     const { clock, partitions } = this.options;
     const led = positions.map(({ topic, partition }) => partitions.get(topic, partition));
     const ages = led.map((partition, at) => partition?.isHung ? -1 : this.#knownAge(partition, positions[at].offset));
     const unknown = [...ages.keys()].filter((at) => ages[at] === undefined);
-    // If time runs out, it must not always be for the same positions.
+    // Rotate the order, so that a timeout does not always hit the same positions.
     const waiting = unknown.splice(this.#lookups % unknown.length).concat(unknown).reverse();
     const failures: unknown[] = [];
     const work = async () => {
@@ -79,7 +79,7 @@ export class LogProbe {
         try {
           ages[at] = await this.#ageAt(led[at]!, positions[at].offset);
         } catch (error) {
-          // A busy or failing batch thread must not cost the other positions their lag.
+          // Continue with the other positions if the batch thread is busy or fails.
           failures.push(error);
         }
       }
@@ -96,7 +96,7 @@ export class LogProbe {
     });
   }
 
-  /** Returns the age of the first record from an offset on, or undefined if that takes the volume. */
+  /** Returns the age of the first record from an offset on, or undefined if that needs I/O. */
   #knownAge(partition: Partition | undefined, offset: number): number | undefined {
     if (partition === undefined) return -1;
     const extent = this.extentOf(partition);

@@ -1,4 +1,4 @@
-/** Background measurements that cost something, and so run only while somebody reads them. */
+/** Costly background measurements that run only while their results are being read. */
 
 import { type Clock, repeat, type Timer } from "../../base/clock.ts";
 
@@ -38,7 +38,7 @@ export class OnDemand<T> {
     if (this.clock.monotonicMs() - this.#readAtMs < UNREAD_MS) {
       this.#latest = await this.measure(this.#stopping.signal, this.#latest).catch((error) => {
         reportError(error);
-        // The last result would pass for a current one.
+        // Drop the last result, which would be mistaken for a current one.
         return null;
       });
     } else {

@@ -80,7 +80,7 @@ class Traffic {
 /** The traffic of all topics. */
 export class TopicTraffic {
   readonly #topics = new Map<string, Traffic>();
-  /** What deleted topics had counted, so that the totals never fall. */
+  /** The counts of deleted topics, kept so that the totals never decrease. */
   readonly #deleted = new Traffic(new Labels({}));
 
   get size(): number {

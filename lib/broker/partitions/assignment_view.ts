@@ -28,7 +28,7 @@ export function replicasOf({ replicas, nodeId }: PartitionLeadership): readonly 
   return replicas ?? [nodeId];
 }
 
-/** Returns the broker that a reassignment moves the partition to, or null. A move within its list is none. */
+/** Returns the broker that a reassignment moves the partition to, or null. Ignores moves within its list. */
 export function reassignedTo({ replicas, nodeId, movesTo }: PartitionLeadership): number | null {
   return movesTo === null || replicas?.includes(nodeId) || replicas?.includes(movesTo) === false ? null : movesTo;
 }
@@ -68,7 +68,7 @@ export class AssignmentView {
     return this.topicsInAnyCase(name).find((topic) => topic.name === name);
   }
 
-  /** Returns the topics that have the folder of this name on a volume that ignores case. */
+  /** Returns the topics whose names equal `name` ignoring case. On some volumes they would share a folder. */
   topicsInAnyCase(name: string): readonly AssignedTopic[] {
     return this.#topics.get(name.toLowerCase()) ?? [];
   }

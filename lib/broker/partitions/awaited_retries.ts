@@ -53,7 +53,7 @@ export class AwaitedRetries {
     const key = keyOf(destination, batch.producerId);
     const nowMs = this.clock.monotonicMs();
     const before = this.#refused.get(key);
-    // Keep the earliest batch. One that waited for a sync is rejected after its successors.
+    // Keep the earliest batch, which may fail after its successors if it waited for a sync.
     const isKept = before !== undefined && before.untilMs > nowMs && before.producerEpoch >= batch.producerEpoch;
     if (isKept && !follows(before, batch)) return;
     this.#refused.delete(key);

@@ -11,7 +11,7 @@ import type { LeaseWatch } from "../../cluster/membership/lease_watch.ts";
 import type { ExternalAddress } from "../../cluster/membership/external_addresses.ts";
 import type { AssignmentView, PartitionLeadership } from "./assignment_view.ts";
 
-/** Leader choices wait in the broker's lease, which every broker polls. So many are sent in portions of this size. */
+/** Maximum leader choices sent at once. They are stored in the broker's lease, which every broker polls. */
 const CHOICES_AT_ONCE = 5000;
 /** After this long without an answer from the controller, the rest is sent anyway. */
 const PORTION_WAIT_MS = 5000;
@@ -107,7 +107,7 @@ export class ClusterView implements Cluster {
 
   async #choose(chosen: readonly ChosenLeader[]): Promise<void> {
     await this.requests.chooseLeaders(chosen);
-    // A choice is withdrawn with the next assignment. If it may change nothing, this forces one.
+    // Only a new assignment clears a choice from the lease, so force one for choices that may change nothing.
     const repeated = chosen.filter(({ topic, partition, replicas }) =>
       this.leadershipOf(topic, partition)?.chosen === replicas[0]
     );

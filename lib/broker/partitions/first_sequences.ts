@@ -1,7 +1,7 @@
 /**
- * Decides with which sequence number a transactional producer may start in a partition (KIP-890). A log accepts any from
- * a producer that it does not know. But if a batch overtook one that the coordinator refused, that one could never be
- * appended.
+ * Decides with which sequence number a transactional producer may start in a partition (KIP-890). A log accepts any
+ * sequence from an unknown producer. But if a batch overtook one that the coordinator refused, the refused batch could
+ * never be appended.
  */
 import type { BatchOrigin } from "./awaited_retries.ts";
 

@@ -2,7 +2,7 @@
  * Moves a partition to another data folder. The leader copies most of it while serving, and the rest after closing it.
  * Each step is durable before the next:
  *
- * 1. Copy all files to the new place, which the location record does not point to, and sync them. A crash leaves an
+ * 1. Copy all files to the new directory, which the location record does not point to, and sync them. A crash leaves an
  *    unused copy; the next move starts over.
  * 2. Close the partition cleanly, and copy the remaining changes. A crash has the same effect.
  * 3. Write the location record: new folder, leader epoch, old folder. After a crash either copy is in use; both are
@@ -10,8 +10,8 @@
  * 4. If the session stayed valid, no broker can be using the old copy. Drop the epoch from the record, remove the old
  *    copy, then drop that from the record. A crash leaves unreferenced files; the next move starts with this step.
  *
- * Unless a folder is completely full, every change is a rename that a later leader fences before it uses that place; see
- * `disk/fence.ts`. The folder of a former place stays until the topic is deleted, since its removal could not be fenced.
+ * Unless a folder is completely full, every change is a rename that a later leader fences; see `disk/fence.ts`. The
+ * emptied directory stays until the topic is deleted, since its removal could not be fenced.
  */
 import { temporaryPath } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError, type Entry, ignoreDiskError, ignoreNotFound } from "../../volume/disk/disk.ts";
@@ -81,7 +81,7 @@ export async function moveToFolder(options: FolderMoveOptions): Promise<void> {
   if (folder !== null) await folders.makeDirectory(folder, homeDirectory, topicId);
   const directory = await folders.directoryIn(folder, homeDirectory, topicId);
   await changing(options, directory, async (copy) => {
-    // An earlier attempt may have left files that take the room.
+    // Free the space of files left by an earlier attempt.
     await copy.removeOthers();
     for (let round = 0; round < MAX_ROUNDS; round++) {
       // A file that has grown is copied anew, so the active segment has to be short.
@@ -130,7 +130,7 @@ function record(options: FolderMoveOptions, location: Location): Promise<void> {
   return folders.record(homeDirectory, location, { rename });
 }
 
-/** Runs `change` on a place that the partition is not located in. Fences those who have changed it before. */
+/** Runs `change` on a directory that does not hold the live partition, after fencing earlier writers there. */
 async function changing(
   options: FolderMoveOptions,
   directory: string,
@@ -163,7 +163,7 @@ async function clear(options: FolderMoveOptions, directory: string): Promise<voi
     await clearFenced(options, directory);
   } catch (error) {
     if (!(error instanceof DiskError) || error.kind !== "no-space") throw error;
-    // There is no room for the fence. Making room may be the purpose of the move.
+    // Remove without the fence, which needs space: freeing space may be the purpose of the move.
     for (const { name } of (await disk.list(directory)).filter(isLogFile)) {
       await assertOurs(options);
       await disk.remove(`${directory}/${name}`);
@@ -226,7 +226,7 @@ class FolderCopy {
     return bytes;
   }
 
-  /** Has the next update copy the side files again. Their sizes and coarse times may not show a change. */
+  /** Makes the next update recopy the side files, whose sizes and coarse mtimes may not show a change. */
   forgetSideFiles(): void {
     for (const name of SIDE_FILES) this.#files.delete(name);
   }

@@ -137,17 +137,17 @@ export class FolderMoves {
     const directories = [folder, directoryBelow(target, folder, topicId)];
     const isHung = () => partition.isHung || directories.some((directory) => guard?.isHung(directory));
     let closing = null as Promise<void> | null;
-    // A move that was given up while it hung may wake up later.
+    // Stops a hung move that resumes after it was abandoned.
     let isOver = false;
-    // Once the move has closed it, no handover begins. One that has begun releases it without waiting for the move.
+    // Abort the folder move if a handover started first: the handover releases the partition without waiting.
     const isStillOurs = () =>
       partitions.get(topic, index) === partition && !partition.isReleased &&
       (closing !== null || !partition.isLeaving);
     logger.info("moving a partition to another data folder", { topic, partition: index, to: target });
     try {
-      // The request may have waited for days.
+      // Check again: the request may have been queued for days.
       if (isCordoned(config, target)) throw new MoveAbandoned("the folder is cordoned");
-      // From then on the partition knows where it is, and so whether that place is hung.
+      // Locate the partition first, so that `isHung` checks the right directory.
       await partition.located();
       const moving = moveToFolder({
         ...{ disk, folders, homeDirectory: folder, topicId, leaderEpoch, target },

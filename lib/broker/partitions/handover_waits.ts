@@ -38,7 +38,7 @@ export class HandoverWaits {
    */
   settled(topic: string, index: number): Promise<void> | null {
     const { nodeId, cluster, clock, session, partitions } = this.broker;
-    // A shard loads after it has moved, which no assignment announces.
+    // Do not wait for a shard: it loads after the move, and no assignment signals the end of loading.
     if (topic === OFFSETS_TOPIC) return null;
     const leadership = cluster.leadershipOf(topic, index);
     if (leadership === null || (leadership.nodeId !== nodeId && leadership.movesTo !== nodeId)) return null;

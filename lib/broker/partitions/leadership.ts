@@ -138,7 +138,7 @@ export class Leadership implements TopicListener, MembershipListener {
     }
   }
 
-  /** The controller may have answered the new lease before this broker knew that it was durable. */
+  /** Reapplies the assignment, which may have arrived before this broker's write of its new lease returned. */
   sessionStarted(): void {
     if (this.#newest !== null) this.apply(this.#newest);
   }
@@ -202,7 +202,7 @@ export class Leadership implements TopicListener, MembershipListener {
     if (assignment.topics === undefined) return false;
     const view = this.options.assignment;
     const changed = new Set([...topics.all(), ...view.latest?.topics ?? []].map(({ name }) => name));
-    // New topics that this process has just created or read. Those that the controller has not heard of yet are checked
+    // New topics that this process has just created or read. Topics that the controller has not seen yet are checked
     // against the assignment that follows their report.
     const current = new Set(
       membership.changesAfter(changesSeen).filter((name) => topics.isAsCreated(name) && !view.topicOf(name)),
@@ -243,13 +243,13 @@ export class Leadership implements TopicListener, MembershipListener {
         this.#led.set(entry);
         const { topicId } = topics.get(topic)!;
         const led = partitions.lead(topic, partition, this.options.folderOf(topic, partition), epoch, topicId);
-        // A failed deletion of its topic makes this broker lead it a second time.
+        // A failed topic deletion makes this broker lead the same epoch again. A released epoch must stay closed.
         led.isReleased = releasedEpochs.get(topic, partition)?.epoch === epoch;
         const former = before.get(topic, partition);
         if (former !== undefined && former.broker !== name) {
           const ended = leadershipKey({ topic, partition, epoch: epoch - 1 });
           const vacancy = vacancies.get(ended);
-          // A topic that was created again has not moved.
+          // Without a higher epoch, the topic was recreated and the partition has not moved.
           if (epoch > former.epoch) {
             led.onOpen = () => moves?.finished(led, former.broker, vacancy);
             const syncedOffset = vacancy?.syncedOffsets?.[ended];

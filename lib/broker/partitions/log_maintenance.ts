@@ -38,7 +38,7 @@ export interface LogMaintenanceOptions {
   isFull?(): boolean;
 }
 
-/** Checking an open log that needs nothing waits for no I/O, so a round has to yield by itself. */
+/** Partitions checked between yields to the event loop: checking an open log may involve no I/O. */
 const CHECKS_PER_TURN = 256;
 
 /** Problems already logged for a partition. */
@@ -52,7 +52,7 @@ const WHEN_FULL_INTERVAL_MS = 5000;
 /** The partitions of a topic share one read of its settings for this long. */
 const SHARED_READ_MS = 500;
 const RELOAD_TIMEOUT_MS = 5000;
-/** A pause whose setting is lowered ends at most this much later. */
+/** Longest single sleep, so that a lowered interval setting takes effect within this time. */
 const PAUSE_STEP_MS = 15_000;
 /** The result of a task that neither failed nor shows that an earlier problem is resolved. */
 const KEEP_PROBLEM = "";
@@ -101,7 +101,7 @@ export class LogMaintenance {
       this.#retaining.add(partition);
       const retaining = this.#guarded("retention", partition, () => this.#retain(partition))
         .finally(() => this.#retaining.delete(partition));
-      // It may wait for a segment that the cleaner thread is reading. No guard sees a hang on that thread.
+      // Bound the wait: retention may wait for a read on the cleaner thread, where `GuardedDisk` sees no hang.
       await finishesWithin(clock, config.get("broker.session.timeout.ms"), retaining);
     }
   }
@@ -191,7 +191,7 @@ export class LogMaintenance {
     return outcome.errorCode === ErrorCode.NONE || log.stalled !== null ? null : outcome.problem;
   }
 
-  /** Settings reach a broker late, or not at all while a file or the controller hangs. No record may be lost to that. */
+  /** Rereads the settings before records are deleted: they may be stale, e.g. while a file or the controller hangs. */
   async #confirmSettings(topic: string): Promise<void> {
     const { clock, reloadSettings } = this.#options;
     if (this.#lastRead?.topic !== topic || clock.monotonicMs() >= this.#lastRead.untilMs) {
@@ -244,7 +244,7 @@ export class LogMaintenance {
     this.#options.logger.error(`${task} failed`, { topic: partition.topic, partition: partition.index, problem });
   }
 
-  /** Returns whether the partition is closed or deleted. This broker learns of another's deletion with a delay. */
+  /** Returns whether the partition is closed or deleted. A deletion by another broker is seen only later. */
   async #isGone({ state, folder }: Partition): Promise<boolean> {
     if (state === "closed") return true;
     try {

@@ -26,7 +26,7 @@ export class PartitionLoad {
   /** The rates of the last measurement. */
   #loads = new Map<string, number>();
   #measuredAtMs: number;
-  /** Whether its file has loads, which may be those of an earlier process. Null until it has been read. */
+  /** Whether the load file has entries, possibly from an earlier process. Null until it has been read. */
   #hasReported: boolean | null = null;
   #timer: Timer | null = null;
 

@@ -35,8 +35,8 @@ import { unlessHung } from "../../base/async/unless_hung.ts";
 /** How long a request waits for a partition to open before it gets a retriable error. */
 const OPEN_TIMEOUT_MS = 400;
 /**
- * The same for a new partition. It has nothing to recover, so only a busy machine makes it slow. This counts from the
- * oldest open in progress, so that waits for many hung partitions do not add up.
+ * The timeout for a new partition, which has nothing to recover, so only a busy machine makes it slow. Measured from
+ * the oldest open in progress, so that waits for many hung partitions do not add up.
  */
 const FIRST_OPEN_TIMEOUT_MS = 5000;
 /** Minimum time between takeover attempts, after a failure or a stall. */
@@ -81,20 +81,20 @@ export class Partition implements ReadablePartition {
   space: FolderSpace | null = null;
   /** Whether the last attempt to open it has failed. */
   failedToOpen = false;
-  /** Set before its epoch is given back to the controller. Another broker may lead it from then on, so it never opens. */
+  /** Set before the epoch is released to the controller. Prevents opening, since another broker may then lead. */
   isReleased = false;
   /** When it stopped serving, in wall-clock ms. */
   closedMs: number | undefined;
   /** Called when the log has been opened. */
   onOpen: (() => void) | null = null;
-  /** Set if it has moved here. Only the first attempt to open it uses that. */
+  /** Set if the partition was handed over to this broker. Only the first attempt to open the log uses it. */
   handover: Handover | undefined;
   #stepStartMs = 0;
   #log: PartitionLog | null = null;
   /** The log once it is being closed. */
   #closingLog: PartitionLog | null = null;
   #directory: string | null = null;
-  /** Its files do not change until it is opened. */
+  /** The cached size of the unopened partition, whose files do not change. */
   #unopenedBytes: number | null = null;
   #opening: Promise<PartitionLog | ErrorCode> | null = null;
   #closed = false;
@@ -158,7 +158,7 @@ export class Partition implements ReadablePartition {
     return this.#log.stalled === null ? "leading" : "stalled";
   }
 
-  /** Whether another broker may have appended beyond the end of this log. One that only lacks space stays here. */
+  /** Whether another broker may have appended past this log's end. A log stalled on a full disk keeps its leader. */
   get mayBeBehind(): boolean {
     const kind = this.#log?.stalled?.kind;
     return kind === "superseded" || kind === "gone" || (kind !== undefined && kind !== "no-space" && this.isReleased);
@@ -197,7 +197,7 @@ export class Partition implements ReadablePartition {
   #openTimeoutMs(): number {
     const nowMs = this.options.clock.monotonicMs();
     const [oldestMs] = this.openings.values();
-    // A request may name many partitions. It must not wait again and again for those that are slow to open.
+    // Wait only early in an open, or a request that names many slow partitions would wait for each in turn.
     const timeoutMs = nowMs < this.#retryAtMs ? OPEN_TIMEOUT_MS : 0;
     return this.leaderEpoch === 0 ? Math.max(timeoutMs, oldestMs + FIRST_OPEN_TIMEOUT_MS - nowMs) : timeoutMs;
   }
@@ -220,7 +220,7 @@ export class Partition implements ReadablePartition {
     return this.options.guard?.isHung(this.#directory ?? this.folder) === true;
   }
 
-  /** Waits for work on this partition. Resolves to false if it is hung, so that the caller can go on with others. */
+  /** Waits for `work`. Resolves to false if the partition is hung, so that the caller can continue with others. */
   unlessHung(work: Promise<unknown>): Promise<boolean> {
     return unlessHung(this.options.clock, () => this.isHung, work);
   }
@@ -238,7 +238,7 @@ export class Partition implements ReadablePartition {
     this.#log?.applyConfig(config);
   }
 
-  /** The offset below which it is synced, once it is being closed; undefined if it was never opened. */
+  /** The log's durable offset once closing has begun; undefined if the log was never opened. */
   get syncedOffset(): number | undefined {
     return this.#closingLog?.durableOffset;
   }
@@ -352,7 +352,7 @@ export class Partition implements ReadablePartition {
       this.onOpen = null;
       return log;
     } catch (error) {
-      // Rethrown, it would fail every later attempt to close the partition.
+      // Never rethrow: a rejected open would fail every later attempt to close the partition.
       if (!(error instanceof DiskError || error instanceof KafkaError)) reportError(error);
       logger.error("cannot open partition", { topic: this.topic, partition: this.index, error: String(error) });
       this.failedToOpen = true;

@@ -1,4 +1,4 @@
-/** What consumers need of a partition. A partition of `__consumer_offsets` has no more than this. */
+/** The read-only interface of a partition. Partitions of `__consumer_offsets` implement only this. */
 import type { ErrorCode } from "../../base/errors.ts";
 import type { PartitionLog } from "../../storage/partition_log.ts";
 
@@ -26,7 +26,7 @@ export interface PartitionWatcher {
   partitionChanged(partition: ReadablePartition): void;
 }
 
-/** The reading side of a `Partition`, which describes the members. */
+/** The reading side of a `Partition`; see that class for the members. */
 export interface ReadablePartition {
   readonly topic: string;
   readonly index: number;

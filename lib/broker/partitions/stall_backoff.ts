@@ -30,7 +30,7 @@ export class StallBackoff {
     const backoff = this.#stalls.get(key)?.backoff;
     this.#stalls.delete(key);
     this.#stalls.set(key, { backoff: backoff ?? new Backoff(BACKOFF), atMs: nowMs });
-    // A stalled partition goes to another broker, a closed one stays. A full folder is just as full for the others.
+    // "stalled" moves the partition, "closed" keeps it here. A full folder is just as full for other brokers.
     const why = partition.openLog?.stalled?.kind === "no-space" ? "closed" : "stalled";
     const endedMs = this.clock.wallMs();
     const release = () => {
@@ -39,7 +39,7 @@ export class StallBackoff {
     };
     if (backoff === undefined) return release();
     this.clock.schedule(backoff.nextMs(), () => {
-      // Whoever has closed it either releases it or leads it again.
+      // Skip a closed partition: the handover or folder move that closed it releases or reopens it.
       if (isStillLed() && partition.state !== "leading" && partition.state !== "closed") release();
     });
   }

@@ -18,19 +18,19 @@ import {
 } from "../../volume/disk/disk.ts";
 import { isTemporaryName } from "../../partition_state.ts";
 
-/** A check holds this long. A deletion waits longer for a broker that does not respond. */
+/** How long a check of the topic id stays valid. A deletion waits longer than this for an unresponsive broker. */
 const CHECK_HOLDS_MS = 250;
 
 /**
  * The volume as one log sees it. Once its topic is gone, changes fail with `"not-found"`, and opens to read with `"stale"`.
  */
 export class TopicDisk implements Disk {
-  /** Whether an open was so slow, since the last check, that its file may be in the next topic. */
+  /** Whether an open since the last check was so slow that its file may belong to a recreated topic. */
   #isInDoubt = false;
 
   /**
    * @param isPresent returns whether the folder still has the topic's id
-   * @param checkedMs when the last call of it began, in monotonic ms
+   * @param checkedMs when the last call of `isPresent` began, in monotonic ms
    */
   constructor(
     private readonly disk: Disk,
@@ -64,7 +64,7 @@ export class TopicDisk implements Disk {
   async #openToRead(path: string): Promise<FileHandle> {
     const handle = await this.disk.open(path, "read");
     try {
-      // Readers take a file that is not found for removed, and go on without it.
+      // Not "not-found": readers would treat the file as removed, and continue without it.
       await this.#assertPresent(path, "stale");
       return handle;
     } catch (error) {
@@ -73,7 +73,7 @@ export class TopicDisk implements Disk {
     }
   }
 
-  /** Removes a new file if it has landed in the next topic. Even an empty segment would hide the records behind it. */
+  /** Removes a file that was created in a recreated topic. Even an empty segment would hide later records. */
   async #takeBack(created: FileHandle): Promise<void> {
     const found = await this.disk.open(created.path, "read");
     const identity = await found.identity().finally(() => found.close());
@@ -120,7 +120,7 @@ export class TopicDisk implements Disk {
   async #assertPresent(path: string, otherwise: DiskErrorKind = "not-found"): Promise<void> {
     const nowMs = this.clock.monotonicMs();
     if (nowMs - this.checkedMs < CHECK_HOLDS_MS) return;
-    // Without such a doubt, an id file that cannot be read must not stop all partitions of its topic.
+    // Ignore an unreadable id file unless an open was slow: the error would stall all partitions of the topic.
     const isPresent = await (this.#isInDoubt ? this.isPresent() : this.isPresent().catch(ignoreDiskError));
     if (isPresent === false) throw new DiskError(otherwise, "find the topic of", path);
     if (isPresent) [this.checkedMs, this.#isInDoubt] = [nowMs, false];

@@ -64,7 +64,7 @@ function coordinatorOptions(options: GroupCoordinatorsOptions): Omit<Coordinator
     expiryIntervalMs: config.get("offsets.retention.check.interval.ms"),
     consumer: consumerSettingsOf(config, groupId),
   });
-  // Every commit and heartbeat needs them, and most groups have no overrides.
+  // Cache the defaults: every commit and heartbeat needs settings, and most groups have no overrides.
   let common = settingsOf();
   config.onChange(() => common = settingsOf());
   return {

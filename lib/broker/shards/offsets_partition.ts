@@ -124,7 +124,7 @@ export class OffsetsPartition implements ReadablePartition, ReadableLog {
     return this.offsetForTimestamp(this.journal.feed.records.reduce((max, one) => Math.max(max, one.timestamp), 0));
   }
 
-  /** No owner discards what an earlier one served, so every epoch reaches to the end. */
+  /** A takeover never truncates the feed, so every epoch ends at the high watermark. */
   endOffsetForEpoch(epoch: number): EpochEnd {
     const isKnown = epoch >= 0 && epoch <= this.leaderEpoch;
     return isKnown ? { epoch, endOffset: this.highWatermark } : { epoch: -1, endOffset: -1 };

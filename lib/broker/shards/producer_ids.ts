@@ -8,8 +8,8 @@
  * durable before the first id of a block is used. A crash wastes the rest of a block and never repeats an id. If the file is
  * damaged, it is unknown which of its own ids the broker has used, so it takes shared ones from then on.
  *
- * A paused process may still reserve after another has taken its node id. So a block is first claimed like the epoch of a
- * lease, by exclusively creating `kaas-<node id>.json.<end of the block>`.
+ * A paused process may still reserve ids after a successor has taken its node id. So a block is first claimed like the
+ * epoch of a lease, by exclusively creating `kaas-<node id>.json.<end of the block>`.
  */
 import * as z from "zod";
 import { brokerName } from "../../cluster/membership/broker_record.ts";

@@ -1,9 +1,9 @@
 /**
- * Ends a transaction in its participants ("places"): appends a marker to each partition, and commits or discards the
- * pending offsets in each group shard. Remote participants are reached with one WriteTxnMarkers request per broker.
+ * Ends a transaction in its participants: appends a marker to each partition, and commits or discards the pending
+ * offsets in each group shard. Remote participants are reached with one WriteTxnMarkers request per broker.
  *
- * A repeated marker is written again. It ends nothing, but its coordinator epoch fences earlier ones still in flight.
- * Once a place counts as hung, it is answered with an error, and holds up neither the other places nor the link.
+ * A repeated marker is written again. It ends nothing, but its coordinator epoch fences earlier ones still in flight. A
+ * hung participant gets an error, so that it blocks neither the others nor the inter-broker connection.
  */
 
 import { ErrorCode } from "../../base/errors.ts";
@@ -106,7 +106,7 @@ async function writeMarker(
   if (outcome.kind === "refused") return outcome.errorCode;
   partition.appendedBytes += batch.length;
   guards.trip(participant, marker.producerId);
-  // Whatever `flush.*` say: the coordinator forgets the partition next, so a lost marker would never be repeated.
+  // Sync regardless of `flush.*`: the coordinator forgets the partition next, so a lost marker is never resent.
   const syncing = log.durable(outcome.ticket)
     .then((errorCode) => errorCode === ErrorCode.NONE && log.durableOffset < outcome.ticket ? log.flush() : errorCode);
   const errorCode = await partition.unlessHung(syncing) ? await syncing : ErrorCode.KAFKA_STORAGE_ERROR;

@@ -25,7 +25,7 @@ export interface Admission {
   release(): void;
 }
 
-/** The coordinator's answers; null for a place that it was not asked about. */
+/** The coordinator's answers; null for a participant that it was not asked about. */
 interface Verification {
   refusalOf(participant: TopicPartition): ErrorCode | null;
   release(): void;
@@ -69,8 +69,8 @@ export function participate(
 }
 
 /**
- * Returns what a place can tell without the coordinator: that the epoch is old, or that the transaction is open there.
- * Returns null if the coordinator must be asked.
+ * Returns what a participant can decide without the coordinator: that the epoch is old, or that the transaction is open
+ * there. Returns null if the coordinator must be asked.
  */
 function ownVerdict(
   { partitions, groups }: ParticipatingBroker,
@@ -84,7 +84,7 @@ function ownVerdict(
   return known.isOpen && producerEpoch === known.producerEpoch ? ErrorCode.NONE : null;
 }
 
-/** Returns what serves a place here. It is another object after each takeover. */
+/** Returns a participant's local partition or coordinator. Each takeover creates a new object. */
 function ownerOf({ partitions, groups }: ParticipatingBroker, { topic, partition }: TopicPartition): unknown {
   return topic === GROUP_SHARDS ? groups.ofShard(partition) : partitions.get(topic, partition);
 }
@@ -137,7 +137,7 @@ async function ask(
       const before = taken.get(key);
       if (before === undefined) return null;
       const code = codes.get(key) ?? ErrorCode.COORDINATOR_NOT_AVAILABLE;
-      // While another broker had the place, a marker could be written without tripping the guard.
+      // While another broker led the participant, a marker could be written without tripping the guard.
       const mayHaveEnded = before.guard.isTripped || before.owner !== ownerOf(broker, participant);
       return code === ErrorCode.NONE && mayHaveEnded ? ErrorCode.CONCURRENT_TRANSACTIONS : code;
     },

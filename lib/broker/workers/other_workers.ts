@@ -2,8 +2,8 @@
  * A broker's workers after the first, as the first one sees them. Each is a thread, and a node of the cluster with its
  * own session, listeners and partitions. Records and requests never pass between workers.
  *
- * Workers live and die together. A thread that was terminated could still complete a write, so none is restarted: if one
- * fails, the broker exits. One that hangs loses its session and partitions like any node, and fails the health checks.
+ * Workers start and fail together. A terminated thread could still complete a write, so none is restarted: the broker
+ * exits instead. A hung worker loses its session and partitions like any node, and fails the health checks.
  */
 import { type Clock, finishesWithin, type Random } from "../../base/clock.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
@@ -27,12 +27,12 @@ export interface OtherWorkersOptions {
   readonly setup: WorkerSetup;
 }
 
-/** Starts, questions and stops the workers. An error names the worker that it comes from. */
+/** Starts, queries and stops the workers. An error names the worker that it comes from. */
 export class OtherWorkers {
   readonly usage: SharedUsage;
   readonly #workers: OtherWorker[];
   readonly #failed = Promise.withResolvers<string>();
-  /** Resolves with the reason when one of them can never serve again. */
+  /** Resolves with the reason when a worker can never serve again. */
   readonly failed = this.#failed.promise;
   #isStarted = false;
   #stopping: Promise<unknown> | undefined;
@@ -57,8 +57,8 @@ export class OtherWorkers {
   }
 
   /**
-   * Has them join the cluster. Waits briefly for their sessions, or else a controller that starts now would give all
-   * their partitions to the first worker. They take longer if the sessions of a dead machine must expire.
+   * Makes the workers join the cluster. Waits briefly for their sessions, or else a controller that starts now would
+   * give all their partitions to the first worker. Joining takes longer if the sessions of a dead machine must expire.
    */
   async join(brokerId: number): Promise<void> {
     const { config, clock, setup } = this.options;
@@ -76,7 +76,7 @@ export class OtherWorkers {
     await finishesWithin(clock, config.get("broker.session.timeout.ms") / 4, Promise.all(joining));
   }
 
-  /** Resolves when all serve clients. @throws {Error} if one fails or hangs */
+  /** Resolves when all workers serve clients. @throws {Error} if a worker fails or hangs */
   async started(): Promise<void> {
     await Promise.all(this.#workers.map((one) => one.callUnlessHung("started", "load")));
     this.#isStarted = true;
@@ -86,12 +86,12 @@ export class OtherWorkers {
     }
   }
 
-  /** Shuts all down cleanly, once. Their threads end with the process. */
+  /** Shuts all workers down cleanly, once. Their threads end with the process. */
   async stop(): Promise<void> {
     await (this.#stopping ??= settleAll(this.#workers.map((one) => one.callUnlessHung("stop", "health"))));
   }
 
-  /** Returns each one's answer, or null for one that hangs. Empty until they have started. */
+  /** Returns each worker's answer, or null for a hung worker. Empty until the workers have started. */
   ask<Method extends "health" | "partitions" | "metrics">(method: Method, ...args: Parameters<WorkerCalls[Method]>) {
     return Promise.all(this.#isStarted ? this.#workers.map((one) => one.ask(method, ...args)) : []);
   }
@@ -99,7 +99,7 @@ export class OtherWorkers {
 
 class OtherWorker {
   readonly #thread: Thread<WorkerCall, string>;
-  /** Questions in flight. Callers share them, so that they do not pile up before a worker that hangs. */
+  /** Calls in flight, shared between callers so that they do not pile up at a hung worker. */
   readonly #asked = new Map<string, Promise<unknown>>();
 
   constructor(readonly index: number, private readonly options: OtherWorkersOptions) {

@@ -26,7 +26,7 @@ export function tableMemory(random: Random): TableMemory {
   };
 }
 
-/** Runs `change` on the three numbers of a key, while no other thread can. Those of a new key are 0. */
+/** Runs `change` on the three numbers of a key, under its set's lock. The numbers of a new key are 0. */
 export function updateRow<T>({ rows, locks, seed }: TableMemory, key: string, change: (row: Float64Array) => T): T {
   const set = hashOf(key, seed) % SETS;
   const hash = hashOf(key, ~seed) + 1;

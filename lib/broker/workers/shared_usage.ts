@@ -29,7 +29,7 @@ export class SharedUsage {
   readonly bucket = (key: string): TokenBucket => new SharedBucket(this.memory.buckets, key, this.clockOffsetMs);
 }
 
-/** First in its row, so that the table forgets full buckets, which equal new ones. */
+/** The table evicts by a row's first number, so full buckets go first. Nothing is lost: a new bucket is full. */
 const FULL_AT_MS = 0;
 const TOKENS = 1;
 const FILLED_AT_MS = 2;
@@ -43,7 +43,7 @@ class SharedBucket extends TokenBucket {
     return updateRow(this.table, this.key, (row) => {
       this.tokens = row[FULL_AT_MS] === 0 ? Infinity : row[TOKENS];
       this.filledAtMs = row[FILLED_AT_MS];
-      // The clocks differ a little. If time could go back, the same interval would refill the bucket twice.
+      // Workers' clocks differ a little. If time could go back, the same interval would refill the bucket twice.
       row[FILLED_AT_MS] = Math.max(this.filledAtMs, nowMs + this.offsetMs);
       row[TOKENS] = super.change(taken, terms, row[FILLED_AT_MS]);
       row[FULL_AT_MS] = row[FILLED_AT_MS] + (terms.burstSeconds - row[TOKENS] / terms.rate) * 1000;

@@ -29,7 +29,7 @@ export interface WorkerHealth extends Readonly<Record<"livez" | "readyz" | "heal
 export interface WorkerCalls {
   /** Returns when the code is loaded. */
   load(): void;
-  /** Begins to start. Resolves when the worker has a session. */
+  /** Starts the worker. Resolves when it has a session. */
   join(start: WorkerStart): Promise<void>;
   /** Resolves when it serves clients. */
   started(): Promise<void>;

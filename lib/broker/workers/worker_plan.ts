@@ -5,7 +5,7 @@ import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { ListenerAddress } from "../../network/server/listener.ts";
 import { isLoopback, planListeners } from "../../network/server/listener_plan.ts";
 
-/** Every worker polls the sessions of all others, so more than this should be a deliberate choice. */
+/** The cap on `num.workers=auto`, because every worker polls the sessions of all others. */
 const MAX_AUTO_WORKERS = 16;
 
 /** Returns the settings with a number in place of `num.workers=auto`. */
@@ -47,7 +47,7 @@ export function workerProblems(config: BrokerConfig): string[] {
   return advertisedTwice(config);
 }
 
-/** Behind a port mapping, binding would succeed, and clients would reach the wrong worker and listener. */
+/** Finds an address that two workers advertise. Behind a port mapping, clients would reach the wrong worker. */
 function advertisedTwice(config: BrokerConfig): string[] {
   const owners = new Map<string, number>();
   for (let worker = 0; worker < config.workers; worker++) {

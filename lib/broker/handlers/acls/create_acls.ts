@@ -12,7 +12,6 @@ import { INVALID_CODE, MAX_CHANGES, NO_AUTHORIZER, TOO_MANY } from "./refusals.t
 type Request = ValueOf<typeof createAclsRequest>;
 type Response = InputOf<typeof createAclsResponse>;
 
-/** Serves CreateAcls. */
 export function createAclsHandler({ aclStore }: Pick<Broker, "aclStore">): CheckingHandler<Request, Response> {
   return {
     request: createAclsRequest,

@@ -17,7 +17,6 @@ const SUCCESS = { errorCode: ErrorCode.NONE, errorMessage: null };
 const [MAX_COMPARISONS, MAX_MATCHES, MAX_MATCHED_LENGTH] = [10_000_000, 250_000, 64 << 20];
 const TOO_WIDE = refuse(ErrorCode.INVALID_REQUEST, "the filters cover too many ACLs; send fewer in one request");
 
-/** Serves DeleteAcls. */
 export function deleteAclsHandler({ aclStore }: Pick<Broker, "aclStore">): CheckingHandler<Request, Response> {
   return {
     request: deleteAclsRequest,

@@ -12,7 +12,6 @@ import { NO_AUTHORIZER } from "./refusals.ts";
 type Request = ValueOf<typeof describeAclsRequest>;
 type Response = InputOf<typeof describeAclsResponse>;
 
-/** Serves DescribeAcls. */
 export function describeAclsHandler({ aclStore }: Pick<Broker, "aclStore">): Handler<Request, Response> {
   return {
     request: describeAclsRequest,

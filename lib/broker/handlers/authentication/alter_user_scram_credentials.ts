@@ -30,7 +30,7 @@ export function alterUserScramCredentialsHandler(
       const repeated = repeatedKeys(items, ({ name }) => name);
       const refusals = new Map<string, Refusal>();
       let changes: CredentialChange[] = [];
-      // The error of a user's first item comes before that of the repetition.
+      // An error in a user's first item takes precedence over DUPLICATE_RESOURCE.
       const firstItems = Array.from(Map.groupBy(items, ({ name }) => name).values(), ([first]) => first);
       await new YieldingItems().map(firstItems, (item) => {
         const change = changeOf(item);

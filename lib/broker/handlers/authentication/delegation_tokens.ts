@@ -166,7 +166,7 @@ function storeFor({ authentication }: TokenBroker, context: RequestContext): Tok
   return authentication.tokens ?? ErrorCode.DELEGATION_TOKEN_AUTH_DISABLED;
 }
 
-/** A period that is not positive asks for the limit. */
+/** Caps a requested period. Zero or less selects the limit. */
 function limited(askedMs: Int64, limitMs: number): number {
   return askedMs > 0 ? Math.min(Number(askedMs), limitMs) : limitMs;
 }

@@ -59,7 +59,7 @@ export function alterPartitionReassignmentsHandler(broker: ReassigningBroker): C
   };
 }
 
-/** Tools take a reassignment for complete if it is not listed, so the response waits until the controller has it. */
+/** Waits until the controller has the reassignment, because tools treat an unlisted reassignment as complete. */
 async function reassign({ cluster }: ReassigningBroker, chosen: readonly ChosenLeader[]): Promise<void> {
   await cluster.chooseLeaders(chosen);
   const isAssigned = ({ topic, partition, replicas }: ChosenLeader) => {

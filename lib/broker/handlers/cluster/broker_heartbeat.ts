@@ -5,7 +5,6 @@ import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import type { Handler } from "../../../network/server/handler.ts";
 
-/** Serves BrokerHeartbeat. */
 export function brokerHeartbeatHandler(
   broker: Pick<Broker, "heartbeats" | "session">,
 ): Handler<ValueOf<typeof brokerHeartbeatRequest>, InputOf<typeof brokerHeartbeatResponse>> {

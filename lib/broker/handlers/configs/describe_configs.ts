@@ -64,7 +64,7 @@ export function describeConfigsHandler(
   };
 }
 
-/** Describes the resources of one request. A repeat counts with all its settings, whichever of them it asks for. */
+/** Describes the resources of one request. A repeated resource counts in full towards the limit on repeats. */
 function describerFor(broker: DescribingBroker) {
   const [answers, seen] = [new RepeatedAnswers(), new Set<string>()];
   return (resource: ConfigResource, spec: DescribeRequest): DescribedConfig[] | Refusal => {
@@ -79,7 +79,7 @@ function describerFor(broker: DescribingBroker) {
   };
 }
 
-/** Resources with equal keys have equal settings. Any name is a group or subscription, with the defaults. */
+/** Resources with equal keys have equal settings. All unconfigured groups or subscriptions share the defaults. */
 function answerKey({ config }: DescribingBroker, resource: ConfigResource): string {
   if (resource.kind === "logger") return resource.kind;
   if (resource.kind === "broker") return resource.layer;

@@ -17,7 +17,6 @@ import type { Broker } from "../shared/served_broker.ts";
 
 const MemberType = { CLASSIC: 0, CONSUMER: 1 } as const;
 
-/** Serves ConsumerGroupDescribe. */
 export function consumerGroupDescribeHandler(
   { groups, topics }: Pick<Broker, "groups" | "topics">,
 ): CheckingHandler<ValueOf<typeof consumerGroupDescribeRequest>, InputOf<typeof consumerGroupDescribeResponse>> {

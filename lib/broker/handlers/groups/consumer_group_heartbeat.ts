@@ -20,7 +20,6 @@ import { later } from "../../../network/server/handler.ts";
 type Request = ValueOf<typeof consumerGroupHeartbeatRequest>;
 type Response = InputOf<typeof consumerGroupHeartbeatResponse>;
 
-/** Serves ConsumerGroupHeartbeat. */
 export function consumerGroupHeartbeatHandler(
   { groups, config }: Pick<Broker, "groups" | "config">,
 ): CheckingHandler<Request, Response> {

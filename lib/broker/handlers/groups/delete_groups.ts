@@ -7,7 +7,6 @@ import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import { YieldingItems } from "../../../base/async/yielding.ts";
 
-/** Serves DeleteGroups. */
 export function deleteGroupsHandler(
   { groups }: Pick<Broker, "groups">,
 ): CheckingHandler<ValueOf<typeof deleteGroupsRequest>, InputOf<typeof deleteGroupsResponse>> {

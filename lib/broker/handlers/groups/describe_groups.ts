@@ -14,7 +14,6 @@ import type { Broker } from "../shared/served_broker.ts";
 /** First version in which an unknown group is an error. */
 const NOT_FOUND_SINCE = 6;
 
-/** Serves DescribeGroups. */
 export function describeGroupsHandler(
   { groups }: Pick<Broker, "groups">,
 ): CheckingHandler<ValueOf<typeof describeGroupsRequest>, InputOf<typeof describeGroupsResponse>> {

@@ -10,7 +10,6 @@ import { type Handler, later } from "../../../network/server/handler.ts";
 /** How long a heartbeat waits for its coordinator to load, in ms. */
 const LOAD_WAIT_MS = 2000;
 
-/** Serves Heartbeat. */
 export function heartbeatHandler(
   { clock, groups }: Pick<Broker, "clock" | "groups">,
 ): Handler<ValueOf<typeof heartbeatRequest>, InputOf<typeof heartbeatResponse>> {

@@ -13,7 +13,6 @@ const NULLABLE_SINCE = 7;
 /** First version in which the leader can skip the assignment (KIP-814). */
 const SKIP_ASSIGNMENT_SINCE = 9;
 
-/** Serves JoinGroup. */
 export function joinGroupHandler(
   { groups }: Pick<Broker, "groups">,
 ): CheckingHandler<ValueOf<typeof joinGroupRequest>, InputOf<typeof joinGroupResponse>> {

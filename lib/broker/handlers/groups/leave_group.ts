@@ -9,7 +9,6 @@ import type { Handler } from "../../../network/server/handler.ts";
 /** First version that takes several members. */
 const SEVERAL_SINCE = 3;
 
-/** Serves LeaveGroup. */
 export function leaveGroupHandler(
   { groups }: Pick<Broker, "groups">,
 ): Handler<ValueOf<typeof leaveGroupRequest>, InputOf<typeof leaveGroupResponse>> {

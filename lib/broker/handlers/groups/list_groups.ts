@@ -6,7 +6,6 @@ import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
 
-/** Serves ListGroups. */
 export function listGroupsHandler(
   { groups }: Pick<Broker, "groups">,
 ): CheckingHandler<ValueOf<typeof listGroupsRequest>, InputOf<typeof listGroupsResponse>> {

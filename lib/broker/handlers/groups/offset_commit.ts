@@ -24,7 +24,6 @@ const TOPIC_IDS_SINCE = 10;
 
 type CommittingBroker = Pick<Broker, "clock" | "config" | "groups" | "topics">;
 
-/** Serves OffsetCommit. */
 export function offsetCommitHandler(broker: CommittingBroker): CheckingHandler<Request, Response> {
   return {
     request: offsetCommitRequest,

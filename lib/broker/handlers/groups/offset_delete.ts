@@ -7,7 +7,6 @@ import type { CheckingHandler } from "../shared/guard.ts";
 import { listedTopics } from "../shared/offset_topics.ts";
 import type { Broker } from "../shared/served_broker.ts";
 
-/** Serves OffsetDelete. */
 export function offsetDeleteHandler(
   { groups, topics }: Pick<Broker, "groups" | "topics">,
 ): CheckingHandler<ValueOf<typeof offsetDeleteRequest>, InputOf<typeof offsetDeleteResponse>> {

@@ -3,7 +3,7 @@
  * offset or does not exist gets offset −1 and no error. With `requireStable` (KIP-447), a partition with a pending
  * transactional offset gets UNSTABLE_OFFSET_COMMIT. A consumer-protocol member must send its current epoch (KIP-848).
  *
- * Commits in flight are awaited. A client may send this request right behind one, and would resume at an older offset.
+ * Commits in flight are awaited. A client may send this request right after a commit, and must not get an older offset.
  */
 
 import type { Access } from "../../../security/authorization/authorizer.ts";
@@ -41,7 +41,6 @@ const GROUP_ERROR_SINCE = 2;
 /** Versions before 9 have no member id or epoch. */
 const NO_MEMBER = { memberId: null, memberEpoch: -1 };
 
-/** Serves OffsetFetch. */
 export function offsetFetchHandler(
   broker: Pick<Broker, "clock" | "config" | "groups" | "topics">,
 ): CheckingHandler<Request, Response> {
@@ -57,7 +56,7 @@ export function offsetFetchHandler(
       );
       const commits = [...groupIds].flatMap((groupId) => groups.of(groupId).commitsOf(groupId) ?? []);
       if (commits.length === 0) return answer();
-      // After that time the commits have been answered with an error.
+      // After this timeout, the commits in flight have failed for their clients.
       return finishesWithin(clock, config.get("offsets.commit.timeout.ms"), Promise.all(commits)).then(answer);
     },
   };
@@ -105,7 +104,7 @@ function fetchOffsets(
   const offsets = groups.of(groupId).offsetsOf(groupId);
   const committedIn = (topic: string, index: number) => {
     const stored = offsets?.get(topic, index);
-    // The coordinator may have missed the deletion of a former topic of that name. Its offset would skip records.
+    // Hide offsets of a deleted topic with this name, which the coordinator may still hold: they would skip records.
     const topicId = topics.isInDoubt(topic) ? undefined : topics.readable.get(topic)?.topicId;
     return topicId === undefined || (stored?.topicId ?? topicId) === topicId ? stored : undefined;
   };

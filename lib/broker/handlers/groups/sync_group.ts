@@ -10,7 +10,6 @@ import { type Handler, later } from "../../../network/server/handler.ts";
 /** First version that requires the protocol type and name (KIP-559). */
 const PROTOCOL_SINCE = 5;
 
-/** Serves SyncGroup. */
 export function syncGroupHandler(
   { groups }: Pick<Broker, "groups">,
 ): Handler<ValueOf<typeof syncGroupRequest>, InputOf<typeof syncGroupResponse>> {
@@ -24,7 +23,7 @@ export function syncGroupHandler(
       }
       const syncing = groups.of(groupId).sync(groupId, { ...sync, instanceId });
       return later(syncing.then((reply) => {
-        // The Java consumer fails on this error. As in Kafka, it joins again instead.
+        // The Java consumer fails on this error. As in Kafka, make the member rejoin instead.
         const isLoading = reply.errorCode === ErrorCode.COORDINATOR_LOAD_IN_PROGRESS;
         return { throttleTimeMs: 0, ...isLoading ? refusedSync(ErrorCode.REBALANCE_IN_PROGRESS) : reply };
       }));

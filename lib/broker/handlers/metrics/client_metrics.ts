@@ -10,7 +10,6 @@ import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import { andThen } from "../../../base/async/yielding.ts";
 import type { Broker } from "../shared/served_broker.ts";
 
-/** Serves GetTelemetrySubscriptions. */
 export function getTelemetrySubscriptionsHandler(
   broker: Pick<Broker, "telemetry">,
 ): Handler<ValueOf<typeof getTelemetrySubscriptionsRequest>, InputOf<typeof getTelemetrySubscriptionsResponse>> {
@@ -22,7 +21,6 @@ export function getTelemetrySubscriptionsHandler(
   };
 }
 
-/** Serves PushTelemetry. */
 export function pushTelemetryHandler(
   broker: Pick<Broker, "telemetry" | "yielder" | "clock">,
 ): Handler<ValueOf<typeof pushTelemetryRequest>, InputOf<typeof pushTelemetryResponse>> {

@@ -7,7 +7,7 @@ import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
 
-/** Other clients are not told of APIs that Kafka does not have. */
+/** ApiVersions lists kaas's own APIs only to kaas's own tools. */
 function isOwnTool({ clientId }: RequestContext): boolean {
   return clientId === "kaas-admin" || clientId === "kaas-console";
 }

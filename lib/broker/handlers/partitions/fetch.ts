@@ -49,7 +49,6 @@ const LEADER_HINTS_SINCE = 16;
 /** First version whose clients know KAFKA_STORAGE_ERROR. */
 const STORAGE_ERROR_SINCE = 6;
 
-/** Serves Fetch. */
 export function fetchHandler(broker: Broker): CheckingHandler<FetchRequest, FetchResponse> {
   return {
     request: fetchRequest,
@@ -246,7 +245,7 @@ function wantedOf({ topics }: FetchRequest): FetchPartition[] {
   return wanted;
 }
 
-/** As in a session, a repeated partition has the place of its first entry and the values of its last. */
+/** As in a session, a repeated partition has the position of its first entry and the values of its last. */
 function distinct(wanted: readonly FetchPartition[]): readonly FetchPartition[] {
   if (wanted.length < 2) return wanted;
   // Session keys are costly, so they are built only if something is repeated.

@@ -35,7 +35,7 @@ export interface FetchTerms {
   readonly isolation: "readUncommitted" | "readCommitted";
   /** Aborted when the client disconnects. */
   readonly signal: AbortSignal;
-  /** Asked at every read, so that neither a session nor a wait outlasts a right. */
+  /** Checked at every read, so that a revoked ACL also applies to fetch sessions and long polls. */
   mayRead(topic: string): boolean;
 }
 

@@ -40,7 +40,6 @@ interface Found {
   readonly leaderEpoch: number;
 }
 
-/** Serves ListOffsets. */
 export function listOffsetsHandler(broker: Broker): CheckingHandler<ListOffsetsRequest, ListOffsetsResponse> {
   return {
     request: listOffsetsRequest,
@@ -79,7 +78,7 @@ async function answer(
   if (refused !== ErrorCode.NONE) return refusal(asked, refused);
   const log = await partition.log();
   if (typeof log === "number") return refusal(asked, log);
-  // Some clients reset a committed offset that is beyond the end.
+  // Never report a stale end offset: some clients reset a committed offset that is beyond it.
   if (partition.mayBeBehind && asked.timestamp !== SpecialTimestamp.earliest) {
     return refusal(asked, ErrorCode.NOT_LEADER_OR_FOLLOWER);
   }
@@ -110,7 +109,7 @@ function lowestTimestamp(apiVersion: number): number {
 async function find(log: ReadableLog, timestamp: Int64, end: number): Promise<Found | ErrorCode> {
   switch (timestamp) {
     case SpecialTimestamp.latest:
-      // As in Kafka, it comes with the current epoch, also if the last stable offset lies in an earlier one.
+      // As in Kafka, report the current epoch even if the last stable offset lies in an earlier epoch.
       return { ...at(log, log.highWatermark), offset: end };
     case SpecialTimestamp.earliest:
     case SpecialTimestamp.earliestLocal:

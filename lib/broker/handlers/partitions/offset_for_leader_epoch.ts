@@ -19,7 +19,6 @@ type Response = InputOf<typeof offsetForLeaderEpochResponse>;
 type Asked = Request["topics"][number]["partitions"][number];
 type Answer = Response["topics"][number]["partitions"][number];
 
-/** Serves OffsetForLeaderEpoch. */
 export function offsetForLeaderEpochHandler(
   broker: Pick<Broker, "groups" | "partitions" | "topics">,
 ): CheckingHandler<Request, Response> {

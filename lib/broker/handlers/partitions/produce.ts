@@ -75,7 +75,6 @@ interface Write {
   batch: Uint8Array | null;
 }
 
-/** Serves Produce. */
 export function produceHandler(broker: Broker): CheckingHandler<ProduceRequest, ProduceResponse> {
   const firstSequences = new FirstSequences();
   return {

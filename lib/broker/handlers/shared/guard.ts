@@ -11,7 +11,7 @@ import type { LogFields } from "../../../base/observability/logger.ts";
 import { defaultOf } from "../../../protocol/schema.ts";
 import type { Broker } from "./served_broker.ts";
 
-/** The same for topics that exist and those that do not. */
+/** Does not reveal whether the topic exists. */
 export const TOPIC_DENIED = refuse(ErrorCode.TOPIC_AUTHORIZATION_FAILED, "Topic authorization failed.");
 
 /** A handler that takes part in authorization or auditing. */

@@ -35,7 +35,7 @@ export function notLedReason({ topics }: Pick<Broker, "topics">, topic: string, 
   return index >= 0 && index < partitionCount ? ErrorCode.NOT_LEADER_OR_FOLLOWER : ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
 }
 
-/** Returns the code for a request from before KAFKA_STORAGE_ERROR (KIP-112), whose client would not retry that. */
+/** Replaces KAFKA_STORAGE_ERROR for request versions before KIP-112, whose clients would not retry it. */
 export function withoutStorageError(errorCode: ErrorCode): ErrorCode {
   return errorCode === ErrorCode.KAFKA_STORAGE_ERROR ? ErrorCode.NOT_LEADER_OR_FOLLOWER : errorCode;
 }

@@ -1,4 +1,4 @@
-/** Finds what a request names more than once, and bounds what that costs. */
+/** Finds repeated items in a request, and limits the size of their answers. */
 
 import { CloseConnection } from "../../../network/server/handler.ts";
 

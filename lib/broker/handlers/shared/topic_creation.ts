@@ -56,7 +56,7 @@ export async function within<T>(clock: Clock, timeoutMs: number, change: Promise
 
 /**
  * Runs a change under its request's timeout. `change` gets the time after which it must no longer begin to commit. A
- * timeout of 0 or less asks not to wait, and the change goes on in the background.
+ * timeout of 0 or less asks not to wait, and the change continues in the background.
  */
 export function changeWithin<T>(
   clock: Clock,

@@ -78,7 +78,7 @@ function preview(broker: CreatingBroker, spec: CreateTopicsRequest["topics"][num
   return { ...plan, topicId: broker.topics.newId(), settings };
 }
 
-/** Returns a function that describes a topic's settings. Topics without overrides share theirs, and one description. */
+/** Returns a function that describes a topic's settings. Topics without overrides share one description. */
 function settingsDescriber({ config }: CreatingBroker): (topic: Topic) => DescribedConfig[] {
   const described = new Map<Topic["settings"], DescribedConfig[]>();
   return (topic) => {

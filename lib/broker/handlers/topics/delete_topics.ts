@@ -94,7 +94,7 @@ function targetsOf({ topics }: DeletingBroker, specs: readonly TopicRequest[], a
   return [...malformed, ...byName.values(), ...byId.values()];
 }
 
-/** Only who may describe a topic learns its name, or that it does not exist. */
+/** Hides a topic's name and existence from callers that may not describe it. */
 function authorized(access: Access, target: Target): Target {
   const { spec, topic } = target;
   const name = isRefusal(topic) ? spec.name : topic.name;

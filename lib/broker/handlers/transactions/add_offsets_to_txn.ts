@@ -13,7 +13,6 @@ type Response = InputOf<typeof addOffsetsToTxnResponse>;
 /** First version that supports PRODUCER_FENCED (KIP-588). */
 const FENCED_SINCE = 2;
 
-/** Serves AddOffsetsToTxn. */
 export function addOffsetsToTxnHandler(broker: Pick<Broker, "transactions">): Handler<Request, Response> {
   return {
     request: addOffsetsToTxnRequest,

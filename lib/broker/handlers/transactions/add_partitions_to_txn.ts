@@ -30,7 +30,6 @@ const SEVERAL_SINCE = 4;
 /** First version that supports PRODUCER_FENCED (KIP-588). */
 const FENCED_SINCE = 2;
 
-/** Serves AddPartitionsToTxn. */
 export function addPartitionsToTxnHandler(broker: Serving): CheckingHandler<Request, Response> {
   return {
     request: addPartitionsToTxnRequest,
@@ -95,7 +94,7 @@ async function answer(
   const participants = asked.topics.flatMap(({ name, partitions }) =>
     partitions.map((partition) => ({ topic: name, partition }))
   );
-  // A broker has checked its own client.
+  // A forwarding broker has already authorized its client.
   const denial = !isFromBroker && access.check("Write", "transactionalId", asked.transactionalId);
   if (denial) return sameForAll(asked, denial);
   if (participants.some(problemOf)) {

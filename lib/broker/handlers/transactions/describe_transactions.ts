@@ -16,7 +16,6 @@ import { GROUP_SHARDS } from "../../../cluster/membership/shard_layout.ts";
 type Request = ValueOf<typeof describeTransactionsRequest>;
 type Response = InputOf<typeof describeTransactionsResponse>;
 
-/** Serves DescribeTransactions. */
 export function describeTransactionsHandler(
   { transactions }: Pick<Broker, "transactions">,
 ): CheckingHandler<Request, Response> {

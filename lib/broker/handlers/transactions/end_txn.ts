@@ -14,7 +14,6 @@ const FENCED_SINCE = 2;
 /** First version in which every commit or abort bumps the epoch. */
 const EPOCH_RISES_SINCE = 5;
 
-/** Serves EndTxn. */
 export function endTxnHandler(broker: Pick<Broker, "transactions">): Handler<Request, Response> {
   return {
     request: endTxnRequest,

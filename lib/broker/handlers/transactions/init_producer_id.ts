@@ -19,7 +19,6 @@ type Serving = Pick<Broker, "producerIds" | "transactions" | "logger">;
 /** First version that supports PRODUCER_FENCED (KIP-588). */
 const FENCED_SINCE = 4;
 
-/** Serves InitProducerId. */
 export function initProducerIdHandler(broker: Serving): CheckingHandler<Request, Response> {
   return {
     request: initProducerIdRequest,

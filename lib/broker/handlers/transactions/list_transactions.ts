@@ -20,7 +20,6 @@ const knownStates: ReadonlySet<string> = new Set([...transactionStates, "Dead", 
 /** Limit of the work to match one id, which cannot be interrupted. */
 const MAX_MATCH_STEPS = 10_000_000;
 
-/** Serves ListTransactions. */
 export function listTransactionsHandler(
   { transactions, clock, yielder }: Pick<Broker, "transactions" | "clock" | "yielder">,
 ): CheckingHandler<Request, Response> {

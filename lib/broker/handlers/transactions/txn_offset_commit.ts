@@ -41,7 +41,6 @@ const ABORTABLE_SINCE = 4;
 /** First version that adds the group to the transaction implicitly. */
 const JOINS_SINCE = 5;
 
-/** Serves TxnOffsetCommit. */
 export function txnOffsetCommitHandler(broker: Serving): CheckingHandler<Request, Response> {
   return {
     request: txnOffsetCommitRequest,
@@ -88,7 +87,7 @@ async function commit(broker: Serving, request: Request, apiVersion: number, acc
     : await participate(broker, transactionalId, request, [place], apiVersion >= JOINS_SINCE);
   // No await between this check and the commit: offsets added after the end marker would stay pending forever.
   const verdict = refusal || groups.of(groupId).availability || (admission?.refusalOf(place) ?? ErrorCode.NONE);
-  // A topic that was deleted meanwhile must not pass its offsets on to the next of its name.
+  // Drop offsets of a topic that was deleted meanwhile, or a new topic with its name would inherit them.
   const isPresent = offsets.map(({ topic, topicId }) => topics.readable.get(topic)?.topicId === topicId);
   const committing = verdict !== ErrorCode.NONE ? errorFor(verdict, apiVersion) : groups.of(groupId).commit({
     groupId,

@@ -13,13 +13,12 @@ import type { AccessRule, CheckingHandler } from "../shared/guard.ts";
 type Request = ValueOf<typeof writeTxnMarkersRequest>;
 type Response = InputOf<typeof writeTxnMarkersResponse>;
 
-/** No tool commits: that would publish a part of somebody else's transaction. */
+/** Only brokers may send commit markers: from a tool, one would publish part of a producer's transaction. */
 export const onlyBrokersCommit: AccessRule<Request> = (access, { markers }) =>
   access.mayActAsBroker || !markers.some((marker) => marker.transactionResult)
     ? ErrorCode.NONE
     : access.denyInternalCall();
 
-/** Serves WriteTxnMarkers. */
 export function writeTxnMarkersHandler(broker: EndingBroker): CheckingHandler<Request, Response> {
   return {
     request: writeTxnMarkersRequest,
