@@ -6,7 +6,7 @@ import { GROUP_SHARDS, TRANSACTION_SHARDS } from "../cluster/membership/shard_la
 import { readIfExists, replaceFile } from "../volume/disk/atomic_replace.ts";
 import type { Disk } from "../volume/disk/disk.ts";
 import { listIfExists } from "../volume/disk/list_if_exists.ts";
-import { readState, survey } from "../storage/journal/journal_files.ts";
+import { findJournalFiles, readState } from "../storage/journal/journal_files.ts";
 
 /** Damaged files, and how to repair them. */
 interface Damage {
@@ -54,7 +54,7 @@ async function damagedJournals({ disk, dataFolder }: Search): Promise<Damage[]> 
   for (const [kind, loss] of Object.entries(JOURNAL_LOSSES)) {
     for (const { name } of (await listIfExists(disk, `${dataFolder}/${kind}`)).filter(({ isFolder }) => isFolder)) {
       const folder = `${dataFolder}/${kind}/${name}`;
-      const state = await readState(disk, folder, (await survey({ disk, folder, epoch: Infinity })).newest);
+      const state = await readState(disk, folder, (await findJournalFiles({ disk, folder, epoch: Infinity })).newest);
       if (state?.consent?.isGiven !== false) continue;
       const { damaged, consent, live } = state;
       damages.push({

@@ -58,11 +58,11 @@ export function controllingPart(
     },
   });
   heartbeats.onHeartbeat = (assignmentVersion) => {
-    controller.poke();
+    controller.wake();
     void follower.pollAgain(assignmentVersion);
   };
   requests.onRequest = () => {
-    controller.poke();
+    controller.wake();
     heartbeats.tell(assignment.controllerId);
   };
   const pollLeases = async () => {
@@ -74,7 +74,7 @@ export function controllingPart(
   // Of a broker's workers, only the first campaigns.
   const parts = isFirstWorker
     ? [polling(clock, brokers.pollIntervalMs(), pollLeases), controller]
-    : [pollingOnNews(volume, brokers, follower)];
+    : [pollingOnChange(volume, brokers, follower)];
   return { controller, heartbeats, ...inOrder(...parts, follower) };
 }
 
@@ -82,7 +82,7 @@ export function controllingPart(
  * Reads the leases as often as they are renewed, and sooner if the assignment shows a change of brokers. The cost of
  * polling grows with the square of the number of workers.
  */
-function pollingOnNews(
+function pollingOnChange(
   { clock, durationMs }: VolumeView,
   brokers: SessionPart["brokers"],
   follower: AssignmentFollower,

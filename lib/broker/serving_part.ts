@@ -62,7 +62,7 @@ export function servingPart(
   const folderMoves = new FolderMoves({
     ...{ disk, guard, clock, logger, config, folders, partitions, session },
     isPresent: (name, topicId) => node.store.isPresent({ name, topicId }),
-    onLedOn: (topic, index) => node.leadership.ledOn(topic, index),
+    onResumed: (topic, index) => node.leadership.resumed(topic, index),
   });
   const measuring = measuringPart(options, node, exported);
   const broker: Broker = {

@@ -17,7 +17,7 @@ import {
 } from "../../protocol/records/batch.ts";
 import { RecordsFault } from "../../protocol/records/fault.ts";
 import { type BatchRecord, recordsOf } from "../../protocol/records/record.ts";
-import { findBatchBehind, isPlausibleHeader } from "../../storage/segment/batch_scan.ts";
+import { findNextValidBatch, isPlausibleHeader } from "../../storage/segment/batch_scan.ts";
 import { ImportError, type Replica } from "./log_folders.ts";
 
 const CHUNK_BYTES = 1024 * 1024;
@@ -54,7 +54,7 @@ export async function* batchesOfFile({ disk, note }: Reading, path: string, mayB
     }
     if (position === endPosition) return;
     if (isOldFormat(ahead)) throw new ImportError(`${path} has messages in a format from before Kafka 0.11`);
-    const { kind } = await findBatchBehind(file, { position, endPosition, minOffset: 0, endOffset: Infinity });
+    const { kind } = await findNextValidBatch(file, { position, endPosition, minOffset: 0, endOffset: Infinity });
     if (!mayBeTorn || kind === "batch") throw new ImportError(`${path} is damaged at byte ${position}`);
     if (kind === "junk") note(`${path} ends in ${endPosition - position} bytes that are not a whole batch.`);
   } finally {

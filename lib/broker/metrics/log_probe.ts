@@ -56,7 +56,7 @@ export class LogProbe {
   }
 
   /** Reads and caches the extent of an unopened partition. Ignores disk errors. */
-  async survey(partition: Partition): Promise<void> {
+  async measure(partition: Partition): Promise<void> {
     if (partition.state !== "unopened" || this.#closed.has(partition)) return;
     const extent = await partition.located().then((directory) => closedExtent(this.options.disk, directory))
       .catch(ignoreDiskError);
@@ -109,7 +109,7 @@ export class LogProbe {
 
   async #ageAt(partition: Partition, offset: number): Promise<number> {
     if (partition.isHung) return -1;
-    await this.survey(partition);
+    await this.measure(partition);
     const extent = this.extentOf(partition);
     if (extent === undefined) return -1;
     const known = this.#knownAge(partition, offset);

@@ -11,7 +11,7 @@ import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { LogProbe } from "./log_probe.ts";
 import { OnDemand } from "./on_demand.ts";
 
-const SURVEY_INTERVAL_MS = 5000;
+const MEASURE_INTERVAL_MS = 5000;
 
 /** A partition and its replica list. */
 interface Row {
@@ -36,24 +36,24 @@ export class PartitionMetrics {
   /** Partitions that the limit has left out. */
   omitted = 0;
   readonly #labels = new WeakMap<Partition, Labels>();
-  readonly #survey: OnDemand<void>;
+  readonly #measure: OnDemand<void>;
 
   constructor(private readonly options: PartitionMetricsOptions) {
     const { clock, config, partitions, probe } = options;
-    this.#survey = new OnDemand(clock, () => SURVEY_INTERVAL_MS, async (signal) => {
+    this.#measure = new OnDemand(clock, () => MEASURE_INTERVAL_MS, async (signal) => {
       for (const partition of [...partitions.all()].slice(0, config.shareOf("metrics.max.partitions"))) {
-        if (!signal.aborted && probe.extentOf(partition) === undefined) await probe.survey(partition);
+        if (!signal.aborted && probe.extentOf(partition) === undefined) await probe.measure(partition);
       }
     });
   }
 
   stop(): void {
-    this.#survey.stop();
+    this.#measure.stop();
   }
 
   *metrics(): Iterable<Metric> {
     const { config, partitions, topics } = this.options;
-    this.#survey.read();
+    this.#measure.read();
     const all = [...partitions.all()];
     const states = { unopened: 0, opening: 0, leading: 0, stalled: 0, hung: 0, closed: 0 };
     for (const one of all) states[one.isHung ? "hung" : one.failedToOpen ? "stalled" : one.state]++;

@@ -5,27 +5,27 @@ import type { Partitions } from "../partitions/partitions.ts";
 import type { LogProbe } from "./log_probe.ts";
 import { OnDemand } from "./on_demand.ts";
 
-const SURVEY_INTERVAL_MS = 2000;
+const MEASURE_INTERVAL_MS = 2000;
 
 export class PartitionSizes {
-  readonly #survey: OnDemand<void>;
+  readonly #measure: OnDemand<void>;
 
   constructor(clock: Clock, private readonly partitions: Partitions, private readonly probe: LogProbe) {
-    this.#survey = new OnDemand(clock, () => SURVEY_INTERVAL_MS, async (signal) => {
+    this.#measure = new OnDemand(clock, () => MEASURE_INTERVAL_MS, async (signal) => {
       const unknown = [...partitions.all()].filter((one) => probe.extentOf(one) === undefined);
-      for (const partition of unknown) if (!signal.aborted) await probe.survey(partition);
+      for (const partition of unknown) if (!signal.aborted) await probe.measure(partition);
     });
   }
 
   /** Never waits. A size is -1 until it has been measured. */
   read(): { topic: string; partition: number; bytes: number }[] {
-    this.#survey.read();
+    this.#measure.read();
     return Array.from(this.partitions.all(), (one) => (
       { topic: one.topic, partition: one.index, bytes: this.probe.extentOf(one)?.sizeBytes ?? -1 }
     ));
   }
 
   stop(): void {
-    this.#survey.stop();
+    this.#measure.stop();
   }
 }

@@ -48,7 +48,7 @@ export class AwaitedRetries {
   constructor(private readonly clock: Pick<Clock, "monotonicMs">) {}
 
   /** Records a batch that was rejected and will be retried. */
-  note(destination: BatchTarget, batch: BatchOrigin | null): void {
+  record(destination: BatchTarget, batch: BatchOrigin | null): void {
     if (batch === null || destination.topic.length > MAX_TOPIC_NAME_LENGTH) return;
     const key = keyOf(destination, batch.producerId);
     const nowMs = this.clock.monotonicMs();

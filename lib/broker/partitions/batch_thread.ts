@@ -82,9 +82,9 @@ export class BatchThread {
     isWanted: () => boolean = () => true,
   ): OutcomeOf<K> | Promise<OutcomeOf<K>> {
     const thread = this.#thread;
-    if (thread === null) return runHere(kind, MAX_UNPACKED_BYTES, parameters);
-    const outcome = runHere(kind, USUAL_BYTES, parameters);
-    return isTooLarge(outcome) ? this.#runThere(thread, kind, parameters, isWanted) : outcome;
+    if (thread === null) return runInline(kind, MAX_UNPACKED_BYTES, parameters);
+    const outcome = runInline(kind, USUAL_BYTES, parameters);
+    return isTooLarge(outcome) ? this.#runOnThread(thread, kind, parameters, isWanted) : outcome;
   }
 
   /** Terminates the thread. Running and queued calls fail. */
@@ -94,7 +94,7 @@ export class BatchThread {
     this.#thread?.end();
   }
 
-  async #runThere<K extends Kind>(
+  async #runOnThread<K extends Kind>(
     thread: Thread<BatchCall, string>,
     kind: K,
     parameters: ParametersOf<K>,
@@ -122,7 +122,7 @@ export class BatchThread {
   }
 }
 
-function runHere<K extends Kind>(kind: K, maxBytes: number, parameters: ParametersOf<K>): OutcomeOf<K> {
+function runInline<K extends Kind>(kind: K, maxBytes: number, parameters: ParametersOf<K>): OutcomeOf<K> {
   const work = kinds[kind] as unknown as (maxBytes: number, ...parameters: ParametersOf<K>) => OutcomeOf<K>;
   return work(maxBytes, ...parameters);
 }
@@ -133,7 +133,7 @@ function isTooLarge(outcome: object | null): boolean {
 
 /** Executes a call in the thread. */
 export function answerBatchCall({ kind, parameters }: BatchCall): Sent {
-  const outcome = runHere(kind, MAX_UNPACKED_BYTES, parameters as ParametersOf<Kind>);
+  const outcome = runInline(kind, MAX_UNPACKED_BYTES, parameters as ParametersOf<Kind>);
   if (!(outcome instanceof RecordsFault)) return { outcome };
   const { errorCode, message } = outcome;
   return { fault: { errorCode, message } };

@@ -16,7 +16,7 @@ export class FirstSequences {
    * Records a transactional batch before it is verified.
    * @param startsAtZero whether each transaction of the producer has a new epoch
    */
-  note(topicId: string, index: number, batch: BatchOrigin, startsAtZero: boolean): void {
+  record(topicId: string, index: number, batch: BatchOrigin, startsAtZero: boolean): void {
     const key = `${topicId}/${index}/${batch.producerId}`;
     const before = this.#lowest.get(key);
     const isFirst = before === undefined || batch.producerEpoch > before.producerEpoch ||

@@ -29,7 +29,7 @@ export interface FolderMovesOptions {
   /** Returns whether the topic of this name still has this id. @throws {DiskError} */
   isPresent(topic: string, topicId: string): Promise<boolean>;
   /** Called when the broker resumes leading a partition that it closed for a move. */
-  onLedOn?(topic: string, index: number): void;
+  onResumed?(topic: string, index: number): void;
 }
 
 /** A running or queued move. */
@@ -182,12 +182,12 @@ export class FolderMoves {
       logger.error("data folder move failed", { topic, partition: index, to: target, error: errorText(error) });
     }
     isOver = true;
-    const leadOn = async () => {
+    const resume = async () => {
       if (!await session.confirm() || !isStillOurs()) return;
       partitions.lead(topic, index, folder, leaderEpoch, topicId);
-      this.options.onLedOn?.(topic, index);
+      this.options.onResumed?.(topic, index);
     };
-    if (closing !== null) await unlessHung(clock, isHung, closing.then(leadOn, leadOn)).catch(ignoreDiskError);
+    if (closing !== null) await unlessHung(clock, isHung, closing.then(resume, resume)).catch(ignoreDiskError);
   }
 
   /** Yields to requests, and throttles to `replica.alter.log.dirs.io.max.bytes.per.second`. */

@@ -16,11 +16,11 @@ const TIMEOUT_MS = 300;
  * After a wait times out (e.g. the controller died), requests do not wait for this long. They would delay requests for
  * other partitions on the same connection.
  */
-const IMPATIENCE_MS = 5000;
+const COOLDOWN_MS = 5000;
 
 /** Lets requests wait for a handover to finish. */
 export class HandoverWaits {
-  #impatientUntilMs = -Infinity;
+  #cooldownUntilMs = -Infinity;
 
   constructor(
     private readonly broker: {
@@ -42,13 +42,13 @@ export class HandoverWaits {
     if (topic === OFFSETS_TOPIC) return null;
     const leadership = cluster.leadershipOf(topic, index);
     if (leadership === null || (leadership.nodeId !== nodeId && leadership.movesTo !== nodeId)) return null;
-    if (!session.isValid() || clock.monotonicMs() < this.#impatientUntilMs) return null;
+    if (!session.isValid() || clock.monotonicMs() < this.#cooldownUntilMs) return null;
     const closed = partitions.get(topic, index);
     // After a move between data folders, this broker leads it again under the same epoch.
     const isLedAgain = () => (partitions.get(topic, index) ?? closed) !== closed;
     const hasMoved = () => cluster.leadershipOf(topic, index)?.leaderEpoch !== leadership.leaderEpoch || isLedAgain();
     return cluster.eventually(hasMoved, TIMEOUT_MS).then((moved) => {
-      if (!moved) this.#impatientUntilMs = clock.monotonicMs() + IMPATIENCE_MS;
+      if (!moved) this.#cooldownUntilMs = clock.monotonicMs() + COOLDOWN_MS;
     });
   }
 }

@@ -295,7 +295,7 @@ export class Leadership implements TopicListener, MembershipListener {
   }
 
   /** Called when a partition is led again after a folder move. Starts a handover requested in the meantime. */
-  ledOn(topic: string, partition: number): void {
+  resumed(topic: string, partition: number): void {
     const entry = this.options.assignment.entryOf(topic, partition);
     if (entry?.broker === this.options.membership.name && entry.moveTo !== undefined) this.#handOver(entry);
     this.options.assignment.notify();

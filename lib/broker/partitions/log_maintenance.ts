@@ -61,7 +61,7 @@ const KEEP_PROBLEM = "";
 export class LogMaintenance {
   readonly #options: LogMaintenanceOptions;
   readonly #stopping = new AbortController();
-  readonly #said = new WeakMap<Partition, ReportedProblems>();
+  readonly #reported = new WeakMap<Partition, ReportedProblems>();
   readonly #retaining = new Set<Partition>();
   #lastRead: { readonly topic: string; readonly isDone: Promise<boolean>; readonly untilMs: number } | null = null;
   #checks = 0;
@@ -119,7 +119,7 @@ export class LogMaintenance {
         return KEEP_PROBLEM;
       });
     }
-    if (due.length === 0) this.#options.cleaning.rest();
+    if (due.length === 0) this.#options.cleaning.closeIfIdle();
     due.sort((a, b) => b.ratio - a.ratio);
     for (const { partition } of due) {
       if (!this.#mayWork()) return;
@@ -156,9 +156,9 @@ export class LogMaintenance {
     });
     if (outcome.kind === "failed") return outcome.problem;
     if (outcome.kind === "cleaned") {
-      const { kind: _, ...facts } = outcome;
+      const { kind: _, ...stats } = outcome;
       const tookMs = Math.round(clock.monotonicMs() - beganMs);
-      logger.info("compacted", { topic: partition.topic, partition: partition.index, ...facts, tookMs });
+      logger.info("compacted", { topic: partition.topic, partition: partition.index, ...stats, tookMs });
     }
     return null;
   }
@@ -203,7 +203,7 @@ export class LogMaintenance {
   }
 
   #warnOfFuture(partition: Partition, futureTimestampMs: number | null): void {
-    if ((this.#said.get(partition)?.futureTimestampMs ?? null) === futureTimestampMs) return;
+    if ((this.#reported.get(partition)?.futureTimestampMs ?? null) === futureTimestampMs) return;
     this.#reportedOf(partition).futureTimestampMs = futureTimestampMs;
     if (futureTimestampMs === null) return;
     this.#options.logger.warn("timestamps in the future: retention uses the write time instead", {
@@ -237,7 +237,7 @@ export class LogMaintenance {
       problem = isGone || partition.state === "closed" ? null : errorText(error);
     }
     if (problem === KEEP_PROBLEM) return;
-    if (problem === null) return void this.#said.get(partition)?.problems.delete(task);
+    if (problem === null) return void this.#reported.get(partition)?.problems.delete(task);
     const { problems } = this.#reportedOf(partition);
     if (problems.get(task) === problem || await this.#isGone(partition)) return;
     problems.set(task, problem);
@@ -256,9 +256,11 @@ export class LogMaintenance {
   }
 
   #reportedOf(partition: Partition): ReportedProblems {
-    let said = this.#said.get(partition);
-    if (said === undefined) this.#said.set(partition, said = { problems: new Map(), futureTimestampMs: null });
-    return said;
+    let reported = this.#reported.get(partition);
+    if (reported === undefined) {
+      this.#reported.set(partition, reported = { problems: new Map(), futureTimestampMs: null });
+    }
+    return reported;
   }
 
   /** Returns false when stopping or without a session: the broker must then not change the volume. */

@@ -36,7 +36,7 @@ export class PartitionLoad {
 
   /** Starts measuring periodically. */
   start(): void {
-    this.#timer = repeat(this.options.clock, MEASURE_INTERVAL_MS, () => this.tell());
+    this.#timer = repeat(this.options.clock, MEASURE_INTERVAL_MS, () => this.publish());
   }
 
   stop(): void {
@@ -44,7 +44,7 @@ export class PartitionLoad {
   }
 
   /** Measures the throughput since the last call and publishes it, unless the broker has stayed idle. */
-  async tell(): Promise<void> {
+  async publish(): Promise<void> {
     const loads = this.#measure();
     const { disk, dataFolder, nodeId } = this.options;
     try {

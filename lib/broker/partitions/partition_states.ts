@@ -23,7 +23,7 @@ export type PartitionStatus =
   | "abandoned";
 
 /** A partition's last recorded state. */
-export interface NotedState {
+export interface RecordedState {
   readonly state: PartitionStatus;
   /** Wall-clock time in ms since 1970. */
   readonly sinceMs: number;
@@ -32,7 +32,7 @@ export interface NotedState {
 
 /** The recorded states of all partitions. */
 export class PartitionStates {
-  readonly #states = new Map<string, NotedState>();
+  readonly #states = new Map<string, RecordedState>();
   readonly #startedMs: number;
 
   constructor(private readonly clock: Pick<Clock, "wallMs">) {
@@ -40,7 +40,7 @@ export class PartitionStates {
   }
 
   /** Records a state change. Repeating a state has no effect, except that it updates the reason of a stall. */
-  note(topic: string, index: number, state: PartitionStatus, why: string): void {
+  record(topic: string, index: number, state: PartitionStatus, why: string): void {
     const key = `${topic}/${index}`;
     if (this.#states.get(key)?.state === state && state !== "stalled") return;
     const sinceMs = this.#states.get(key)?.state === state ? this.#states.get(key)!.sinceMs : this.clock.wallMs();
@@ -53,7 +53,7 @@ export class PartitionStates {
   }
 
   /** Returns the recorded state; by default `follower` since startup. */
-  of(topic: string, index: number): NotedState {
+  of(topic: string, index: number): RecordedState {
     return this.#states.get(`${topic}/${index}`) ??
       { state: "follower", sinceMs: this.#startedMs, why: "another broker leads it" };
   }

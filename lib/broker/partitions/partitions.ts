@@ -117,22 +117,22 @@ export class Partition implements ReadablePartition {
     /** When each open in progress on this broker began, in monotonic ms; oldest first. */
     private readonly openings: Map<Partition, number>,
   ) {
-    this.#noteUnlessStalled("leading", `assigned to this broker under epoch ${leaderEpoch}; opens on first use`);
+    this.#recordUnlessStalled("leading", `assigned to this broker under epoch ${leaderEpoch}; opens on first use`);
   }
 
   /** Records a state, unless stalled: that state stays through all retries until an open succeeds. */
-  #noteUnlessStalled(state: PartitionStatus, why: string): void {
-    if (this.options.states?.of(this.topic, this.index).state !== "stalled") this.#note(state, why);
+  #recordUnlessStalled(state: PartitionStatus, why: string): void {
+    if (this.options.states?.of(this.topic, this.index).state !== "stalled") this.#record(state, why);
   }
 
-  #note(state: PartitionStatus, why: string): void {
-    this.options.states?.note(this.topic, this.index, state, why);
+  #record(state: PartitionStatus, why: string): void {
+    this.options.states?.record(this.topic, this.index, state, why);
   }
 
   /** Records a stall that no request has hit yet. */
-  noteStall(): void {
+  recordStall(): void {
     const stalled = this.#closed ? null : this.#log?.stalled ?? null;
-    if (stalled !== null) this.#note("stalled", stalled.message);
+    if (stalled !== null) this.#record("stalled", stalled.message);
   }
 
   /** Returns the path of its files; cached, since only the leader moves them. @throws {DiskError} if unavailable */
@@ -179,7 +179,7 @@ export class Partition implements ReadablePartition {
     if (mayLead !== true) return mayLead.then(() => this.log());
     if (this.isHung) return ErrorCode.KAFKA_STORAGE_ERROR;
     if (this.#log !== null) {
-      if (this.#log.stalled !== null) this.#tellStalled();
+      if (this.#log.stalled !== null) this.#reportStall();
       return this.#log;
     }
     if (this.#opening === null) {
@@ -254,22 +254,22 @@ export class Partition implements ReadablePartition {
    */
   async relinquish({ hasSuccessor = false } = {}): Promise<void> {
     this.#isLeaving = true;
-    this.#note("relinquishing", "another broker takes over");
+    this.#record("relinquishing", "another broker takes over");
     // Do the slow I/O while still serving, so that the close is short.
     if (hasSuccessor) await this.#log?.prepareHandover();
     await this.#log?.flush();
     try {
       await this.#close(async (log) => await log.relinquish());
-      this.#note("follower", `closed cleanly under epoch ${this.leaderEpoch}`);
+      this.#record("follower", `closed cleanly under epoch ${this.leaderEpoch}`);
     } catch (error) {
-      this.#note("follower", `closed uncleanly: ${error instanceof Error ? error.message : error}`);
+      this.#record("follower", `closed uncleanly: ${error instanceof Error ? error.message : error}`);
       throw error;
     }
   }
 
   /** Closes all handles without writing, because leadership was lost or the topic was deleted. */
   async abandon(): Promise<void> {
-    if (!this.#closed) this.#noteUnlessStalled("abandoned", "no longer led by this broker: closed without writing");
+    if (!this.#closed) this.#recordUnlessStalled("abandoned", "no longer led by this broker: closed without writing");
     await this.#close((log) => log.abandon());
   }
 
@@ -296,18 +296,18 @@ export class Partition implements ReadablePartition {
    * Reports a stall, which never clears under the same leader epoch. A takeover under the next epoch trusts only synced
    * data, so it is safe whatever the cause. While the cause persists, it fails or stalls again.
    */
-  #tellStalled(): void {
+  #reportStall(): void {
     const nowMs = this.options.clock.monotonicMs();
     if (nowMs < this.#retryAtMs) return;
     this.#retryAtMs = nowMs + RETRY_AFTER_MS;
-    this.noteStall();
+    this.recordStall();
     this.options.onStalled?.(this);
   }
 
   async #open(): Promise<PartitionLog | ErrorCode> {
     const { clock, logger } = this.options;
     this.#retryAtMs = clock.monotonicMs() + RETRY_AFTER_MS;
-    this.#noteUnlessStalled("opening", `being taken over under epoch ${this.leaderEpoch}`);
+    this.#recordUnlessStalled("opening", `being taken over under epoch ${this.leaderEpoch}`);
     try {
       const { handover } = this;
       this.handover = undefined;
@@ -327,7 +327,7 @@ export class Partition implements ReadablePartition {
         mayLead: this.options.mayLead,
         onStep: (step) => this.#stepStartMs = this.options.steps?.of(step).recordSince(this.#stepStartMs) ?? 0,
         onRecovering: () =>
-          this.#noteUnlessStalled("recovering", "scanning the log from the previous leader's last checkpoint"),
+          this.#recordUnlessStalled("recovering", "scanning the log from the previous leader's last checkpoint"),
       });
       let isWanted = false;
       try {
@@ -346,7 +346,7 @@ export class Partition implements ReadablePartition {
       log.applyConfig(this.options.logConfigOf(this.topic));
       this.space = this.options.guard?.spaceAt(directory) ?? null;
       const { scannedBytes } = log.report;
-      this.#note("leading", `open under epoch ${this.leaderEpoch}; ${scannedBytes} bytes were read to recover it`);
+      this.#record("leading", `open under epoch ${this.leaderEpoch}; ${scannedBytes} bytes were read to recover it`);
       this.failedToOpen = false;
       this.onOpen?.();
       this.onOpen = null;
@@ -356,7 +356,7 @@ export class Partition implements ReadablePartition {
       if (!(error instanceof DiskError || error instanceof KafkaError)) reportError(error);
       logger.error("cannot open partition", { topic: this.topic, partition: this.index, error: String(error) });
       this.failedToOpen = true;
-      this.#note("stalled", `cannot be opened: ${(error as Error).message}`);
+      this.#record("stalled", `cannot be opened: ${(error as Error).message}`);
       if (!this.#closed) this.options.onStalled?.(this);
       return ErrorCode.KAFKA_STORAGE_ERROR;
     }
@@ -441,7 +441,9 @@ export class Partitions {
     if (partition === undefined) return before ?? Promise.resolve();
     const { states } = this.options;
     const closing = Promise.all([before, partition.abandon()]).then(() => {
-      if (this.get(topic, index) === undefined) states?.note(topic, index, "follower", "no longer led by this broker");
+      if (this.get(topic, index) === undefined) {
+        states?.record(topic, index, "follower", "no longer led by this broker");
+      }
     });
     this.#closing.set(key, closing);
     return closing.finally(() => {

@@ -55,7 +55,7 @@ export class TopicDisk implements Disk {
       await this.#assertPresent(path);
       return handle;
     } catch (error) {
-      if (mode !== "write") await this.#takeBack(handle).catch(ignoreDiskError);
+      if (mode !== "write") await this.#undoCreate(handle).catch(ignoreDiskError);
       await handle.close();
       throw error;
     }
@@ -74,7 +74,7 @@ export class TopicDisk implements Disk {
   }
 
   /** Removes a file that was created in a recreated topic. Even an empty segment would hide later records. */
-  async #takeBack(created: FileHandle): Promise<void> {
+  async #undoCreate(created: FileHandle): Promise<void> {
     const found = await this.disk.open(created.path, "read");
     const identity = await found.identity().finally(() => found.close());
     if (identity !== await created.identity()) return;

@@ -34,7 +34,7 @@ export async function writeMarkers(
   participants.forEach((participant, at) => {
     const nodeId = ownerOf(broker, participant);
     if (nodeId === broker.nodeId) {
-      ending.push(endHere(broker, participant, marker).then((code) => void (codes[at] = code)));
+      ending.push(endLocally(broker, participant, marker).then((code) => void (codes[at] = code)));
     } else if (nodeId !== null) {
       const there = elsewhere.get(nodeId);
       if (there === undefined) elsewhere.set(nodeId, [at]);
@@ -44,7 +44,7 @@ export async function writeMarkers(
   for (const [nodeId, indexes] of elsewhere) {
     const asked = indexes.map((at) => participants[at]);
     ending.push(
-      endThere(broker, nodeId, asked, marker).then((found) => indexes.forEach((at, i) => codes[at] = found[i])),
+      endRemotely(broker, nodeId, asked, marker).then((found) => indexes.forEach((at, i) => codes[at] = found[i])),
     );
   }
   await Promise.all(ending);
@@ -54,7 +54,7 @@ export async function writeMarkers(
 }
 
 /** Ends a transaction in a local partition or group shard. Resolves with NONE once durable. */
-export async function endHere(
+export async function endLocally(
   broker: EndingBroker,
   participant: TopicPartition,
   marker: SentMarker,
@@ -114,7 +114,7 @@ async function writeMarker(
   return await session.confirm() ? ErrorCode.NONE : ErrorCode.NOT_LEADER_OR_FOLLOWER;
 }
 
-async function endThere(
+async function endRemotely(
   { links }: Pick<TransactionContext, "links">,
   nodeId: number,
   participants: readonly TopicPartition[],

@@ -54,9 +54,9 @@ export function participate(
   });
   if (unknown.length === 0) return admissionWith(null);
   const { transactions, cluster, nodeId } = broker;
-  const keeper = cluster.coordinatorOf(TRANSACTION_SHARDS, transactionShardOf(transactionalId));
-  if (keeper !== nodeId && keeper !== null) {
-    return ask(broker, keeper, transactionalId, producer, unknown, joins).then(admissionWith);
+  const owner = cluster.coordinatorOf(TRANSACTION_SHARDS, transactionShardOf(transactionalId));
+  if (owner !== nodeId && owner !== null) {
+    return verifyRemotely(broker, owner, transactionalId, producer, unknown, joins).then(admissionWith);
   }
   const admissionAfter = (refusal: ErrorCode) =>
     admissionWith({
@@ -77,8 +77,8 @@ function ownVerdict(
   { producerId, producerEpoch }: ProducerIdentity,
   { topic, partition }: TopicPartition,
 ): ErrorCode | null {
-  const keeper = topic === GROUP_SHARDS ? groups.ofShard(partition) : partitions.get(topic, partition)?.openLog;
-  const known = keeper?.statusOf(producerId);
+  const owner = topic === GROUP_SHARDS ? groups.ofShard(partition) : partitions.get(topic, partition)?.openLog;
+  const known = owner?.statusOf(producerId);
   if (known === undefined) return null;
   if (producerEpoch < known.producerEpoch) return ErrorCode.INVALID_PRODUCER_EPOCH;
   return known.isOpen && producerEpoch === known.producerEpoch ? ErrorCode.NONE : null;
@@ -89,9 +89,9 @@ function ownerOf({ partitions, groups }: ParticipatingBroker, { topic, partition
   return topic === GROUP_SHARDS ? groups.ofShard(partition) : partitions.get(topic, partition);
 }
 
-async function ask(
+async function verifyRemotely(
   broker: ParticipatingBroker,
-  keeper: number,
+  owner: number,
   transactionalId: string,
   { producerId, producerEpoch }: ProducerIdentity,
   participants: readonly TopicPartition[],
@@ -107,7 +107,7 @@ async function ask(
     topics.get(participant.topic)!.push(participant.partition);
   }
   const reply = await links.call(
-    keeper,
+    owner,
     addPartitionsToTxnRequest,
     addPartitionsToTxnResponse,
     ADD_PARTITIONS_VERSION,

@@ -123,8 +123,8 @@ class OtherWorker {
     const { clock, config } = this.options;
     const done = this.call(method);
     while (!await finishesWithin(clock, ANSWER_MS, done)) {
-      const patienceMs = ANSWER_MS + config.get("broker.session.timeout.ms");
-      if (!await finishesWithin(clock, patienceMs, this.call(probe))) throw new Error(`worker ${this.index} hangs`);
+      const timeoutMs = ANSWER_MS + config.get("broker.session.timeout.ms");
+      if (!await finishesWithin(clock, timeoutMs, this.call(probe))) throw new Error(`worker ${this.index} hangs`);
     }
   }
 }

@@ -154,7 +154,7 @@ class Plan {
   readonly #released: PartitionMap<TopicPartition>;
   readonly #brokerEpochs = new Map<string, number>();
   /** Brokers on which several partitions stalled. Empty if most brokers qualify: the volume is then at fault. */
-  readonly #sick: ReadonlySet<string>;
+  readonly #faulty: ReadonlySet<string>;
 
   constructor(
     private readonly input: PlanInput,
@@ -176,8 +176,8 @@ class Plan {
       if (brokerEpoch !== undefined) this.#brokerEpochs.set(id, brokerEpoch);
     }
     const stalls = Map.groupBy(held.filter(({ stalled }) => stalled).flatMap(({ stalled }) => stalled!.on), (id) => id);
-    const sick = this.#eligible.filter((id) => (stalls.get(id)?.length ?? 0) > 1);
-    this.#sick = new Set(2 * sick.length > this.#eligible.length ? [] : sick);
+    const faulty = this.#eligible.filter((id) => (stalls.get(id)?.length ?? 0) > 1);
+    this.#faulty = new Set(2 * faulty.length > this.#eligible.length ? [] : faulty);
     for (const entry of held) this.#count(entry.moveTo ?? entry.broker, entry, 1);
   }
 
@@ -392,7 +392,7 @@ class Plan {
 
   /** Faulty brokers are chosen last: their load is low only because stalled partitions leave them. */
   #leastLoaded(among: readonly string[] = this.#eligible): string {
-    const healthy = this.#sick.size === 0 ? among : among.filter((id) => !this.#sick.has(id));
+    const healthy = this.#faulty.size === 0 ? among : among.filter((id) => !this.#faulty.has(id));
     return (healthy.length > 0 ? healthy : among).reduce((least, id) =>
       this.#loadOf(id) < this.#loadOf(least) ? id : least
     );

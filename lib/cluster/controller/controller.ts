@@ -62,7 +62,7 @@ export interface ControllerOptions {
   /** Returns the highest epoch in the segment names of a partition or shard; -1 for none. @throws {DiskError} */
   epochOnDisk(topic: string, partition: number): Promise<number>;
   /** Reads the operator requests. @throws {DiskError} */
-  orders?(): Promise<OperatorRequests>;
+  operatorRequests?(): Promise<OperatorRequests>;
   /** Reads the partition loads. @throws {DiskError} */
   loads?(): Promise<PartitionLoads>;
   /** Returns the last assignment that this process has seen. */
@@ -99,20 +99,20 @@ export class Controller {
   #lease: HeldLease | null = null;
   #stopped = false;
   #running: Promise<void> | null = null;
-  #poked = Promise.withResolvers<void>();
+  #woken = Promise.withResolvers<void>();
   #refreshWanted: Set<string> | "all" | null = null;
   /** How often each topic was changed. */
   #revisions = new Map<string, number>();
   /** How many changes of each broker are in the revisions. */
   readonly #changes = new Map<string, number>();
   readonly #epochs = new Map<string, number>();
-  readonly #orders: PlanningInputs;
+  readonly #inputs: PlanningInputs;
   readonly #schedule = new PlanSchedule();
   readonly #file: JsonFile<Assignment>;
 
   constructor(private readonly options: ControllerOptions) {
     this.#file = options.file ?? new AssignmentFile(options.disk, options.folder, options.clock);
-    this.#orders = new PlanningInputs(options);
+    this.#inputs = new PlanningInputs(options);
   }
 
   /** Whether this candidate holds the lease. */
@@ -126,20 +126,20 @@ export class Controller {
   }
 
   /** Wakes the control loop, because something may have changed. */
-  poke(): void {
-    this.#poked.resolve();
+  wake(): void {
+    this.#woken.resolve();
   }
 
   /** Records that this process changed a topic on the volume. */
   topicChanged(name: string): void {
     this.#changed([name]);
-    this.poke();
+    this.wake();
   }
 
   /** Steps down and stops campaigning. */
   async stop(): Promise<void> {
     this.#stopped = true;
-    this.poke();
+    this.wake();
     await this.#running;
   }
 
@@ -187,7 +187,7 @@ export class Controller {
     let sessions = "";
     let verifiedAtMs = -Infinity;
     while (await lease.confirm() && !this.#stopped && this.options.shouldYield?.() !== true) {
-      this.#poked = Promise.withResolvers();
+      this.#woken = Promise.withResolvers();
       try {
         await this.options.brokers.observe();
         const live = this.#brokers().map(({ record, alive }) => alive ? record.epoch : "").join();
@@ -198,20 +198,20 @@ export class Controller {
           if (verifiedAtMs === -Infinity) await this.#fencePredecessors();
           const verified = await this.#verified(current, lease);
           await this.#findBrokersOf(verified);
-          if (verifiedAtMs === -Infinity) this.#orders.inherit(verified);
+          if (verifiedAtMs === -Infinity) this.#inputs.inherit(verified);
           current = verified;
           verifiedAtMs = clock.monotonicMs();
-          this.#recall(current);
-          this.#wantRefresh(this.#disputed(current));
+          this.#restoreCounters(current);
+          this.#wantRefresh(this.#mismatched(current));
           // If this fails, the next rounds plan with the requests that were last known.
-          await this.#orders.refresh();
+          await this.#inputs.refresh();
         }
-        this.#noteChanges();
+        this.#collectChanges();
         const refreshesAll = this.#refreshWanted === "all";
         await this.#refreshTopics();
         if (refreshesAll) {
           // A full reload uses a listing, which may be cached and lack a topic.
-          this.#wantRefresh(this.#disputed(current));
+          this.#wantRefresh(this.#mismatched(current));
           await this.#refreshTopics();
           const intervalMs = Math.max(REFRESH_INTERVAL_MS, REFRESH_MS_PER_TOPIC * (current?.topics?.length ?? 0));
           refreshAtMs = clock.monotonicMs() + intervalMs;
@@ -232,14 +232,14 @@ export class Controller {
         await sleep(clock, POLL_INTERVAL_MS);
         continue;
       }
-      this.#orders.observe(current ?? null);
-      await this.#rest(this.#restMs());
+      this.#inputs.observe(current ?? null);
+      await this.#sleepUntilWoken(this.#pollIntervalMs());
     }
   }
 
   /** Polls fast for a quick failover, unless there is only one broker: its workers die together. */
-  #restMs(): number {
-    if (this.#orders.sawMoves) return MOVING_POLL_INTERVAL_MS;
+  #pollIntervalMs(): number {
+    if (this.#inputs.sawMoves) return MOVING_POLL_INTERVAL_MS;
     const { brokers } = this.options;
     const live = new Set(brokers.observations().flatMap(({ record, alive }) => alive ? brokerIdOf(record.nodeId) : []));
     return brokers.pollIntervalMs(live.size === 1 ? LEASE_POLL_MS : POLL_INTERVAL_MS);
@@ -326,9 +326,9 @@ export class Controller {
     const brokers = this.#brokers().map(({ record, alive }) => ({
       id: brokerName(record.nodeId),
       alive,
-      gone: this.#orders.isGone(record, alive) || (!alive && retired.has(record.nodeId)),
+      gone: this.#inputs.isGone(record, alive) || (!alive && retired.has(record.nodeId)),
       rack: record.rack,
-      draining: draining.has(brokerIdOf(record.nodeId)) || this.#orders.isDrained(record.nodeId),
+      draining: draining.has(brokerIdOf(record.nodeId)) || this.#inputs.isDrained(record.nodeId),
       brokerEpoch: record.epoch,
       given: record.given.filter((one) => !isOfOtherTopic(one, assigned.get(one.topic))),
       diedMs: alive ? undefined : record.writtenMs,
@@ -342,10 +342,10 @@ export class Controller {
     const chosen = this.#brokers().flatMap(({ record, alive }) =>
       alive || !dead.has(brokerName(record.nodeId)) ? record.leaderChoices : []
     );
-    this.#orders.observe(previous);
+    this.#inputs.observe(previous);
     const releases = brokers.flatMap(({ id, given }) => given.map((one) => [id, one]));
     const basis = {
-      facts: JSON.stringify([brokers.map(({ given: _, ...facts }) => facts), lease.epoch, this.#orders.mark]),
+      state: JSON.stringify([brokers.map(({ given: _, ...state }) => state), lease.epoch, this.#inputs.fingerprint]),
       requests: new Set([...releases, ...chosen].map((request) => JSON.stringify(request))),
       previous,
       isBehind,
@@ -375,9 +375,9 @@ export class Controller {
         previous,
         new Set(brokers.filter((one) => one.alive && one.draining).map(({ id }) => id)),
       ),
-      isStuck: (entry) => this.#orders.isStuck(entry),
-      balance: this.#orders.balance,
-      costOf: (topic, partition) => this.#orders.costOf(topic, partition),
+      isStuck: (entry) => this.#inputs.isStuck(entry),
+      balance: this.#inputs.balance,
+      costOf: (topic, partition) => this.#inputs.costOf(topic, partition),
     });
     this.#schedule.planned(basis, next, awaitsBrokers);
     return next;
@@ -442,7 +442,7 @@ export class Controller {
   }
 
   /** Restores the topic revisions and change counters from the assignment. */
-  #recall(assignment: Assignment | null): void {
+  #restoreCounters(assignment: Assignment | null): void {
     for (const { name, revision } of assignment?.topics ?? []) {
       this.#revisions.set(name, Math.max(revision, this.#revisions.get(name) ?? 0));
     }
@@ -452,7 +452,7 @@ export class Controller {
   }
 
   /** Records the topic changes that brokers report. */
-  #noteChanges(): void {
+  #collectChanges(): void {
     for (const { record: { nodeId, changes } } of this.#brokers()) {
       const id = brokerName(nodeId);
       const before = this.#changes.get(id) ?? 0;
@@ -478,17 +478,17 @@ export class Controller {
   }
 
   /** Returns the topics on which the assignment and this process disagree. One of the two is stale. */
-  #disputed(assignment: Assignment | null): string[] {
+  #mismatched(assignment: Assignment | null): string[] {
     const assigned = new Map(assignment?.topics?.map(({ name, topicId }) => [name, topicId]));
     const partitions = indexOf(assignment?.partitions ?? []);
-    const disputed: string[] = [];
+    const mismatched: string[] = [];
     for (const { name, topicId, partitionCount } of this.options.topics.all()) {
       const isNew = !assigned.has(name) && this.#isJustCreated(name, assignment);
       const hasGrown = partitions.get(name, partitionCount) !== undefined;
-      if ((assigned.get(name) !== topicId && !isNew) || hasGrown) disputed.push(name);
+      if ((assigned.get(name) !== topicId && !isNew) || hasGrown) mismatched.push(name);
       assigned.delete(name);
     }
-    return [...disputed, ...assigned.keys()];
+    return [...mismatched, ...assigned.keys()];
   }
 
   /**
@@ -518,10 +518,10 @@ export class Controller {
     }
   }
 
-  async #rest(ms: number): Promise<void> {
-    const poked = this.#poked.promise;
-    const timer = atNextTick(this.options.clock, ms, () => this.#poked.resolve());
-    await poked;
+  async #sleepUntilWoken(ms: number): Promise<void> {
+    const woken = this.#woken.promise;
+    const timer = atNextTick(this.options.clock, ms, () => this.#woken.resolve());
+    await woken;
     timer.cancel();
   }
 

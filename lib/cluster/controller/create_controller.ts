@@ -110,7 +110,7 @@ export function createController(options: CreateControllerOptions): Controller {
           options.remembered?.()?.controllerEpoch ?? 0,
         ),
       onRepaired: (file) => logger.warn("replaced a damaged file", { file }),
-      facts: () => ({ election: election?.name }),
+      extraFields: () => ({ election: election?.name }),
       async holderIsGone(lease) {
         // We won this election, so its previous winner is no longer active.
         if (election !== undefined && lease.election === election.name && election.isCertain) return true;
@@ -136,7 +136,7 @@ export function createController(options: CreateControllerOptions): Controller {
       const topicId = topics.get(topic)?.topicId;
       return epochOnDisk(disk, async () => topicId && folders ? (await folders.locate(home, topicId)).directory : home);
     },
-    orders: async () => ({
+    operatorRequests: async () => ({
       drains: await readDrainRequests(disk, dataFolder),
       balance: await readBalancePolicy(disk, dataFolder),
     }),

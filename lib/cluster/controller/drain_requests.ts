@@ -6,7 +6,7 @@ import { DamagedFileError, readJson, replaceJson } from "../../volume/disk/atomi
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 
-const orderSchema = z.looseObject({ partitionTimeoutMs: z.number().positive().optional() });
+const requestSchema = z.looseObject({ partitionTimeoutMs: z.number().positive().optional() });
 
 /** The options of a drain. */
 export interface DrainRequest {
@@ -14,7 +14,7 @@ export interface DrainRequest {
   readonly partitionTimeoutMs?: number | undefined;
 }
 
-const ORDER_NAME = /^(0|[1-9]\d{0,9})\.json$/;
+const REQUEST_NAME = /^(0|[1-9]\d{0,9})\.json$/;
 
 function folderOf(dataFolder: string): string {
   return `${dataFolder}/__cluster/drains`;
@@ -22,21 +22,23 @@ function folderOf(dataFolder: string): string {
 
 /** Reads the requests by node id. A damaged file counts as a request with default options. @throws {DiskError} */
 export async function readDrainRequests(disk: Disk, dataFolder: string): Promise<ReadonlyMap<number, DrainRequest>> {
-  const orders = new Map<number, DrainRequest>();
+  const requests = new Map<number, DrainRequest>();
   try {
     for (const { name } of await disk.list(folderOf(dataFolder))) {
-      const nodeId = ORDER_NAME.exec(name)?.[1];
-      if (nodeId !== undefined) orders.set(Number(nodeId), await readOrder(disk, `${folderOf(dataFolder)}/${name}`));
+      const nodeId = REQUEST_NAME.exec(name)?.[1];
+      if (nodeId !== undefined) {
+        requests.set(Number(nodeId), await readRequest(disk, `${folderOf(dataFolder)}/${name}`));
+      }
     }
   } catch (error) {
     if (!(error instanceof DiskError) || error.kind !== "not-found") throw error;
   }
-  return orders;
+  return requests;
 }
 
-async function readOrder(disk: Disk, path: string): Promise<DrainRequest> {
+async function readRequest(disk: Disk, path: string): Promise<DrainRequest> {
   try {
-    return await readJson(disk, path, (json) => orderSchema.parse(json)) ?? {};
+    return await readJson(disk, path, (json) => requestSchema.parse(json)) ?? {};
   } catch (error) {
     if (error instanceof DamagedFileError) return {};
     throw error;
@@ -48,10 +50,10 @@ export async function requestDrain(
   disk: Disk,
   dataFolder: string,
   nodeId: number,
-  order: DrainRequest = {},
+  request: DrainRequest = {},
 ): Promise<void> {
   await makeDurableFolder(disk, folderOf(dataFolder));
-  await replaceJson(disk, `${folderOf(dataFolder)}/${nodeId}.json`, { drain: true, ...order });
+  await replaceJson(disk, `${folderOf(dataFolder)}/${nodeId}.json`, { drain: true, ...request });
 }
 
 /** Cancels a drain durably. Resolves to whether one was requested. @throws {DiskError} */

@@ -10,7 +10,7 @@ const FOLLOW_UP_MS = 100;
 /** What a plan depends on, besides the topics. */
 export interface PlanBasis {
   /** A fingerprint of the brokers, the controller epoch and the planning inputs. */
-  readonly facts: string;
+  readonly state: string;
   /** A fingerprint of each released partition and each manually chosen leader. */
   readonly requests: ReadonlySet<string>;
   readonly previous: Assignment | null;
@@ -24,10 +24,10 @@ export interface PlanBasis {
 export class PlanSchedule {
   #last: (PlanBasis & { readonly next: Assignment | null; readonly awaitsBrokers: boolean }) | null = null;
 
-  isDue({ facts, requests, previous, isBehind, atMs }: PlanBasis): boolean {
+  isDue({ state, requests, previous, isBehind, atMs }: PlanBasis): boolean {
     const last = this.#last;
     if (last === null || previous !== (last.next ?? last.previous)) return true;
-    if (facts !== last.facts || !requests.isSubsetOf(last.requests) || (last.awaitsBrokers && !isBehind)) return true;
+    if (state !== last.state || !requests.isSubsetOf(last.requests) || (last.awaitsBrokers && !isBehind)) return true;
     return (last.next !== null || requests.size < last.requests.size) && atMs - last.atMs >= FOLLOW_UP_MS;
   }
 

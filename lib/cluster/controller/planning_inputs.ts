@@ -24,7 +24,7 @@ export interface OperatorRequests {
 export interface PlanningInputsOptions {
   readonly clock: Clock;
   /** Reads the operator requests. @throws {DiskError} */
-  orders?(): Promise<OperatorRequests>;
+  operatorRequests?(): Promise<OperatorRequests>;
   /** Reads the partition loads. @throws {DiskError} */
   loads?(): Promise<PartitionLoads>;
 }
@@ -38,7 +38,7 @@ const LOADS_INTERVAL_MS = 10_000;
 
 /** Caches the planner's inputs and tracks how long moves take. */
 export class PlanningInputs {
-  #orders: OperatorRequests = { drains: new Map(), balance: defaultBalancePolicy };
+  #requests: OperatorRequests = { drains: new Map(), balance: defaultBalancePolicy };
   #loads: PartitionLoads = new Map();
   #loadsAtMs = -Infinity;
   /** When each move was first seen, by partition and epoch. */
@@ -52,11 +52,11 @@ export class PlanningInputs {
   constructor(private readonly options: PlanningInputsOptions) {}
 
   get balance(): BalancePolicy {
-    return this.#orders.balance;
+    return this.#requests.balance;
   }
 
   isDrained(nodeId: number): boolean {
-    return this.#orders.drains.has(brokerIdOf(nodeId));
+    return this.#requests.drains.has(brokerIdOf(nodeId));
   }
 
   /** Records whether a broker is alive, and returns whether it has been dead for `GONE_AFTER_MS`. */
@@ -78,23 +78,23 @@ export class PlanningInputs {
   }
 
   /** A fingerprint of the policy, loads and stuck moves. When it changes, the plan may change. */
-  get mark(): string {
-    return JSON.stringify([this.#orders.balance, this.#loadsAtMs, [...this.#stuck]]);
+  get fingerprint(): string {
+    return JSON.stringify([this.#requests.balance, this.#loadsAtMs, [...this.#stuck]]);
   }
 
   /** Takes the operator requests from an earlier controller's assignment, for as long as the files cannot be read. */
   inherit(assignment: Assignment | null): void {
     const draining = assignment?.brokers.filter(({ health }) => health === "draining") ?? [];
     const drains = new Map(draining.map(({ id }) => [brokerIdByName(id), {}]));
-    this.#orders = { drains, balance: assignment?.balance ?? defaultBalancePolicy };
+    this.#requests = { drains, balance: assignment?.balance ?? defaultBalancePolicy };
   }
 
   /** Rereads the files. @throws {DiskError} */
   async refresh(): Promise<void> {
-    const { clock, orders, loads } = this.options;
-    this.#orders = await orders?.() ?? this.#orders;
+    const { clock, operatorRequests, loads } = this.options;
+    this.#requests = await operatorRequests?.() ?? this.#requests;
     const nowMs = clock.monotonicMs();
-    if (this.#orders.balance.by !== "load" || nowMs - this.#loadsAtMs < LOADS_INTERVAL_MS) return;
+    if (this.#requests.balance.by !== "load" || nowMs - this.#loadsAtMs < LOADS_INTERVAL_MS) return;
     this.#loads = await loads?.() ?? this.#loads;
     this.#loadsAtMs = nowMs;
   }
@@ -121,6 +121,6 @@ export class PlanningInputs {
   }
 
   #moveTimeoutOf(broker: string): number {
-    return this.#orders.drains.get(brokerIdByName(broker))?.partitionTimeoutMs ?? PARTITION_TIMEOUT_MS;
+    return this.#requests.drains.get(brokerIdByName(broker))?.partitionTimeoutMs ?? PARTITION_TIMEOUT_MS;
   }
 }

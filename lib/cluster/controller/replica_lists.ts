@@ -48,11 +48,11 @@ export class ReplicaLists {
 
   /** Returns the entry with the list that it should have. A partition that `isNew` prefers the leader it was given. */
   update(entry: PartitionAssignment, isNew: boolean): PartitionAssignment {
-    if (entry.factor !== undefined) return this.#made(entry, entry.factor, isNew);
-    return entry.replicas?.some((id) => !this.#racks.has(id)) ? this.#mended(entry, entry.replicas) : entry;
+    if (entry.factor !== undefined) return this.#created(entry, entry.factor, isNew);
+    return entry.replicas?.some((id) => !this.#racks.has(id)) ? this.#repaired(entry, entry.replicas) : entry;
   }
 
-  #made(entry: PartitionAssignment, length: number, isNew: boolean): PartitionAssignment {
+  #created(entry: PartitionAssignment, length: number, isNew: boolean): PartitionAssignment {
     if (entry.replicas === undefined && this.#racks.size < length) return entry;
     const firstsOf = (id: string) => this.#firsts.get(id) ?? 0;
     const present = entry.replicas?.[0] ?? entry.broker;
@@ -70,7 +70,7 @@ export class ReplicaLists {
     return { ...rest, replicas };
   }
 
-  #mended(entry: PartitionAssignment, before: readonly string[]): PartitionAssignment {
+  #repaired(entry: PartitionAssignment, before: readonly string[]): PartitionAssignment {
     const replicas = [...before];
     for (const [at, id] of before.entries()) {
       if (!this.#racks.has(id)) replicas[at] = this.#addition(replicas.toSpliced(at, 1), this.eligible) ?? id;

@@ -203,7 +203,7 @@ function healthPart(
   { election, operator, otlp, clusterId, logger }: StartControllerOptions & { clusterId: string; logger: Logger },
 ): Part & { readonly port: number | null; stopping(): void } {
   let isStopping = false;
-  const facts = (): ControllerHealthState => ({
+  const healthState = (): ControllerHealthState => ({
     isStopping,
     electionProblem: election?.problem,
     operatorProblems: operator?.problems(),
@@ -216,8 +216,8 @@ function healthPart(
   exported.add(() => controllerMetrics(active.isActive(), active.assignment(), active.brokers));
   const server = address === null ? null : serveHealth(address, {
     livez: () => ({ ok: true, reasons: [] }),
-    readyz: () => controllerIsReady(facts()),
-    healthz: () => controllerIsHealthy(facts()),
+    readyz: () => controllerIsReady(healthState()),
+    healthz: () => controllerIsHealthy(healthState()),
     details: () => ({
       controller: active.name,
       active: active.isActive(),

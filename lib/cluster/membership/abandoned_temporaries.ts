@@ -5,7 +5,7 @@ import { type Disk, DiskError, type Entry } from "../../volume/disk/disk.ts";
 import { isTemporaryName } from "../../partition_state.ts";
 
 /** An older temporary file is abandoned, even allowing for a slow volume and clock skew. */
-const FORGOTTEN_MS = 24 * 3600 * 1000;
+const ABANDONED_MS = 24 * 3600 * 1000;
 
 /** Cleans `folder` and its direct subfolders. After a disk error, the rest is left for the next run. */
 export async function removeAbandonedTemporaries(disk: Disk, clock: Clock, folder: string): Promise<void> {
@@ -23,6 +23,6 @@ export async function removeAbandonedTemporaries(disk: Disk, clock: Clock, folde
 async function removeFrom(disk: Disk, clock: Clock, folder: string, entries: readonly Entry[]): Promise<void> {
   for (const { name } of entries.filter(({ isFile, name }) => isFile && isTemporaryName(name))) {
     const { modifiedMs } = await disk.stat(`${folder}/${name}`);
-    if (clock.wallMs() - modifiedMs > FORGOTTEN_MS) await disk.remove(`${folder}/${name}`);
+    if (clock.wallMs() - modifiedMs > ABANDONED_MS) await disk.remove(`${folder}/${name}`);
   }
 }

@@ -40,7 +40,7 @@ const REPORT_INTERVAL_MS = 10_000;
 /** Polls the assignment file. */
 export class AssignmentFollower {
   #latest: Assignment | null = null;
-  #mark = "";
+  #attributes = "";
   #readAtMs = -Infinity;
   #reportedAtMs = -Infinity;
   #polling: Promise<void> | null = null;
@@ -87,7 +87,7 @@ export class AssignmentFollower {
   async pollAgain(version = Infinity): Promise<void> {
     await this.#polling;
     if (version <= (this.#latest?.assignmentVersion ?? 0)) return;
-    this.#mark = "";
+    this.#attributes = "";
     await this.poll();
   }
 
@@ -96,15 +96,15 @@ export class AssignmentFollower {
     const path = `${folder}/assignment.json`;
     try {
       const { size, modifiedMs } = await disk.stat(path);
-      const mark = `${size} ${modifiedMs}`;
+      const attributes = `${size} ${modifiedMs}`;
       const nowMs = clock.monotonicMs();
-      if (mark === this.#mark && nowMs - this.#readAtMs < READ_INTERVAL_MS) return;
+      if (attributes === this.#attributes && nowMs - this.#readAtMs < READ_INTERVAL_MS) return;
       const assignment = await this.#file.read();
       if (assignment === null) return;
       const lease = await readJson(disk, `${folder}/controller.lease`, parseLease);
       this.#readAtMs = nowMs;
       if (lease === null || lease.epoch !== assignment.controllerEpoch) return;
-      this.#mark = mark;
+      this.#attributes = attributes;
       if (this.#latest !== null && !isLater(assignment, this.#latest)) return;
       this.#latest = assignment;
       this.#isMoving = movesOf(assignment).length > 0;

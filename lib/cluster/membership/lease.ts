@@ -85,7 +85,7 @@ export interface LeaseOptions {
   /** Called when a damaged file was replaced. */
   onRepaired?(path: string): void;
   /** Returns additional keys for the file. Called at each renewal. */
-  facts?(): Readonly<Record<string, unknown>>;
+  extraFields?(): Readonly<Record<string, unknown>>;
   /** Returns whether the holder of an unreleased lease is known to have died (same machine, lock free). */
   holderIsGone(lease: LeaseRecord): boolean | Promise<boolean>;
   /** Called once if the lease is lost. Not called on release. */
@@ -120,7 +120,7 @@ export class HeldLease {
     const epoch = isRecord(previous) ? await succeed(options, previous) : await succeedUnknown(options, previous);
     const startedAt = momentOf(clock);
     const lease: LeaseRecord = {
-      ...options.facts?.(),
+      ...options.extraFields?.(),
       holder: options.holder,
       incarnation: options.incarnation,
       epoch,
@@ -151,24 +151,24 @@ export class HeldLease {
 
   /** Returns whether this process may still acknowledge anything. Starts a renewal if the lease is in doubt. */
   isValid(): boolean {
-    const standing = this.#standing();
-    if (standing === "in doubt" && !this.#hasFailed) void this.#startRenewal();
-    return standing === "valid";
+    const status = this.#status();
+    if (status === "in doubt" && !this.#hasFailed) void this.#startRenewal();
+    return status === "valid";
   }
 
   /** Like {@link isValid}, but waits while the lease is in doubt, at most until it expires. */
   confirm(): boolean | Promise<boolean> {
-    return this.isValid() || (this.#standing() === "in doubt" && (this.#verdict ??= this.#resolveDoubt()));
+    return this.isValid() || (this.#status() === "in doubt" && (this.#verdict ??= this.#resolveDoubt()));
   }
 
   async #resolveDoubt(): Promise<boolean> {
-    const isDecided = () => this.isValid() || this.#standing() !== "in doubt";
+    const isDecided = () => this.isValid() || this.#status() !== "in doubt";
     await until(this.options.clock, isDecided, { intervalMs: DOUBT_POLL_MS });
     this.#verdict = null;
     return this.isValid();
   }
 
-  #standing(): "valid" | "in doubt" | "over" {
+  #status(): "valid" | "in doubt" | "over" {
     const { clock, durationMs } = this.options;
     if (this.#ended || this.sinceRenewalMs() >= durationMs) return "over";
     const wallMs = clock.wallMs() - this.#renewedWallMs;
@@ -177,11 +177,11 @@ export class HeldLease {
   }
 
   /**
-   * Renews now, to publish the current `facts`. Resolves when they are durable or the write has failed; the periodic
+   * Renews now, to publish `extraFields`. Resolves when they are durable or the write has failed; the periodic
    * renewal then retries.
    */
   async renewNow(): Promise<void> {
-    // A renewal in flight may already have read the facts, so wait for it and start another.
+    // A renewal in flight may already have read those fields, so wait for it and start another.
     await this.#renewing;
     if (this.#ended) return;
     await this.#startRenewal();
@@ -207,7 +207,7 @@ export class HeldLease {
     if (!isRecord(found) || found.incarnation !== this.options.incarnation) return;
     await replaceJson(this.options.disk, this.options.path, {
       ...this.#lease,
-      ...this.options.facts?.(),
+      ...this.options.extraFields?.(),
       released: true,
     });
   }
@@ -230,8 +230,8 @@ export class HeldLease {
 
   /** Renews once. A failure is retried by the timer; meanwhile `isValid` expires on its own. */
   async #renew(): Promise<void> {
-    const { clock, disk, path, incarnation, facts } = this.options;
-    if (this.#standing() === "over") return this.#lose({ kind: "lapsed" });
+    const { clock, disk, path, incarnation, extraFields } = this.options;
+    if (this.#status() === "over") return this.#lose({ kind: "lapsed" });
     const startedAt = momentOf(clock);
     const marks = new LeaseMarks(disk, path);
     try {
@@ -239,19 +239,19 @@ export class HeldLease {
       if (this.#ended) return;
       if (found === "missing") return this.#lose({ kind: "removed" });
       if (isRecord(found) && found.incarnation !== incarnation) return this.#lose({ kind: "taken", by: found });
-      const isSure = isRecord(found) && this.#standing() === "valid";
+      const isSure = isRecord(found) && this.#status() === "valid";
       // The write below must not replace the lease of a successor.
       if (!isSure && await marks.isChallenged(this.epoch)) return this.#lose({ kind: "lapsed" });
-      if (this.#standing() === "over") return this.#lose({ kind: "lapsed" });
+      if (this.#status() === "over") return this.#lose({ kind: "lapsed" });
       const renewals = this.#lease.renewals + 1;
-      this.#lease = { ...this.#lease, ...facts?.(), renewals };
+      this.#lease = { ...this.#lease, ...extraFields?.(), renewals };
       await replaceJson(disk, path, this.#lease);
       if (found === "damaged") this.options.onRepaired?.(path);
-      if (this.#standing() === "in doubt" && await marks.isChallenged(this.epoch)) {
+      if (this.#status() === "in doubt" && await marks.isChallenged(this.epoch)) {
         return this.#lose({ kind: "lapsed" });
       }
       // A renewal that completes after expiry does not count.
-      if (this.#standing() !== "over") this.#markRenewed(startedAt);
+      if (this.#status() !== "over") this.#markRenewed(startedAt);
       this.#hasFailed = false;
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;

@@ -271,7 +271,7 @@ export class Membership implements Session {
       recordedEpoch: async () =>
         (await lastAssignment(disk, dataFolder))?.brokers.find(({ id }) => id === this.name)?.brokerEpoch ?? 0,
       onRepaired: (file) => logger.warn("replaced a damaged file", { file }),
-      facts: () => this.#facts(),
+      extraFields: () => this.#extraFields(),
       holderIsGone: (lease) =>
         lease.incarnation === previousIncarnation || (this.locked && holdsLockOn(machine, lease)),
       onLost: (loss) => void (this.#rejoining = this.#lost(loss, incarnation)),
@@ -282,7 +282,7 @@ export class Membership implements Session {
     return `${brokersFolder(this.options.dataFolder)}/${this.nodeId}.json`;
   }
 
-  #facts(): BrokerRegistration {
+  #extraFields(): BrokerRegistration {
     return {
       nodeId: this.nodeId,
       rack: this.options.rack,

@@ -284,18 +284,18 @@ export class DataFolders {
   /** Chooses folders for `count` new partitions: by most free space, then by fewest partitions placed. */
   async choose(count: number): Promise<readonly (string | null)[]> {
     if (this.#others.length === 0) return new Array(count).fill(null);
-    const roomy: { readonly path: string; readonly id: string | null; readonly freeBytes: number }[] = [];
+    const candidates: { readonly path: string; readonly id: string | null; readonly freeBytes: number }[] = [];
     const { isCordoned, isFull, hasHang } = this.options;
     for (const path of [isCordoned, isFull, hasHang].reduce(avoiding, this.paths)) {
       try {
         const { freeBytes } = await this.options.disk.space(path);
-        roomy.push({ path, id: await this.idOf(path), freeBytes });
+        candidates.push({ path, id: await this.idOf(path), freeBytes });
       } catch (error) {
         if (!(error instanceof DiskError)) throw error;
       }
     }
-    const most = Math.max(0, ...roomy.map(({ freeBytes }) => freeBytes));
-    const best = roomy.filter(({ freeBytes }) => freeBytes >= most * (1 - ROOM_TOLERANCE));
+    const most = Math.max(0, ...candidates.map(({ freeBytes }) => freeBytes));
+    const best = candidates.filter(({ freeBytes }) => freeBytes >= most * (1 - ROOM_TOLERANCE));
     if (best.length === 0) return new Array(count).fill(null);
     return Array.from({ length: count }, () => {
       const { path, id } = best.reduce((a, b) => this.#count(b.path) < this.#count(a.path) ? b : a);

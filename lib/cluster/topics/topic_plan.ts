@@ -63,7 +63,7 @@ export function planTopic(spec: TopicSpec, cluster: PlanContext): TopicPlan | Re
   if (isRefusal(overrides)) return overrides;
   const nowhere = noFolder(cluster);
   if (nowhere !== null) return nowhere;
-  const shape = spec.assignments.length > 0 ? shapeByHand(spec, cluster) : shapeByNumbers(spec, cluster);
+  const shape = spec.assignments.length > 0 ? shapeByAssignment(spec, cluster) : shapeByNumbers(spec, cluster);
   return isRefusal(shape) ? shape : { name: spec.name, overrides, ...shape };
 }
 
@@ -114,7 +114,7 @@ function shapeByNumbers(spec: TopicSpec, cluster: PlanContext): Shape | Refusal 
   };
 }
 
-function shapeByHand(spec: TopicSpec, cluster: PlanContext): Shape | Refusal {
+function shapeByAssignment(spec: TopicSpec, cluster: PlanContext): Shape | Refusal {
   if (spec.replicationFactor !== -1) {
     const problem = "with a manual assignment the replication factor must be -1";
     return refuse(ErrorCode.INVALID_REQUEST, problem);

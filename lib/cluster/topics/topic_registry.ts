@@ -138,7 +138,7 @@ export class Topics {
       "compression.type",
       "producer",
     ]]);
-    this.#offsetsTopic = this.#picture(
+    this.#offsetsTopic = this.#snapshotOf(
       { name: OFFSETS_TOPIC, topicId: OFFSETS_TOPIC_ID },
       GROUP_SHARD_COUNT,
       overrides,
@@ -190,7 +190,7 @@ export class Topics {
   async #reloadOrPostpone(name: string): Promise<void> {
     if (this.#postponed.has(name)) return;
     const { clock, config } = this.#options;
-    const before = this.#markOf(name);
+    const before = this.#fingerprintOf(name);
     const reloading = this.reload(name);
     try {
       // Bound the wait: a hung read fails, but the write of a change or of a listing's probe file may never return.
@@ -210,12 +210,12 @@ export class Topics {
         clock.schedule(POSTPONE_MS, catchUp);
       });
       // The last assignment used stale topic data. Notify the controller so that it plans again.
-      if (this.#markOf(name) !== before) await this.#tell((listener) => listener.topicAltered?.(name));
+      if (this.#fingerprintOf(name) !== before) await this.#notify((listener) => listener.topicAltered?.(name));
     };
     whenSettled(reloading, () => clock.schedule(POSTPONE_MS, catchUp));
   }
 
-  #markOf(name: string): string {
+  #fingerprintOf(name: string): string {
     const topic = this.#byName.get(name);
     return topic === undefined ? "" : `${topic.topicId} ${stateOf(topic)}`;
   }
@@ -264,7 +264,7 @@ export class Topics {
   async #adopt(name: string, stored: StoredTopic | null): Promise<void> {
     const present = this.#byName.get(name);
     if (present !== undefined && present.topicId !== stored?.topicId) {
-      this.#take(present);
+      this.#unregister(present);
       await Promise.all([this.#retire("topicClosing", present), this.#retire("topicDeleted", present)]);
     }
     if (stored !== null) this.#register(stored);
@@ -281,7 +281,7 @@ export class Topics {
     }
     const [present, topic] = [
       this.#byId.get(stored.topicId),
-      this.#picture(stored, partitionCount, this.#overridesOf(stored)),
+      this.#snapshotOf(stored, partitionCount, this.#overridesOf(stored)),
     ];
     if (present?.name === topic.name && stateOf(present) === stateOf(topic)) this.#created.delete(present);
     else this.#putConfigured(topic);
@@ -357,18 +357,18 @@ export class Topics {
       await this.reloadEach(new Set([name, ...this.namesLike(collisionKey(name))]));
       const planned = plan();
       if (isRefusal(planned)) return planned;
-      await this.#tell((listener) => listener.nameFreed?.(name));
+      await this.#notify((listener) => listener.nameFreed?.(name));
       const write = () => this.#writeExclusively(planned, leftMs);
       // Skip the barrier for chosen leaders: a controller in this process could assign the topic without them.
       const topic = await (planned.leaders.size > 0 ? write() : this.#written.after(write));
       return isRefusal(topic) ? topic : { topic, leaders: planned.leaders };
     });
     if (!isRefusal(outcome)) {
-      await this.#tell((listener) => listener.partitionsAdded?.(outcome.topic, 0, outcome.leaders));
+      await this.#notify((listener) => listener.partitionsAdded?.(outcome.topic, 0, outcome.leaders));
       return outcome.topic;
     }
     const found = outcome.errorCode === ErrorCode.TOPIC_ALREADY_EXISTS ? this.#byName.get(name) : undefined;
-    if (found !== undefined) await this.#tell((listener) => listener.topicFound?.(found));
+    if (found !== undefined) await this.#notify((listener) => listener.topicFound?.(found));
     return outcome;
   }
 
@@ -402,7 +402,7 @@ export class Topics {
         if (taken !== null) return taken;
         await publish(fence);
         // Compute the settings only now: the broker's defaults may have changed during the write.
-        const topic = this.#picture(stored, partitionCount, overrides);
+        const topic = this.#snapshotOf(stored, partitionCount, overrides);
         this.#put(topic);
         this.#created.add(topic);
         return topic;
@@ -429,14 +429,14 @@ export class Topics {
     const { store, closedEverywhere } = this.#options;
     return this.#request(topic.name, timeoutMs, async (leftMs) => {
       const refusal = await this.#change(topic, leftMs(), async (fence, present) => {
-        this.#take(present);
+        this.#unregister(present);
         this.#inDoubt.add(present.name);
         try {
           await this.#retire("topicClosing", present);
           await store.deleteTopic(fence, present, async () => await closedEverywhere?.(present));
         } catch (error) {
           // Restore the topic with fresh settings: the broker's defaults may have changed while it was unregistered.
-          this.#put(this.#picture(present, present.partitionCount, present.overrides));
+          this.#put(this.#snapshotOf(present, present.partitionCount, present.overrides));
           throw error;
         } finally {
           this.#inDoubt.delete(present.name);
@@ -444,7 +444,7 @@ export class Topics {
         await this.#retire("topicDeleted", present);
         return null;
       });
-      if (refusal === null) await this.#tell((listener) => listener.nameFreed?.(topic.name));
+      if (refusal === null) await this.#notify((listener) => listener.nameFreed?.(topic.name));
       return refusal;
     });
   }
@@ -471,14 +471,14 @@ export class Topics {
             const planned = first === before.partitionCount ? expected : plan(present);
             if (isRefusal(planned)) return planned;
             await publish(fence, first);
-            const grown = this.#picture(present, count, present.overrides);
+            const grown = this.#snapshotOf(present, count, present.overrides);
             this.#put(grown);
             return { grown, first, leaders: planned.leaders };
           }),
       );
     });
     if (isRefusal(outcome)) return outcome;
-    await this.#tell((listener) => listener.partitionsAdded?.(outcome.grown, outcome.first, outcome.leaders));
+    await this.#notify((listener) => listener.partitionsAdded?.(outcome.grown, outcome.first, outcome.leaders));
     return outcome.grown;
   }
 
@@ -490,7 +490,7 @@ export class Topics {
         if (isRefusal(overrides)) return overrides;
         const foreign = this.#foreignConfig.get(present.topicId);
         await this.#options.store.writeConfig(fence, present, { ...foreign, ...overridesToJson(overrides) });
-        const configured = this.#picture(present, present.partitionCount, overrides);
+        const configured = this.#snapshotOf(present, present.partitionCount, overrides);
         this.#putConfigured(configured);
         for (const listener of this.#listeners) listener.topicAltered?.(topic.name);
         return configured;
@@ -555,7 +555,7 @@ export class Topics {
     await finishesWithin(this.#options.clock, CLOSE_TIMEOUT_MS, closing);
   }
 
-  #picture(
+  #snapshotOf(
     { name, topicId, replicationFactor = 1 }: Pick<Topic, "name" | "topicId" | "replicationFactor">,
     partitionCount: number,
     overrides: TopicOverrides,
@@ -582,7 +582,7 @@ export class Topics {
     for (const listener of this.#listeners) listener.topicConfigured?.(topic);
   }
 
-  #take(topic: Topic): void {
+  #unregister(topic: Topic): void {
     this.#version++;
     this.#byName.delete(topic.name);
     this.#byId.delete(topic.topicId);
@@ -604,11 +604,11 @@ export class Topics {
   #reconfigureAll(): void {
     this.#defaults = null;
     for (const topic of [...this.#byName.values()]) {
-      this.#putConfigured(this.#picture(topic, topic.partitionCount, topic.overrides));
+      this.#putConfigured(this.#snapshotOf(topic, topic.partitionCount, topic.overrides));
     }
   }
 
-  async #tell(call: (listener: TopicListener) => void | Promise<void>): Promise<void> {
+  async #notify(call: (listener: TopicListener) => void | Promise<void>): Promise<void> {
     for (const listener of this.#listeners) await call(listener);
   }
 }

@@ -82,7 +82,7 @@ const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 const UUID_LENGTH = 36;
 const MAX_NAME_BYTES = 255;
 /** An unfinished topic counts as left by a crash after this long. Allows for clock skew. */
-const MAKING_MAX_MS = 60 * 60 * 1000;
+const MAX_STAGING_MS = 60 * 60 * 1000;
 /** Number of folders that a scan reads concurrently. */
 const SCANNED_AT_ONCE = 64;
 
@@ -259,7 +259,7 @@ export class FolderTopicStore {
     }
     await this.#syncs.run(deleted);
     await this.#syncs.run(dataFolder);
-    this.#removeBehind(aside, isClosed());
+    this.#removeInBackground(aside, isClosed());
   }
 
   /** Removes the leftovers of deleted and unfinished topics. Never throws: busy files are left for the next sweep. */
@@ -277,7 +277,7 @@ export class FolderTopicStore {
       const path = `${deleted}/${name}`;
       if (!isFolder) await this.#remove(path);
       else if (!name.startsWith(NEW_PREFIX)) await this.#removeTopic(path);
-      else if (await this.#isForgotten(path)) await this.#discard(path);
+      else if (await this.#isAbandoned(path)) await this.#discard(path);
     }
   }
 
@@ -401,17 +401,17 @@ export class FolderTopicStore {
     return exists(this.#options.disk, `${this.#options.dataFolder}/${name}`);
   }
 
-  async #isForgotten(path: string): Promise<boolean> {
+  async #isAbandoned(path: string): Promise<boolean> {
     const { disk, clock } = this.#options;
     try {
-      return clock.wallMs() - (await disk.stat(path)).modifiedMs > MAKING_MAX_MS;
+      return clock.wallMs() - (await disk.stat(path)).modifiedMs > MAX_STAGING_MS;
     } catch (error) {
       if (error instanceof DiskError) return false;
       throw error;
     }
   }
 
-  #removeBehind(path: string, isClosed: Promise<void>): void {
+  #removeInBackground(path: string, isClosed: Promise<void>): void {
     const removal: Promise<void> = isClosed.then(() => this.#removeTopic(path))
       .finally(() => this.#removals.delete(removal));
     this.#removals.add(removal);

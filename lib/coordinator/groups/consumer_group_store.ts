@@ -31,7 +31,7 @@ export type StoredConsumerEntry =
   & { readonly kind: "consumer"; readonly groupId: string }
   & (
     | { readonly part: "group"; readonly group: StoredConsumerGroup }
-    | { readonly part: "facts"; readonly memberId: string; readonly facts: ConsumerMetadata }
+    | { readonly part: "metadata"; readonly memberId: string; readonly metadata: ConsumerMetadata }
     | { readonly part: "target"; readonly memberId: string; readonly target: TopicPartitions }
     | { readonly part: "current"; readonly memberId: string; readonly current: Current }
   );
@@ -40,9 +40,9 @@ export type StoredConsumerEntry =
 export function changeEntries(group: ConsumerGroupState, changes: ConsumerGroupChanges): JournalEntry[] {
   const { groupId } = group;
   const entries = [...changes.removed].flatMap((memberId) => memberRemovals(groupId, memberId));
-  for (const { memberId, facts } of changes.facts) {
-    const user = facts.user === undefined ? null : Buffer.from(facts.user);
-    entries.push(memberType.encode({ groupId, memberId }, { ...facts, user }));
+  for (const { memberId, metadata } of changes.metadata) {
+    const user = metadata.user === undefined ? null : Buffer.from(metadata.user);
+    entries.push(memberType.encode({ groupId, memberId }, { ...metadata, user }));
   }
   for (const { memberId, target } of changes.targets) {
     entries.push(targetAssignmentType.encode({ groupId, memberId }, { target: listed(target) }));
@@ -77,12 +77,12 @@ export function readConsumerEntry(entry: JournalEntry): StoredConsumerEntry | nu
   if (group) return { kind, ...group.key, part: "group", group: group.value };
   const member = memberType.decode(entry);
   if (member) {
-    const { user, ...facts } = member.value;
+    const { user, ...metadata } = member.value;
     return {
       kind,
       ...member.key,
-      part: "facts",
-      facts: user ? { ...facts, user: Buffer.from(user).toString() } : facts,
+      part: "metadata",
+      metadata: user ? { ...metadata, user: Buffer.from(user).toString() } : metadata,
     };
   }
   const target = targetAssignmentType.decode(entry);
@@ -106,20 +106,20 @@ export function readConsumerEntry(entry: JournalEntry): StoredConsumerEntry | nu
 /** Assembles a group from its entries, which may arrive in any order. */
 export class StoredConsumerMembers {
   group: StoredConsumerGroup | null = null;
-  readonly #facts = new Map<string, ConsumerMetadata>();
+  readonly #metadata = new Map<string, ConsumerMetadata>();
   readonly #targets = new Map<string, TopicPartitions>();
   readonly #currents = new Map<string, Current>();
 
   add(entry: StoredConsumerEntry): void {
     if (entry.part === "group") this.group = entry.group;
-    else if (entry.part === "facts") this.#facts.set(entry.memberId, entry.facts);
+    else if (entry.part === "metadata") this.#metadata.set(entry.memberId, entry.metadata);
     else if (entry.part === "target") this.#targets.set(entry.memberId, entry.target);
     else this.#currents.set(entry.memberId, entry.current);
   }
 
   members(): ConsumerMember[] {
-    return Array.from(this.#facts, ([memberId, facts]) => {
-      const member = new ConsumerMember(memberId, facts);
+    return Array.from(this.#metadata, ([memberId, metadata]) => {
+      const member = new ConsumerMember(memberId, metadata);
       member.target = this.#targets.get(memberId) ?? NO_PARTITIONS;
       member.current = this.#currents.get(memberId) ?? NOTHING_YET;
       return member;
@@ -128,7 +128,7 @@ export class StoredConsumerMembers {
 
   /** Returns the ids of all members that have at least one entry. */
   memberIds(): Set<string> {
-    return new Set([...this.#facts.keys(), ...this.#targets.keys(), ...this.#currents.keys()]);
+    return new Set([...this.#metadata.keys(), ...this.#targets.keys(), ...this.#currents.keys()]);
   }
 }
 

@@ -113,7 +113,7 @@ export class GroupCoordinator {
       sessionTimeoutMs: (groupId) => options.settings(groupId).consumer.sessionTimeoutMs,
       onProblem: (problem, error) => options.onProblem(problem, error),
     });
-    this.#registry.afterCommand = (kept, nowMs, wallMs) => this.#downgradeIfDue(kept, nowMs, wallMs);
+    this.#registry.afterCommand = (entry, nowMs, wallMs) => this.#downgradeIfDue(entry, nowMs, wallMs);
     this.#offsets = new GroupOffsets(this.#registry, clock, () => options.settings());
     this.loaded = journal === undefined ? this.#registry.stop() : this.#load(journal, ready);
   }
@@ -141,7 +141,7 @@ export class GroupCoordinator {
   }
 
   join(groupId: string, request: JoinRequest): Promise<JoinReply> {
-    const { memberId, facts: { sessionTimeoutMs } } = request;
+    const { memberId, metadata: { sessionTimeoutMs } } = request;
     const settings = this.#options.settings(groupId);
     const isInvalid = sessionTimeoutMs < settings.minSessionTimeoutMs ||
       sessionTimeoutMs > settings.maxSessionTimeoutMs;
@@ -154,45 +154,45 @@ export class GroupCoordinator {
     if (memberId !== "" && isNew) {
       return Promise.resolve(refusedJoin(ErrorCode.UNKNOWN_MEMBER_ID, memberId));
     }
-    const kept = this.#registry.keep(groupId);
+    const entry = this.#registry.getOrCreate(groupId);
     return new Promise((resolve) => {
-      const reply = this.#registry.run(kept, (nowMs) => {
-        const group = this.#openToClassic(kept);
+      const reply = this.#registry.run(entry, (nowMs) => {
+        const group = this.#openToClassic(entry);
         if (group.type === "consumer") {
           return settings.consumer.migrationPolicy === "disabled"
             ? refusedJoin(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
             : group.classicMembers.join(request, rulesOf(settings), nowMs);
         }
         // The group exists from now on, even if this member is refused.
-        this.#registry.saveExistence(kept);
+        this.#registry.saveExistence(entry);
         group.join(request, resolve, settings, nowMs);
       });
       if (reply === undefined) return;
-      kept.effects.answer(() => resolve(reply), (code) => resolve(refusedJoin(code, reply.memberId)));
+      entry.effects.answer(() => resolve(reply), (code) => resolve(refusedJoin(code, reply.memberId)));
     });
   }
 
   sync(groupId: string, request: SyncRequest): Promise<SyncReply> {
-    const kept = this.#registry.get(groupId);
-    const refused = this.#refusalFor(groupId) || (kept === undefined ? ErrorCode.UNKNOWN_MEMBER_ID : ErrorCode.NONE);
-    if (refused !== ErrorCode.NONE || kept === undefined) return Promise.resolve(refusedSync(refused));
+    const entry = this.#registry.get(groupId);
+    const refused = this.#refusalFor(groupId) || (entry === undefined ? ErrorCode.UNKNOWN_MEMBER_ID : ErrorCode.NONE);
+    if (refused !== ErrorCode.NONE || entry === undefined) return Promise.resolve(refusedSync(refused));
     return new Promise((resolve) => {
-      const reply = this.#registry.run(kept, (nowMs) => {
-        const { group } = kept;
+      const reply = this.#registry.run(entry, (nowMs) => {
+        const { group } = entry;
         if (group.type === "consumer") return group.classicMembers.sync(request, nowMs);
         group.sync(request, resolve, nowMs);
       });
-      if (reply !== undefined) kept.effects.answer(() => resolve(reply), (code) => resolve(refusedSync(code)));
+      if (reply !== undefined) entry.effects.answer(() => resolve(reply), (code) => resolve(refusedSync(code)));
     });
   }
 
   heartbeat(groupId: string, memberId: string, instanceId: string | null, generationId: number): ErrorCode {
-    const kept = this.#registry.get(groupId);
+    const entry = this.#registry.get(groupId);
     const refused = this.#refusalFor(groupId);
     if (refused !== ErrorCode.NONE) return refused;
-    if (kept === undefined) return ErrorCode.UNKNOWN_MEMBER_ID;
-    return this.#registry.run(kept, (nowMs) => {
-      const group = kept.group.type === "classic" ? kept.group : kept.group.classicMembers;
+    if (entry === undefined) return ErrorCode.UNKNOWN_MEMBER_ID;
+    return this.#registry.run(entry, (nowMs) => {
+      const group = entry.group.type === "classic" ? entry.group : entry.group.classicMembers;
       return group.heartbeat(memberId, instanceId, generationId, nowMs);
     });
   }
@@ -204,14 +204,14 @@ export class GroupCoordinator {
   ): ErrorCode | ErrorCode[] {
     const refused = this.#refusalFor(groupId);
     if (refused !== ErrorCode.NONE) return refused;
-    const kept = this.#registry.get(groupId);
-    if (kept === undefined) return members.map(() => ErrorCode.UNKNOWN_MEMBER_ID);
+    const entry = this.#registry.get(groupId);
+    if (entry === undefined) return members.map(() => ErrorCode.UNKNOWN_MEMBER_ID);
     return this.#registry.run(
-      kept,
+      entry,
       (nowMs, wallMs) =>
-        kept.group.type === "classic"
-          ? kept.group.leave(members, nowMs, wallMs)
-          : kept.group.classicMembers.leave(members, wallMs),
+        entry.group.type === "classic"
+          ? entry.group.leave(members, nowMs, wallMs)
+          : entry.group.classicMembers.leave(members, wallMs),
     );
   }
 
@@ -228,14 +228,14 @@ export class GroupCoordinator {
     }) ?? this.#consumerRefusal(groupId);
     if (problem !== null) return refusedHeartbeat(problem);
     const joins = heartbeat.memberEpoch === JOINING_EPOCH;
-    const kept = joins ? this.#registry.keep(groupId) : this.#registry.get(groupId);
-    if (kept === undefined) return refusedHeartbeat(noSuchGroup(groupId));
+    const entry = joins ? this.#registry.getOrCreate(groupId) : this.#registry.get(groupId);
+    if (entry === undefined) return refusedHeartbeat(noSuchGroup(groupId));
     return this.#registry.runSaved(
-      kept,
+      entry,
       (nowMs, wallMs): HeartbeatReply => {
-        const group = joins ? this.#openToConsumers(kept, heartbeat, settings, nowMs) : kept.group;
+        const group = joins ? this.#openToConsumers(entry, heartbeat, settings, nowMs) : entry.group;
         if ("errorCode" in group) return refusedHeartbeat(group);
-        if (group.type === "classic") return refusedHeartbeat(this.#strangerTo(group, heartbeat, settings));
+        if (group.type === "classic") return refusedHeartbeat(this.#refusalByClassic(group, heartbeat, settings));
         return group.heartbeat(heartbeat, rulesOf(settings), nowMs, wallMs);
       },
       refusedHeartbeat(refusal(ErrorCode.COORDINATOR_NOT_AVAILABLE, "The heartbeat could not be saved.")),
@@ -299,10 +299,10 @@ export class GroupCoordinator {
   /** Deletes an empty group and all its offsets. Resolves once durable. */
   async deleteGroup(groupId: string): Promise<ErrorCode> {
     if (this.#registry.writability !== ErrorCode.NONE) return this.#registry.writability;
-    const kept = this.#registry.get(groupId);
-    if (kept === undefined) return ErrorCode.GROUP_ID_NOT_FOUND;
-    if (hasMembers(kept.group)) return ErrorCode.NON_EMPTY_GROUP;
-    return await this.#registry.delete(kept);
+    const entry = this.#registry.get(groupId);
+    if (entry === undefined) return ErrorCode.GROUP_ID_NOT_FOUND;
+    if (hasMembers(entry.group)) return ErrorCode.NON_EMPTY_GROUP;
+    return await this.#registry.delete(entry);
   }
 
   /** Deletes all offsets of a deleted topic. Resolves when that is durable or has failed. */
@@ -368,41 +368,41 @@ export class GroupCoordinator {
   }
 
   /** Returns the group for a joining classic member. An empty group is converted to the classic protocol. */
-  #openToClassic(kept: GroupEntry): ClassicGroup | ConsumerGroup {
-    if (kept.group.type === "consumer" && kept.group.isIdle) {
-      this.#registry.removeFromJournal(kept);
-      kept.group = this.#registry.newClassicGroup(kept);
+  #openToClassic(entry: GroupEntry): ClassicGroup | ConsumerGroup {
+    if (entry.group.type === "consumer" && entry.group.isIdle) {
+      this.#registry.removeFromJournal(entry);
+      entry.group = this.#registry.newClassicGroup(entry);
     }
-    return kept.group;
+    return entry.group;
   }
 
   /** Returns the group for a joining consumer-protocol member, upgraded if necessary, or an error. */
   #openToConsumers(
-    kept: GroupEntry,
+    entry: GroupEntry,
     { instanceId }: ConsumerHeartbeat,
     { consumer: { migrationPolicy, maxSize } }: GroupSettings,
     nowMs: number,
   ): ConsumerGroup | GroupRefusal {
-    const { group: classic, groupId } = kept;
+    const { group: classic, groupId } = entry;
     if (classic.type === "consumer") return classic;
     const fresh = this.#registry.newConsumerGroup(groupId);
     // Reserved member ids do not block the conversion: either type of group accepts them.
     // As in Kafka, a group that still waits for one of them is upgraded, and keeps its generation.
-    const goesOn = classic.state !== "Empty" && classic.protocolType === CONSUMER_PROTOCOL_TYPE &&
+    const isUpgradable = classic.state !== "Empty" && classic.protocolType === CONSUMER_PROTOCOL_TYPE &&
       mayUpgrade(migrationPolicy);
-    if (classic.members.size === 0 && !goesOn) {
-      this.#registry.removeFromJournal(kept);
-      return kept.group = fresh;
+    if (classic.members.size === 0 && !isUpgradable) {
+      this.#registry.removeFromJournal(entry);
+      return entry.group = fresh;
     }
     if (!mayUpgrade(migrationPolicy)) return notAConsumerGroup(groupId);
-    const comesBack = instanceId !== null &&
-      [...classic.members.values()].some(({ facts }) => facts.instanceId === instanceId);
-    if (classic.members.size + (comesBack ? 0 : 1) > maxSize) return groupIsFull(maxSize);
+    const rejoins = instanceId !== null &&
+      [...classic.members.values()].some(({ metadata }) => metadata.instanceId === instanceId);
+    if (classic.members.size + (rejoins ? 0 : 1) > maxSize) return groupIsFull(maxSize);
     const group = upgraded(classic, fresh, nowMs);
     if (group === null) return notAConsumerGroup(groupId);
-    kept.group = group;
-    this.#registry.saveChanges(kept);
-    this.#registry.save(kept, [groupRemoval(groupId)]);
+    entry.group = group;
+    this.#registry.saveChanges(entry);
+    this.#registry.save(entry, [groupRemoval(groupId)]);
     return group;
   }
 
@@ -410,7 +410,7 @@ export class GroupCoordinator {
    * Returns the error for a consumer-protocol heartbeat sent to a classic group. The member may have timed out, causing
    * a downgrade, so it is allowed to rejoin. Kafka returns a fatal error here.
    */
-  #strangerTo(
+  #refusalByClassic(
     group: ClassicGroup,
     { memberId, memberEpoch }: ConsumerHeartbeat,
     settings: GroupSettings,
@@ -421,17 +421,17 @@ export class GroupCoordinator {
   }
 
   /** Downgrades the group if only classic members are left and the settings allow it. */
-  #downgradeIfDue(kept: GroupEntry, nowMs: number, wallMs: number): void {
-    const { group, groupId } = kept;
+  #downgradeIfDue(entry: GroupEntry, nowMs: number, wallMs: number): void {
+    const { group, groupId } = entry;
     if (group.type === "classic" || group.isIdle || group.state.classicCount < group.state.members.size) return;
     const { maxSize, consumer: { migrationPolicy } } = this.#options.settings();
     if (!mayDowngrade(migrationPolicy) || group.state.members.size > maxSize) return;
-    const classic = downgraded(group, this.#registry.newClassicGroup(kept), nowMs);
-    kept.group = classic;
+    const classic = downgraded(group, this.#registry.newClassicGroup(entry), nowMs);
+    entry.group = classic;
     // If a static member only changed its protocol, every member keeps its assignment.
     classic.begin(group.phase !== "Stable" || group.state.isRaised, nowMs, wallMs);
-    kept.effects.save();
-    this.#registry.save(kept, consumerGroupRemovals(groupId, group.state.members.keys()));
+    entry.effects.save();
+    this.#registry.save(entry, consumerGroupRemovals(groupId, group.state.members.keys()));
   }
 }
 

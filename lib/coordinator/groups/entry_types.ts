@@ -62,7 +62,7 @@ export const classicGroupType = entryType(RecordType.GROUP_METADATA, "ClassicGro
   protocolName: string().nullable(),
   leaderId: string().nullable(),
   emptySinceMs: int64(),
-  members: array(struct({ memberId: string(), facts: struct({ ...client, ...classic }), assignment: bytes() })),
+  members: array(struct({ memberId: string(), metadata: struct({ ...client, ...classic }), assignment: bytes() })),
   isRebalancing: bool(),
 });
 

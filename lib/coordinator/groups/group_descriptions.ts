@@ -49,9 +49,9 @@ export function describeClassic(group: ClassicGroup): GroupDescription {
   const isStable = state === "Stable";
   const members = Array.from(group.members.values(), (member) => ({
     memberId: member.memberId,
-    groupInstanceId: member.facts.instanceId,
-    clientId: member.facts.clientId,
-    clientHost: member.facts.clientHost,
+    groupInstanceId: member.metadata.instanceId,
+    clientId: member.metadata.clientId,
+    clientHost: member.metadata.clientHost,
     memberMetadata: isStable ? member.metadataFor(group.protocolName) : new Uint8Array(0),
     memberAssignment: member.assignment,
   }));
@@ -60,18 +60,18 @@ export function describeClassic(group: ClassicGroup): GroupDescription {
 }
 
 export function describeConsumer({ groupId, phase, state }: ConsumerGroup, rules: AssignmentRules) {
-  const members = Array.from(state.members.values(), ({ memberId, facts, current, target }) => ({
+  const members = Array.from(state.members.values(), ({ memberId, metadata, current, target }) => ({
     memberId,
-    instanceId: facts.instanceId,
-    rackId: facts.rackId,
+    instanceId: metadata.instanceId,
+    rackId: metadata.rackId,
     memberEpoch: current.epoch,
-    clientId: facts.clientId,
-    clientHost: facts.clientHost,
-    topicNames: facts.topicNames,
-    regex: facts.regex,
+    clientId: metadata.clientId,
+    clientHost: metadata.clientHost,
+    topicNames: metadata.topicNames,
+    regex: metadata.regex,
     assigned: union(current.assigned, current.revoking),
     target,
-    isClassic: facts.classic !== null,
+    isClassic: metadata.classic !== null,
   }));
   const { epoch, targetEpoch } = state;
   const described: ConsumerGroupDescription = {

@@ -55,7 +55,7 @@ export function upgraded(classic: ClassicGroup, group: ConsumerGroup, nowMs: num
   for (const one of classic.members.values()) {
     const conversion = asConsumer(one, classic.protocolName, topics);
     if (conversion === null) return null;
-    converted.push({ ...conversion, timeoutMs: one.facts.sessionTimeoutMs });
+    converted.push({ ...conversion, timeoutMs: one.metadata.sessionTimeoutMs });
   }
   const assigned = new PartitionsBuilder();
   for (const { member } of converted) assigned.addAll(member.current.assigned);
@@ -88,23 +88,23 @@ export function upgraded(classic: ClassicGroup, group: ConsumerGroup, nowMs: num
  * revoked ones.
  */
 function asConsumer(member: GroupMember, protocolName: string | null, topics: TopicView) {
-  const { facts } = member;
-  const metadata = protocolName === null ? null : member.metadataFor(protocolName);
+  const { metadata } = member;
+  const elected = protocolName === null ? null : member.metadataFor(protocolName);
   const subscription = readSubscription(
-    metadata?.length ? metadata : facts.protocols[0]?.metadata ?? new Uint8Array(0),
+    elected?.length ? elected : metadata.protocols[0]?.metadata ?? new Uint8Array(0),
   );
   const assigned = readAssignment(member.assignment);
   if (subscription === null || assigned === null || hasUserData(member.assignment)) return null;
   const converted = new ConsumerMember(member.memberId, {
-    instanceId: facts.instanceId,
+    instanceId: metadata.instanceId,
     rackId: subscription.rackId,
-    clientId: facts.clientId,
-    clientHost: facts.clientHost,
-    rebalanceTimeoutMs: facts.rebalanceTimeoutMs,
+    clientId: metadata.clientId,
+    clientHost: metadata.clientHost,
+    rebalanceTimeoutMs: metadata.rebalanceTimeoutMs,
     topicNames: [...new Set(subscription.topics)],
     regex: null,
     assignor: null,
-    classic: { sessionTimeoutMs: facts.sessionTimeoutMs, protocols: facts.protocols },
+    classic: { sessionTimeoutMs: metadata.sessionTimeoutMs, protocols: metadata.protocols },
   });
   converted.current = { ...converted.current, assigned: partitionsOf(assigned, topics) };
   return { member: converted, claimed: partitionsOf(subscription.ownedPartitions, topics) };
@@ -119,10 +119,10 @@ export function downgraded({ state }: ConsumerGroup, classic: ClassicGroup, nowM
   classic.generationId = state.members.values().reduce((highest, { current }) => Math.max(highest, current.epoch), 1);
   classic.protocolType = CONSUMER_PROTOCOL_TYPE;
   classic.state = "Stable";
-  for (const { memberId, facts, current } of state.members.values()) {
-    const { sessionTimeoutMs, protocols } = facts.classic!;
+  for (const { memberId, metadata, current } of state.members.values()) {
+    const { sessionTimeoutMs, protocols } = metadata.classic!;
     const version = readSubscription(protocols[0].metadata)?.version ?? 0;
-    const { instanceId, clientId, clientHost, rebalanceTimeoutMs } = facts;
+    const { instanceId, clientId, clientHost, rebalanceTimeoutMs } = metadata;
     classic.leaderId ??= memberId;
     classic.restore(
       memberId,

@@ -94,9 +94,13 @@ export class GroupOffsets {
     const problem = this.#commitProblem(commit, taken);
     if (problem !== ErrorCode.NONE) return problem;
     if (bytes > MAX_WAITING_BYTES) return ErrorCode.INVALID_COMMIT_OFFSET_SIZE;
-    const kept = this.#registry.keep(groupId);
-    if (producerId !== undefined) void this.#save(this.#registry.producers.note(producerId, commit.producerEpoch ?? 0));
-    const change = producerId === undefined ? kept.offsets.commit(taken) : this.#registry.hold(kept, producerId, taken);
+    const entry = this.#registry.getOrCreate(groupId);
+    if (producerId !== undefined) {
+      void this.#save(this.#registry.producers.record(producerId, commit.producerEpoch ?? 0));
+    }
+    const change = producerId === undefined
+      ? entry.offsets.commit(taken)
+      : this.#registry.hold(entry, producerId, taken);
     return await this.#registry.append(change, bytes) || codes;
   }
 
@@ -110,13 +114,13 @@ export class GroupOffsets {
     const refusal = registry.writability || markerRefusal(marker, registry.producers.statusOf(producerId));
     if (refusal !== ErrorCode.NONE) return refusal;
     const groups = [...registry.pendingIn.get(producerId) ?? []].flatMap((groupId) => registry.get(groupId) ?? []);
-    const changes = groups.map((kept) => {
-      if (result !== "commit" && kept.offsets.visible.isEmpty) registry.saveExistence(kept);
-      return kept.offsets.endTransaction(producerId, result === "commit");
+    const changes = groups.map((entry) => {
+      if (result !== "commit" && entry.offsets.visible.isEmpty) registry.saveExistence(entry);
+      return entry.offsets.endTransaction(producerId, result === "commit");
     });
     registry.pendingIn.delete(producerId);
     // The epochs come last: if a crash kept them and the pending offsets, the repeated marker would look stale.
-    const entries = registry.producers.note(producerId, producerEpoch, coordinatorEpoch);
+    const entries = registry.producers.record(producerId, producerEpoch, coordinatorEpoch);
     return await registry.append(inOrder([...changes, { entries, apply() {} }]));
   }
 
@@ -150,13 +154,13 @@ export class GroupOffsets {
     partitions: readonly TopicPartition[],
     knowsEpochs: boolean,
   ): ErrorCode {
-    const kept = this.#registry.get(groupId);
-    if (kept === undefined) {
+    const entry = this.#registry.get(groupId);
+    if (entry === undefined) {
       if (generationId < 0) return ErrorCode.NONE;
       return knowsEpochs ? ErrorCode.GROUP_ID_NOT_FOUND : ErrorCode.ILLEGAL_GENERATION;
     }
-    return this.#registry.run(kept, (nowMs) => {
-      const { group } = kept;
+    return this.#registry.run(entry, (nowMs) => {
+      const { group } = entry;
       if (group.type === "classic") return group.commitProblem(memberId, instanceId, generationId, nowMs);
       return group.commitProblem(memberId, generationId, knowsEpochs, partitions);
     });
@@ -164,9 +168,9 @@ export class GroupOffsets {
 
   /** Deletes offsets. Resolves once durable, with one code per partition or one for the whole request. */
   async delete(groupId: string, partitions: readonly TopicPartition[]): Promise<ErrorCode | ErrorCode[]> {
-    const kept = this.#registry.get(groupId);
-    if (kept === undefined) return ErrorCode.GROUP_ID_NOT_FOUND;
-    const { group } = kept;
+    const entry = this.#registry.get(groupId);
+    if (entry === undefined) return ErrorCode.GROUP_ID_NOT_FOUND;
+    const { group } = entry;
     if (group.type === "classic" && group.state !== "Empty" && group.protocolType !== "consumer") {
       return ErrorCode.NON_EMPTY_GROUP;
     }
@@ -178,7 +182,7 @@ export class GroupOffsets {
     const unused = partitions.filter(({ topic }) => !isInUse(topic));
     const select: OffsetSelector = (offsets) =>
       Array.from(new Set(unused.flatMap(({ topic, partition }) => offsets.get(topic, partition) ?? [])));
-    const code = await this.#delete(kept, select, partitions.length * OFFSET_BYTES);
+    const code = await this.#delete(entry, select, partitions.length * OFFSET_BYTES);
     if (code !== ErrorCode.NONE) return code;
     return partitions.map(({ topic }) => isInUse(topic) ? ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC : ErrorCode.NONE);
   }
@@ -191,8 +195,8 @@ export class GroupOffsets {
     const select: OffsetSelector = (offsets) =>
       offsets.ofTopic(topic).filter((one) => (one.topicId ?? topicId) === topicId);
     const removals: Promise<ErrorCode>[] = [];
-    for (const kept of this.#registry.all()) {
-      if (kept.offsets.hasTopic(topic)) removals.push(this.#delete(kept, select));
+    for (const entry of this.#registry.all()) {
+      if (entry.offsets.hasTopic(topic)) removals.push(this.#delete(entry, select));
     }
     await Promise.all(removals);
   }
@@ -213,8 +217,8 @@ export class GroupOffsets {
     const nowMs = this.#clock.monotonicMs();
     const retentionMs = this.#settings().offsetRetentionMs;
     const removals = [this.#save(this.#registry.producers.expire())];
-    for (const kept of this.#registry.all()) {
-      const { group, offsets, departures } = kept;
+    for (const entry of this.#registry.all()) {
+      const { group, offsets, departures } = entry;
       const subscribed = subscriptionsOf(group);
       if (subscribed === "all") continue;
       const unused = [...offsets.topics().difference(subscribed)].flatMap((topic) => offsets.visible.ofTopic(topic));
@@ -222,14 +226,14 @@ export class GroupOffsets {
         departures.expiryOf(one, retentionMs, hasMembers(group)) <= nowMs && !offsets.isChanging(one)
       );
       const isOver = group.isIdle && offsets.isSettled && gone.length === unused.length;
-      if (isOver) removals.push(this.#registry.delete(kept));
+      if (isOver) removals.push(this.#registry.delete(entry));
       else if (gone.length > 0) removals.push(this.#registry.append(offsets.remove(gone)));
     }
     await Promise.all(removals);
   }
 
-  #delete(kept: GroupEntry, select: OffsetSelector, bytes = 0): Promise<ErrorCode> {
-    this.#registry.saveExistence(kept);
-    return this.#registry.append(kept.offsets.delete(select), bytes);
+  #delete(entry: GroupEntry, select: OffsetSelector, bytes = 0): Promise<ErrorCode> {
+    this.#registry.saveExistence(entry);
+    return this.#registry.append(entry.offsets.delete(select), bytes);
   }
 }

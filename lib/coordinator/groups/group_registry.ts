@@ -83,7 +83,7 @@ export class GroupRegistry {
   #journal: Journal | null = null;
   #refusal: ErrorCode = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS;
   /** Called after each command, with the group it was for. */
-  afterCommand: (kept: GroupEntry, nowMs: number, wallMs: number) => void = () => {};
+  afterCommand: (entry: GroupEntry, nowMs: number, wallMs: number) => void = () => {};
 
   constructor(options: GroupRegistryOptions) {
     this.#options = options;
@@ -128,7 +128,7 @@ export class GroupRegistry {
         const stored = this.#read(entry);
         if (stored?.kind === "group") this.#restoreClassic(stored.groupId, stored.group, nowMs);
         else if (stored?.kind === "offset" || stored?.kind === "pending-offset") this.#restoreOffset(stored);
-        else if (stored?.kind === "departures") this.keep(stored.groupId).departures.restore(stored.leftAtMs);
+        else if (stored?.kind === "departures") this.getOrCreate(stored.groupId).departures.restore(stored.leftAtMs);
         else if (stored?.kind === "consumer") {
           const { groupId } = stored;
           if (!consumers.has(groupId)) consumers.set(groupId, new StoredConsumerMembers());
@@ -137,7 +137,7 @@ export class GroupRegistry {
       }
       for (const [groupId, stored] of consumers) this.#restoreConsumer(groupId, stored, nowMs);
       this.#refusal = ErrorCode.NONE;
-      for (const kept of this.#groups.values()) this.#arm(kept);
+      for (const entry of this.#groups.values()) this.#arm(entry);
     } catch (error) {
       this.#refusal = ErrorCode.COORDINATOR_NOT_AVAILABLE;
       this.#options.onProblem("group coordinator unavailable: group state cannot be read", error);
@@ -156,28 +156,28 @@ export class GroupRegistry {
   }
 
   /** Returns the group, creating an empty classic group if none exists. */
-  keep(groupId: string): GroupEntry {
+  getOrCreate(groupId: string): GroupEntry {
     const present = this.#groups.get(groupId);
     if (present !== undefined) return present;
     const effects: GroupEffects = {
       save: () => {
-        if (kept.group.type === "classic") this.save(kept, [groupEntry(kept.group)]);
+        if (entry.group.type === "classic") this.save(entry, [groupEntry(entry.group)]);
       },
       answer: (give, refuse) => {
         // The broker's session may have ended while the request waited.
         if (this.#journal?.isDeposed) refuse(ErrorCode.NOT_COORDINATOR);
-        else if (kept.saving === null) give();
-        else kept.saving.then(give, () => refuse(ErrorCode.COORDINATOR_NOT_AVAILABLE));
+        else if (entry.saving === null) give();
+        else entry.saving.then(give, () => refuse(ErrorCode.COORDINATOR_NOT_AVAILABLE));
       },
       resubscribed: (before, after) => {
-        if (kept.group.type !== "classic" || kept.offsets.isEmpty) return;
-        const { protocolType } = kept.group;
+        if (entry.group.type !== "classic" || entry.offsets.isEmpty) return;
+        const { protocolType } = entry.group;
         const topics = topicsIn(protocolType, before);
-        if (after.length === 0 || !covers(topicsIn(protocolType, after), topics)) kept.departures.note(topics);
+        if (after.length === 0 || !covers(topicsIn(protocolType, after), topics)) entry.departures.record(topics);
       },
       newMemberId: (prefix) => `${prefix.slice(0, MAX_PREFIX_LENGTH).toWellFormed()}-${this.#options.random.uuid()}`,
     };
-    const kept: GroupEntry = {
+    const entry: GroupEntry = {
       groupId,
       group: new ClassicGroup(groupId, effects, this.#options.clock.wallMs()),
       effects,
@@ -188,14 +188,14 @@ export class GroupRegistry {
       timer: null,
       timerDueMs: Infinity,
     };
-    this.#groups.set(groupId, kept);
-    return kept;
+    this.#groups.set(groupId, entry);
+    return entry;
   }
 
   /** Holds offsets until their transaction ends, and records the group in {@link pendingIn}. */
-  hold(kept: GroupEntry, producerId: number, offsets: readonly PartitionOffset[]): OffsetChange {
-    this.pendingIn.set(producerId, (this.pendingIn.get(producerId) ?? new Set<string>()).add(kept.groupId));
-    return kept.offsets.hold(producerId, offsets);
+  hold(entry: GroupEntry, producerId: number, offsets: readonly PartitionOffset[]): OffsetChange {
+    this.pendingIn.set(producerId, (this.pendingIn.get(producerId) ?? new Set<string>()).add(entry.groupId));
+    return entry.offsets.hold(producerId, offsets);
   }
 
   newClassicGroup({ groupId, effects }: GroupEntry): ClassicGroup {
@@ -208,46 +208,46 @@ export class GroupRegistry {
   }
 
   /** Appends entries of the group to the journal. Later responses wait until they are durable. */
-  save(kept: GroupEntry, entries: readonly JournalEntry[]): void {
-    if (entries.length > 0) kept.isSaved = true;
-    if (kept.departures.hasChanged) {
-      const leftAtMs = kept.departures.settle(kept.offsets.topics());
+  save(entry: GroupEntry, entries: readonly JournalEntry[]): void {
+    if (entries.length > 0) entry.isSaved = true;
+    if (entry.departures.hasChanged) {
+      const leftAtMs = entry.departures.settle(entry.offsets.topics());
       // Departures come first: a crash must not keep a member's removal but lose the start of its offsets' retention.
-      if (leftAtMs.size > 0) entries = [departuresEntry(kept.groupId, leftAtMs), ...entries];
+      if (leftAtMs.size > 0) entries = [departuresEntry(entry.groupId, leftAtMs), ...entries];
     }
     if (this.#journal === null || entries.length === 0) return;
     const bytes = entries.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), CHANGE_BYTES);
     this.#waitingBytes += bytes;
     const saving = this.#journal.append(entries);
-    kept.saving = saving;
+    entry.saving = saving;
     const done = () => {
       this.#waitingBytes -= bytes;
-      if (kept.saving === saving) kept.saving = null;
+      if (entry.saving === saving) entry.saving = null;
     };
     saving.then(done, done);
   }
 
   /** Saves a group that exists only in memory or through its offsets, so that it outlives them. */
-  saveExistence(kept: GroupEntry): void {
-    if (!kept.isSaved && !hasMembers(kept.group)) kept.effects.save();
+  saveExistence(entry: GroupEntry): void {
+    if (!entry.isSaved && !hasMembers(entry.group)) entry.effects.save();
   }
 
   /** Handles the group's expired deadlines, then runs `command`. */
-  run<T>(kept: GroupEntry, command: (nowMs: number, wallMs: number) => T): T {
+  run<T>(entry: GroupEntry, command: (nowMs: number, wallMs: number) => T): T {
     const { clock } = this.#options;
     const [nowMs, wallMs] = [clock.monotonicMs(), clock.wallMs()];
-    kept.group.advance(nowMs, wallMs);
+    entry.group.advance(nowMs, wallMs);
     const result = command(nowMs, wallMs);
-    this.saveChanges(kept);
-    this.afterCommand(kept, nowMs, wallMs);
-    this.#arm(kept);
+    this.saveChanges(entry);
+    this.afterCommand(entry, nowMs, wallMs);
+    this.#arm(entry);
     return result;
   }
 
   /** Runs `command` and returns its result once its changes are durable, or `refused` if saving fails. */
-  runSaved<T>(kept: GroupEntry, command: (nowMs: number, wallMs: number) => T, refused: T): T | Promise<T> {
-    const result = this.run(kept, command);
-    return kept.saving === null ? result : kept.saving.then(() => result, () => refused);
+  runSaved<T>(entry: GroupEntry, command: (nowMs: number, wallMs: number) => T, refused: T): T | Promise<T> {
+    const result = this.run(entry, command);
+    return entry.saving === null ? result : entry.saving.then(() => result, () => refused);
   }
 
   /**
@@ -269,31 +269,31 @@ export class GroupRegistry {
   }
 
   /** Removes an empty group from the journal before it is replaced. Its offsets are kept. */
-  removeFromJournal(kept: GroupEntry): void {
-    if (kept.isSaved) this.save(kept, removalOf(kept));
-    kept.isSaved = false;
+  removeFromJournal(entry: GroupEntry): void {
+    if (entry.isSaved) this.save(entry, removalOf(entry));
+    entry.isSaved = false;
   }
 
   /** Deletes a group without members, with its offsets and reserved member ids. Resolves once durable. */
-  delete(kept: GroupEntry): Promise<ErrorCode> {
-    const entries = [...(kept.isSaved ? removalOf(kept) : []), departuresRemoval(kept.groupId)];
+  delete(entry: GroupEntry): Promise<ErrorCode> {
+    const entries = [...(entry.isSaved ? removalOf(entry) : []), departuresRemoval(entry.groupId)];
     // A concurrent join or commit starts a new group, which is saved after the tombstones.
-    const fresh = kept.group = this.newClassicGroup(kept);
-    kept.isSaved = false;
+    const fresh = entry.group = this.newClassicGroup(entry);
+    entry.isSaved = false;
     const apply = () => {
-      if (kept.group !== fresh || kept.isSaved || !isBlank(kept)) return;
-      kept.timer?.cancel();
-      this.#groups.delete(kept.groupId);
+      if (entry.group !== fresh || entry.isSaved || !isBlank(entry)) return;
+      entry.timer?.cancel();
+      this.#groups.delete(entry.groupId);
     };
-    return this.append(inOrder([kept.offsets.delete((offsets) => offsets.all()), { entries, apply }]));
+    return this.append(inOrder([entry.offsets.delete((offsets) => offsets.all()), { entries, apply }]));
   }
 
   /** Saves the changes that the group has accumulated. */
-  saveChanges(kept: GroupEntry): void {
-    if (kept.group.type === "classic") return this.save(kept, []);
-    const changes = kept.group.state.takeChanges();
-    for (const topics of changes.unsubscribed) kept.departures.note(new Set(topics));
-    this.save(kept, changeEntries(kept.group.state, changes));
+  saveChanges(entry: GroupEntry): void {
+    if (entry.group.type === "classic") return this.save(entry, []);
+    const changes = entry.group.state.takeChanges();
+    for (const topics of changes.unsubscribed) entry.departures.record(new Set(topics));
+    this.save(entry, changeEntries(entry.group.state, changes));
   }
 
   #read(entry: JournalEntry): StoredEntry | null {
@@ -310,38 +310,40 @@ export class GroupRegistry {
     const { groupId, topic, partition, offset } = stored;
     const one = { topic, partition, ...offset, sinceMs: toMonotonic(this.#options.clock, offset.committedAtMs) };
     this.sequence = Math.max(this.sequence, offset.sequence);
-    if (stored.kind === "offset") this.keep(groupId).offsets.visible.set(one);
-    else this.hold(this.keep(groupId), stored.producerId, [one]);
+    if (stored.kind === "offset") this.getOrCreate(groupId).offsets.visible.set(one);
+    else this.hold(this.getOrCreate(groupId), stored.producerId, [one]);
   }
 
   #restoreClassic(groupId: string, stored: StoredGroup, nowMs: number): void {
-    const kept = this.keep(groupId);
-    const { group } = kept;
+    const entry = this.getOrCreate(groupId);
+    const { group } = entry;
     if (group.type !== "classic") return;
-    kept.isSaved = true;
+    entry.isSaved = true;
     group.generationId = stored.generationId;
     group.protocolType = stored.protocolType;
     group.leaderId = stored.leaderId;
     group.emptySinceMs = stored.emptySinceMs;
     group.state = stored.members.length > 0 ? "Stable" : "Empty";
-    for (const { memberId, facts, assignment } of stored.members) group.restore(memberId, facts, assignment, nowMs);
+    for (const { memberId, metadata, assignment } of stored.members) {
+      group.restore(memberId, metadata, assignment, nowMs);
+    }
     if (stored.isRebalancing) group.begin(true, nowMs, this.#options.clock.wallMs());
     else group.adopt(stored.protocolName);
   }
 
   #restoreConsumer(groupId: string, stored: StoredConsumerMembers, nowMs: number): void {
-    const kept = this.keep(groupId);
-    const leftOver = () => this.save(kept, consumerGroupRemovals(groupId, stored.memberIds()));
-    if (kept.isSaved) return leftOver();
+    const entry = this.getOrCreate(groupId);
+    const leftOver = () => this.save(entry, consumerGroupRemovals(groupId, stored.memberIds()));
+    if (entry.isSaved) return leftOver();
     const group = this.newConsumerGroup(groupId);
     const { state } = group;
     if (stored.group !== null) Object.assign(state, stored.group);
     const members = stored.members();
     if (stored.group === null && members.length === 0) return leftOver();
     for (const member of members) {
-      const { classic, rebalanceTimeoutMs } = member.facts;
+      const { classic, rebalanceTimeoutMs } = member.metadata;
       member.sessionEndMs = nowMs + (classic?.sessionTimeoutMs ?? this.#options.sessionTimeoutMs(groupId));
-      if (member.current.state === "unrevoked") member.answerDueMs = nowMs + rebalanceTimeoutMs;
+      if (member.current.state === "unrevoked") member.rebalanceDueMs = nowMs + rebalanceTimeoutMs;
       if (state.restore(member)) state.wakeBy(member);
       else {
         this.#options.onProblem(
@@ -351,25 +353,25 @@ export class GroupRegistry {
       }
     }
     state.restored();
-    kept.group = group;
-    kept.isSaved = true;
-    this.saveChanges(kept);
+    entry.group = group;
+    entry.isSaved = true;
+    this.saveChanges(entry);
   }
 
-  #arm(kept: GroupEntry): void {
-    const { wakeMs } = kept.group;
-    if (wakeMs >= kept.timerDueMs) return;
-    kept.timer?.cancel();
-    kept.timerDueMs = wakeMs;
+  #arm(entry: GroupEntry): void {
+    const { wakeMs } = entry.group;
+    if (wakeMs >= entry.timerDueMs) return;
+    entry.timer?.cancel();
+    entry.timerDueMs = wakeMs;
     const { clock } = this.#options;
     const delayMs = Math.min(Math.max(0, Math.ceil(wakeMs - clock.monotonicMs())), MAX_DELAY_MS);
-    kept.timer = clock.schedule(delayMs, () => {
-      kept.timer = null;
-      kept.timerDueMs = Infinity;
+    entry.timer = clock.schedule(delayMs, () => {
+      entry.timer = null;
+      entry.timerDueMs = Infinity;
       if (this.#refusal !== ErrorCode.NONE) return;
-      const hadReservedIds = !kept.group.isIdle;
-      this.run(kept, () => {});
-      if (hadReservedIds && isBlank(kept)) void this.delete(kept);
+      const hadReservedIds = !entry.group.isIdle;
+      this.run(entry, () => {});
+      if (hadReservedIds && isBlank(entry)) void this.delete(entry);
     });
   }
 }

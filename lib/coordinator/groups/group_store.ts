@@ -11,7 +11,7 @@ import type { TopicPartition } from "../../base/topic_partition.ts";
 
 export interface StoredMember {
   readonly memberId: string;
-  readonly facts: MemberMetadata;
+  readonly metadata: MemberMetadata;
   readonly assignment: Uint8Array;
 }
 

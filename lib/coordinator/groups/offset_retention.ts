@@ -39,7 +39,7 @@ export class Departures {
   }
 
   /** Notes that a member has left the group, or these topics. */
-  note(topics: Subscribed): void {
+  record(topics: Subscribed): void {
     if (topics === "all" || this.#recent === "all") this.#recent = "all";
     else {
       this.#recent ??= new Set();
@@ -81,7 +81,7 @@ export function hasMembers(group: ClassicGroup | ConsumerGroup): boolean {
 /** Returns the topics that the group's members subscribe to. */
 export function subscriptionsOf(group: ClassicGroup | ConsumerGroup): Subscribed {
   if (group.type === "consumer") return group.state.consumedTopics();
-  return topicsIn(group.protocolType, [...group.members.values()].flatMap(({ facts }) => facts.protocols));
+  return topicsIn(group.protocolType, [...group.members.values()].flatMap(({ metadata }) => metadata.protocols));
 }
 
 /** Returns the topics that classic members subscribe to with these protocols. */

@@ -69,10 +69,10 @@ function classicValue(group: StoredGroup, writtenAtMs: number): Uint8Array {
     ...group,
     protocolType: group.protocolType ?? "",
     stateSinceMs: group.members.length === 0 ? group.emptySinceMs : writtenAtMs,
-    members: group.members.map(({ memberId, facts, assignment }) => ({
-      ...facts,
+    members: group.members.map(({ memberId, metadata, assignment }) => ({
+      ...metadata,
       memberId,
-      subscription: facts.protocols.find(({ name }) => name === group.protocolName)?.metadata ?? new Uint8Array(0),
+      subscription: metadata.protocols.find(({ name }) => name === group.protocolName)?.metadata ?? new Uint8Array(0),
       assignment,
     })),
   });

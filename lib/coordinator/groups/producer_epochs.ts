@@ -27,7 +27,7 @@ export class ProducerEpochs {
   }
 
   /** Records an accepted write, or a marker with its coordinator epoch. */
-  note(producerId: number, producerEpoch: number, markerEpoch?: number): JournalEntry[] {
+  record(producerId: number, producerEpoch: number, markerEpoch?: number): JournalEntry[] {
     const known = this.#producers.get(producerId);
     if (markerEpoch === undefined && known?.producerEpoch === producerEpoch) return [];
     const coordinatorEpoch = markerEpoch ?? known?.coordinatorEpoch ?? -1;

@@ -98,7 +98,7 @@ const MAX_DELAY_MS = 2 ** 31 - 1;
 export class TransactionCoordinator {
   readonly #options: Omit<TransactionCoordinatorOptions, "journal">;
   readonly #coordinatorEpoch: number;
-  readonly #kept = new Map<string, TransactionEntry>();
+  readonly #entries = new Map<string, TransactionEntry>();
   readonly #stopping = new AbortController();
   #journal: Journal | null = null;
   #refusal: ErrorCode = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS;
@@ -133,7 +133,7 @@ export class TransactionCoordinator {
     this.#timeoutTimer?.cancel();
     this.#expiryTimer?.cancel();
     // A marker may wait for a hung partition. The next owner sends it again, under a higher epoch.
-    const finishing = Promise.all(Array.from(this.#kept.values(), ({ finishing }) => finishing));
+    const finishing = Promise.all(Array.from(this.#entries.values(), ({ finishing }) => finishing));
     await finishesWithin(this.#options.clock, END_TIMEOUT_MS, finishing);
     await this.#journal?.close();
   }
@@ -145,14 +145,14 @@ export class TransactionCoordinator {
     const refusal = isInvalid ? ErrorCode.INVALID_TRANSACTION_TIMEOUT : this.availability;
     if (refusal !== ErrorCode.NONE) return refusedIdentity(refusal);
     return await this.#withProducerId((freshId) => {
-      let kept = this.#kept.get(transactionalId);
-      if (kept === undefined) {
+      let entry = this.#entries.get(transactionalId);
+      if (entry === undefined) {
         if (freshId === null) return null;
-        kept = this.#keep(new Transaction(transactionalId));
+        entry = this.#register(new Transaction(transactionalId));
       }
-      const { transaction } = kept;
-      if (transaction.state === "Ongoing" && transaction.mayInit(request)) this.#fence(kept);
-      return this.#reply(kept, transaction.init(request, freshId, this.#options.clock.wallMs()));
+      const { transaction } = entry;
+      if (transaction.state === "Ongoing" && transaction.mayInit(request)) this.#fence(entry);
+      return this.#reply(entry, transaction.init(request, freshId, this.#options.clock.wallMs()));
     });
   }
 
@@ -165,27 +165,27 @@ export class TransactionCoordinator {
     producer: ProducerIdentity,
     participants: readonly TopicPartition[],
   ): ErrorCode | Promise<ErrorCode> {
-    const kept = this.#kept.get(transactionalId);
-    const refusal = this.#refusalFor(transactionalId, kept);
-    if (refusal !== ErrorCode.NONE || kept === undefined) return refusal;
+    const entry = this.#entries.get(transactionalId);
+    const refusal = this.#refusalFor(transactionalId, entry);
+    if (refusal !== ErrorCode.NONE || entry === undefined) return refusal;
     const { clock } = this.#options;
-    const { transaction } = kept;
+    const { transaction } = entry;
     const wasOngoing = transaction.state === "Ongoing";
     const outcome = transaction.add(producer, participants, clock.wallMs());
     if (outcome.kind === "refused") return outcome.errorCode;
-    if (outcome.kind === "unchanged") return kept.saving ?? ErrorCode.NONE;
-    if (!wasOngoing) this.#expect(kept, clock.monotonicMs() + transaction.timeoutMs);
-    return this.#saveAdded(kept, participants);
+    if (outcome.kind === "unchanged") return entry.saving ?? ErrorCode.NONE;
+    if (!wasOngoing) this.#setDeadline(entry, clock.monotonicMs() + transaction.timeoutMs);
+    return this.#saveAdded(entry, participants);
   }
 
   /** Returns NONE if the transaction may write to these partitions now, or else the error. */
   verify(transactionalId: string, producer: ProducerIdentity, participants: readonly TopicPartition[]): ErrorCode {
-    const kept = this.#kept.get(transactionalId);
-    const refusal = this.#refusalFor(transactionalId, kept);
-    if (refusal !== ErrorCode.NONE || kept === undefined) return refusal;
-    const verdict = kept.transaction.verify(producer, participants);
-    if (verdict !== ErrorCode.NONE || kept.unsaved.size === 0) return verdict;
-    return participants.some((participant) => kept.unsaved.has(keyOf(participant)))
+    const entry = this.#entries.get(transactionalId);
+    const refusal = this.#refusalFor(transactionalId, entry);
+    if (refusal !== ErrorCode.NONE || entry === undefined) return refusal;
+    const verdict = entry.transaction.verify(producer, participants);
+    if (verdict !== ErrorCode.NONE || entry.unsaved.size === 0) return verdict;
+    return participants.some((participant) => entry.unsaved.has(keyOf(participant)))
       ? ErrorCode.CONCURRENT_TRANSACTIONS
       : ErrorCode.NONE;
   }
@@ -196,14 +196,14 @@ export class TransactionCoordinator {
    */
   end(transactionalId: string, request: EndRequest): Promise<IdentityReply> {
     return this.#withProducerId((freshId) => {
-      const kept = this.#kept.get(transactionalId);
-      const refusal = this.#refusalFor(transactionalId, kept);
-      if (refusal !== ErrorCode.NONE || kept === undefined) return Promise.resolve(refusedIdentity(refusal));
+      const entry = this.#entries.get(transactionalId);
+      const refusal = this.#refusalFor(transactionalId, entry);
+      if (refusal !== ErrorCode.NONE || entry === undefined) return Promise.resolve(refusedIdentity(refusal));
       const { clock } = this.#options;
-      const outcome = kept.transaction.end(request, freshId, clock.wallMs());
-      const replying = this.#reply(kept, outcome);
-      if (replying === null || outcome.kind !== "changed" || !kept.transaction.isPrepared) return replying;
-      const finishing = this.#finish(kept);
+      const outcome = entry.transaction.end(request, freshId, clock.wallMs());
+      const replying = this.#reply(entry, outcome);
+      if (replying === null || outcome.kind !== "changed" || !entry.transaction.isPrepared) return replying;
+      const finishing = this.#finish(entry);
       return replying.then(async (reply) => {
         await finishesWithin(clock, END_TIMEOUT_MS, finishing);
         return reply;
@@ -213,12 +213,12 @@ export class TransactionCoordinator {
 
   /** Yields the state of every transactional id. Call only while {@link availability} is NONE. */
   *list(): Iterable<Transaction> {
-    for (const { transaction } of this.#kept.values()) yield transaction;
+    for (const { transaction } of this.#entries.values()) yield transaction;
   }
 
   /** Returns the state of a transactional id, or undefined. Call only while {@link availability} is NONE. */
   describe(transactionalId: string): Transaction | undefined {
-    return this.#kept.get(transactionalId)?.transaction;
+    return this.#entries.get(transactionalId)?.transaction;
   }
 
   /** Removes expired transactional ids. Resolves when that is durable or has failed. */
@@ -227,20 +227,20 @@ export class TransactionCoordinator {
     const nowMs = this.#options.clock.monotonicMs();
     const { idExpirationMs } = this.#options.settings();
     const removals: JournalEntry[] = [];
-    for (const [id, kept] of this.#kept) {
-      if (kept.saving !== null || kept.finishing !== null) continue;
-      if (!kept.transaction.isIdle || nowMs - kept.changedAtMs < idExpirationMs) continue;
-      this.#kept.delete(id);
+    for (const [id, entry] of this.#entries) {
+      if (entry.saving !== null || entry.finishing !== null) continue;
+      if (!entry.transaction.isIdle || nowMs - entry.changedAtMs < idExpirationMs) continue;
+      this.#entries.delete(id);
       removals.push(transactionRemoval(id));
     }
     // A concurrent InitProducerId for such an id is appended after its tombstone.
     await this.#journal.append(removals).catch(() => {});
   }
 
-  #refusalFor(transactionalId: string, kept: TransactionEntry | undefined): ErrorCode {
+  #refusalFor(transactionalId: string, entry: TransactionEntry | undefined): ErrorCode {
     if (transactionalId === "") return ErrorCode.INVALID_REQUEST;
     if (this.availability !== ErrorCode.NONE) return this.availability;
-    return kept === undefined ? ErrorCode.INVALID_PRODUCER_ID_MAPPING : ErrorCode.NONE;
+    return entry === undefined ? ErrorCode.INVALID_PRODUCER_ID_MAPPING : ErrorCode.NONE;
   }
 
   /** Runs `attempt`. If it returns null, runs it again with a new producer id. */
@@ -257,17 +257,17 @@ export class TransactionCoordinator {
    * Saves a change, and replies once the state that the reply rests on is durable. Returns null if the transition needs
    * a producer id.
    */
-  #reply(kept: TransactionEntry, outcome: TransitionOutcome): Promise<IdentityReply> | null {
+  #reply(entry: TransactionEntry, outcome: TransitionOutcome): Promise<IdentityReply> | null {
     if (outcome.kind === "needs-producer-id") return null;
-    if (outcome.kind === "changed") this.#save(kept);
+    if (outcome.kind === "changed") this.#save(entry);
     const reply = outcome.kind === "refused"
       ? refusedIdentity(outcome.errorCode)
-      : { errorCode: ErrorCode.NONE, ...kept.transaction.identity };
-    return Promise.resolve(kept.saving).then((failure) => failure ? refusedIdentity(failure) : reply);
+      : { errorCode: ErrorCode.NONE, ...entry.transaction.identity };
+    return Promise.resolve(entry.saving).then((failure) => failure ? refusedIdentity(failure) : reply);
   }
 
-  #keep(transaction: Transaction): TransactionEntry {
-    const kept: TransactionEntry = {
+  #register(transaction: Transaction): TransactionEntry {
+    const entry: TransactionEntry = {
       transaction,
       saving: null,
       unsaved: new Set(),
@@ -275,55 +275,55 @@ export class TransactionCoordinator {
       deadlineMs: Infinity,
       changedAtMs: 0,
     };
-    this.#kept.set(transaction.transactionalId, kept);
-    return kept;
+    this.#entries.set(transaction.transactionalId, entry);
+    return entry;
   }
 
-  #save(kept: TransactionEntry): void {
+  #save(entry: TransactionEntry): void {
     if (this.#journal === null) return;
-    const saving = this.#journal.append([transactionEntry(kept.transaction)]).then(
+    const saving = this.#journal.append([transactionEntry(entry.transaction)]).then(
       () => ErrorCode.NONE,
       () => ErrorCode.COORDINATOR_NOT_AVAILABLE,
     );
-    kept.saving = saving;
-    kept.changedAtMs = this.#options.clock.monotonicMs();
+    entry.saving = saving;
+    entry.changedAtMs = this.#options.clock.monotonicMs();
     void saving.then(() => {
-      if (kept.saving === saving) kept.saving = null;
+      if (entry.saving === saving) entry.saving = null;
     });
   }
 
-  async #saveAdded(kept: TransactionEntry, participants: readonly TopicPartition[]): Promise<ErrorCode> {
+  async #saveAdded(entry: TransactionEntry, participants: readonly TopicPartition[]): Promise<ErrorCode> {
     const keys = participants.map(keyOf);
-    for (const key of keys) kept.unsaved.add(key);
-    this.#save(kept);
-    const errorCode = await kept.saving ?? ErrorCode.NONE;
-    if (errorCode === ErrorCode.NONE) { for (const key of keys) kept.unsaved.delete(key); }
+    for (const key of keys) entry.unsaved.add(key);
+    this.#save(entry);
+    const errorCode = await entry.saving ?? ErrorCode.NONE;
+    if (errorCode === ErrorCode.NONE) { for (const key of keys) entry.unsaved.delete(key); }
     return errorCode;
   }
 
-  #fence(kept: TransactionEntry): void {
-    kept.transaction.fence(this.#options.clock.wallMs());
-    this.#save(kept);
-    void this.#finish(kept);
+  #fence(entry: TransactionEntry): void {
+    entry.transaction.fence(this.#options.clock.wallMs());
+    this.#save(entry);
+    void this.#finish(entry);
   }
 
-  #finish(kept: TransactionEntry): Promise<void> {
-    kept.deadlineMs = Infinity;
-    const finishing = this.#carryOut(kept).finally(() => {
-      if (kept.finishing === finishing) kept.finishing = null;
+  #finish(entry: TransactionEntry): Promise<void> {
+    entry.deadlineMs = Infinity;
+    const finishing = this.#writeMarkers(entry).finally(() => {
+      if (entry.finishing === finishing) entry.finishing = null;
     });
-    return kept.finishing = finishing;
+    return entry.finishing = finishing;
   }
 
   /** Writes the markers once the decision is durable, retrying until all succeed, and completes the transaction. */
-  async #carryOut(kept: TransactionEntry): Promise<void> {
+  async #writeMarkers(entry: TransactionEntry): Promise<void> {
     const { clock, environment, onProblem } = this.#options;
-    const { transaction } = kept;
+    const { transaction } = entry;
     const { producerId, producerEpoch, transactionalId, endBumpedEpoch: bumpsEpoch } = transaction;
     const result = transaction.state === "PrepareCommit" ? "commit" : "abort";
     const backoff = new Backoff(MARKER_BACKOFF);
     for (;;) {
-      if ((await kept.saving ?? ErrorCode.NONE) !== ErrorCode.NONE) return;
+      if ((await entry.saving ?? ErrorCode.NONE) !== ErrorCode.NONE) return;
       const coordinatorEpoch = this.#coordinatorEpoch + transaction.markerRetries;
       const marker: SentMarker = { result, producerId, producerEpoch, coordinatorEpoch, bumpsEpoch };
       const participants = transaction.participants();
@@ -340,11 +340,11 @@ export class TransactionCoordinator {
         return;
       }
       transaction.markerRetries++;
-      this.#save(kept);
+      this.#save(entry);
     }
     if (this.#journal?.failure != null) return;
     transaction.complete(clock.wallMs());
-    this.#save(kept);
+    this.#save(entry);
   }
 
   async #load(options: JournalOptions): Promise<void> {
@@ -353,13 +353,13 @@ export class TransactionCoordinator {
       const journal = await Journal.open(options);
       for (const entry of journal.entries()) {
         const transaction = this.#read(entry);
-        if (transaction !== null) this.#keep(transaction);
+        if (transaction !== null) this.#register(transaction);
       }
       this.#journal = journal;
       // Confirm the session before sending markers: if it has ended, a successor may have loaded a different state.
       await journal.append([]);
       this.#refusal = ErrorCode.NONE;
-      for (const kept of this.#kept.values()) this.#resume(kept);
+      for (const entry of this.#entries.values()) this.#resume(entry);
       this.#scheduleCheck();
       this.#scheduleExpiry();
     } catch (error) {
@@ -380,26 +380,26 @@ export class TransactionCoordinator {
   }
 
   /** Resumes the timeouts and markers of the previous owner. */
-  #resume(kept: TransactionEntry): void {
-    const { transaction } = kept;
+  #resume(entry: TransactionEntry): void {
+    const { transaction } = entry;
     const { clock, settings } = this.#options;
     const { updatedAtMs, startedAtMs, timeoutMs } = transaction;
     const nowMs = clock.monotonicMs();
-    kept.changedAtMs = nowMs - inheritedAgeMs(clock, updatedAtMs, settings().idExpirationMs);
-    if (transaction.isPrepared) void this.#finish(kept);
-    else if (!transaction.isIdle) kept.deadlineMs = nowMs + timeoutMs - inheritedAgeMs(clock, startedAtMs, timeoutMs);
+    entry.changedAtMs = nowMs - inheritedAgeMs(clock, updatedAtMs, settings().idExpirationMs);
+    if (transaction.isPrepared) void this.#finish(entry);
+    else if (!transaction.isIdle) entry.deadlineMs = nowMs + timeoutMs - inheritedAgeMs(clock, startedAtMs, timeoutMs);
   }
 
   /** Sets the transaction's deadline and ensures that a timeout check runs then. */
-  #expect(kept: TransactionEntry, deadlineMs: number): void {
-    kept.deadlineMs = deadlineMs;
+  #setDeadline(entry: TransactionEntry, deadlineMs: number): void {
+    entry.deadlineMs = deadlineMs;
     if (deadlineMs < this.#nextCheckMs) this.#scheduleCheck(deadlineMs);
   }
 
   #scheduleCheck(earliestMs = Infinity): void {
     const { clock, settings } = this.#options;
     const nowMs = clock.monotonicMs();
-    for (const { deadlineMs } of this.#kept.values()) earliestMs = Math.min(earliestMs, deadlineMs);
+    for (const { deadlineMs } of this.#entries.values()) earliestMs = Math.min(earliestMs, deadlineMs);
     const delayMs = Math.max(
       MIN_CHECK_INTERVAL_MS,
       Math.min(earliestMs - nowMs, settings().timeoutIntervalMs, MAX_DELAY_MS),
@@ -415,8 +415,8 @@ export class TransactionCoordinator {
   #abortTimedOut(): void {
     if (this.availability !== ErrorCode.NONE) return;
     const nowMs = this.#options.clock.monotonicMs();
-    for (const kept of this.#kept.values()) {
-      if (kept.deadlineMs <= nowMs && kept.transaction.state === "Ongoing") this.#fence(kept);
+    for (const entry of this.#entries.values()) {
+      if (entry.deadlineMs <= nowMs && entry.transaction.state === "Ongoing") this.#fence(entry);
     }
   }
 

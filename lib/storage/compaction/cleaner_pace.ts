@@ -5,7 +5,7 @@ export interface Pace {
   /** Whether the pass has run too long without yielding, or has exceeded its I/O rate. */
   isDue(): boolean;
   /** Yields for at most a fraction of a second. May need to be called repeatedly. */
-  rest(): Promise<void>;
+  pause(): Promise<void>;
 }
 
 /** Aborts a pass because the log is closing or leadership has ended. Not a failure. */

@@ -11,7 +11,7 @@
 import type { Clock } from "../../base/clock.ts";
 import { DiskError, type DiskErrorKind } from "../../volume/disk/disk.ts";
 import { CleaningInterrupted, UncleanableError } from "./cleaner_pace.ts";
-import type { CleaningExecutor, CleaningOrder, CleaningParts, CleaningTask } from "./cleaning_task.ts";
+import type { CleaningExecutor, CleaningParts, CleaningPlan, CleaningTask } from "./cleaning_task.ts";
 import { CleanerThrottle } from "./cleaner_throttle.ts";
 import { textOfFailure, Thread } from "../../base/async/thread.ts";
 import { requireDescriptors } from "../../volume/disk/machine.ts";
@@ -26,8 +26,8 @@ const IDLE_MS = 60_000;
 
 /** Messages to the thread. Only calls get a response. */
 export type ToCleaner =
-  /** `conditions` is the shared memory of a {@link CleanerThrottle}. */
-  | { readonly kind: "begin"; readonly order: CleaningOrder; readonly conditions: SharedArrayBuffer }
+  /** `throttle` is the shared memory of a {@link CleanerThrottle}. */
+  | { readonly kind: "begin"; readonly plan: CleaningPlan; readonly throttle: SharedArrayBuffer }
   | { readonly kind: "call"; readonly id: number; readonly method: keyof CleaningTask; readonly parameters: unknown[] };
 
 /** A serialized error. Error classes are lost between threads. */
@@ -70,7 +70,7 @@ export class CleanerThread implements CleaningExecutor {
   /** When the thread was last called, monotonic ms. */
   #usedMs = -Infinity;
   /** The throttle of the current pass. */
-  #conditions = new CleanerThrottle();
+  #throttle = new CleanerThrottle();
   #requests = 0;
   /** When the latest request was seen, monotonic ms. */
   #requestedMs = -Infinity;
@@ -81,40 +81,40 @@ export class CleanerThread implements CleaningExecutor {
   }
 
   /** Starts a pass, and interrupts the one before. */
-  begin(order: CleaningOrder, { goOn }: CleaningParts): CleaningTask {
-    this.#conditions.isEnding = true;
-    const conditions = this.#conditions = new CleanerThrottle();
-    this.#updateConditions();
-    this.#thread.send({ kind: "begin", order, conditions: conditions.memory });
+  begin(plan: CleaningPlan, { throwIfAborted }: CleaningParts): CleaningTask {
+    this.#throttle.isEnding = true;
+    const throttle = this.#throttle = new CleanerThrottle();
+    this.#updateThrottle();
+    this.#thread.send({ kind: "begin", plan, throttle: throttle.memory });
     // Refuse calls of an interrupted pass: with the next pass's key table, it would drop the latest values.
     const ifCurrent = <T>(call: () => Promise<T>) =>
-      conditions.isEnding ? Promise.reject(new CleaningInterrupted("the cleaner has moved on")) : call();
+      throttle.isEnding ? Promise.reject(new CleaningInterrupted("the cleaner has moved on")) : call();
     return {
-      gather: (...parameters) => ifCurrent(() => this.#watched("gather", parameters, goOn)),
-      write: (...parameters) => ifCurrent(() => this.#watched("write", parameters, goOn)),
+      collectKeys: (...parameters) => ifCurrent(() => this.#watched("collectKeys", parameters, throwIfAborted)),
+      write: (...parameters) => ifCurrent(() => this.#watched("write", parameters, throwIfAborted)),
       finish: (...parameters) => this.#call("finish", parameters),
       findings: () => ifCurrent(() => this.#call("findings", [])),
     };
   }
 
-  rest(): void {
+  closeIfIdle(): void {
     if (this.#thread.isRunning && this.#options.clock.monotonicMs() - this.#usedMs >= IDLE_MS) this.close();
   }
 
   close(): void {
-    this.#conditions.isEnding = true;
+    this.#throttle.isEnding = true;
     this.#thread.end();
   }
 
-  #updateConditions(): void {
+  #updateThrottle(): void {
     const { clock, bytesPerSecond, requests } = this.#options;
     const nowMs = clock.monotonicMs();
     if (this.#requests !== requests()) {
       this.#requests = requests();
       this.#requestedMs = nowMs;
     }
-    this.#conditions.bytesPerSecond = bytesPerSecond();
-    this.#conditions.isServing = nowMs - this.#requestedMs < SERVING_MS;
+    this.#throttle.bytesPerSecond = bytesPerSecond();
+    this.#throttle.isServing = nowMs - this.#requestedMs < SERVING_MS;
   }
 
   #call<M extends keyof CleaningTask>(
@@ -126,24 +126,24 @@ export class CleanerThread implements CleaningExecutor {
     return this.#thread.call((id) => ({ kind: "call", id, method, parameters })) as ReturnType<CleaningTask[M]>;
   }
 
-  /** Calls the thread and polls `goOn`. If that throws, cancels the call and rethrows the error. */
-  async #watched<M extends "gather" | "write">(
+  /** Calls the thread and polls `throwIfAborted`. If that throws, cancels the call and rethrows the error. */
+  async #watched<M extends "collectKeys" | "write">(
     method: M,
     parameters: Parameters<CleaningTask[M]>,
-    goOn: () => void,
+    throwIfAborted: () => void,
   ): Promise<Awaited<ReturnType<CleaningTask[M]>>> {
     const { clock } = this.#options;
-    const conditions = this.#conditions;
+    const throttle = this.#throttle;
     let reason: unknown = null;
     const poll = () => {
       timer = clock.schedule(POLL_MS, poll);
-      this.#updateConditions();
+      this.#updateThrottle();
       if (reason !== null) return;
       try {
-        goOn();
+        throwIfAborted();
       } catch (error) {
         reason = error;
-        conditions.isEnding = true;
+        throttle.isEnding = true;
       }
     };
     let timer = clock.schedule(POLL_MS, poll);

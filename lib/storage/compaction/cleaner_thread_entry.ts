@@ -2,7 +2,7 @@
 
 import { systemClock } from "../../base/clock.ts";
 import type { FileHandle } from "../../volume/disk/disk.ts";
-import { makeThreadGiveWay, napThread } from "../../volume/disk/machine.ts";
+import { lowerThreadPriority, sleepThread } from "../../volume/disk/machine.ts";
 import { realDisk } from "../../volume/disk/real_disk.ts";
 import { CleaningInterrupted } from "./cleaner_pace.ts";
 import { type CleaningTask, InlineCleaningTask } from "./cleaning_task.ts";
@@ -18,7 +18,7 @@ import type { FromThread } from "../../base/async/thread.ts";
  */
 const RUN_MS = { whileServing: 0.2, otherwise: 0.5 };
 /** Sleep between runs while clients are being served. */
-const REST_MS = 0.6;
+const PAUSE_MS = 0.6;
 
 /** The thread's global scope. */
 declare const self: {
@@ -28,24 +28,24 @@ declare const self: {
 
 /** Serves calls from the main thread until this thread is terminated. */
 export function serveAsCleaner(): void {
-  makeThreadGiveWay();
+  lowerThreadPriority();
   // Kept until the next pass: V8 discards optimized code for an object shape once no such object is left.
   let work: CleaningTask | null = null;
   // An interrupted pass may still have a file to finish.
   const unfinished = new Map<string, FileHandle>();
   self.onmessage = ({ data }) => {
     if (data.kind === "begin") {
-      const conditions = new CleanerThrottle(data.conditions);
-      const goOn = () => {
-        if (conditions.isEnding) throw new CleaningInterrupted("compaction was cancelled");
+      const throttle = new CleanerThrottle(data.throttle);
+      const throwIfAborted = () => {
+        if (throttle.isEnding) throw new CleaningInterrupted("compaction was cancelled");
       };
       const pace = new CleanerPace({
         clock: systemClock,
-        bytesPerSecond: () => conditions.bytesPerSecond,
-        runMs: () => conditions.isServing ? RUN_MS.whileServing : RUN_MS.otherwise,
-        giveWay: (owedMs) => napThread(Math.max(owedMs, conditions.isServing ? REST_MS : 0)),
+        bytesPerSecond: () => throttle.bytesPerSecond,
+        runMs: () => throttle.isServing ? RUN_MS.whileServing : RUN_MS.otherwise,
+        yieldFor: (owedMs) => sleepThread(Math.max(owedMs, throttle.isServing ? PAUSE_MS : 0)),
       });
-      work = new InlineCleaningTask(data.order, { disk: realDisk, goOn, pace }, unfinished);
+      work = new InlineCleaningTask(data.plan, { disk: realDisk, throwIfAborted, pace }, unfinished);
     } else {
       const { id, method, parameters } = data;
       const run = work![method] as (...parameters: unknown[]) => Promise<unknown>;

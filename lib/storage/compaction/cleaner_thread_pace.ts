@@ -6,9 +6,9 @@ import type { Pace } from "./cleaner_pace.ts";
 /** Longest run without yielding, in ms. */
 const RUN_MS = 5;
 /** The throttle skips sleeps shorter than this, in ms. */
-const SHORTEST_WAIT_MS = 1;
+const MIN_PAUSE_MS = 1;
 /** Longest single sleep, so that a cancellation is noticed in between. */
-const LONGEST_REST_MS = 100;
+const MAX_PAUSE_MS = 100;
 
 export interface CleanerPaceOptions {
   readonly clock: Clock;
@@ -17,7 +17,7 @@ export interface CleanerPaceOptions {
   /** Returns how long to work before yielding. */
   runMs?(): number;
   /** Yields and waits `owedMs`. The default yields to the calling thread's event loop. */
-  giveWay?(owedMs: number): Promise<void> | void;
+  yieldFor?(owedMs: number): Promise<void> | void;
 }
 
 export class CleanerPace implements Pace {
@@ -37,17 +37,17 @@ export class CleanerPace implements Pace {
   }
 
   isDue(): boolean {
-    return this.#options.clock.monotonicMs() >= this.#runEndsMs || this.#debtMs() >= SHORTEST_WAIT_MS;
+    return this.#options.clock.monotonicMs() >= this.#runEndsMs || this.#debtMs() >= MIN_PAUSE_MS;
   }
 
-  async rest(): Promise<void> {
+  async pause(): Promise<void> {
     const {
       clock,
       runMs = () => RUN_MS,
-      giveWay = (owedMs) => owedMs === 0 ? yieldToEventLoop() : sleep(clock, owedMs),
+      yieldFor = (owedMs) => owedMs === 0 ? yieldToEventLoop() : sleep(clock, owedMs),
     } = this.#options;
     const debtMs = this.#debtMs();
-    await giveWay(debtMs < SHORTEST_WAIT_MS ? 0 : Math.min(debtMs, LONGEST_REST_MS));
+    await yieldFor(debtMs < MIN_PAUSE_MS ? 0 : Math.min(debtMs, MAX_PAUSE_MS));
     this.#runEndsMs = clock.monotonicMs() + runMs();
   }
 

@@ -2,7 +2,7 @@
  * The record processing of a compaction pass: reads segments and writes the retained records to temporary files. It
  * takes plain data and opens its own files, so it can run on a helper thread. It never changes the log itself.
  *
- * A pass first calls `gather` for each dirty segment in order, then `write` for each group from the start of the log.
+ * A pass first calls `collectKeys` for each dirty segment in order, then `write` for each group from the log start.
  * Segments are not removed while they are being read.
  */
 
@@ -19,7 +19,7 @@ import { KeyOffsets } from "./key_offsets.ts";
 import { LastRecords } from "./last_records.ts";
 
 /** Parameters of a pass. */
-export interface CleaningOrder {
+export interface CleaningPlan {
   /** Records below this offset were compacted by earlier passes. */
   readonly cleanedUpTo: number;
   /** Records at or past this offset are always kept. */
@@ -50,11 +50,11 @@ export interface CleaningFindings {
 
 /**
  * The work of one pass. Calls must not overlap, except for {@link finish}. They reject with {@link UncleanableError}
- * for damaged segments, with {@link DiskError}, or with any error from `goOn`.
+ * for damaged segments, with {@link DiskError}, or with any error from `throwIfAborted`.
  */
 export interface CleaningTask {
   /** Collects the keys of a dirty segment. Returns the first offset that did not fit, `UNLISTED_ABORT`, or null. */
-  gather(segment: SealedSegment): Promise<number | null>;
+  collectKeys(segment: SealedSegment): Promise<number | null>;
   /**
    * Writes the retained records of `group` to a new file at `path`. On failure, or if nothing changed, the caller must
    * remove the file. Otherwise it must call {@link finish}.
@@ -69,14 +69,14 @@ export interface CleaningTask {
 export interface CleaningParts {
   readonly disk: Disk;
   /** Called after each wait. Throws to abort the pass. */
-  goOn(): void;
+  throwIfAborted(): void;
 }
 
 /** Runs cleaning tasks, inline or on a helper thread. */
 export interface CleaningExecutor {
-  begin(order: CleaningOrder, parts: CleaningParts): CleaningTask;
+  begin(plan: CleaningPlan, parts: CleaningParts): CleaningTask;
   /** Signals that there is no work for now. */
-  rest(): void;
+  closeIfIdle(): void;
   /** Shuts the executor down. */
   close(): void;
 }
@@ -84,15 +84,15 @@ export interface CleaningExecutor {
 /** Returns an executor that runs tasks on the calling thread. */
 export function inlineCleaner(pace: Pace): CleaningExecutor {
   return {
-    begin: (order, parts) => new InlineCleaningTask(order, { ...parts, pace }),
-    rest: () => {},
+    begin: (plan, parts) => new InlineCleaningTask(plan, { ...parts, pace }),
+    closeIfIdle: () => {},
     close: () => {},
   };
 }
 
 /** A task that runs on the calling thread. */
 export class InlineCleaningTask implements CleaningTask {
-  readonly #order: CleaningOrder;
+  readonly #plan: CleaningPlan;
   readonly #parts: CleaningParts & { readonly pace: Pace };
   readonly #keys: KeyOffsets;
   readonly #last: LastRecords;
@@ -103,16 +103,16 @@ export class InlineCleaningTask implements CleaningTask {
 
   /** @param unfinished the open files that await {@link finish}, by path */
   constructor(
-    order: CleaningOrder,
+    plan: CleaningPlan,
     parts: CleaningParts & { readonly pace: Pace },
     unfinished = new Map<string, FileHandle>(),
   ) {
     this.#unfinished = unfinished;
-    this.#order = order;
+    this.#plan = plan;
     this.#parts = parts;
-    const { dedupeBytes: maxBytes, loadFactor, secret, cleanedUpTo, aborted } = order;
+    const { dedupeBytes: maxBytes, loadFactor, secret, cleanedUpTo, aborted } = plan;
     // Two double-size read buffers and two write buffers, plus headroom for rounding up to powers of two.
-    this.#buffers = new BufferPool(16 * order.ioBufferBytes);
+    this.#buffers = new BufferPool(16 * plan.ioBufferBytes);
     this.#keys = new KeyOffsets({ maxBytes, loadFactor, secret });
     this.#last = new LastRecords(cleanedUpTo, maxBytes / 8);
     this.#collector = new KeyCollector({
@@ -123,15 +123,15 @@ export class InlineCleaningTask implements CleaningTask {
     });
   }
 
-  async gather(segment: SealedSegment): Promise<number | null> {
+  async collectKeys(segment: SealedSegment): Promise<number | null> {
     const { disk } = this.#parts;
     await readBatches(disk, segment, this.#reading(), (bytes, start) => this.#collector.take(bytes, start));
     return this.#collector.fullAt;
   }
 
   async write(group: readonly SealedSegment[], path: string): Promise<CleanedGroup> {
-    const { indexIntervalBytes } = this.#order;
-    const cleaner = this.#cleaner ??= this.#judge();
+    const { indexIntervalBytes } = this.#plan;
+    const cleaner = this.#cleaner ??= this.#createCleaner();
     const options = { ...this.#reading(), disk: this.#parts.disk, cleaner, indexIntervalBytes };
     const { file, ...cleaned } = await writeCleaned(group, path, options);
     if (file !== null) this.#unfinished.set(path, file);
@@ -156,8 +156,8 @@ export class InlineCleaningTask implements CleaningTask {
   }
 
   /** Creates a batch cleaner from the keys collected so far. */
-  #judge(): BatchCleaner {
-    const { aborted, producers, endOffset, nowMs, deleteRetentionMs } = this.#order;
+  #createCleaner(): BatchCleaner {
+    const { aborted, producers, endOffset, nowMs, deleteRetentionMs } = this.#plan;
     return new BatchCleaner({
       ...{ keys: this.#keys, last: this.#last, producers, nowMs, deleteRetentionMs, pace: this.#parts.pace },
       transactions: new CleanedTransactions(aborted),
@@ -166,7 +166,7 @@ export class InlineCleaningTask implements CleaningTask {
   }
 
   #reading() {
-    const { pace, goOn } = this.#parts;
-    return { pace, goOn, bufferBytes: this.#order.ioBufferBytes, buffers: this.#buffers };
+    const { pace, throwIfAborted } = this.#parts;
+    return { pace, throwIfAborted, bufferBytes: this.#plan.ioBufferBytes, buffers: this.#buffers };
   }
 }

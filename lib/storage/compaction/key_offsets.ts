@@ -26,7 +26,7 @@ const FIRST_SLOTS = 1024;
 /** Load factor at which the table grows, until it reaches its maximum size. */
 const GROW_AT = 0.6;
 /** Slots moved between checks of whether to yield. */
-const SLOTS_A_STEP = 4096;
+const SLOTS_PER_STEP = 4096;
 
 export interface KeyOffsetsOptions {
   /** Memory for the table. */
@@ -111,7 +111,7 @@ export class KeyOffsets {
     this.#doubles = new Float64Array(this.#slots * SLOT_DOUBLES);
     this.#words = new Int32Array(this.#doubles.buffer);
     for (let slot = 0; slot < slots; slot++) {
-      if (slot % SLOTS_A_STEP === 0 && pace.isDue()) await pace.rest();
+      if (slot % SLOTS_PER_STEP === 0 && pace.isDue()) await pace.pause();
       const offset = doubles[slot * SLOT_DOUBLES + OFFSET];
       if (offset === 0) continue;
       const from = slot * SLOT_WORDS;

@@ -6,9 +6,9 @@
  * the bitmap are allocated on demand, up to a memory limit.
  */
 
-const OFFSETS_A_PIECE = 1 << 16;
-const WORDS_A_PLANE = OFFSETS_A_PIECE / 32;
-const PIECE_BYTES = 2 * WORDS_A_PLANE * 4;
+const OFFSETS_PER_PIECE = 1 << 16;
+const WORDS_PER_PLANE = OFFSETS_PER_PIECE / 32;
+const PIECE_BYTES = 2 * WORDS_PER_PLANE * 4;
 
 /** Which records of a batch are retained: none, all, or unknown until it is inspected (`markForInspection`). */
 export type KeptRecords = "none" | "all" | "inspect";
@@ -33,49 +33,49 @@ export class LastRecords {
   /** Unmarks a record that a later one has superseded. */
   delete(offset: number): void {
     if (offset < this.from) return;
-    const piece = this.#pieces.get(Math.floor(offset / OFFSETS_A_PIECE));
-    const bit = offset % OFFSETS_A_PIECE;
+    const piece = this.#pieces.get(Math.floor(offset / OFFSETS_PER_PIECE));
+    const bit = offset % OFFSETS_PER_PIECE;
     if (piece !== undefined) piece[bit >>> 5] &= ~(1 << (bit & 31));
   }
 
   /** Marks the batch containing `offset` for inspection. Returns false if the bitmap is full. */
   markForInspection(offset: number): boolean {
-    return this.#set(offset, WORDS_A_PLANE);
+    return this.#set(offset, WORDS_PER_PLANE);
   }
 
   /** Whether the record at `offset` is the last of its key. */
   has(offset: number): boolean {
-    const bit = offset % OFFSETS_A_PIECE;
-    const piece = this.#pieces.get(Math.floor(offset / OFFSETS_A_PIECE));
+    const bit = offset % OFFSETS_PER_PIECE;
+    const piece = this.#pieces.get(Math.floor(offset / OFFSETS_PER_PIECE));
     return piece !== undefined && (piece[bit >>> 5] & (1 << (bit & 31))) !== 0;
   }
 
   /** Classifies a batch with `count` records at offsets `first` to `last`. */
   verdictOn(first: number, last: number, count: number): KeptRecords {
-    if (first < this.from || last - first >= OFFSETS_A_PIECE) return "inspect";
+    if (first < this.from || last - first >= OFFSETS_PER_PIECE) return "inspect";
     let found = 0;
     for (let offset = first; offset <= last;) {
-      const bit = offset % OFFSETS_A_PIECE;
-      const piece = this.#pieces.get(Math.floor(offset / OFFSETS_A_PIECE));
+      const bit = offset % OFFSETS_PER_PIECE;
+      const piece = this.#pieces.get(Math.floor(offset / OFFSETS_PER_PIECE));
       // Up to the end of this word, or to the last offset.
       const bits = Math.min(32 - (bit & 31), last - offset + 1);
       offset += bits;
       if (piece === undefined) continue;
       const mask = (bits === 32 ? -1 : (1 << bits) - 1) << (bit & 31);
-      if ((piece[WORDS_A_PLANE + (bit >>> 5)] & mask) !== 0) return "inspect";
+      if ((piece[WORDS_PER_PLANE + (bit >>> 5)] & mask) !== 0) return "inspect";
       found += bitCount(piece[bit >>> 5] & mask);
     }
     return found === 0 ? "none" : found === count ? "all" : "inspect";
   }
 
   #set(offset: number, plane: number): boolean {
-    const index = Math.floor(offset / OFFSETS_A_PIECE);
+    const index = Math.floor(offset / OFFSETS_PER_PIECE);
     let piece = this.#pieces.get(index);
     if (piece === undefined) {
       if (this.#pieces.size >= this.#maxPieces) return false;
-      this.#pieces.set(index, piece = new Int32Array(2 * WORDS_A_PLANE));
+      this.#pieces.set(index, piece = new Int32Array(2 * WORDS_PER_PLANE));
     }
-    const bit = offset % OFFSETS_A_PIECE;
+    const bit = offset % OFFSETS_PER_PIECE;
     piece[plane + (bit >>> 5)] |= 1 << (bit & 31);
     return true;
   }

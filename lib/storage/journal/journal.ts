@@ -17,13 +17,13 @@ import type { ChangeFeed, JournalRecord } from "./change_feed.ts";
 import {
   batchesOf,
   begin,
+  findJournalFiles,
   type JournalLocation,
   type KeyValue,
   markOf,
   readState,
   removeOthers,
   snapshotOf,
-  survey,
 } from "./journal_files.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
 import { concatenate } from "../../protocol/records/concatenate.ts";
@@ -92,11 +92,11 @@ export class Journal {
   static async open(options: JournalOptions): Promise<Journal> {
     const { disk, folder, epoch } = options;
     await makeDurableFolder(disk, folder);
-    let found = await survey(options);
+    let found = await findJournalFiles(options);
     for (;;) {
       const state = await readState(disk, folder, found.newest, options.isInFeed);
       const before = found.newest?.name;
-      found = await survey(options);
+      found = await findJournalFiles(options);
       // The previous owner may have switched to a new snapshot meanwhile and removed the files just read.
       if (found.newest?.name !== before) continue;
       if (state === null) throw new DiskError("not-found", "read file", `${folder}/${before}`);

@@ -73,7 +73,7 @@ function parseName(name: string): FileName | null {
 }
 
 /** Finds the newest snapshot and the last file. @throws {KafkaError} NOT_COORDINATOR if a later epoch owns them */
-export async function survey({ disk, folder, epoch }: JournalLocation) {
+export async function findJournalFiles({ disk, folder, epoch }: JournalLocation) {
   const files = (await listUncached(disk, folder)).flatMap(({ name }) => parseName(name) ?? []);
   const newest = files.findLast(({ isSnapshot }) => isSnapshot);
   if (newest !== undefined && newest.epoch > epoch) {

@@ -68,13 +68,13 @@ export class TailMemory {
 
   /**
    * Releases a chunk. For {@link MemoryTail} only.
-   * @param mayServeAgain whether it can be reused, because no write of it is in flight
+   * @param isReusable whether it can be reused, because no write of it is in flight
    */
-  giveBack(chunk: Chunk, mayServeAgain: boolean): void {
+  release(chunk: Chunk, isReusable: boolean): void {
     this.#chunks.delete(chunk);
     this.#keptBytes -= chunk.bytes.byteLength;
     const isFullSize = chunk.bytes.byteLength === MAX_CHUNK_BYTES;
-    if (mayServeAgain && isFullSize) this.#spare.push(new WeakRef(chunk.bytes));
+    if (isReusable && isFullSize) this.#spare.push(new WeakRef(chunk.bytes));
   }
 
   #makeRoom(newest: Chunk | null): void {
@@ -167,7 +167,7 @@ export class MemoryTail {
   dropThrough(chunk: Chunk): boolean {
     if (chunk.position + chunk.length > this.#writtenPosition) return false;
     const count = this.#chunks.indexOf(chunk) + 1;
-    for (const dropped of this.#chunks.splice(0, count)) this.#memory.giveBack(dropped, true);
+    for (const dropped of this.#chunks.splice(0, count)) this.#memory.release(dropped, true);
     return true;
   }
 
@@ -175,7 +175,7 @@ export class MemoryTail {
   close(): void {
     const unwritten = this.#endPosition - this.#writtenPosition;
     this.#writtenPosition = this.#endPosition;
-    for (const chunk of this.#chunks) this.#memory.giveBack(chunk, false);
+    for (const chunk of this.#chunks) this.#memory.release(chunk, false);
     this.#chunks = [];
     this.#memory.addUnwritten(-unwritten);
   }

@@ -128,7 +128,7 @@ interface Parsed<T> {
   readonly bytes: Uint8Array;
   readonly value: T;
   /** The attributes that the file had just before it was read, and since when it is known to have them. */
-  seen?: { readonly mark: string; readonly sinceMs: number; isSettled: boolean };
+  seen?: { readonly attributes: string; readonly sinceMs: number; isSettled: boolean };
 }
 
 /** From this size on, checking a file's attributes costs less than reading it. */
@@ -138,7 +138,7 @@ const SETTLED_MS = 3000;
 /** For this long after a change, the file is read without first checking its attributes. */
 const BURST_MS = 500;
 /** Timeout of the attribute check, after which the file is read: unlike an open, a read fails on a hung volume. */
-const MARK_TIMEOUT_MS = 1000;
+const STAT_TIMEOUT_MS = 1000;
 
 /** A JSON file that is read repeatedly; see {@link readJson}. */
 export class JsonFile<T> {
@@ -162,15 +162,15 @@ export class JsonFile<T> {
     if (clock === undefined || last === null || last.bytes.length < LARGE_FILE_BYTES) return await this.#read();
     // Changes come in bursts, and checking the attributes would delay each of them.
     if (clock.monotonicMs() - this.#changedAtMs < BURST_MS) return await this.#read();
-    const marking = freshMarkOf(this.disk, this.path).catch(ignoreDiskError);
-    const mark = await finishesWithin(clock, MARK_TIMEOUT_MS, marking) ? await marking : undefined;
+    const checking = freshAttributesOf(this.disk, this.path).catch(ignoreDiskError);
+    const attributes = await finishesWithin(clock, STAT_TIMEOUT_MS, checking) ? await checking : undefined;
     const nowMs = clock.monotonicMs();
     const { seen } = last;
-    if (seen?.isSettled && seen.mark === mark) return last.value;
+    if (seen?.isSettled && seen.attributes === attributes) return last.value;
     const value = await this.#read();
-    if (value === last.value && mark !== undefined) {
-      if (seen?.mark === mark) seen.isSettled ||= nowMs - seen.sinceMs >= SETTLED_MS;
-      else last.seen = { mark, sinceMs: nowMs, isSettled: false };
+    if (value === last.value && attributes !== undefined) {
+      if (seen?.attributes === attributes) seen.isSettled ||= nowMs - seen.sinceMs >= SETTLED_MS;
+      else last.seen = { attributes, sinceMs: nowMs, isSettled: false };
     }
     return value;
   }
@@ -213,7 +213,7 @@ export class JsonFile<T> {
 }
 
 /** Returns a file's identity, size and modification time. A network file system caches them until it is opened. */
-async function freshMarkOf(disk: Disk, path: string): Promise<string> {
+async function freshAttributesOf(disk: Disk, path: string): Promise<string> {
   const handle = await disk.open(path, "read");
   const identity = await handle.identity().finally(() => handle.close());
   const { size, modifiedMs } = await disk.stat(path);
@@ -232,7 +232,7 @@ async function visibleContentOf(disk: Disk, path: string): Promise<Uint8Array | 
 /** Retries for a file that may be briefly invisible. Bounded, because the leftovers of a crash can look the same. */
 const REREADS = 20;
 /** The names that NFS and FUSE give to a file that is replaced or removed while open. */
-const silly = /^\.(nfs[0-9a-f]+|fuse_hidden[0-9a-f]+)$/i;
+const SILLY_RENAMED = /^\.(nfs[0-9a-f]+|fuse_hidden[0-9a-f]+)$/i;
 
 /** Reads a whole file. Returns null if it does not exist. @throws {DiskError} */
 export async function readIfExists(disk: Disk, path: string): Promise<Uint8Array | null> {
@@ -250,7 +250,7 @@ async function mayBeHidden(disk: Disk, path: string): Promise<boolean> {
   try {
     const entries = await disk.list(folderOf(path));
     return entries.some((entry) =>
-      entry.name === name || silly.test(entry.name) ||
+      entry.name === name || SILLY_RENAMED.test(entry.name) ||
       (entry.name.startsWith(`.${name}.`) && isTemporaryName(entry.name))
     );
   } catch (error) {

@@ -15,12 +15,12 @@ export type Freshness = "cached" | "current";
  */
 export async function listUncached(disk: Disk, folder: string): Promise<Entry[]> {
   for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
-    const change = temporaryName(disk, PROBE);
-    await (await disk.open(`${folder}/${change}`, "create")).close();
-    const entries = await disk.list(folder).finally(() => disk.remove(`${folder}/${change}`).catch(ignoreNotFound));
+    const probe = temporaryName(disk, PROBE);
+    await (await disk.open(`${folder}/${probe}`, "create")).close();
+    const entries = await disk.list(folder).finally(() => disk.remove(`${folder}/${probe}`).catch(ignoreNotFound));
     // Remove probe files left by crashes. Removing that of a live process does no harm.
     for (const { name } of entries.filter(isProbe)) {
-      if (name !== change) await disk.remove(`${folder}/${name}`).catch(ignoreNotFound);
+      if (name !== probe) await disk.remove(`${folder}/${name}`).catch(ignoreNotFound);
     }
     // Retry if empty: another process removed the probe file, or Deno 2.6 reported an unreadable folder as empty.
     if (entries.length > 0) return entries.filter((entry) => !isProbe(entry));

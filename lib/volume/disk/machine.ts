@@ -122,7 +122,7 @@ const NICENESS = 5;
  * Lowers the priority of the calling thread; its file I/O threads inherit it. Linux only: elsewhere the call would
  * affect the whole process.
  */
-export function makeThreadGiveWay(): void {
+export function lowerThreadPriority(): void {
   if (Deno.build.os !== "linux") return;
   try {
     setPriority(NICENESS);
@@ -132,11 +132,11 @@ export function makeThreadGiveWay(): void {
 }
 
 /** Never notified, so a wait on it always times out. */
-const BED = new Int32Array(new SharedArrayBuffer(4));
+const SLEEP_CELL = new Int32Array(new SharedArrayBuffer(4));
 
 /** Blocks this thread for `ms`, at least for the OS minimum of about 60 µs, so that other threads get its CPU. */
-export function napThread(ms: number): void {
-  Atomics.wait(BED, 0, 0, Math.max(ms, 0.01));
+export function sleepThread(ms: number): void {
+  Atomics.wait(SLEEP_CELL, 0, 0, Math.max(ms, 0.01));
 }
 
 /** Fills `bytes` so that no file system can compress or deduplicate them, and returns them. */

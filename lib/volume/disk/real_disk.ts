@@ -105,10 +105,10 @@ class RealFileHandle implements FileHandle {
 
   #exclusively<T>(operation: string, run: () => Promise<T>): Promise<T> {
     if (this.#closing !== null) return Promise.reject(new DiskError("closed", operation, this.path));
-    return this.#mutex.run(() => this.#alone(operation, run));
+    return this.#mutex.run(() => this.#runLocked(operation, run));
   }
 
-  async #alone<T>(operation: string, run: () => Promise<T>): Promise<T> {
+  async #runLocked<T>(operation: string, run: () => Promise<T>): Promise<T> {
     try {
       return await run();
     } catch (error) {

@@ -87,13 +87,13 @@ export class FolderSpace {
   async start(writer: FolderWriter): Promise<void> {
     const { disk, clock, folder } = this.options;
     const ballast = Ballast.of(disk, folder, writer.nodeId);
-    const tend = () => this.#ballastMutex.run(() => this.#tend(ballast)).catch(ignoreDiskError);
+    const resizeBallast = () => this.#ballastMutex.run(() => this.#resizeBallast(ballast)).catch(ignoreDiskError);
     this.#writer = writer;
-    this.#timer = onTicks(clock, CHECK_INTERVAL_MS, () => this.#measure().then(tend));
+    this.#timer = onTicks(clock, CHECK_INTERVAL_MS, () => this.#measure().then(resizeBallast));
     const first = this.#measure().then(async () => {
       const wasFull = await ballast.size().catch(ignoreDiskError) === 0;
-      const tending = tend();
-      if (wasFull) await tending;
+      const resizing = resizeBallast();
+      if (wasFull) await resizing;
     });
     await finishesWithin(clock, CHECK_INTERVAL_MS, first);
   }
@@ -141,7 +141,7 @@ export class FolderSpace {
   }
 
   /** Resizes the ballast to its configured size, if there is room. */
-  async #tend(ballast: Ballast): Promise<void> {
+  async #resizeBallast(ballast: Ballast): Promise<void> {
     const { clock, config } = this.options;
     const { signal } = this.#stopping;
     if (signal.aborted) return;

@@ -110,7 +110,9 @@ export class GuardedDisk implements Disk {
         if (hang !== null && (hungMs += STOP_POLL_MS) > STOP_GRACE_MS) throw new Error(hang);
       }
     } finally {
-      for (const share of [this.#sessions, this.#control, ...this.#folders.map(({ threads }) => threads)]) share.rest();
+      for (const share of [this.#sessions, this.#control, ...this.#folders.map(({ threads }) => threads)]) {
+        share.stopTimer();
+      }
     }
   }
 

@@ -122,7 +122,7 @@ export class ThreadShare {
   }
 
   /** Stops the timer. A later operation starts it again. */
-  rest(): void {
+  stopTimer(): void {
     this.#ticker?.cancel();
     this.#ticker = null;
   }
@@ -177,11 +177,11 @@ export class ThreadShare {
     // Replace the collections: in V8's old generation they keep deleted entries alive, which slows minor GCs.
     this.#scopes = new Map();
     this.#running = new Set();
-    if (this.options.isQuiet) this.rest();
+    if (this.options.isQuiet) this.stopTimer();
   }
 
   #tick(): void {
-    if (this.#running.size === 0) return this.rest();
+    if (this.#running.size === 0) return this.stopTimer();
     const hungBefore = this.#hung;
     for (const task of this.#running) {
       if (++task.ticks === SLOW_TICKS) this.#slow++;

@@ -137,7 +137,7 @@ function seeded(name: string, run: (world: DamagedLog) => Promise<void>): void {
 seeded("A flipped bit in a base offset loses nothing, through takeovers and compaction", async (world) => {
   await world.fill();
   await world.flip(8);
-  const executor = inlineCleaner({ moved() {}, isDue: () => false, rest: () => Promise.resolve() });
+  const executor = inlineCleaner({ moved() {}, isDue: () => false, pause: () => Promise.resolve() });
   for (let leader = 0; leader < 2; leader++) {
     const log = await world.takeOver({ compacts: true, segmentBytes: 100_000 });
     assert.equal(log.logEndOffset, world.model.length);

@@ -38,7 +38,7 @@ export function joinGroupHandler(
         protocolType,
         needsKnownId: apiVersion >= KNOWN_ID_SINCE,
         knowsSkipAssignment: apiVersion >= SKIP_ASSIGNMENT_SINCE,
-        facts: {
+        metadata: {
           instanceId: groupInstanceId,
           clientId: clientId ?? "",
           clientHost: `/${clientHost}`,

@@ -146,7 +146,7 @@ class Fetching {
       reading.release();
       const end = await waitForBytes(watched, {
         missingBytes,
-        patienceMs: Math.max(0, this.#deadlineMs - this.broker.clock.monotonicMs()),
+        timeoutMs: Math.max(0, this.#deadlineMs - this.broker.clock.monotonicMs()),
         clock: this.broker.clock,
         signal: this.context.signal,
       });

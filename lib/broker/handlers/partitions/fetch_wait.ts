@@ -20,14 +20,14 @@ export interface WaitedFor {
 
 /**
  * Waits on partitions for `missingBytes` more bytes, or until one of them closes.
- * @param patienceMs longest wait in ms
+ * @param timeoutMs longest wait in ms
  * @param signal aborted when the client's connection is gone
  */
 export function waitForBytes(
   waitedFor: readonly WaitedFor[],
-  { missingBytes, patienceMs, clock, signal }: {
+  { missingBytes, timeoutMs, clock, signal }: {
     readonly missingBytes: number;
-    readonly patienceMs: number;
+    readonly timeoutMs: number;
     readonly clock: Clock;
     readonly signal: AbortSignal;
   },
@@ -46,7 +46,7 @@ export function waitForBytes(
       for (const partition of partitions) partition.unwatch(watcher);
       resolve(why);
     };
-    const timer = clock.schedule(patienceMs, () => end("time"));
+    const timer = clock.schedule(timeoutMs, () => end("time"));
     signal.addEventListener("abort", gone);
     for (const partition of partitions) partition.watch(watcher);
     if (signal.aborted) gone();

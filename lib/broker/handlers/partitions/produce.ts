@@ -154,7 +154,7 @@ class Production {
       this.#forEach((write) => {
         this.#append(write, admission);
         if (isTransient(write.reply.errorCode)) {
-          this.broker.awaitedRetries.note(write.destination, originOf(write.records));
+          this.broker.awaitedRetries.record(write.destination, originOf(write.records));
         }
       }));
     return andThen(appended, () => this.#respond());
@@ -218,7 +218,7 @@ class Production {
     const { transactionalId } = this.request;
     if (transactionalId === null) return null;
     const joins = this.context.apiVersion >= JOINS_SINCE;
-    const places: TopicPartition[] = [];
+    const participants: TopicPartition[] = [];
     const firsts: [topicId: string, index: number, BatchOrigin][] = [];
     let producer: ProducerIdentity | null = null;
     for (const { topic, records, reply: { index, errorCode } } of this.#writes) {
@@ -233,13 +233,13 @@ class Production {
       }
       const partition = this.broker.partitions.get(topic.name, index);
       if (partition === undefined) continue;
-      places.push({ topic: topic.name, partition: index });
+      participants.push({ topic: topic.name, partition: index });
       const first = firstOf(records, partition.openLog);
       if (first !== null) firsts.push([topic.topicId, index, first]);
     }
     if (producer === null) return null;
-    for (const first of firsts) this.firstSequences.note(...first, joins);
-    return participate(this.broker, transactionalId, producer, places, joins);
+    for (const first of firsts) this.firstSequences.record(...first, joins);
+    return participate(this.broker, transactionalId, producer, participants, joins);
   }
 
   /** Returns the log that a write can go to at this moment. If there is none, the write is refused. */
@@ -373,7 +373,7 @@ class Production {
     // The connection is closed, so this reply is never sent.
     if (errorCode === null) return fail(reply, ErrorCode.REQUEST_TIMED_OUT);
     if (errorCode !== ErrorCode.NONE) {
-      this.broker.awaitedRetries.note(destination, origin);
+      this.broker.awaitedRetries.record(destination, origin);
       fail(reply, this.#unlessDeleted(topic, errorCode));
     } else if (!await this.broker.session.confirm()) fail(reply, ErrorCode.NOT_LEADER_OR_FOLLOWER);
   }

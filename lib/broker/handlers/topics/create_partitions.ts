@@ -67,14 +67,14 @@ async function grow(
     return internalTopicRefusal(spec.name) ??
       unknownTopic(spec.name);
   }
-  const facts = planContext(broker);
+  const cluster = planContext(broker);
   const replicationFactor = broker.cluster.leadershipOf(topic.name, 0)?.replicas?.length;
   if (validateOnly) {
-    const plan = planPartitions(spec, { ...topic, replicationFactor }, facts);
+    const plan = planPartitions(spec, { ...topic, replicationFactor }, cluster);
     return isRefusal(plan) ? plan : null;
   }
   const admit = (present: Topic) => {
-    const plan = planPartitions(spec, { ...present, replicationFactor }, facts);
+    const plan = planPartitions(spec, { ...present, replicationFactor }, cluster);
     return isRefusal(plan) ? plan : quota.take(spec.count - present.partitionCount) ?? plan;
   };
   const outcome = await changeWithin(

@@ -55,7 +55,7 @@ async function commit(broker: Serving, request: Request, apiVersion: number, acc
   const { groups, topics } = broker;
   const { transactionalId, groupId, producerId } = request;
   const offsets: OffsetToCommit[] = [];
-  const places: { errorCode: number }[] = [];
+  const results: { errorCode: number }[] = [];
   const answered = request.topics.map(({ name, partitions }) => {
     const denial = access.check("Read", "topic", name);
     const { topicId, partitionCount: count = 0 } = topics.readable.get(name) ?? {};
@@ -65,8 +65,8 @@ async function commit(broker: Serving, request: Request, apiVersion: number, acc
         if (denial || partitionIndex < 0 || partitionIndex >= count) {
           return { partitionIndex, errorCode: denial || ErrorCode.UNKNOWN_TOPIC_OR_PARTITION as number };
         }
-        const place = { partitionIndex, errorCode: ErrorCode.NONE as number };
-        places.push(place);
+        const result = { partitionIndex, errorCode: ErrorCode.NONE as number };
+        results.push(result);
         offsets.push({
           topic: name,
           topicId,
@@ -75,18 +75,18 @@ async function commit(broker: Serving, request: Request, apiVersion: number, acc
           leaderEpoch: committedLeaderEpoch,
           metadata: committedMetadata ?? "",
         });
-        return place;
+        return result;
       }),
     };
   });
   if (offsets.length === 0) return { throttleTimeMs: 0, topics: answered };
   const refusal = groupId === "" ? ErrorCode.INVALID_GROUP_ID : groups.of(groupId).availability;
-  const place = groupParticipant(groupId);
+  const participant = groupParticipant(groupId);
   const admission = refusal !== ErrorCode.NONE
     ? null
-    : await participate(broker, transactionalId, request, [place], apiVersion >= JOINS_SINCE);
+    : await participate(broker, transactionalId, request, [participant], apiVersion >= JOINS_SINCE);
   // No await between this check and the commit: offsets added after the end marker would stay pending forever.
-  const verdict = refusal || groups.of(groupId).availability || (admission?.refusalOf(place) ?? ErrorCode.NONE);
+  const verdict = refusal || groups.of(groupId).availability || (admission?.refusalOf(participant) ?? ErrorCode.NONE);
   // Drop offsets of a topic that was deleted meanwhile, or a new topic with its name would inherit them.
   const isPresent = offsets.map(({ topic, topicId }) => topics.readable.get(topic)?.topicId === topicId);
   const committing = verdict !== ErrorCode.NONE ? errorFor(verdict, apiVersion) : groups.of(groupId).commit({
@@ -105,9 +105,9 @@ async function commit(broker: Serving, request: Request, apiVersion: number, acc
   return later(
     within(broker.clock, limitMs, Promise.resolve(committing), late).then((outcome) => {
       let taken = 0;
-      places.forEach((place, at) => {
-        if (!isPresent[at]) place.errorCode = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
-        else place.errorCode = Array.isArray(outcome) ? outcome[taken++] : outcome;
+      results.forEach((result, at) => {
+        if (!isPresent[at]) result.errorCode = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
+        else result.errorCode = Array.isArray(outcome) ? outcome[taken++] : outcome;
       });
       return { throttleTimeMs: 0, topics: answered };
     }),

@@ -6,7 +6,7 @@
 import { writeTxnMarkersRequest, writeTxnMarkersResponse } from "../../../protocol/messages/write_txn_markers.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import { YieldingItems } from "../../../base/async/yielding.ts";
-import { endHere, type EndingBroker } from "../../shards/transaction_markers.ts";
+import { type EndingBroker, endLocally } from "../../shards/transaction_markers.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import type { AccessRule, CheckingHandler } from "../shared/guard.ts";
 
@@ -59,7 +59,7 @@ async function write(
       partitionIndex,
       errorCode: marker === null
         ? ErrorCode.INVALID_PRODUCER_ID_MAPPING
-        : await endHere(broker, { topic: name, partition: partitionIndex }, marker),
+        : await endLocally(broker, { topic: name, partition: partitionIndex }, marker),
     })),
   }));
   return { producerId, topics };

@@ -55,10 +55,10 @@ export class ClassicAnswers {
   }
 
   join(answer: (reply: JoinReply) => void, generation: Generation, member: GroupMember): void {
-    this.giveJoin(answer, joinReplyFor(generation, member));
+    this.sendJoin(answer, joinReplyFor(generation, member));
   }
 
-  giveJoin(answer: (reply: JoinReply) => void, reply: JoinReply): void {
+  sendJoin(answer: (reply: JoinReply) => void, reply: JoinReply): void {
     this.#effects.answer(() => answer(reply), (code) => answer(refusedJoin(code, reply.memberId)));
   }
 
@@ -77,7 +77,7 @@ export function joinReplyFor(generation: Generation, { memberId }: GroupMember):
   const { generationId, protocolType, protocolName, leaderId } = generation;
   const members = memberId !== leaderId ? [] : Array.from(generation.members.values(), (one) => ({
     memberId: one.memberId,
-    groupInstanceId: one.facts.instanceId,
+    groupInstanceId: one.metadata.instanceId,
     metadata: one.metadataFor(protocolName),
   }));
   return {

@@ -64,12 +64,12 @@ export class ClassicGroup {
   }
 
   /** Restores a member after a restart or downgrade. */
-  restore(memberId: string, facts: MemberMetadata, assignment: Uint8Array, nowMs: number): void {
-    const member = new GroupMember(memberId, facts);
+  restore(memberId: string, metadata: MemberMetadata, assignment: Uint8Array, nowMs: number): void {
+    const member = new GroupMember(memberId, metadata);
     member.assignment = assignment;
     member.isNew = false;
     this.#members.enter(member);
-    this.#wakeBy(member.heard(nowMs));
+    this.#wakeBy(member.renewSession(nowMs));
   }
 
   /** Sets the generation's protocol, once all its members are present. */
@@ -93,7 +93,7 @@ export class ClassicGroup {
   }
 
   join(request: JoinRequest, answer: (reply: JoinReply) => void, limits: GroupLimits, nowMs: number): void {
-    const { memberId, protocolType, facts: { instanceId, protocols } } = request;
+    const { memberId, protocolType, metadata: { instanceId, protocols } } = request;
     const refuse = (code: ErrorCode, id = memberId) => answer(refusedJoin(code, id));
     if (!this.#hasRoomFor(request, limits.maxSize)) return refuse(ErrorCode.GROUP_MAX_SIZE_REACHED, "");
     if (!this.#supports(protocolType, protocols)) return refuse(ErrorCode.INCONSISTENT_GROUP_PROTOCOL);
@@ -112,11 +112,11 @@ export class ClassicGroup {
         return this.#rejoin(member, request, answer, limits, nowMs);
       case "CompletingRebalance":
         if (!isSame) return this.#rejoin(member, request, answer, limits, nowMs);
-        this.#wakeBy(member.heard(nowMs));
+        this.#wakeBy(member.renewSession(nowMs));
         return this.#answers.join(answer, this, member);
       case "Stable":
         if (!isSame || memberId === this.leaderId) return this.#rejoin(member, request, answer, limits, nowMs);
-        this.#wakeBy(member.heard(nowMs));
+        this.#wakeBy(member.renewSession(nowMs));
         return this.#answers.join(answer, this, member);
     }
   }
@@ -128,8 +128,10 @@ export class ClassicGroup {
     const member = this.members.get(memberId)!;
     if (disagree(protocolType, this.protocolType)) return answer(refusedSync(ErrorCode.INCONSISTENT_GROUP_PROTOCOL));
     if (disagree(protocolName, this.protocolName)) {
-      const wasTold = this.#isInherited && protocolName === member.facts.protocols[0].name;
-      return answer(refusedSync(wasTold ? ErrorCode.REBALANCE_IN_PROGRESS : ErrorCode.INCONSISTENT_GROUP_PROTOCOL));
+      const isOwnProtocol = this.#isInherited && protocolName === member.metadata.protocols[0].name;
+      return answer(
+        refusedSync(isOwnProtocol ? ErrorCode.REBALANCE_IN_PROGRESS : ErrorCode.INCONSISTENT_GROUP_PROTOCOL),
+      );
     }
     switch (this.state) {
       case "Empty":
@@ -140,14 +142,14 @@ export class ClassicGroup {
         if (memberId === this.leaderId && bytesIn(assignments) > MAX_GROUP_BYTES) {
           return answer(refusedSync(ErrorCode.MESSAGE_TOO_LARGE));
         }
-        this.#wakeBy(member.heard(nowMs));
+        this.#wakeBy(member.renewSession(nowMs));
         this.#answers.refuseSync(member, ErrorCode.REBALANCE_IN_PROGRESS);
         member.sync = answer;
         member.owesSync = false;
         if (memberId === this.leaderId) this.#assign(assignments, nowMs);
         return;
       case "Stable":
-        this.#wakeBy(member.heard(nowMs));
+        this.#wakeBy(member.renewSession(nowMs));
         member.owesSync = false;
         return this.#answers.sync(answer, this, member);
     }
@@ -156,7 +158,7 @@ export class ClassicGroup {
   heartbeat(memberId: string, instanceId: string | null, generationId: number, nowMs: number): ErrorCode {
     const problem = this.#members.problemOf(memberId, instanceId) || this.#generationProblem(generationId);
     if (problem !== ErrorCode.NONE) return problem;
-    this.#wakeBy(this.members.get(memberId)!.heard(nowMs));
+    this.#wakeBy(this.members.get(memberId)!.renewSession(nowMs));
     return this.state === "PreparingRebalance" ? ErrorCode.REBALANCE_IN_PROGRESS : ErrorCode.NONE;
   }
 
@@ -180,14 +182,14 @@ export class ClassicGroup {
     if (generationId < 0 && this.state === "Empty") return ErrorCode.NONE;
     const problem = this.#members.problemOf(memberId, instanceId) || this.#generationProblem(generationId);
     if (problem !== ErrorCode.NONE) return problem;
-    this.#wakeBy(this.members.get(memberId)!.heard(nowMs));
+    this.#wakeBy(this.members.get(memberId)!.renewSession(nowMs));
     return this.state === "CompletingRebalance" ? ErrorCode.REBALANCE_IN_PROGRESS : ErrorCode.NONE;
   }
 
   /** Handles all deadlines that have passed. */
   advance(nowMs: number, wallMs: number): void {
     if (nowMs < this.wakeMs) return;
-    this.#pending.lapse(nowMs);
+    this.#pending.expire(nowMs);
     if (this.#syncEndMs <= nowMs) {
       this.#syncEndMs = Infinity;
       const silent = [...this.members.values()].filter(({ owesSync }) => owesSync);
@@ -217,13 +219,13 @@ export class ClassicGroup {
     return generationId === this.generationId ? ErrorCode.NONE : ErrorCode.ILLEGAL_GENERATION;
   }
 
-  #hasRoomFor({ memberId, facts }: JoinRequest, maxSize: number): boolean {
+  #hasRoomFor({ memberId, metadata }: JoinRequest, maxSize: number): boolean {
     // A returning static member replaces itself.
-    const { instanceId } = facts;
+    const { instanceId } = metadata;
     const member = memberId === "" && instanceId !== null
       ? this.#members.byInstance(instanceId)
       : this.members.get(memberId);
-    if (this.#members.bytesWith(facts, member) > MAX_GROUP_BYTES) return false;
+    if (this.#members.bytesWith(metadata, member) > MAX_GROUP_BYTES) return false;
     if (this.state === "Empty") return true;
     if (this.state !== "PreparingRebalance") return member !== undefined || this.members.size < maxSize;
     return (member !== undefined && member.join !== null) || this.#answers.waitingJoins < maxSize;
@@ -241,7 +243,7 @@ export class ClassicGroup {
     limits: GroupLimits,
     nowMs: number,
   ): void {
-    const { instanceId, clientId, sessionTimeoutMs } = request.facts;
+    const { instanceId, clientId, sessionTimeoutMs } = request.metadata;
     const newId = this.effects.newMemberId(instanceId ?? clientId);
     const holder = instanceId === null ? undefined : this.#members.byInstance(instanceId);
     if (holder !== undefined) return this.#replaceStatic(holder, newId, request, answer, limits, nowMs);
@@ -265,24 +267,24 @@ export class ClassicGroup {
     this.#answers.refuseJoin(old, ErrorCode.FENCED_INSTANCE_ID);
     this.#answers.refuseSync(old, ErrorCode.FENCED_INSTANCE_ID);
     const wasLeader = this.leaderId === old.memberId;
-    const member = new GroupMember(newId, request.facts);
+    const member = new GroupMember(newId, request.metadata);
     member.assignment = old.assignment;
     member.isNew = false;
-    this.effects.resubscribed(old.facts.protocols, request.facts.protocols);
+    this.effects.resubscribed(old.metadata.protocols, request.metadata.protocols);
     this.#members.drop(old);
     this.#members.enter(member);
     if (wasLeader) this.leaderId = newId;
-    this.#wakeBy(member.heard(nowMs));
+    this.#wakeBy(member.renewSession(nowMs));
     if (this.state !== "Stable" || this.#members.electProtocol() !== this.protocolName) {
       return this.#rejoin(member, request, answer, limits, nowMs);
     }
     this.effects.save();
     const reply = joinReplyFor(this, member);
     if (!wasLeader || request.knowsSkipAssignment) {
-      return this.#answers.giveJoin(answer, { ...reply, skipAssignment: wasLeader });
+      return this.#answers.sendJoin(answer, { ...reply, skipAssignment: wasLeader });
     }
     // This client cannot skip the assignment (KIP-814), so it must not learn that it is the leader.
-    this.#answers.giveJoin(answer, { ...reply, leader: old.memberId, members: [] });
+    this.#answers.sendJoin(answer, { ...reply, leader: old.memberId, members: [] });
   }
 
   #addAndRebalance(
@@ -292,13 +294,13 @@ export class ClassicGroup {
     limits: GroupLimits,
     nowMs: number,
   ): void {
-    const member = new GroupMember(memberId, request.facts);
+    const member = new GroupMember(memberId, request.metadata);
     if (this.members.size === 0) this.protocolType = request.protocolType;
     this.leaderId ??= memberId;
     this.#members.enter(member);
     this.#initial?.arrived(nowMs);
     this.#answers.awaitJoin(member, answer);
-    this.#wakeBy(member.heard(nowMs));
+    this.#wakeBy(member.renewSession(nowMs));
     this.#rebalance(limits, nowMs);
   }
 
@@ -309,11 +311,11 @@ export class ClassicGroup {
     limits: GroupLimits,
     nowMs: number,
   ): void {
-    this.effects.resubscribed(member.facts.protocols, request.facts.protocols);
-    this.#members.update(member, request.facts);
+    this.effects.resubscribed(member.metadata.protocols, request.metadata.protocols);
+    this.#members.update(member, request.metadata);
     this.#answers.refuseJoin(member, ErrorCode.REBALANCE_IN_PROGRESS);
     this.#answers.awaitJoin(member, answer);
-    this.#wakeBy(member.heard(nowMs));
+    this.#wakeBy(member.renewSession(nowMs));
     this.#rebalance(limits, nowMs);
   }
 
@@ -334,7 +336,7 @@ export class ClassicGroup {
         if (this.state === "CompletingRebalance") member.assignment = NO_BYTES;
         if (member.sync === null) continue;
         this.#answers.refuseSync(member, ErrorCode.REBALANCE_IN_PROGRESS);
-        this.#wakeBy(member.heard(nowMs));
+        this.#wakeBy(member.renewSession(nowMs));
       }
       this.state = "PreparingRebalance";
       this.#syncEndMs = Infinity;
@@ -358,7 +360,7 @@ export class ClassicGroup {
 
   #endRound(nowMs: number, wallMs: number): void {
     for (const member of [...this.members.values()]) {
-      if (member.join === null && member.facts.instanceId === null) this.#remove(member);
+      if (member.join === null && member.metadata.instanceId === null) this.#remove(member);
     }
     if (this.members.size > 0 && this.#answers.waitingJoins === 0) {
       // Only absent static members are left, so no leader can be elected.
@@ -392,7 +394,7 @@ export class ClassicGroup {
       if (member.join === null) continue;
       member.isNew = false;
       member.owesSync = true;
-      this.#wakeBy(member.heard(nowMs));
+      this.#wakeBy(member.renewSession(nowMs));
       this.#answers.endJoin(member, this);
     }
   }
@@ -406,7 +408,7 @@ export class ClassicGroup {
       const answer = member.sync;
       if (answer === null) continue;
       member.sync = null;
-      this.#wakeBy(member.heard(nowMs));
+      this.#wakeBy(member.renewSession(nowMs));
       this.#answers.sync(answer, this, member);
     }
   }
@@ -419,7 +421,7 @@ export class ClassicGroup {
   #remove(member: GroupMember): void {
     this.#answers.refuseJoin(member, ErrorCode.UNKNOWN_MEMBER_ID, "");
     this.#answers.refuseSync(member, ErrorCode.UNKNOWN_MEMBER_ID);
-    this.effects.resubscribed(member.facts.protocols, []);
+    this.effects.resubscribed(member.metadata.protocols, []);
     this.#members.drop(member);
     if (this.leaderId === member.memberId) this.leaderId = this.members.keys().next().value ?? null;
   }
@@ -429,7 +431,7 @@ export class ClassicGroup {
   }
 
   #findWake(nowMs: number): void {
-    let wake = Math.min(this.#roundEndMs, this.#syncEndMs, this.#pending.nextLapseMs);
+    let wake = Math.min(this.#roundEndMs, this.#syncEndMs, this.#pending.nextExpiryMs);
     if (this.#initial !== null && this.#initial.holdUntilMs > nowMs) wake = Math.min(wake, this.#initial.holdUntilMs);
     for (const { sessionEndMs, join, sync, isNew } of this.members.values()) {
       const waits = (join !== null && !isNew) || sync !== null;

@@ -14,9 +14,9 @@ export class ClassicMembers {
   readonly #protocolCounts = new Map<string, number>();
   #metadataBytes = 0;
 
-  /** Returns the total bytes of protocol names and metadata if `facts` replaced `member`. */
-  bytesWith(facts: MemberMetadata, member: GroupMember | undefined): number {
-    return this.#metadataBytes - (member === undefined ? 0 : metadataBytes(member.facts)) + metadataBytes(facts);
+  /** Returns the total bytes of protocol names and metadata if `metadata` replaced `member`. */
+  bytesWith(metadata: MemberMetadata, member: GroupMember | undefined): number {
+    return this.#metadataBytes - (member === undefined ? 0 : metadataBytes(member.metadata)) + metadataBytes(metadata);
   }
 
   byInstance(instanceId: string): GroupMember | undefined {
@@ -34,23 +34,23 @@ export class ClassicMembers {
   }
 
   enter(member: GroupMember): void {
-    const { memberId, facts } = member;
+    const { memberId, metadata } = member;
     this.byId.set(memberId, member);
-    if (facts.instanceId !== null) this.#byInstance.set(facts.instanceId, memberId);
-    this.#count(facts, 1);
+    if (metadata.instanceId !== null) this.#byInstance.set(metadata.instanceId, memberId);
+    this.#count(metadata, 1);
   }
 
-  drop({ memberId, facts }: GroupMember): void {
+  drop({ memberId, metadata }: GroupMember): void {
     this.byId.delete(memberId);
-    if (facts.instanceId !== null) this.#byInstance.delete(facts.instanceId);
-    this.#count(facts, -1);
+    if (metadata.instanceId !== null) this.#byInstance.delete(metadata.instanceId);
+    this.#count(metadata, -1);
   }
 
-  update(member: GroupMember, facts: MemberMetadata): void {
-    this.#count(member.facts, -1);
+  update(member: GroupMember, metadata: MemberMetadata): void {
+    this.#count(member.metadata, -1);
     // A static member stays static even if it omits its instance id.
-    member.facts = { ...facts, instanceId: member.facts.instanceId };
-    this.#count(member.facts, 1);
+    member.metadata = { ...metadata, instanceId: member.metadata.instanceId };
+    this.#count(member.metadata, 1);
   }
 
   /** Whether all members support the protocol. */
@@ -61,9 +61,9 @@ export class ClassicMembers {
   /** Returns the protocol that most members prefer, among those that all support. */
   electProtocol(): string {
     const votes = new Map<string, number>();
-    for (const { facts } of this.byId.values()) {
-      const liked = facts.protocols.find(({ name }) => this.isCommon(name))?.name;
-      if (liked !== undefined) votes.set(liked, (votes.get(liked) ?? 0) + 1);
+    for (const { metadata } of this.byId.values()) {
+      const preferred = metadata.protocols.find(({ name }) => this.isCommon(name))?.name;
+      if (preferred !== undefined) votes.set(preferred, (votes.get(preferred) ?? 0) + 1);
     }
     let best = "";
     for (const [name, count] of votes) if (best === "" || count > votes.get(best)!) best = name;
@@ -73,13 +73,13 @@ export class ClassicMembers {
   /** Returns the longest rebalance timeout of any member, in ms. */
   longestRebalanceMs(): number {
     let longest = 0;
-    for (const { facts } of this.byId.values()) longest = Math.max(longest, facts.rebalanceTimeoutMs);
+    for (const { metadata } of this.byId.values()) longest = Math.max(longest, metadata.rebalanceTimeoutMs);
     return longest;
   }
 
-  #count(facts: MemberMetadata, step: 1 | -1): void {
-    this.#metadataBytes += step * metadataBytes(facts);
-    for (const name of new Set(facts.protocols.map((protocol) => protocol.name))) {
+  #count(metadata: MemberMetadata, step: 1 | -1): void {
+    this.#metadataBytes += step * metadataBytes(metadata);
+    for (const name of new Set(metadata.protocols.map((protocol) => protocol.name))) {
       const count = (this.#protocolCounts.get(name) ?? 0) + step;
       if (count === 0) this.#protocolCounts.delete(name);
       else this.#protocolCounts.set(name, count);

@@ -20,7 +20,7 @@ export interface GroupEffects {
 export interface JoinRequest {
   readonly memberId: string;
   readonly protocolType: string;
-  readonly facts: MemberMetadata;
+  readonly metadata: MemberMetadata;
   /** Whether a new member must rejoin with the id it is given (KIP-394). */
   readonly needsKnownId: boolean;
   /** Whether the client supports skipping the assignment as leader (KIP-814). */

@@ -37,21 +37,21 @@ export class GroupMember {
   /** Whether it has joined the generation but not yet sent SyncGroup. */
   owesSync = false;
 
-  constructor(readonly memberId: string, public facts: MemberMetadata) {}
+  constructor(readonly memberId: string, public metadata: MemberMetadata) {}
 
-  heard(nowMs: number): number {
-    const patienceMs = this.isNew ? NEW_MEMBER_TIMEOUT_MS : 0;
-    this.sessionEndMs = nowMs + Math.max(this.facts.sessionTimeoutMs, patienceMs);
+  renewSession(nowMs: number): number {
+    const timeoutMs = this.isNew ? NEW_MEMBER_TIMEOUT_MS : 0;
+    this.sessionEndMs = nowMs + Math.max(this.metadata.sessionTimeoutMs, timeoutMs);
     return this.sessionEndMs;
   }
 
   metadataFor(protocolName: string | null): Uint8Array {
-    return this.facts.protocols.find(({ name }) => name === protocolName)?.metadata ?? NO_BYTES;
+    return this.metadata.protocols.find(({ name }) => name === protocolName)?.metadata ?? NO_BYTES;
   }
 
   /** Whether `protocols` equal the member's current protocols, including metadata. */
   matches(protocols: readonly MemberProtocol[]): boolean {
-    const own = this.facts.protocols;
+    const own = this.metadata.protocols;
     return own.length === protocols.length &&
       own.every(({ name, metadata }, at) => protocols[at].name === name && sameBytes(metadata, protocols[at].metadata));
   }

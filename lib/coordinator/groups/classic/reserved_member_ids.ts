@@ -5,30 +5,30 @@ const MAX_IDS = 10_000;
 
 /** The reserved ids of one group, each with its expiry time. */
 export class ReservedMemberIds {
-  readonly #lapses = new Map<string, number>();
+  readonly #expiries = new Map<string, number>();
 
   get size(): number {
-    return this.#lapses.size;
+    return this.#expiries.size;
   }
 
   /** The earliest expiry time, in monotonic ms; Infinity if there are no ids. */
-  get nextLapseMs(): number {
+  get nextExpiryMs(): number {
     let next = Infinity;
-    for (const lapseMs of this.#lapses.values()) next = Math.min(next, lapseMs);
+    for (const expiryMs of this.#expiries.values()) next = Math.min(next, expiryMs);
     return next;
   }
 
-  add(id: string, lapseMs: number): void {
-    if (this.#lapses.size >= MAX_IDS) this.#lapses.delete(this.#lapses.keys().next().value!);
-    this.#lapses.set(id, lapseMs);
+  add(id: string, expiryMs: number): void {
+    if (this.#expiries.size >= MAX_IDS) this.#expiries.delete(this.#expiries.keys().next().value!);
+    this.#expiries.set(id, expiryMs);
   }
 
   /** Removes the id. Returns whether it was reserved. */
   delete(id: string): boolean {
-    return this.#lapses.delete(id);
+    return this.#expiries.delete(id);
   }
 
-  lapse(nowMs: number): void {
-    for (const [id, lapseMs] of this.#lapses) if (lapseMs <= nowMs) this.#lapses.delete(id);
+  expire(nowMs: number): void {
+    for (const [id, expiryMs] of this.#expiries) if (expiryMs <= nowMs) this.#expiries.delete(id);
   }
 }

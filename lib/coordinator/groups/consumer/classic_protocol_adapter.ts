@@ -31,36 +31,36 @@ export class ClassicProtocolAdapter {
   constructor(readonly group: ConsumerGroupState, readonly newMemberId: () => string) {}
 
   join(request: JoinRequest, rules: ClassicAdapterRules, nowMs: number): JoinReply {
-    const { facts: said } = request;
+    const { metadata: sent } = request;
     const { group } = this;
-    const subscription = subscriptionOf(said.protocols);
-    if (request.protocolType !== CONSUMER_PROTOCOL_TYPE || subscription === null || !this.#shareOne(request)) {
+    const subscription = subscriptionOf(sent.protocols);
+    if (request.protocolType !== CONSUMER_PROTOCOL_TYPE || subscription === null || !this.#sharesProtocol(request)) {
       return refusedJoin(ErrorCode.INCONSISTENT_GROUP_PROTOCOL);
     }
-    const facts: ConsumerMetadata = {
-      instanceId: said.instanceId,
+    const metadata: ConsumerMetadata = {
+      instanceId: sent.instanceId,
       rackId: subscription.rackId,
-      clientId: said.clientId,
-      clientHost: said.clientHost,
-      rebalanceTimeoutMs: said.rebalanceTimeoutMs,
+      clientId: sent.clientId,
+      clientHost: sent.clientHost,
+      rebalanceTimeoutMs: sent.rebalanceTimeoutMs,
       topicNames: [...new Set(subscription.topics)],
       regex: null,
       assignor: null,
-      classic: { sessionTimeoutMs: said.sessionTimeoutMs, protocols: said.protocols },
+      classic: { sessionTimeoutMs: sent.sessionTimeoutMs, protocols: sent.protocols },
     };
-    const member = this.#memberFor(request, facts, subscription, rules.maxSize);
+    const member = this.#memberFor(request, metadata, subscription, rules.maxSize);
     if ("errorCode" in member) return member;
-    const { instanceId, rackId, assignor } = member.facts;
-    group.update(member, { ...facts, instanceId, rackId: facts.rackId || rackId, assignor });
+    const { instanceId, rackId, assignor } = member.metadata;
+    group.update(member, { ...metadata, instanceId, rackId: metadata.rackId || rackId, assignor });
     group.refreshTarget(rules, nowMs);
     group.reconcile(member, partitionsOf(subscription.ownedPartitions, group.topics));
-    member.answerDueMs = nowMs + facts.rebalanceTimeoutMs;
-    this.#heard(member, nowMs);
+    member.rebalanceDueMs = nowMs + metadata.rebalanceTimeoutMs;
+    this.#renewSession(member, nowMs);
     return {
       errorCode: ErrorCode.NONE,
       generationId: member.current.epoch,
       protocolType: CONSUMER_PROTOCOL_TYPE,
-      protocolName: said.protocols[0].name,
+      protocolName: sent.protocols[0].name,
       leader: "",
       memberId: member.memberId,
       skipAssignment: false,
@@ -72,7 +72,7 @@ export class ClassicProtocolAdapter {
     const { memberId, instanceId, generationId, protocolType, protocolName } = request;
     const member = this.#find(memberId, instanceId, generationId);
     if (!(member instanceof ConsumerMember)) return refusedSync(member);
-    const { protocols } = member.facts.classic!;
+    const { protocols } = member.metadata.classic!;
     const disagrees = (protocolType !== null && protocolType !== CONSUMER_PROTOCOL_TYPE) ||
       (protocolName !== null && protocolName !== protocols[0].name);
     if (disagrees) return refusedSync(ErrorCode.INCONSISTENT_GROUP_PROTOCOL);
@@ -81,8 +81,8 @@ export class ClassicProtocolAdapter {
       this.#mustJoin(member, nowMs);
       return refusedSync(ErrorCode.REBALANCE_IN_PROGRESS);
     }
-    if (state !== "unrevoked") member.answerDueMs = Infinity;
-    this.#heard(member, nowMs);
+    if (state !== "unrevoked") member.rebalanceDueMs = Infinity;
+    this.#renewSession(member, nowMs);
     return {
       errorCode: ErrorCode.NONE,
       protocolType: CONSUMER_PROTOCOL_TYPE,
@@ -95,7 +95,7 @@ export class ClassicProtocolAdapter {
     const member = this.#find(memberId, instanceId, generationId);
     if (!(member instanceof ConsumerMember)) return member;
     const { epoch, state } = member.current;
-    this.#heard(member, nowMs);
+    this.#renewSession(member, nowMs);
     const isBehind = this.#epochToReach > epoch || state === "unrevoked" ||
       (state === "unreleased" && !this.group.waitsForOthers(member));
     if (!isBehind) return ErrorCode.NONE;
@@ -126,12 +126,12 @@ export class ClassicProtocolAdapter {
 
   #memberFor(
     request: JoinRequest,
-    facts: ConsumerMetadata,
+    metadata: ConsumerMetadata,
     { ownedPartitions }: Subscription,
     maxSize: number,
   ): ConsumerMember | JoinReply {
     const { group } = this;
-    const { instanceId } = facts;
+    const { instanceId } = metadata;
     const holder = instanceId === null ? group.members.get(request.memberId) : group.byInstance(instanceId);
     if (holder !== undefined && (holder.memberId === request.memberId || instanceId === null)) return holder;
     if (holder !== undefined) {
@@ -140,23 +140,23 @@ export class ClassicProtocolAdapter {
     }
     const memberId = request.memberId === "" ? this.newMemberId() : request.memberId;
     // Issued ids are not tracked. But a client that claims partitions is a former member and must give them up first.
-    const wasThrownOut = request.memberId !== "" && (instanceId !== null || ownedPartitions.length > 0);
-    if (wasThrownOut) return refusedJoin(ErrorCode.UNKNOWN_MEMBER_ID);
+    const wasRemoved = request.memberId !== "" && (instanceId !== null || ownedPartitions.length > 0);
+    if (wasRemoved) return refusedJoin(ErrorCode.UNKNOWN_MEMBER_ID);
     if (group.members.size >= maxSize) return refusedJoin(ErrorCode.GROUP_MAX_SIZE_REACHED);
     if (request.memberId === "" && instanceId === null && request.needsKnownId) {
       return refusedJoin(ErrorCode.MEMBER_ID_REQUIRED, memberId);
     }
-    const member = new ConsumerMember(memberId, facts);
+    const member = new ConsumerMember(memberId, metadata);
     group.enter(member);
     return member;
   }
 
   /** Whether the member shares a protocol with all classic members, as a later downgrade requires. */
-  #shareOne({ facts }: JoinRequest): boolean {
-    let common = facts.protocols.map(({ name }) => name);
+  #sharesProtocol({ metadata }: JoinRequest): boolean {
+    let common = metadata.protocols.map(({ name }) => name);
     if (this.group.classicCount === 0) return true;
     for (const other of this.group.members.values()) {
-      const theirs = other.facts.classic?.protocols;
+      const theirs = other.metadata.classic?.protocols;
       if (theirs === undefined) continue;
       common = common.filter((name) => theirs.some((protocol) => protocol.name === name));
     }
@@ -167,18 +167,18 @@ export class ClassicProtocolAdapter {
     const member = instanceId === null ? this.group.members.get(memberId) : this.group.byInstance(instanceId);
     if (member === undefined) return ErrorCode.UNKNOWN_MEMBER_ID;
     if (member.memberId !== memberId) return ErrorCode.FENCED_INSTANCE_ID;
-    if (member.facts.classic === null) return ErrorCode.UNKNOWN_MEMBER_ID;
+    if (member.metadata.classic === null) return ErrorCode.UNKNOWN_MEMBER_ID;
     return member.current.epoch === generationId ? member : ErrorCode.ILLEGAL_GENERATION;
   }
 
   #mustJoin(member: ConsumerMember, nowMs: number): void {
-    if (member.answerDueMs !== Infinity) return;
-    member.answerDueMs = nowMs + member.facts.rebalanceTimeoutMs;
+    if (member.rebalanceDueMs !== Infinity) return;
+    member.rebalanceDueMs = nowMs + member.metadata.rebalanceTimeoutMs;
     this.group.wakeBy(member);
   }
 
-  #heard(member: ConsumerMember, nowMs: number): void {
-    member.sessionEndMs = nowMs + member.facts.classic!.sessionTimeoutMs;
+  #renewSession(member: ConsumerMember, nowMs: number): void {
+    member.sessionEndMs = nowMs + member.metadata.classic!.sessionTimeoutMs;
     this.group.wakeBy(member);
   }
 }
@@ -187,10 +187,10 @@ export class ClassicProtocolAdapter {
 export function partitionsOf(named: readonly NamedPartitions[], topics: TopicView): TopicPartitions {
   const builder = new PartitionsBuilder();
   for (const { topic, partitions } of named) {
-    const facts = topics.byName(topic);
-    if (facts === undefined) continue;
+    const info = topics.byName(topic);
+    if (info === undefined) continue;
     for (const partition of partitions) {
-      if (partition >= 0 && partition < facts.partitionCount) builder.add(facts.topicId, partition);
+      if (partition >= 0 && partition < info.partitionCount) builder.add(info.topicId, partition);
     }
   }
   return builder.build();

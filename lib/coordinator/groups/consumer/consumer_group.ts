@@ -79,30 +79,31 @@ export class ConsumerGroup {
     }
     const found = heartbeat.memberEpoch === JOINING_EPOCH ? this.#join(heartbeat, rules) : this.#find(heartbeat);
     if ("errorCode" in found) return refusedHeartbeat(found);
-    const invalid = heartbeat.regex === found.facts.regex ? null : regexProblem(heartbeat.regex);
+    const invalid = heartbeat.regex === found.metadata.regex ? null : regexProblem(heartbeat.regex);
     if (invalid !== null) return refusedHeartbeat(invalid);
     const before = found.current;
-    this.state.update(found, metadataAfter(found.facts, heartbeat));
+    this.state.update(found, metadataAfter(found.metadata, heartbeat));
     this.state.refreshTarget(rules, nowMs);
     this.state.reconcile(found, heartbeat.owned);
     found.sessionEndMs = nowMs + rules.sessionTimeoutMs;
-    if (found.current.state !== "unrevoked") found.answerDueMs = Infinity;
-    else if (found.answerDueMs === Infinity || found.current !== before) {
-      found.answerDueMs = nowMs + found.facts.rebalanceTimeoutMs;
+    if (found.current.state !== "unrevoked") found.rebalanceDueMs = Infinity;
+    else if (found.rebalanceDueMs === Infinity || found.current !== before) {
+      found.rebalanceDueMs = nowMs + found.metadata.rebalanceTimeoutMs;
     }
     this.state.wakeBy(found);
     const { epoch, assigned } = found.current;
     const isFull = heartbeat.rebalanceTimeoutMs !== -1 && (heartbeat.topicNames !== null || heartbeat.regex !== null) &&
       heartbeat.owned !== null;
     // A member that sends its previous epoch has missed a response, so the assignment is resent.
-    const isNews = isFull || heartbeat.memberEpoch !== before.epoch || heartbeat.memberEpoch === JOINING_EPOCH ||
+    const sendsAssignment = isFull || heartbeat.memberEpoch !== before.epoch ||
+      heartbeat.memberEpoch === JOINING_EPOCH ||
       !samePartitions(before.assigned, assigned);
     return {
       errorCode: ErrorCode.NONE,
       errorMessage: null,
       memberId: found.memberId,
       memberEpoch: epoch,
-      assignment: isNews ? assigned : null,
+      assignment: sendsAssignment ? assigned : null,
     };
   }
 
@@ -121,7 +122,7 @@ export class ConsumerGroup {
   offsetsProblem(memberId: string, generationOrEpoch: number, knowsEpochs: boolean): ErrorCode {
     const member = this.state.members.get(memberId);
     if (member === undefined) return ErrorCode.UNKNOWN_MEMBER_ID;
-    const { facts: { classic }, current: { epoch } } = member;
+    const { metadata: { classic }, current: { epoch } } = member;
     if (classic === null && !knowsEpochs) return ErrorCode.UNSUPPORTED_VERSION;
     if (generationOrEpoch === epoch) return ErrorCode.NONE;
     return classic === null ? ErrorCode.STALE_MEMBER_EPOCH : ErrorCode.ILLEGAL_GENERATION;
@@ -161,7 +162,7 @@ export class ConsumerGroup {
     }
     if (holder.memberId === memberId) return holder;
     // A static classic member may be replaced: it is being restarted with the consumer protocol.
-    if (!holder.isAway && holder.facts.classic === null) {
+    if (!holder.isAway && holder.metadata.classic === null) {
       return unreleasedInstance(memberId, instanceId!, holder.memberId);
     }
     if (known !== undefined) return fencedInstance(memberId, instanceId!, holder.memberId);
@@ -193,7 +194,7 @@ export class ConsumerGroup {
       // Release the partitions pending revocation. The assigned ones are kept for its return.
       const assignedAt = withEpochs(current.assigned, () => JOINING_EPOCH);
       this.state.setCurrent(member, { ...current, epoch: STATIC_LEAVING_EPOCH, revoking: NO_PARTITIONS, assignedAt });
-      member.answerDueMs = Infinity;
+      member.rebalanceDueMs = Infinity;
     } else this.state.remove(member, wallMs);
     const { memberEpoch } = heartbeat;
     return { errorCode: ErrorCode.NONE, errorMessage: null, memberId, memberEpoch, assignment: null };

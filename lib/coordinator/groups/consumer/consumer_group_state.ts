@@ -42,7 +42,7 @@ export type ConsumerGroupPhase = "Empty" | "Assigning" | "Reconciling" | "Stable
 export interface ConsumerGroupChanges {
   /** Whether the group's own epochs or topics changed. */
   group: boolean;
-  readonly facts: Set<ConsumerMember>;
+  readonly metadata: Set<ConsumerMember>;
   readonly targets: Set<ConsumerMember>;
   readonly currents: Set<ConsumerMember>;
   /** Ids of removed members. */
@@ -112,9 +112,9 @@ export class ConsumerGroupState {
   /** Adds a new member. Bumps the group epoch if it subscribes to anything. */
   enter(member: ConsumerMember): void {
     this.#put(member);
-    this.#changes.facts.add(member);
+    this.#changes.metadata.add(member);
     this.#changes.group = true;
-    if (member.facts.topicNames.length > 0 || member.facts.regex !== null) this.raiseEpoch();
+    if (member.metadata.topicNames.length > 0 || member.metadata.regex !== null) this.raiseEpoch();
   }
 
   /** Restores a member after a restart or upgrade. Drops it and returns false if another owns one of its partitions. */
@@ -124,7 +124,7 @@ export class ConsumerGroupState {
         const owners = this.#owners.get(topicId);
         if (owners !== undefined && [...indexes].some((index) => owners.has(index))) {
           this.#changes.removed.add(member.memberId);
-          this.#changes.unsubscribed.push(this.#subscribed.of(member.facts));
+          this.#changes.unsubscribed.push(this.#subscribed.of(member.metadata));
           return false;
         }
       }
@@ -153,8 +153,8 @@ export class ConsumerGroupState {
   }
 
   /** Returns whether a member's target has a topic that its regex no longer gives it, as after a change of ACLs. */
-  #hasLostTopic({ facts, topics, target }: ConsumerMember): boolean {
-    if (facts.regex === null) return false;
+  #hasLostTopic({ metadata, topics, target }: ConsumerMember): boolean {
+    if (metadata.regex === null) return false;
     const subscribed = new Set(topics.map((name) => this.topics.byName(name)?.topicId));
     return target.keys().some((topicId) => !subscribed.has(topicId));
   }
@@ -181,33 +181,33 @@ export class ConsumerGroupState {
 
   /** Replaces a static member by one with a new id, which inherits its metadata and assignment. */
   replace(old: ConsumerMember, memberId: string): ConsumerMember {
-    const next = new ConsumerMember(memberId, old.facts);
+    const next = new ConsumerMember(memberId, old.metadata);
     this.#takeOut(old);
     const { assigned, assignedAt } = old.current;
     next.current = { ...NOTHING_YET, assigned, assignedAt };
     next.target = old.target;
     this.#put(next);
     this.#own(next);
-    for (const set of [this.#changes.facts, this.#changes.targets, this.#changes.currents]) set.add(next);
+    for (const set of [this.#changes.metadata, this.#changes.targets, this.#changes.currents]) set.add(next);
     return next;
   }
 
   /** Updates a member's metadata. A changed subscription bumps the group epoch. */
-  update(member: ConsumerMember, facts: ConsumerMetadata): void {
-    const before = member.facts;
-    if (sameMetadata(before, facts)) return;
-    this.classicCount += (facts.classic === null ? 0 : 1) - (before.classic === null ? 0 : 1);
-    if (facts.instanceId !== before.instanceId) {
-      this.#nameInstance(member.memberId, before.instanceId, facts.instanceId);
+  update(member: ConsumerMember, metadata: ConsumerMetadata): void {
+    const before = member.metadata;
+    if (sameMetadata(before, metadata)) return;
+    this.classicCount += (metadata.classic === null ? 0 : 1) - (before.classic === null ? 0 : 1);
+    if (metadata.instanceId !== before.instanceId) {
+      this.#nameInstance(member.memberId, before.instanceId, metadata.instanceId);
     }
-    member.facts = facts;
-    this.#changes.facts.add(member);
+    member.metadata = metadata;
+    this.#changes.metadata.add(member);
     // What a regex matches also depends on the ACLs of the host.
-    const isSame = sameSubscription(before, facts) &&
-      (before.clientHost === facts.clientHost || sameTexts(member.topics, this.#subscribed.of(facts)));
+    const isSame = sameSubscription(before, metadata) &&
+      (before.clientHost === metadata.clientHost || sameTexts(member.topics, this.#subscribed.of(metadata)));
     if (isSame) return;
     this.#changes.unsubscribed.push(member.topics);
-    member.topics = this.#subscribed.of(facts);
+    member.topics = this.#subscribed.of(metadata);
     this.#lists = null;
     this.#isUrgent = true;
     this.raiseEpoch();
@@ -263,7 +263,7 @@ export class ConsumerGroupState {
   preferredAssignor({ defaultAssignor }: AssignmentRules): string {
     const votes = new Map<string, number>();
     let best = defaultAssignor;
-    for (const { facts: { assignor } } of this.members.values()) {
+    for (const { metadata: { assignor } } of this.members.values()) {
       if (assignor === null || !assignors.has(assignor)) continue;
       const count = (votes.get(assignor) ?? 0) + 1;
       votes.set(assignor, count);
@@ -299,7 +299,7 @@ export class ConsumerGroupState {
   /** Marks the whole state as changed. */
   markAll(): void {
     this.#changes.group = true;
-    for (const set of [this.#changes.facts, this.#changes.targets, this.#changes.currents]) {
+    for (const set of [this.#changes.metadata, this.#changes.targets, this.#changes.currents]) {
       for (const member of this.members.values()) set.add(member);
     }
   }
@@ -309,7 +309,7 @@ export class ConsumerGroupState {
       // ACLs can change one member's topics while those of the whole group stay the same.
       let isChanged = false;
       for (const member of this.members.values()) {
-        const [before, now] = [member.topics, this.#subscribed.of(member.facts)];
+        const [before, now] = [member.topics, this.#subscribed.of(member.metadata)];
         isChanged ||= before.length !== now.length || now.some((name, at) => name !== before[at]);
         member.topics = now;
       }
@@ -330,7 +330,7 @@ export class ConsumerGroupState {
       for (const { topicId, partitionCount } of topics) counts.set(topicId, partitionCount);
       ids.set(list, topics.map(({ topicId }) => topicId));
     }
-    const members = Array.from(this.members.values(), ({ memberId, facts: { instanceId }, topics, target }) => ({
+    const members = Array.from(this.members.values(), ({ memberId, metadata: { instanceId }, topics, target }) => ({
       memberId,
       instanceId,
       topicIds: ids.get(topics) ?? [],
@@ -362,23 +362,23 @@ export class ConsumerGroupState {
   }
 
   #put(member: ConsumerMember): void {
-    const { memberId, facts } = member;
+    const { memberId, metadata } = member;
     this.members.set(memberId, member);
     this.#changes.removed.delete(memberId);
-    this.#nameInstance(memberId, null, facts.instanceId);
-    if (facts.classic !== null) this.classicCount++;
-    member.topics = this.#subscribed.of(facts);
+    this.#nameInstance(memberId, null, metadata.instanceId);
+    if (metadata.classic !== null) this.classicCount++;
+    member.topics = this.#subscribed.of(metadata);
     this.#lists = null;
   }
 
   #takeOut(member: ConsumerMember): void {
-    const { memberId, facts } = member;
+    const { memberId, metadata } = member;
     this.#disown(member);
     this.members.delete(memberId);
-    this.#nameInstance(memberId, facts.instanceId, null);
-    if (facts.classic !== null) this.classicCount--;
+    this.#nameInstance(memberId, metadata.instanceId, null);
+    if (metadata.classic !== null) this.classicCount--;
     this.#lists = null;
-    const { facts: changed, targets, currents, removed } = this.#changes;
+    const { metadata: changed, targets, currents, removed } = this.#changes;
     for (const set of [changed, targets, currents]) set.delete(member);
     removed.add(memberId);
     this.#changes.unsubscribed.push(member.topics);
@@ -414,7 +414,7 @@ export class ConsumerGroupState {
 function noChanges(): ConsumerGroupChanges {
   return {
     group: false,
-    facts: new Set(),
+    metadata: new Set(),
     targets: new Set(),
     currents: new Set(),
     removed: new Set(),

@@ -79,9 +79,9 @@ export class ConsumerMember {
   /** When the session expires unless renewed, in monotonic ms. */
   sessionEndMs = Infinity;
   /** Deadline for revoking partitions or, in the classic protocol, for joining or syncing; in monotonic ms. */
-  answerDueMs = Infinity;
+  rebalanceDueMs = Infinity;
 
-  constructor(readonly memberId: string, public facts: ConsumerMetadata) {}
+  constructor(readonly memberId: string, public metadata: ConsumerMetadata) {}
 
   /** Whether it is a static member that has left and may rejoin. */
   get isAway(): boolean {
@@ -89,7 +89,7 @@ export class ConsumerMember {
   }
 
   get dueMs(): number {
-    return Math.min(this.sessionEndMs, this.answerDueMs);
+    return Math.min(this.sessionEndMs, this.rebalanceDueMs);
   }
 }
 

@@ -58,11 +58,11 @@ export class SubscribedTopics {
   }
 
   /** Returns the subscribed topic names, sorted and unique. Some of the topics may not exist. */
-  of(facts: Pick<ConsumerMetadata, "topicNames" | "regex" | "user" | "clientHost">): readonly string[] {
-    const { topicNames, regex } = facts;
+  of(metadata: Pick<ConsumerMetadata, "topicNames" | "regex" | "user" | "clientHost">): readonly string[] {
+    const { topicNames, regex } = metadata;
     if (regex === null && topicNames.length === 0) return NO_TOPICS;
     const matches = regex === null ? NO_TOPICS : this.#matching(regex);
-    const visible = this.#topics.visible?.(matches, facts) ?? matches;
+    const visible = this.#topics.visible?.(matches, metadata) ?? matches;
     const key = JSON.stringify([visible.length === matches.length ? regex : visible, topicNames]);
     const known = this.#lists.get(key);
     if (known !== undefined) return known;

@@ -13,7 +13,7 @@ function batch(baseSequence: number, { producerId = 7, producerEpoch = 0 } = {})
 
 Deno.test("What follows a refused batch waits until that one has come back", () => {
   const awaitedRetries = new AwaitedRetries(new SimulatedClock());
-  for (const sequence of [3, 4]) awaitedRetries.note(destination, originOf(batch(sequence)));
+  for (const sequence of [3, 4]) awaitedRetries.record(destination, originOf(batch(sequence)));
   assert.ok(awaitedRetries.mustWait(destination, batch(4), strange));
   assert.ok(awaitedRetries.mustWait(destination, batch(5), strange));
   assert.ok(!awaitedRetries.mustWait(destination, batch(5, { producerId: 8 }), strange), "another producer");
@@ -25,19 +25,19 @@ Deno.test("What follows a refused batch waits until that one has come back", () 
 Deno.test("Nobody waits for what will not come: from an older epoch, given up, or known to the log", () => {
   const clock = new SimulatedClock();
   const awaitedRetries = new AwaitedRetries(clock);
-  awaitedRetries.note(destination, originOf(batch(0)));
+  awaitedRetries.record(destination, originOf(batch(0)));
   assert.ok(!awaitedRetries.mustWait(destination, batch(1, { producerEpoch: 1 }), strange));
-  awaitedRetries.note(destination, originOf(batch(0)));
+  awaitedRetries.record(destination, originOf(batch(0)));
   clock.advance(120_000);
   assert.ok(!awaitedRetries.mustWait(destination, batch(1), strange));
-  awaitedRetries.note(destination, originOf(batch(0)));
+  awaitedRetries.record(destination, originOf(batch(0)));
   assert.ok(!awaitedRetries.mustWait(destination, batch(1), { producer: () => ({}) as ProducerEntry }));
 });
 
 Deno.test("Batches without a producer, and what is no batch, are not remembered", () => {
   const awaitedRetries = new AwaitedRetries(new SimulatedClock());
   for (const bytes of [null, new Uint8Array(3), new Uint8Array(200), buildBatch({ records: [{ value: "v" }] })]) {
-    awaitedRetries.note(destination, originOf(bytes));
+    awaitedRetries.record(destination, originOf(bytes));
   }
   assert.ok(!awaitedRetries.mustWait(destination, batch(1), strange));
 });
@@ -45,9 +45,9 @@ Deno.test("Batches without a producer, and what is no batch, are not remembered"
 Deno.test("A batch never waits for a later one, in whatever order they were refused", () => {
   for (const [earlier, later] of [[3, 4], [2 ** 31 - 1, 0]]) {
     const awaitedRetries = new AwaitedRetries(new SimulatedClock());
-    awaitedRetries.note(destination, originOf(batch(later)));
+    awaitedRetries.record(destination, originOf(batch(later)));
     assert.ok(!awaitedRetries.mustWait(destination, batch(earlier), strange));
-    for (const sequence of [later, earlier]) awaitedRetries.note(destination, originOf(batch(sequence)));
+    for (const sequence of [later, earlier]) awaitedRetries.record(destination, originOf(batch(sequence)));
     assert.ok(awaitedRetries.mustWait(destination, batch(later), strange));
     assert.ok(!awaitedRetries.mustWait(destination, batch(earlier), strange));
   }

@@ -27,7 +27,7 @@ async function brokerOn(root: string, volume: Disk, names = ["base", "other"]) {
   const paths = names.map((name) => `${root}/${name}`);
   const folders = await DataFolders.open({ ...base, paths, clusterId: "c" });
   const config = BrokerConfig.of({ "log.dirs": paths });
-  const ledOn: string[] = [];
+  const resumed: string[] = [];
   const doubt = { isPending: false };
   const session = { isValid: () => !doubt.isPending, confirm: () => Promise.resolve(!(doubt.isPending = false)) };
   const space = {
@@ -47,18 +47,18 @@ async function brokerOn(root: string, volume: Disk, names = ["base", "other"]) {
     guard,
     ...{ config, folders, partitions, session },
     isPresent: () => Promise.resolve(true),
-    onLedOn: (topic, index) => void ledOn.push(`${topic}/${index}`),
+    onResumed: (topic, index) => void resumed.push(`${topic}/${index}`),
   });
   return {
-    ...{ root, disk, partitions, moves, ledOn, folders, config, doubt, space, hung },
+    ...{ root, disk, partitions, moves, resumed, folders, config, doubt, space, hung },
     leadershipOf: async (index: number) => (await folders.locate(`${root}/base/t/${index}`, ID)).directory,
     /** Leads partition 0. */
     lead: (epoch: number) => partitions.lead("t", 0, `${root}/base/t/0`, epoch, ID),
     /** Moves partition 0, and returns it as it is led afterwards. */
     async moveTo(folder: string): Promise<Partition> {
-      const before = ledOn.length;
+      const before = resumed.length;
       assert.equal(await moves.request("t", 0, `${root}/${folder}`), ErrorCode.NONE);
-      await until(() => ledOn.length > before, "the move");
+      await until(() => resumed.length > before, "the move");
       return partitions.get("t", 0)!;
     },
     /** Asks for a move of partition 0, and waits until it has ended in any way. */
@@ -230,7 +230,7 @@ function once(operation: string, match: RegExp, meanwhile: () => Promise<unknown
 }
 
 Deno.test("A move ends when its partition's epoch is released, and leaves the next leader's records alone", async () => {
-  await world(async ({ root, disk, lead, tryMove, ledOn, leadershipOf }, remote) => {
+  await world(async ({ root, disk, lead, tryMove, resumed, leadershipOf }, remote) => {
     const partition = lead(1);
     await appendTo(partition);
     disk.hook = once("syncFolder", /other\/.*\/0$/, () => {
@@ -238,7 +238,7 @@ Deno.test("A move ends when its partition's epoch is released, and leaves the ne
       return appendTo(remote.lead(2));
     });
     await tryMove("other");
-    assert.deepEqual([await leadershipOf(0), ledOn], [`${root}/base/t/0`, []]);
+    assert.deepEqual([await leadershipOf(0), resumed], [`${root}/base/t/0`, []]);
     assert.equal((await logOf(remote.lead(3))).logEndOffset, 2);
   });
 });
@@ -315,13 +315,13 @@ for (const [operation, outcome] of [["makeFolder", "is"], ["syncFolder", "is not
 }
 
 Deno.test("What is not led here yet is moved when it is; unknown and unusable folders are refused", async () => {
-  await world(async ({ root, partitions, moves, ledOn, leadershipOf }) => {
+  await world(async ({ root, partitions, moves, resumed, leadershipOf }) => {
     assert.equal(await moves.request("t", 1, "/nowhere"), ErrorCode.LOG_DIR_NOT_FOUND);
     assert.equal(await moves.request("t", 1, `${root}/other`), ErrorCode.NONE);
     assert.deepEqual([...moves.to(`${root}/other`)], [], "it is nobody's yet");
     await Deno.mkdir(`${root}/base/t/1`, { recursive: true });
     partitions.lead("t", 1, `${root}/base/t/1`, 0, ID);
-    await until(() => ledOn.includes("t/1"), "the move");
+    await until(() => resumed.includes("t/1"), "the move");
     assert.equal(await leadershipOf(1), `${root}/other/${ID}/1`);
     await Deno.remove(`${root}/other/.kaas-folder.json`);
     assert.equal(await moves.request("t", 1, `${root}/other`), ErrorCode.KAFKA_STORAGE_ERROR);
@@ -360,13 +360,13 @@ Deno.test("A move stops at the reserve or the quota of its target, and takes its
 });
 
 Deno.test("A partition that is being handed over to another broker stays in its folder", async () => {
-  await world(async ({ root, moves, ledOn, leadershipOf, lead }) => {
+  await world(async ({ root, moves, resumed, leadershipOf, lead }) => {
     const partition = lead(4);
     await partition.opened();
     assert.equal(await moves.request("t", 0, `${root}/other`), ErrorCode.NONE);
     await partition.relinquish({ hasSuccessor: true });
     await until(() => [...moves.to(`${root}/other`)].length === 0, "the end of the move");
-    assert.deepEqual([await leadershipOf(0), ledOn], [`${root}/base/t/0`, []]);
+    assert.deepEqual([await leadershipOf(0), resumed], [`${root}/base/t/0`, []]);
   });
 });
 

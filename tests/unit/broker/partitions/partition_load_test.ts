@@ -26,20 +26,20 @@ Deno.test("What goes in and out of partitions is told as bytes a second, the lat
   busy.fetchedBytes = 10_000;
   idle.appendedBytes = 100;
   await clock.advance(10_000);
-  await load.tell();
+  await load.publish();
   assert.deepEqual(await told(), { "a/0": 4_000 });
   busy.appendedBytes += 20_000;
   await clock.advance(10_000);
-  await load.tell();
+  await load.publish();
   assert.deepEqual(await told(), { "a/0": 3_000 });
   for (let quiet = 0; quiet < 8; quiet++) {
     await clock.advance(10_000);
-    await load.tell();
+    await load.publish();
   }
   assert.deepEqual(await told(), {}, "what has become idle is not told any more");
   idle.appendedBytes += 100_000;
   await clock.advance(10_000);
-  await load.tell();
+  await load.publish();
   assert.deepEqual(await told(), { "a/1": 5_000 }, "a burst is averaged with the idle time before it");
 });
 
@@ -47,20 +47,20 @@ Deno.test("A partition that is led again resumes from its former load; one that 
   const { clock, partitions, load, told } = await world();
   partitions.lead("a", 0, "/data/a/0", 0).appendedBytes = 40_000;
   await clock.advance(10_000);
-  await load.tell();
+  await load.publish();
   partitions.lead("a", 0, "/data/a/0", 1).appendedBytes = 20_000;
   await clock.advance(10_000);
-  await load.tell();
+  await load.publish();
   assert.deepEqual(await told(), { "a/0": 3_000 });
   await partitions.drop("a", 0);
   await clock.advance(10_000);
-  await load.tell();
+  await load.publish();
   assert.deepEqual(await told(), {});
 });
 
 Deno.test("A broker with nothing to tell writes nothing, and measures by itself once it is started", async () => {
   const { clock, disk, partitions, load, told } = await world();
-  await load.tell();
+  await load.publish();
   await assert.rejects(disk.list("/data/__cluster/loads"));
   load.start();
   partitions.lead("a", 0, "/data/a/0", 0).fetchedBytes = 20_000;
@@ -75,6 +75,6 @@ Deno.test("A broker with nothing to tell writes nothing, and measures by itself 
 Deno.test("The loads of a dead broker, and of this one's former process, do not count", async () => {
   const { disk, load, told } = await world();
   for (const nodeId of [4, 5]) await writeLoads(disk, "/data", nodeId, new Map([[`a/${nodeId}`, 5000]]));
-  await load.tell();
+  await load.publish();
   assert.deepEqual(await told(), {});
 });

@@ -56,10 +56,10 @@ Deno.test("What a crashed leader left is read as recovering; a volume that refus
   assert.ok(typeof log === "object");
   log.append(buildBatch({ timestamp: 1, records: [{ value: "x" }] }), clock.wallMs());
   const noted: string[] = [];
-  const note = states.note.bind(states);
-  states.note = (topic, index, state, why) => {
+  const record = states.record.bind(states);
+  states.record = (topic, index, state, why) => {
     noted.push(state);
-    note(topic, index, state, why);
+    record(topic, index, state, why);
   };
   await partitions.lead("a", 0, "/data/a/0", 2).opened();
   assert.deepEqual(noted.filter((state) => state !== "abandoned"), ["leading", "opening", "recovering", "leading"]);

@@ -49,10 +49,16 @@ class World {
     return world;
   }
 
-  controller(name: string, at: Pick<ControllerOptions, "disk" | "clock" | "orders"> = this): Controller {
+  controller(name: string, at: Pick<ControllerOptions, "disk" | "clock" | "operatorRequests"> = this): Controller {
     let incarnations = 0;
     return new Controller({
-      ...{ disk: at.disk, clock: at.clock, folder: FOLDER, coordinators: [], ...at.orders && { orders: at.orders } },
+      ...{
+        disk: at.disk,
+        clock: at.clock,
+        folder: FOLDER,
+        coordinators: [],
+        ...at.operatorRequests && { operatorRequests: at.operatorRequests },
+      },
       lease: {
         ...{ holder: name, durationMs: DURATION_MS, holderIsGone: () => false },
         process: { host: name, bootMs: 0, address: "" },
@@ -295,13 +301,14 @@ Deno.test("A new controller that cannot read the operator's requests keeps those
   const first = world.controller("a", {
     disk,
     clock,
-    orders: () => Promise.resolve({ drains: new Map([[1, {}]]), balance }),
+    operatorRequests: () => Promise.resolve({ drains: new Map([[1, {}]]), balance }),
   });
   first.start();
   await world.pass(1000);
   void first.stop();
   await world.pass(500);
-  world.controller("b", { disk, clock, orders: () => Promise.reject(new DiskError("io", "list", "drains")) }).start();
+  world.controller("b", { disk, clock, operatorRequests: () => Promise.reject(new DiskError("io", "list", "drains")) })
+    .start();
   await world.pass(2000);
   const { controller, brokers, ...assignment } = await world.assignment();
   assert.deepEqual([controller, brokers[1].health, assignment.balance], ["b", "draining", balance]);

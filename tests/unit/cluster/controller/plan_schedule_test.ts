@@ -3,7 +3,7 @@ import type { Assignment } from "../../../../lib/cluster/membership/assignment.t
 import { type PlanBasis, PlanSchedule } from "../../../../lib/cluster/controller/plan_schedule.ts";
 
 const [first, second] = [1, 2].map((assignmentVersion) => ({ assignmentVersion }) as Assignment);
-const basis: PlanBasis = { facts: "", requests: new Set(["a"]), previous: first, isBehind: true, atMs: 0 };
+const basis: PlanBasis = { state: "", requests: new Set(["a"]), previous: first, isBehind: true, atMs: 0 };
 
 /** Returns whether a plan is due at once, and a second later. */
 function dueAfter(next: Assignment | null, changes: Partial<PlanBasis>, awaitsBrokers = false): boolean[] {
@@ -13,7 +13,7 @@ function dueAfter(next: Assignment | null, changes: Partial<PlanBasis>, awaitsBr
 }
 
 Deno.test("News are planned at once", () => {
-  assert.deepEqual(dueAfter(null, { facts: "a broker died" }), [true, true]);
+  assert.deepEqual(dueAfter(null, { state: "a broker died" }), [true, true]);
   assert.deepEqual(dueAfter(null, { requests: new Set(["b"]) }), [true, true]);
   assert.deepEqual(dueAfter(null, { previous: second }), [true, true]);
   assert.deepEqual(dueAfter(null, { isBehind: false }, true), [true, true]);

@@ -13,15 +13,15 @@ async function world() {
   const clock = new SimulatedClock();
   const disk = new SimulatedDisk({ random: new SeededRandom(1), clock, syncTurns: 1 });
   await disk.makeFolder("/data/__cluster");
-  const orders = new PlanningInputs({
+  const inputs = new PlanningInputs({
     clock,
-    orders: async () => ({
+    operatorRequests: async () => ({
       drains: await readDrainRequests(disk, "/data"),
       balance: await readBalancePolicy(disk, "/data"),
     }),
     loads: () => readLoads(disk, "/data", [0, 1, 2]),
   });
-  return { clock, disk, orders };
+  return { clock, disk, inputs };
 }
 
 function moving(broker: string): Assignment {
@@ -37,30 +37,34 @@ function moving(broker: string): Assignment {
 }
 
 Deno.test("Orders are followed from the next look on, until they are taken back", async () => {
-  const { disk, orders } = await world();
-  await orders.refresh();
-  assert.deepEqual([orders.isDrained(2), orders.balance.by], [false, "count"]);
+  const { disk, inputs } = await world();
+  await inputs.refresh();
+  assert.deepEqual([inputs.isDrained(2), inputs.balance.by], [false, "count"]);
   await requestDrain(disk, "/data", 2);
   await writeBalancePolicy(disk, "/data", { by: "load", releases: 1 });
-  await orders.refresh();
-  assert.deepEqual([orders.isDrained(2), orders.balance.by, orders.balance.releases], [true, "load", 1]);
+  await inputs.refresh();
+  assert.deepEqual([inputs.isDrained(2), inputs.balance.by, inputs.balance.releases], [
+    true,
+    "load",
+    1,
+  ]);
   assert.equal(await cancelDrain(disk, "/data", 2), true);
   assert.equal(await cancelDrain(disk, "/data", 2), false);
-  await orders.refresh();
-  assert.equal(orders.isDrained(2), false);
+  await inputs.refresh();
+  assert.equal(inputs.isDrained(2), false);
 });
 
 Deno.test("A damaged policy is taken from the assignment, and holds up no drain", async () => {
-  const { disk, orders } = await world();
+  const { disk, inputs } = await world();
   await replaceJson(disk, "/data/__cluster/assignment.json", {
     ...moving("kaas-0"),
     balance: { by: "load", releases: 1 },
   });
   await requestDrain(disk, "/data", 2);
   await replaceFile(disk, "/data/__cluster/balance.json", new TextEncoder().encode(`{"by": "moon"}`));
-  await orders.refresh();
-  assert.equal(orders.balance.by, "load");
-  assert.ok(orders.isDrained(2));
+  await inputs.refresh();
+  assert.equal(inputs.balance.by, "load");
+  assert.ok(inputs.isDrained(2));
   await replaceFile(disk, "/data/__cluster/drains/2.json", new TextEncoder().encode("{"));
   assert.deepEqual(
     [...await readDrainRequests(disk, "/data")],
@@ -70,45 +74,51 @@ Deno.test("A damaged policy is taken from the assignment, and holds up no drain"
 });
 
 Deno.test("A move is stuck after the time that the order to drain its broker says, or half a minute", async () => {
-  const { clock, disk, orders } = await world();
+  const { clock, disk, inputs } = await world();
   await requestDrain(disk, "/data", 2, { partitionTimeoutMs: 5_000 });
-  await orders.refresh();
+  await inputs.refresh();
   const [ordered, other] = [moving("kaas-2"), moving("kaas-1")];
-  orders.observe(ordered);
-  const mark = orders.mark;
+  inputs.observe(ordered);
+  const fingerprint = inputs.fingerprint;
   await clock.advance(4_999);
-  orders.observe(ordered);
-  assert.deepEqual([orders.isStuck(ordered.partitions[0]), orders.mark === mark], [false, true]);
+  inputs.observe(ordered);
+  assert.deepEqual([inputs.isStuck(ordered.partitions[0]), inputs.fingerprint === fingerprint], [
+    false,
+    true,
+  ]);
   await clock.advance(1);
-  orders.observe(ordered);
-  assert.deepEqual([orders.isStuck(ordered.partitions[0]), orders.mark === mark], [true, false]);
-  assert.equal(orders.sawMoves, false, "the controller stops polling for it");
-  orders.observe(null);
-  orders.observe(other);
+  inputs.observe(ordered);
+  assert.deepEqual([inputs.isStuck(ordered.partitions[0]), inputs.fingerprint === fingerprint], [
+    true,
+    false,
+  ]);
+  assert.equal(inputs.sawMoves, false, "the controller stops polling for it");
+  inputs.observe(null);
+  inputs.observe(other);
   await clock.advance(29_999);
-  orders.observe(other);
-  assert.equal(orders.isStuck(other.partitions[0]), false);
+  inputs.observe(other);
+  assert.equal(inputs.isStuck(other.partitions[0]), false);
   await clock.advance(1);
-  orders.observe(other);
-  assert.equal(orders.isStuck(other.partitions[0]), true);
+  inputs.observe(other);
+  assert.equal(inputs.isStuck(other.partitions[0]), true);
 });
 
 Deno.test("How busy partitions are is looked at now and then, and only while it matters", async () => {
-  const { clock, disk, orders } = await world();
+  const { clock, disk, inputs } = await world();
   await writeLoads(disk, "/data", 0, new Map([["a/0", 64 * 1024], ["a/1", 128 * 1024]]));
   await writeLoads(disk, "/data", 1, new Map([["a/1", 1024]]));
-  await orders.refresh();
-  assert.equal(orders.costOf("a", 0), 1, "by count, each is as much as another");
+  await inputs.refresh();
+  assert.equal(inputs.costOf("a", 0), 1, "by count, each is as much as another");
   await writeBalancePolicy(disk, "/data", { by: "load", releases: 0 });
-  await orders.refresh();
-  assert.deepEqual([0, 1, 2].map((partition) => orders.costOf("a", partition)), [2, 3, 1]);
+  await inputs.refresh();
+  assert.deepEqual([0, 1, 2].map((partition) => inputs.costOf("a", partition)), [2, 3, 1]);
   await writeLoads(disk, "/data", 0, new Map([["a/0", 0]]));
   await replaceFile(disk, "/data/__cluster/loads/1.json", new TextEncoder().encode("no JSON"));
-  await orders.refresh();
-  assert.equal(orders.costOf("a", 0), 2, "not yet");
+  await inputs.refresh();
+  assert.equal(inputs.costOf("a", 0), 2, "not yet");
   await clock.advance(10_000);
-  await orders.refresh();
-  assert.deepEqual([0, 1].map((partition) => orders.costOf("a", partition)), [1, 1]);
+  await inputs.refresh();
+  assert.deepEqual([0, 1].map((partition) => inputs.costOf("a", partition)), [1, 1]);
 });
 
 Deno.test("A broker is gone for good 15 minutes after its last session", () => {

@@ -72,8 +72,8 @@ function outcomeOf(promise: Promise<unknown>): { now: "pending" | "done" | unkno
 
 Deno.test("A lease is held from its first epoch on, is renewed for as long as it is held, and carries its facts", async () => {
   const world = await World.make();
-  let facts = 1;
-  const lease = await world.acquire("a", { facts: () => ({ facts }) });
+  let extraFields = 1;
+  const lease = await world.acquire("a", { extraFields: () => ({ extraFields }) });
   assert.equal(lease.epoch, 1);
   for (let round = 0; round < 10; round++) {
     await world.pass(DURATION_MS / 2);
@@ -81,9 +81,9 @@ Deno.test("A lease is held from its first epoch on, is renewed for as long as it
   }
   const { renewals } = await world.content();
   assert.ok(renewals >= 10, `${renewals} renewals`);
-  facts = 2;
+  extraFields = 2;
   await lease.renewNow();
-  assert.equal((await world.content()).facts, 2);
+  assert.equal((await world.content()).extraFields, 2);
   assert.deepEqual(world.losses, []);
   await lease.release();
 });

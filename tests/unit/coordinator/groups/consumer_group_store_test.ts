@@ -22,7 +22,7 @@ import { type GroupWorld, ToyTopics, withGroups } from "../../../support/groups/
 import { MalformedFrame } from "../../../../lib/protocol/malformed_frame.ts";
 
 const TOPIC = "0f1e2d3c-4b5a-4978-8695-a4b3c2d1e0ff";
-const facts: ConsumerMetadata = {
+const metadata: ConsumerMetadata = {
   instanceId: "i",
   rackId: "r",
   clientId: "größe",
@@ -50,7 +50,7 @@ function groupOf(member: ConsumerMember): { group: ConsumerGroupState; entries: 
 }
 
 Deno.test("Everything of a group and its members comes back from its entries", () => {
-  const member = new ConsumerMember("m", facts);
+  const member = new ConsumerMember("m", metadata);
   member.target = partitions(0, 5, 300, 100_000);
   const assigned = partitions(2);
   const revoking = partitions(1, 0);
@@ -65,7 +65,7 @@ Deno.test("Everything of a group and its members comes back from its entries", (
   const read = groupOf(member).entries.map(readEntry);
   const of = { kind: "consumer", groupId: "g", memberId: "m" };
   assert.deepEqual(read, [
-    { ...of, part: "facts", facts },
+    { ...of, part: "metadata", metadata },
     { ...of, part: "target", target: member.target },
     { ...of, part: "current", current: { ...member.current, revoking: partitions(0, 1) } },
     {
@@ -79,26 +79,26 @@ Deno.test("Everything of a group and its members comes back from its entries", (
 
 Deno.test("A user's name may be longer than a string of the protocol", () => {
   const user = "ü".repeat(40_000);
-  const stored = readEntry(groupOf(new ConsumerMember("m", { ...facts, user })).entries[0])!;
-  assert.equal("facts" in stored && stored.facts.user, user);
+  const stored = readEntry(groupOf(new ConsumerMember("m", { ...metadata, user })).entries[0])!;
+  assert.equal("metadata" in stored && stored.metadata.user, user);
 });
 
 Deno.test("Nulls stay nulls", () => {
-  const plain = { ...facts, instanceId: null, rackId: null, regex: null, assignor: null, classic: null };
+  const plain = { ...metadata, instanceId: null, rackId: null, regex: null, assignor: null, classic: null };
   const [said, , current] = groupOf(new ConsumerMember("m", plain)).entries.map(readEntry) as (StoredEntry & object)[];
-  assert.deepEqual("facts" in said && said.facts, plain);
+  assert.deepEqual("metadata" in said && said.metadata, plain);
   assert.deepEqual("current" in current && current.current, NOTHING_YET);
 });
 
 Deno.test("A target takes four bytes for each partition, as in Kafka", () => {
-  const member = new ConsumerMember("m", facts);
+  const member = new ConsumerMember("m", metadata);
   member.target = partitions(...Array.from({ length: 1000 }, (_, index) => index));
   const target = groupOf(member).entries[1];
   assert.ok(target.value!.length < 4050, String(target.value!.length));
 });
 
 Deno.test("An entry that is cut is a MalformedFrame and nothing else", () => {
-  for (const { key, value } of groupOf(new ConsumerMember("m", facts)).entries) {
+  for (const { key, value } of groupOf(new ConsumerMember("m", metadata)).entries) {
     for (let length = 0; length < value!.length; length++) {
       assert.throws(() => readEntry({ key, value: value!.slice(0, length) }), MalformedFrame);
     }
@@ -106,7 +106,7 @@ Deno.test("An entry that is cut is a MalformedFrame and nothing else", () => {
 });
 
 Deno.test("Removals have the keys of what they remove", () => {
-  const { entries } = groupOf(new ConsumerMember("m", facts));
+  const { entries } = groupOf(new ConsumerMember("m", metadata));
   const keys = (some: readonly JournalEntry[]) => some.map(({ key }) => String(key)).sort();
   assert.deepEqual(keys(consumerGroupRemovals("g", ["m"])), keys(entries));
 });
@@ -126,7 +126,7 @@ Deno.test("Of a group that is stored under both protocols the classic form holds
   withGroups(async (world) => {
     world.topics.set("t", 1);
     const [member] = await world.stable("g", [{}]);
-    await storedToo(world, groupOf(new ConsumerMember("m", facts)).entries);
+    await storedToo(world, groupOf(new ConsumerMember("m", metadata)).entries);
     assert.equal(world.groups.describe("g")?.members.length, 1);
     await world.settle();
     await world.leave("g", member.id);
@@ -140,7 +140,7 @@ Deno.test("Where two members claim one partition, one of them is left out and mu
     world.topics.set("t", 2);
     await join(world, "a");
     const [{ assigned }] = described(world).members;
-    const thief = new ConsumerMember("b", { ...facts, instanceId: null, classic: null });
+    const thief = new ConsumerMember("b", { ...metadata, instanceId: null, classic: null });
     thief.current = { ...NOTHING_YET, epoch: 1, assigned };
     const { entries } = groupOf(thief);
     await storedToo(world, entries.slice(0, 3));
@@ -149,12 +149,12 @@ Deno.test("Where two members claim one partition, one of them is left out and mu
     assert.equal(described(world).phase, "Assigning", "its target must go to others");
   }));
 
-for (const [what, other] of [["leave", null], ["join", new ConsumerMember("b", facts)]] as const) {
+for (const [what, other] of [["leave", null], ["join", new ConsumerMember("b", metadata)]] as const) {
   Deno.test(`A group is assigned anew if only a part of a ${what} was saved`, () => {
     const topics = new ToyTopics();
     const { topicId } = topics.set("t", 2);
     const state = new ConsumerGroupState("g", topics, 0);
-    const member = new ConsumerMember("a", facts);
+    const member = new ConsumerMember("a", metadata);
     member.target = new Map([[topicId, new Set(other === null ? [0] : [0, 1])]]);
     member.current = { ...NOTHING_YET, epoch: 3, assigned: member.target };
     for (const one of other === null ? [member] : [member, other]) state.restore(one);

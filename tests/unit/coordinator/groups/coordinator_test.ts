@@ -417,7 +417,7 @@ Deno.test("Names of groups that come to nothing leave nothing", () =>
         protocolType: "consumer",
         needsKnownId: true,
         knowsSkipAssignment: true,
-        facts: {
+        metadata: {
           instanceId: null,
           clientId: "c",
           clientHost: "/h",

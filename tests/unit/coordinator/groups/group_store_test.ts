@@ -30,7 +30,7 @@ function group(): ClassicGroup {
   made.protocolType = "consumer";
   made.protocolName = "range";
   made.leaderId = "m1";
-  const facts: MemberMetadata = {
+  const metadata: MemberMetadata = {
     instanceId: "i",
     clientId: "client",
     clientHost: "/::1",
@@ -38,8 +38,8 @@ function group(): ClassicGroup {
     rebalanceTimeoutMs: 2 ** 31 - 1,
     protocols: [{ name: "range", metadata: Uint8Array.of(0, 255) }, { name: "", metadata: new Uint8Array(0) }],
   };
-  made.restore("m1", facts, Uint8Array.of(1, 2, 3), 0);
-  made.restore("m2", { ...facts, instanceId: null, protocols: [] }, new Uint8Array(0), 0);
+  made.restore("m1", metadata, Uint8Array.of(1, 2, 3), 0);
+  made.restore("m2", { ...metadata, instanceId: null, protocols: [] }, new Uint8Array(0), 0);
   return made;
 }
 
@@ -64,7 +64,10 @@ Deno.test("A group comes back from its entry with all its members", () => {
     leaderId: "m1",
     emptySinceMs: 1_700_000_000_123,
     isRebalancing: false,
-    members: Array.from(made.members.values(), ({ memberId, facts, assignment }) => ({ memberId, facts, assignment })),
+    members: Array.from(
+      made.members.values(),
+      ({ memberId, metadata, assignment }) => ({ memberId, metadata, assignment }),
+    ),
   });
 });
 

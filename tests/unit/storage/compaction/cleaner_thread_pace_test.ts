@@ -4,14 +4,14 @@ import { CleanerPace } from "../../../../lib/storage/compaction/cleaner_thread_p
 import { ManualClock } from "../support.ts";
 
 function paceOf(clock: ManualClock, bytesPerSecond = () => Number.MAX_VALUE): CleanerPace {
-  return new CleanerPace({ clock, bytesPerSecond, giveWay: (owedMs) => sleep(clock, owedMs) });
+  return new CleanerPace({ clock, bytesPerSecond, yieldFor: (owedMs) => sleep(clock, owedMs) });
 }
 
 /** How long a rest takes, with the clock moved until it ends. */
 async function rest(pace: CleanerPace, clock: ManualClock): Promise<number> {
   const beganMs = clock.nowMs;
   let isOver = false;
-  const resting = pace.rest().then(() => isOver = true);
+  const resting = pace.pause().then(() => isOver = true);
   for (let i = 0; i < 1_000 && !isOver; i++) {
     clock.advance(i === 0 ? 0 : 1);
     await null;
@@ -44,16 +44,16 @@ Deno.test("How long work goes on until others have their turn may change", async
     clock,
     bytesPerSecond: () => 1_000,
     runMs: () => runMs,
-    giveWay: (owedMs) => void turns.push(owedMs),
+    yieldFor: (owedMs) => void turns.push(owedMs),
   });
-  await pace.rest();
+  await pace.pause();
   assert.equal(slice(pace, clock), 0.5);
   runMs = 2;
-  await pace.rest();
+  await pace.pause();
   assert.equal(slice(pace, clock), 2);
   pace.moved(50);
   assert.ok(pace.isDue());
-  await pace.rest();
+  await pace.pause();
   assert.deepEqual(turns, [0, 0, 50], "what is owed is passed in the same way");
 });
 

@@ -16,7 +16,7 @@ export const options: CleaningOptions = {
   dedupeBytes: 100_000,
   loadFactor: 0.9,
   ioBufferBytes: 100_000,
-  executor: inlineCleaner({ moved: () => {}, isDue: () => false, rest: () => Promise.resolve() }),
+  executor: inlineCleaner({ moved: () => {}, isDue: () => false, pause: () => Promise.resolve() }),
   mayChange: () => true,
 };
 

@@ -44,11 +44,11 @@ function keepTarget(consumer: Consumer, taken: ReadonlyMap<string, Uint8Array>):
 
 function giveRest(topicId: string, candidates: readonly Consumer[], taken: Uint8Array): void {
   if (taken.every((isTaken) => isTaken === 1)) return;
-  const poorest = new LoadQueue(candidates, 1);
+  const leastLoaded = new LoadQueue(candidates, 1);
   for (let partition = 0; partition < taken.length; partition++) {
     if (taken[partition] === 1) continue;
-    give(poorest.first!, topicId, partition);
-    poorest.settleFirst();
+    give(leastLoaded.first!, topicId, partition);
+    leastLoaded.settleFirst();
   }
 }
 
@@ -63,17 +63,21 @@ function balance(topicId: string, candidates: readonly Consumer[]): boolean {
   let [most, least] = [0, Infinity];
   for (const { load } of candidates) [most, least] = [Math.max(most, load), Math.min(least, load)];
   if (most - least < 2) return false;
-  const poorest = new LoadQueue(candidates, 1);
-  const richest = new LoadQueue(candidates.filter(({ has }) => (has.get(topicId)?.length ?? 0) > 0), -1);
+  const leastLoaded = new LoadQueue(candidates, 1);
+  const mostLoaded = new LoadQueue(candidates.filter(({ has }) => (has.get(topicId)?.length ?? 0) > 0), -1);
   let moved = false;
-  for (let rich = richest.first; rich !== undefined && rich.load - poorest.load >= 2; rich = richest.first) {
-    const has = rich.has.get(topicId)!;
+  for (
+    let donor = mostLoaded.first;
+    donor !== undefined && donor.load - leastLoaded.load >= 2;
+    donor = mostLoaded.first
+  ) {
+    const has = donor.has.get(topicId)!;
     const partition = has.pop()!;
-    rich.load--;
-    give(poorest.first!, topicId, partition);
-    poorest.settleFirst();
-    if (has.length > 0) richest.settleFirst();
-    else richest.dropFirst();
+    donor.load--;
+    give(leastLoaded.first!, topicId, partition);
+    leastLoaded.settleFirst();
+    if (has.length > 0) mostLoaded.settleFirst();
+    else mostLoaded.dropFirst();
     moved = true;
   }
   return moved;

@@ -42,7 +42,7 @@ interface Wait {
 function wait(waitedFor: readonly WaitedFor[], missingBytes: number): Wait {
   const clock = new SimulatedClock();
   const gone = new AbortController();
-  const waiting = waitForBytes(waitedFor, { missingBytes, patienceMs: 500, clock, signal: gone.signal });
+  const waiting = waitForBytes(waitedFor, { missingBytes, timeoutMs: 500, clock, signal: gone.signal });
   return { clock, gone, ended: () => Promise.race([waiting, Promise.resolve(null)]) };
 }
 

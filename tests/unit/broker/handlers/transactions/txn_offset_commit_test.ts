@@ -80,7 +80,7 @@ Deno.test("A consumer that the group does not know, or of another generation, co
       needsKnownId: false,
       knowsSkipAssignment: true,
       protocolType: "consumer",
-      facts: {
+      metadata: {
         instanceId: "static",
         clientId: "c",
         clientHost: "h",
