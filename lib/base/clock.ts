@@ -190,6 +190,11 @@ export function finishesWithin(clock: Clock, timeoutMs: number, work: Promise<un
   });
 }
 
+/** Resolves with the result of `work`, or with `late` after `timeoutMs`. A timeout does not cancel the work. */
+export async function within<T>(clock: Clock, timeoutMs: number, work: Promise<T>, late: T): Promise<T> {
+  return await finishesWithin(clock, timeoutMs, work) ? work : late;
+}
+
 /** Resolves in the next iteration of the event loop, when the promises that are ready have run. */
 export function nextTurn(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));

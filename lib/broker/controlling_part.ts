@@ -54,7 +54,7 @@ export function controllingPart(
     shouldYield: () => controllers.observations().some(({ alive }) => alive),
     onAssigned({ assignmentVersion }) {
       void follower.pollAgain();
-      for (const id of cluster.nodeIds()) heartbeats.tell(id, assignmentVersion);
+      for (const id of cluster.nodeIds()) heartbeats.send(id, assignmentVersion);
     },
   });
   heartbeats.onHeartbeat = (assignmentVersion) => {
@@ -63,7 +63,7 @@ export function controllingPart(
   };
   requests.onRequest = () => {
     controller.wake();
-    heartbeats.tell(assignment.controllerId);
+    heartbeats.send(assignment.controllerId);
   };
   const pollLeases = async () => {
     // An active controller polls the brokers itself.

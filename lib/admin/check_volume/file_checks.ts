@@ -1,12 +1,11 @@
 /** Checks on single files: syncs, sizes and positions after reopening, and file names. */
 
-import { replaceFile } from "../../volume/disk/atomic_replace.ts";
+import { MAX_NAME_BYTES, replaceFile } from "../../volume/disk/atomic_replace.ts";
 import type { FileHandle } from "../../volume/disk/disk.ts";
 import { type Check, type CheckContext, type CheckOutcome, isKind, throughWhat, type View, writeNew } from "./check.ts";
 import { counted } from "../../base/counted.ts";
 
 const LEAST_SYNCS = 20;
-const MAX_NAME_BYTES = 255;
 
 /** Checks that fdatasync and folder fsync are supported and report success. */
 export const syncCheck: Check = {

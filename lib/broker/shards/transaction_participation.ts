@@ -15,7 +15,7 @@ import type { ProducerIdentity } from "../../coordinator/transactions/transactio
 import type { TransactionContext } from "./transaction_context.ts";
 import { GROUP_SHARDS, TRANSACTION_SHARDS, transactionShardOf } from "../../cluster/membership/shard_layout.ts";
 import type { TransactionGuard } from "./transaction_guards.ts";
-import type { TopicPartition } from "../../base/topic_partition.ts";
+import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
 
 /** The result of verifying a transactional write. */
 export interface Admission {
@@ -101,8 +101,11 @@ async function verifyRemotely(
   const taken = new Map<string, { readonly guard: TransactionGuard; readonly owner: unknown }>();
   const topics = new Map<string, number[]>();
   for (const participant of participants) {
-    if (taken.has(keyOf(participant))) continue;
-    taken.set(keyOf(participant), { guard: guards.take(participant, producerId), owner: ownerOf(broker, participant) });
+    if (taken.has(partitionKey(participant))) continue;
+    taken.set(partitionKey(participant), {
+      guard: guards.take(participant, producerId),
+      owner: ownerOf(broker, participant),
+    });
     if (!topics.has(participant.topic)) topics.set(participant.topic, []);
     topics.get(participant.topic)!.push(participant.partition);
   }
@@ -128,12 +131,12 @@ async function verifyRemotely(
   const codes = new Map<string, ErrorCode>();
   for (const { name, resultsByPartition } of reply?.resultsByTransaction[0]?.topicResults ?? []) {
     for (const { partitionIndex, partitionErrorCode } of resultsByPartition) {
-      codes.set(keyOf({ topic: name, partition: partitionIndex }), partitionErrorCode as ErrorCode);
+      codes.set(partitionKey({ topic: name, partition: partitionIndex }), partitionErrorCode as ErrorCode);
     }
   }
   return {
     refusalOf(participant) {
-      const key = keyOf(participant);
+      const key = partitionKey(participant);
       const before = taken.get(key);
       if (before === undefined) return null;
       const code = codes.get(key) ?? ErrorCode.COORDINATOR_NOT_AVAILABLE;
@@ -145,8 +148,4 @@ async function verifyRemotely(
       for (const { guard } of taken.values()) guard.release();
     },
   };
-}
-
-function keyOf({ topic, partition }: TopicPartition): string {
-  return `${topic}/${partition}`;
 }

@@ -130,7 +130,7 @@ export async function startController(
     onAssigned(assignment) {
       changes.assigned(assignment);
       for (const { record, alive } of brokers.observations()) {
-        if (alive) heartbeats.tell(record.nodeId, assignment.assignmentVersion);
+        if (alive) heartbeats.send(record.nodeId, assignment.assignmentVersion);
       }
     },
     // Brokers campaign once the presence lease has expired.

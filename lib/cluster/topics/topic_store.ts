@@ -20,7 +20,7 @@
 import * as z from "zod";
 import type { Clock, Random } from "../../base/clock.ts";
 import { KEEP_RECORDS, overridesToJson } from "../../config/topic_config.ts";
-import { DamagedFileError, nullIfDamaged, readJson } from "../../volume/disk/atomic_replace.ts";
+import { DamagedFileError, MAX_NAME_BYTES, nullIfDamaged, readJson } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError, type Entry, ignoreDiskError, isHung } from "../../volume/disk/disk.ts";
 import { Coalesced } from "../../base/async/coalesced.ts";
 import { exists } from "../../volume/disk/exists.ts";
@@ -80,7 +80,6 @@ const TOPIC_NAME = /^(?!\.{1,2}$)[a-zA-Z0-9._-]{1,249}$/;
 const PARTITION_NAME = /^(0|[1-9]\d{0,9})$/;
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 const UUID_LENGTH = 36;
-const MAX_NAME_BYTES = 255;
 /** An unfinished topic counts as left by a crash after this long. Allows for clock skew. */
 const MAX_STAGING_MS = 60 * 60 * 1000;
 /** Number of folders that a scan reads concurrently. */

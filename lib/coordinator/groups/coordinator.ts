@@ -13,7 +13,7 @@ import type { Journal, JournalOptions } from "../../storage/journal/journal.ts";
 import type { ProducerStatus, SentMarker } from "../../protocol/records/control.ts";
 import type { ClassicGroup } from "./classic/classic_group.ts";
 import type { GroupState, JoinRequest, LeavingMember, SyncRequest } from "./classic/classic_requests.ts";
-import { type ConsumerGroup, type ConsumerGroupRules } from "./consumer/consumer_group.ts";
+import type { ConsumerGroup, ConsumerGroupRules } from "./consumer/consumer_group.ts";
 import { assignors, type ConsumerGroupPhase } from "./consumer/consumer_group_state.ts";
 import { consumerGroupRemovals } from "./consumer_group_store.ts";
 import { type ConsumerHeartbeat, emptinessProblem, heartbeatProblem } from "./consumer/consumer_heartbeat.ts";
@@ -240,11 +240,6 @@ export class GroupCoordinator {
       },
       refusedHeartbeat(refusal(ErrorCode.COORDINATOR_NOT_AVAILABLE, "The heartbeat could not be saved.")),
     );
-  }
-
-  /** The heartbeat interval of consumer-protocol members, in ms. */
-  get heartbeatIntervalMs(): number {
-    return this.#options.settings().consumer.heartbeatIntervalMs;
   }
 
   /** Commits offsets. Resolves once durable, with one code per offset or one for the whole request. */

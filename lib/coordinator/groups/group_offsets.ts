@@ -7,7 +7,7 @@ import { type Clock, repeat, type Timer } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import type { JournalEntry } from "../../storage/journal/journal.ts";
 import { markerRefusal, type SentMarker } from "../../protocol/records/control.ts";
-import { type GroupEntry, type GroupRegistry, MAX_DELAY_MS, MAX_WAITING_BYTES } from "./group_registry.ts";
+import { type GroupEntry, type GroupRegistry, MAX_WAITING_BYTES } from "./group_registry.ts";
 import type { Int64 } from "../../base/int64.ts";
 import { inOrder, type OffsetSelector } from "./offset_ledger.ts";
 import { hasMembers, subscriptionsOf, topicsIn } from "./offset_retention.ts";
@@ -203,7 +203,7 @@ export class GroupOffsets {
 
   /** Starts the periodic expiry check. */
   start(): void {
-    const intervalMs = () => Math.min(this.#settings().expiryIntervalMs, MAX_DELAY_MS);
+    const intervalMs = () => this.#settings().expiryIntervalMs;
     this.#timer = repeat(this.#clock, intervalMs, () => this.expire());
   }
 

@@ -60,9 +60,6 @@ export interface GroupEntry {
   timerDueMs: number;
 }
 
-/** The longest delay that timers support. */
-export const MAX_DELAY_MS = 2 ** 31 - 1;
-
 /** A member id starts with the client's own id, and must fit into a string of the protocol. */
 const MAX_PREFIX_LENGTH = 10_000;
 /** Requests for changes are refused while those that wait for the journal take more memory than this. */
@@ -364,7 +361,7 @@ export class GroupRegistry {
     entry.timer?.cancel();
     entry.timerDueMs = wakeMs;
     const { clock } = this.#options;
-    const delayMs = Math.min(Math.max(0, Math.ceil(wakeMs - clock.monotonicMs())), MAX_DELAY_MS);
+    const delayMs = Math.max(0, Math.ceil(wakeMs - clock.monotonicMs()));
     entry.timer = clock.schedule(delayMs, () => {
       entry.timer = null;
       entry.timerDueMs = Infinity;

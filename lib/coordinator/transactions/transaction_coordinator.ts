@@ -17,7 +17,7 @@
  * markers again, and the producer's next transaction follows the completion in the journal.
  */
 
-import { type Clock, finishesWithin, inheritedAgeMs, sleep, type Timer } from "../../base/clock.ts";
+import { type Clock, finishesWithin, inheritedAgeMs, repeat, sleep, type Timer } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import { Journal, type JournalEntry, type JournalOptions } from "../../storage/journal/journal.ts";
 import type { SentMarker } from "../../protocol/records/control.ts";
@@ -32,7 +32,7 @@ import {
 import { readTransaction, transactionEntry, transactionRemoval } from "./transaction_store.ts";
 import { Backoff } from "../../base/async/retry.ts";
 import { MalformedFrame } from "../../protocol/malformed_frame.ts";
-import type { TopicPartition } from "../../base/topic_partition.ts";
+import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
 
 /** Transaction settings, read on every use. */
 export interface TransactionSettings {
@@ -91,8 +91,6 @@ const MARKER_BACKOFF = { minMs: 50, maxMs: 2000 };
 const REPORTED_RETRIES = 4;
 /** Minimum interval between checks for timed-out transactions. */
 const MIN_CHECK_INTERVAL_MS = 20;
-/** The longest delay that timers support. */
-const MAX_DELAY_MS = 2 ** 31 - 1;
 
 /** The transaction coordinator of one shard. */
 export class TransactionCoordinator {
@@ -185,7 +183,7 @@ export class TransactionCoordinator {
     if (refusal !== ErrorCode.NONE || entry === undefined) return refusal;
     const verdict = entry.transaction.verify(producer, participants);
     if (verdict !== ErrorCode.NONE || entry.unsaved.size === 0) return verdict;
-    return participants.some((participant) => entry.unsaved.has(keyOf(participant)))
+    return participants.some((participant) => entry.unsaved.has(partitionKey(participant)))
       ? ErrorCode.CONCURRENT_TRANSACTIONS
       : ErrorCode.NONE;
   }
@@ -293,7 +291,7 @@ export class TransactionCoordinator {
   }
 
   async #saveAdded(entry: TransactionEntry, participants: readonly TopicPartition[]): Promise<ErrorCode> {
-    const keys = participants.map(keyOf);
+    const keys = participants.map(partitionKey);
     for (const key of keys) entry.unsaved.add(key);
     this.#save(entry);
     const errorCode = await entry.saving ?? ErrorCode.NONE;
@@ -361,7 +359,8 @@ export class TransactionCoordinator {
       this.#refusal = ErrorCode.NONE;
       for (const entry of this.#entries.values()) this.#resume(entry);
       this.#scheduleCheck();
-      this.#scheduleExpiry();
+      const { clock, settings } = this.#options;
+      this.#expiryTimer = repeat(clock, () => settings().idExpiryIntervalMs, () => this.expire());
     } catch (error) {
       this.#refusal = ErrorCode.COORDINATOR_NOT_AVAILABLE;
       this.#options.onProblem("transaction coordinator unavailable: transaction state cannot be read", error);
@@ -402,7 +401,7 @@ export class TransactionCoordinator {
     for (const { deadlineMs } of this.#entries.values()) earliestMs = Math.min(earliestMs, deadlineMs);
     const delayMs = Math.max(
       MIN_CHECK_INTERVAL_MS,
-      Math.min(earliestMs - nowMs, settings().timeoutIntervalMs, MAX_DELAY_MS),
+      Math.min(earliestMs - nowMs, settings().timeoutIntervalMs),
     );
     this.#timeoutTimer?.cancel();
     this.#nextCheckMs = nowMs + delayMs;
@@ -419,21 +418,8 @@ export class TransactionCoordinator {
       if (entry.deadlineMs <= nowMs && entry.transaction.state === "Ongoing") this.#fence(entry);
     }
   }
-
-  #scheduleExpiry(): void {
-    const delayMs = Math.min(this.#options.settings().idExpiryIntervalMs, MAX_DELAY_MS);
-    this.#expiryTimer = this.#options.clock.schedule(delayMs, () => {
-      void this.expire().finally(() => {
-        if (this.#refusal === ErrorCode.NONE) this.#scheduleExpiry();
-      });
-    });
-  }
 }
 
 function refusedIdentity(errorCode: ErrorCode): IdentityReply {
   return { errorCode, ...NO_PRODUCER };
-}
-
-function keyOf({ topic, partition }: TopicPartition): string {
-  return `${topic}/${partition}`;
 }

@@ -26,19 +26,19 @@ export class BrokerHeartbeats {
   constructor(private readonly options: BrokerHeartbeatsOptions) {}
 
   /** Notifies another broker of a new assignment, or of a change in this broker's lease. */
-  tell(nodeId: number, assignmentVersion = this.options.sender.assignmentVersion): void {
+  send(nodeId: number, assignmentVersion = this.options.sender.assignmentVersion): void {
     if (nodeId < 0 || nodeId === this.options.sender.nodeId) return;
     if (this.#waiting.has(nodeId)) return void this.#waiting.set(nodeId, assignmentVersion);
     this.#waiting.set(nodeId, null);
     void this.#send(nodeId, assignmentVersion).finally(() => {
       const next = this.#waiting.get(nodeId) ?? null;
       this.#waiting.delete(nodeId);
-      if (next !== null) this.tell(nodeId, next);
+      if (next !== null) this.send(nodeId, next);
     });
   }
 
   /** Handles a heartbeat. Returns whether this broker has caught up with the sender's assignment version. */
-  heard({ currentMetadataOffset: assignmentVersion }: { readonly currentMetadataOffset: number }): boolean {
+  received({ currentMetadataOffset: assignmentVersion }: { readonly currentMetadataOffset: number }): boolean {
     this.onHeartbeat(assignmentVersion);
     return this.options.sender.assignmentVersion >= assignmentVersion;
   }

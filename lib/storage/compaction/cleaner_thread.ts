@@ -8,7 +8,7 @@
  * - A cancellation takes effect within a few ms, unless the machine is too busy to run low-priority threads.
  */
 
-import type { Clock } from "../../base/clock.ts";
+import { type Clock, repeat } from "../../base/clock.ts";
 import { DiskError, type DiskErrorKind } from "../../volume/disk/disk.ts";
 import { CleaningInterrupted, UncleanableError } from "./cleaner_pace.ts";
 import type { CleaningExecutor, CleaningParts, CleaningPlan, CleaningTask } from "./cleaning_task.ts";
@@ -135,8 +135,7 @@ export class CleanerThread implements CleaningExecutor {
     const { clock } = this.#options;
     const throttle = this.#throttle;
     let reason: unknown = null;
-    const poll = () => {
-      timer = clock.schedule(POLL_MS, poll);
+    const timer = repeat(clock, POLL_MS, () => {
       this.#updateThrottle();
       if (reason !== null) return;
       try {
@@ -145,8 +144,7 @@ export class CleanerThread implements CleaningExecutor {
         reason = error;
         throttle.isEnding = true;
       }
-    };
-    let timer = clock.schedule(POLL_MS, poll);
+    });
     try {
       return await this.#call(method, parameters) as Awaited<ReturnType<CleaningTask[M]>>;
     } catch (error) {

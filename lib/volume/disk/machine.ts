@@ -6,7 +6,7 @@
 
 import { setPriority } from "node:os";
 import { asDiskError } from "./system_errors.ts";
-import { finishesWithin, systemClock } from "../../base/clock.ts";
+import { systemClock, within } from "../../base/clock.ts";
 
 /** A free lock is acquired within this time. */
 const LOCK_TEST_TIMEOUT_MS = 20;
@@ -42,7 +42,7 @@ export async function lockForLife(path: string, waitMs: number): Promise<LockOut
   const file = await Deno.open(path, { read: true, write: true, create: true }).catch(() => null);
   if (file === null) return "unsupported";
   const locking = file.lock(true).then(() => "locked" as const, () => "unsupported" as const);
-  const outcome = await within(waitMs, locking) ?? "held";
+  const outcome = await within(systemClock, waitMs, locking, "held");
   if (outcome === "locked") locked.set(path, file);
   // Release the lock if it is granted later.
   else void locking.then(() => file.close());
@@ -74,7 +74,7 @@ export async function isLockFree(path: string): Promise<boolean> {
     awaited.delete(path);
     file.close();
   });
-  return await within(LOCK_TEST_TIMEOUT_MS, locking) ?? false;
+  return await within(systemClock, LOCK_TEST_TIMEOUT_MS, locking, false);
 }
 
 /** The result of locking one file through two handles. */
@@ -101,15 +101,10 @@ export async function probeLocks(path: string, otherPath: string): Promise<LockF
     return "unsupported";
   }
   const ended = isLocked(second).finally(() => second.close());
-  const isShared = await within(PROBE_TIMEOUT_MS, ended);
+  const isShared = await within(systemClock, PROBE_TIMEOUT_MS, ended, null);
   first.close();
-  if (isShared === null) await within(GRANT_TIMEOUT_MS, ended);
+  if (isShared === null) await within(systemClock, GRANT_TIMEOUT_MS, ended, null);
   return isShared === null ? "exclusive" : isShared ? "shared" : "unsupported";
-}
-
-/** Resolves to the value of `promise`, or to null after `delayMs`. */
-async function within<T>(delayMs: number, promise: Promise<T>): Promise<T | null> {
-  return await finishesWithin(systemClock, delayMs, promise) ? await promise : null;
 }
 
 /**

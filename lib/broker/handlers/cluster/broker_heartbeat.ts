@@ -15,7 +15,7 @@ export function brokerHeartbeatHandler(
     handle: (request) => ({
       throttleTimeMs: 0,
       errorCode: 0,
-      isCaughtUp: broker.heartbeats.heard(request),
+      isCaughtUp: broker.heartbeats.received(request),
       isFenced: !broker.session.isValid(),
       shouldShutDown: false,
     }),

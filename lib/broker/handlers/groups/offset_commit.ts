@@ -12,7 +12,7 @@ import type { CheckingHandler } from "../shared/guard.ts";
 import { deniedCommit, listedTopics } from "../shared/offset_topics.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import { later } from "../../../network/server/handler.ts";
-import { within } from "../shared/topic_creation.ts";
+import { within } from "../../../base/clock.ts";
 
 type Request = ValueOf<typeof offsetCommitRequest>;
 type Response = InputOf<typeof offsetCommitResponse>;

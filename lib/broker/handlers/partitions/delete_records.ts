@@ -10,8 +10,8 @@ import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import { notLedReason } from "../shared/leader_hint.ts";
 import { YieldingItems } from "../../../base/async/yielding.ts";
-import { within } from "../shared/topic_creation.ts";
 import { isInternalTopic } from "../../../cluster/topics/topic_name.ts";
+import { within } from "../../../base/clock.ts";
 
 type DeleteRecordsRequest = ValueOf<typeof deleteRecordsRequest>;
 type DeleteRecordsResponse = InputOf<typeof deleteRecordsResponse>;

@@ -79,7 +79,7 @@ export interface Broker {
   /** Yields to the event loop between long synchronous tasks. */
   readonly yielder: Yielder;
   /** Notifications from other brokers about changes on the volume. */
-  readonly heartbeats: Pick<BrokerHeartbeats, "heard">;
+  readonly heartbeats: Pick<BrokerHeartbeats, "received">;
   readonly fetchSessions: FetchSessionCache;
   readonly traffic: TopicTraffic;
   readonly telemetry: ClientTelemetry;

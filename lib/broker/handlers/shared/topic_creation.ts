@@ -1,7 +1,7 @@
 /** Topic creation for request handlers, and request timeouts for topic changes. */
 
 import type { Access } from "../../../security/authorization/authorizer.ts";
-import { type Clock, finishesWithin } from "../../../base/clock.ts";
+import { type Clock, within } from "../../../base/clock.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
 import type { Broker } from "./served_broker.ts";
 import { type MutationQuota, unlimited } from "../../../security/quotas/client_quotas.ts";
@@ -47,11 +47,6 @@ export async function getOrCreateTopic(
     return broker.topics.get(name) ?? refuse(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `topic ${name} was deleted`);
   }
   return created;
-}
-
-/** Resolves with the result of `change`, or with `late` after `timeoutMs`. A timeout does not cancel the change. */
-export async function within<T>(clock: Clock, timeoutMs: number, change: Promise<T>, late: T): Promise<T> {
-  return await finishesWithin(clock, timeoutMs, change) ? change : late;
 }
 
 /**

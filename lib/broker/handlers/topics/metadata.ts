@@ -8,17 +8,17 @@
 import type { Access } from "../../../security/authorization/authorizer.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
 import { metadataRequest, metadataResponse } from "../../../protocol/messages/metadata.ts";
-import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
-import { ZERO_UUID } from "../../../protocol/schema.ts";
+import { type InputOf, type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
 import { authorizedOperations, NOT_ASKED } from "../shared/authorized_operations.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import type { MutationQuota } from "../../../security/quotas/client_quotas.ts";
 import { YieldingItems } from "../../../base/async/yielding.ts";
-import { allowsCreation, getOrCreateTopic, within } from "../shared/topic_creation.ts";
+import { allowsCreation, getOrCreateTopic } from "../shared/topic_creation.ts";
 import { brokerAddresses, partitionMetadata } from "../shared/topic_metadata.ts";
 import { isInternalTopic, topicNameProblem } from "../../../cluster/topics/topic_name.ts";
 import type { Topic } from "../../../cluster/topics/topic_registry.ts";
+import { within } from "../../../base/clock.ts";
 
 type MetadataRequest = ValueOf<typeof metadataRequest>;
 type MetadataResponse = InputOf<typeof metadataResponse>;

@@ -14,9 +14,9 @@ import { deniedCommit } from "../shared/offset_topics.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import { groupParticipant } from "../../../cluster/membership/shard_layout.ts";
 import { later, type Reply } from "../../../network/server/handler.ts";
-import { within } from "../shared/topic_creation.ts";
 import { transactionErrorFor } from "../shared/transaction_errors.ts";
 import { participate } from "../../shards/transaction_participation.ts";
+import { within } from "../../../base/clock.ts";
 
 type Request = ValueOf<typeof txnOffsetCommitRequest>;
 type Response = InputOf<typeof txnOffsetCommitResponse>;

@@ -29,8 +29,8 @@ const turn = () => new Promise((resolve) => setTimeout(resolve, 0));
 
 Deno.test("A broker that has not answered yet is told once more when it has, of the latest", async () => {
   const { heartbeats, sent } = heartbeatsOf(1);
-  for (const version of [8, 9, 10]) heartbeats.tell(2, version);
-  heartbeats.tell(3);
+  for (const version of [8, 9, 10]) heartbeats.send(2, version);
+  heartbeats.send(3);
   assert.deepEqual(sent.map(({ to, version }) => [to, version]), [[2, 8], [3, 7]]);
   sent[0].answer();
   await turn();
@@ -42,8 +42,8 @@ Deno.test("A broker that has not answered yet is told once more when it has, of 
 
 Deno.test("Nobody is told that there is nobody to tell, nor the broker itself", () => {
   const { heartbeats, sent } = heartbeatsOf(1);
-  heartbeats.tell(-1);
-  heartbeats.tell(1);
+  heartbeats.send(-1);
+  heartbeats.send(1);
   assert.equal(sent.length, 0);
 });
 
