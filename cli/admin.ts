@@ -6,15 +6,15 @@
 import { Command } from "@commander-js/extra-typings";
 import { aclsCommand } from "./admin/acls.ts";
 import { certificatesCommand } from "./admin/certificates.ts";
-import { importStrimziCommand } from "./admin/import_strimzi.ts";
-import { usersCommand } from "./admin/users.ts";
-import type { CommandContext, EndWith } from "./command_context.ts";
 import { brokersCommand, clusterCommand, drainCommand, partitionsCommand, rebalanceCommand } from "./admin/cluster.ts";
 import { configsCommand } from "./admin/configs.ts";
 import { deleteRecordsCommand } from "./admin/delete_records.ts";
 import { groupsCommand } from "./admin/groups.ts";
+import { importStrimziCommand } from "./admin/import_strimzi.ts";
 import { topicsCommand } from "./admin/topics.ts";
 import { transactionsCommand } from "./admin/transactions.ts";
+import { usersCommand } from "./admin/users.ts";
+import type { CommandContext, EndWith } from "./command_context.ts";
 import { checkVolumeCommand } from "./volume/check_volume.ts";
 import { dumpSegmentCommand } from "./volume/dump_segment.ts";
 import { importKafkaCommand } from "./volume/import_kafka.ts";

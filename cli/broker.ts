@@ -5,27 +5,27 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
-import type { RunningBroker } from "../lib/broker/start_broker.ts";
+import { startConsole } from "../lib/admin/console/gateway/listener.ts";
 import { systemClock, systemRandom } from "../lib/base/clock.ts";
-import type { BrokerConfig } from "../lib/config/broker_config.ts";
-import { ListenerSecurity } from "../lib/config/listener_security.ts";
-import { spareDescriptor } from "../lib/volume/disk/machine.ts";
-import { isLoopback } from "../lib/network/server/listener_plan.ts";
+import { CommandFailure } from "../lib/base/command_errors.ts";
+import { formatAddress } from "../lib/base/ip_address.ts";
 import { createLogger, errorText, type Logger } from "../lib/base/observability/logger.ts";
 import { otlpSettingsOf } from "../lib/base/observability/otlp/otlp_settings.ts";
+import { version } from "../lib/base/version.ts";
+import type { RunningBroker } from "../lib/broker/start_broker.ts";
 import type { WorkerSetup } from "../lib/broker/workers/worker_calls.ts";
 import { withWorkerCount } from "../lib/broker/workers/worker_plan.ts";
+import type { BrokerConfig } from "../lib/config/broker_config.ts";
+import { ListenerSecurity } from "../lib/config/listener_security.ts";
+import { isLoopback } from "../lib/network/server/listener_plan.ts";
+import { spareDescriptor } from "../lib/volume/disk/machine.ts";
 import { isControllerOnly, type StartSettings } from "./broker_settings.ts";
 import { type CommandContext, type EndWith, unlessStopped } from "./command_context.ts";
-import { startConsole } from "../lib/admin/console/gateway/listener.ts";
 import { runController } from "./controller.ts";
 import { exitCode } from "./exit.ts";
 import { greeting } from "./greeting.ts";
 import { ownNames } from "./setting_names.ts";
 import { gatherSettings, reportKafkaSettings, withSettingOptions } from "./start_options.ts";
-import { version } from "../lib/base/version.ts";
-import { CommandFailure } from "../lib/base/command_errors.ts";
-import { formatAddress } from "../lib/base/ip_address.ts";
 
 /** Creates the command. It calls `endWith` if the broker does not stop cleanly. */
 export function brokerCommand(context: CommandContext, endWith: EndWith) {

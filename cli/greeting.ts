@@ -1,7 +1,7 @@
 /** What `kaas broker` says to a person at a terminal: what it serves, where the console is, and what to type next. */
 
-import { version } from "../lib/base/version.ts";
 import { counted } from "../lib/base/counted.ts";
+import { version } from "../lib/base/version.ts";
 
 export interface Served {
   readonly listeners: readonly { readonly host: string; readonly port: number }[];

@@ -1,15 +1,15 @@
 /** Flags shared by the long-running commands. Any setting can be given as a flag, in the environment or in a file. */
 
 import { type Command, Option } from "@commander-js/extra-typings";
+import { UsageError } from "../lib/base/command_errors.ts";
 import { errorText, type Logger } from "../lib/base/observability/logger.ts";
+import { isProperties } from "../lib/config/properties.ts";
 import { resolveSettings, type StartSettings } from "./broker_settings.ts";
 import type { CommandContext } from "./command_context.ts";
 import type { GivenSettings } from "./config_file.ts";
 import { imageSecrets } from "./kafka/image_secrets.ts";
 import { propertiesSettings } from "./kafka/kafka_settings.ts";
-import { isProperties } from "../lib/config/properties.ts";
 import { environmentName, type OwnName, ownNames } from "./setting_names.ts";
-import { UsageError } from "../lib/base/command_errors.ts";
 
 /** Adds a flag for each of these short names, plus `--set` and `--config`. */
 export function withSettingOptions<C extends Command>(command: C, names: readonly OwnName[]): C {

@@ -1,8 +1,8 @@
 /** Bytes that a command reads and writes. Unlike with messages on the terminal, failures matter here. */
 
 import { fstatSync } from "node:fs";
-import { errorText } from "../lib/base/observability/logger.ts";
 import { CommandFailure } from "../lib/base/command_errors.ts";
+import { errorText } from "../lib/base/observability/logger.ts";
 
 /** A file or standard input. It is opened when its chunks are read. */
 export interface Input {

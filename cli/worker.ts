@@ -1,14 +1,14 @@
 /** The thread of a worker other than the first; see `lib/broker/workers/other_workers.ts`. */
-import { type RunningBroker, startBroker } from "../lib/broker/start_broker.ts";
+import type { FromThread } from "../lib/base/async/thread.ts";
 import { systemClock } from "../lib/base/clock.ts";
-import { workerOf } from "../lib/cluster/membership/worker_ids.ts";
-import { BrokerConfig } from "../lib/config/broker_config.ts";
 import { metricTexts } from "../lib/base/observability/exposition.ts";
 import { createLogger, errorText, silentLogger } from "../lib/base/observability/logger.ts";
 import { otlpSettingsOf } from "../lib/base/observability/otlp/otlp_settings.ts";
-import type { FromThread } from "../lib/base/async/thread.ts";
+import { type RunningBroker, startBroker } from "../lib/broker/start_broker.ts";
 import { SharedUsage } from "../lib/broker/workers/shared_usage.ts";
 import type { WorkerCall, WorkerCalls, WorkerStart } from "../lib/broker/workers/worker_calls.ts";
+import { workerOf } from "../lib/cluster/membership/worker_ids.ts";
+import { BrokerConfig } from "../lib/config/broker_config.ts";
 import { reportUnhandled } from "./exit.ts";
 import { processTerminal } from "./terminal.ts";
 

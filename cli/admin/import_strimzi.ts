@@ -1,8 +1,8 @@
 /** `kaas admin import-strimzi`: converts exported Strimzi resources. It contacts no cluster. */
 import { Command } from "@commander-js/extra-typings";
+import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { errorText } from "../../lib/base/observability/logger.ts";
 import type { CommandContext } from "../command_context.ts";
-import { CommandFailure } from "../../lib/base/command_errors.ts";
 
 export function importStrimziCommand({ terminal, readTextFile }: CommandContext) {
   return new Command("import-strimzi")

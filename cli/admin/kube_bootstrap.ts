@@ -1,12 +1,12 @@
 /** Implements `--kube-context`, `--namespace` and `--cluster` for admin commands. Loaded only if one is given. */
 
-import { connectToKubernetes } from "../../lib/kubernetes/client.ts";
-import { KubeError } from "../../lib/kubernetes/api.ts";
 import { describeFound, findKubeCluster, reachableAddress } from "../../lib/admin/operations/kube_cluster.ts";
-import type { CommandContext } from "../command_context.ts";
-import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { finishesWithin, systemClock } from "../../lib/base/clock.ts";
+import { CommandFailure } from "../../lib/base/command_errors.ts";
 import type { HostAndPort } from "../../lib/base/ip_address.ts";
+import { KubeError } from "../../lib/kubernetes/api.ts";
+import { connectToKubernetes } from "../../lib/kubernetes/client.ts";
+import type { CommandContext } from "../command_context.ts";
 
 export interface KubeSelection {
   readonly kubeContext?: string | undefined;

@@ -2,13 +2,13 @@
 
 import { pathToFileURL } from "node:url";
 import { Option } from "@commander-js/extra-typings";
-import { errorText } from "../../lib/base/observability/logger.ts";
 import type { ClientSettings } from "../../lib/admin/operations/security.ts";
-import type { CommandContext } from "../command_context.ts";
-import { parseProperties } from "../../lib/config/properties.ts";
-import { processTerminal } from "../terminal.ts";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
+import { errorText } from "../../lib/base/observability/logger.ts";
+import { parseProperties } from "../../lib/config/properties.ts";
 import type { Connect } from "../../lib/network/client/connection.ts";
+import type { CommandContext } from "../command_context.ts";
+import { processTerminal } from "../terminal.ts";
 
 /** Flag, description and environment variable of each option. */
 const loginFlags = {

@@ -1,9 +1,9 @@
 /** Arguments that name topics, or some of their partitions: `orders`, `orders:0,2`. */
 
-import type { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import { existingTopics, partitionsOf } from "../../lib/admin/operations/partitions.ts";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 import type { TopicPartition } from "../../lib/base/topic_partition.ts";
+import type { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 
 /** Resolves the arguments to partitions. A bare topic name selects all its partitions. @throws {CommandFailure} */
 export async function topicsAndPartitions(

@@ -1,14 +1,14 @@
 /** Lets a command change cluster state directly on the volume. This is safe while brokers run, and before their first start. */
 import { systemClock, systemRandom } from "../../lib/base/clock.ts";
+import { CommandFailure } from "../../lib/base/command_errors.ts";
+import { createLogger } from "../../lib/base/observability/logger.ts";
 import { BrokerConfig } from "../../lib/config/broker_config.ts";
 import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
-import { createLogger } from "../../lib/base/observability/logger.ts";
 import { ChangeLock } from "../../lib/volume/state/change_lock.ts";
 import type { StateOptions } from "../../lib/volume/state/state_file.ts";
 import type { CommandContext } from "../command_context.ts";
 import { checkFormat } from "../volume/data_folder.ts";
-import { CommandFailure } from "../../lib/base/command_errors.ts";
 
 /** Runs `run` with the options of the state files in a data folder. @throws {CommandFailure} */
 export async function withVolumeState<T>(

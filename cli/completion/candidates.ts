@@ -4,12 +4,12 @@
  */
 
 import type { CommandUnknownOpts } from "@commander-js/extra-typings";
-import { brokerSettings } from "../../lib/config/settings.ts";
-import { topicSettings } from "../../lib/config/topic_settings.ts";
-import { type ConnectedOptions, withCluster } from "../admin/connected.ts";
-import type { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import { describeConfigs, ResourceType } from "../../lib/admin/operations/configs.ts";
 import { listGroups } from "../../lib/admin/operations/groups.ts";
+import { brokerSettings } from "../../lib/config/settings.ts";
+import { topicSettings } from "../../lib/config/topic_settings.ts";
+import type { ClusterClient } from "../../lib/network/client/cluster_client.ts";
+import { type ConnectedOptions, withCluster } from "../admin/connected.ts";
 import type { CommandContext } from "../command_context.ts";
 
 /** The flags that are already on the line. */

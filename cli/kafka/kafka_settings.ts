@@ -5,10 +5,10 @@
  * a name and starts too, unless the cluster would be less protected without the setting.
  */
 
+import { parseProperties } from "../../lib/config/properties.ts";
 import { isBrokerSettingName } from "../../lib/config/settings.ts";
 import type { GivenSetting, GivenSettings } from "../config_file.ts";
 import { explainUnknown, meaningOf } from "../setting_names.ts";
-import { parseProperties } from "../../lib/config/properties.ts";
 
 /** Parses a properties file. `path` is used only in messages. */
 export function propertiesSettings(path: string, text: string): GivenSettings {

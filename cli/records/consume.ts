@@ -1,11 +1,13 @@
 /** Implements `kaas consume`. A group's offsets are committed only after their records were written to the output. */
 
-import { type ReadRecord, RecordReader } from "../../lib/network/client/record_reader.ts";
+import { existingTopics } from "../../lib/admin/operations/partitions.ts";
 import { finishesWithin, sleep } from "../../lib/base/clock.ts";
+import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
+import { counted } from "../../lib/base/counted.ts";
+import { type ReadRecord, RecordReader } from "../../lib/network/client/record_reader.ts";
 import { concatenate } from "../../lib/protocol/records/concatenate.ts";
 import { type ConnectedOptions, withCluster } from "../admin/connected.ts";
 import { topicsAndPartitions } from "../admin/topic_arguments.ts";
-import { existingTopics } from "../../lib/admin/operations/partitions.ts";
 import type { CommandContext } from "../command_context.ts";
 import { ProgressBar } from "../progress_bar.ts";
 import type { Streams } from "../streams.ts";
@@ -13,8 +15,6 @@ import { DEFAULT_FORMAT, formatPrinter, type Printer } from "./format.ts";
 import { GroupMember } from "./group_member.ts";
 import { jsonPrinter } from "./json_lines.ts";
 import { parsePosition } from "./position.ts";
-import { counted } from "../../lib/base/counted.ts";
-import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 
 export interface ConsumeOptions extends ConnectedOptions {
   readonly from?: string | undefined;

@@ -1,9 +1,9 @@
 /** The `--format` of records, such as `%k %v\n`, for output and input. Keys and values pass through as bytes. */
 
 import { Buffer } from "node:buffer";
+import { UsageError } from "../../lib/base/command_errors.ts";
 import type { ReadRecord } from "../../lib/network/client/record_reader.ts";
 import type { NewRecord } from "../../lib/network/client/record_writer.ts";
-import { UsageError } from "../../lib/base/command_errors.ts";
 
 export const DEFAULT_FORMAT = "%v\\n";
 

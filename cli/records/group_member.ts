@@ -1,16 +1,16 @@
 /** Makes a reader a member of a consumer group (KIP-848). Its partitions change only between polls. */
 
-import type { Position, Range, RecordReader } from "../../lib/network/client/record_reader.ts";
+import { committedOffsets } from "../../lib/admin/operations/groups.ts";
 import { ErrorCode } from "../../lib/base/errors.ts";
+import { partitionKey, type TopicPartition } from "../../lib/base/topic_partition.ts";
+import type { ClusterClient, TopicMetadata } from "../../lib/network/client/cluster_client.ts";
+import type { Position, Range, RecordReader } from "../../lib/network/client/record_reader.ts";
+import { Refused } from "../../lib/network/client/refused.ts";
 import {
   consumerGroupHeartbeatRequest,
   consumerGroupHeartbeatResponse,
 } from "../../lib/protocol/messages/consumer_group_heartbeat.ts";
 import { offsetCommitRequest, offsetCommitResponse } from "../../lib/protocol/messages/offset_commit.ts";
-import type { ClusterClient, TopicMetadata } from "../../lib/network/client/cluster_client.ts";
-import { committedOffsets } from "../../lib/admin/operations/groups.ts";
-import { Refused } from "../../lib/network/client/refused.ts";
-import { partitionKey, type TopicPartition } from "../../lib/base/topic_partition.ts";
 
 export interface GroupMemberOptions {
   readonly client: ClusterClient;

@@ -1,7 +1,7 @@
 /** Positions in a partition as people write them: `start`, `42`, `-10`, `yesterday`, `2 hours ago`, `2026-01-31`. */
 
-import type { Position } from "../../lib/network/client/record_reader.ts";
 import { UsageError } from "../../lib/base/command_errors.ts";
+import type { Position } from "../../lib/network/client/record_reader.ts";
 
 const UNITS_MS: readonly [RegExp, number][] = [
   [/^(s|secs?|seconds?)$/, 1000],

@@ -1,22 +1,22 @@
 /** Implements `kaas produce`. Whatever input has arrived is written at once, and acknowledged before more is read. */
 
 import { Buffer } from "node:buffer";
-import { type NewRecord, RecordWriter } from "../../lib/network/client/record_writer.ts";
 import { type Clock, systemRandom, until } from "../../lib/base/clock.ts";
+import { CommandFailure } from "../../lib/base/command_errors.ts";
+import { counted } from "../../lib/base/counted.ts";
 import { isRetriable, KafkaError } from "../../lib/base/errors.ts";
-import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
-import { ZERO_UUID } from "../../lib/protocol/schema.ts";
-import { Compression } from "../../lib/protocol/records/batch.ts";
-import { type ConnectedOptions, withCluster } from "../admin/connected.ts";
 import type { ClusterClient } from "../../lib/network/client/cluster_client.ts";
+import { type NewRecord, RecordWriter } from "../../lib/network/client/record_writer.ts";
+import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
+import { Compression } from "../../lib/protocol/records/batch.ts";
+import { ZERO_UUID } from "../../lib/protocol/schema.ts";
+import { type ConnectedOptions, withCluster } from "../admin/connected.ts";
 import type { CommandContext } from "../command_context.ts";
 import { ProgressBar } from "../progress_bar.ts";
 import type { Input } from "../streams.ts";
 import { sizeText } from "../text_table.ts";
 import { DEFAULT_FORMAT, formatLayout, type InputLayout, parseHeader } from "./format.ts";
 import { jsonLayout } from "./json_lines.ts";
-import { counted } from "../../lib/base/counted.ts";
-import { CommandFailure } from "../../lib/base/command_errors.ts";
 
 export interface ProduceOptions extends ConnectedOptions {
   readonly key?: string | undefined;

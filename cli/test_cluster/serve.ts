@@ -3,10 +3,10 @@
  * on stdout and logs to stderr, so only its parent can control it. It ends when the parent does.
  */
 
-import { reportUnhandled, stopSignals } from "../exit.ts";
-import { processTerminal } from "../terminal.ts";
 import { systemClock } from "../../lib/base/clock.ts";
 import { createLogger, errorText } from "../../lib/base/observability/logger.ts";
+import { reportUnhandled, stopSignals } from "../exit.ts";
+import { processTerminal } from "../terminal.ts";
 import { TestCluster } from "./test_cluster.ts";
 
 /** File operations in flight can add to a folder while it is being removed. */

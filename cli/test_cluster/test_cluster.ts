@@ -1,17 +1,17 @@
 /** The brokers behind `startKaas`, all in this process. `../package/testing.d.cts` documents the methods. */
 
-import { resolveSettings } from "../broker_settings.ts";
-import type { Instruments, Internals } from "../../lib/broker/instruments.ts";
-import { startBroker } from "../../lib/broker/start_broker.ts";
+import type { KaasOptions, RefusalOptions, Settings, TopicOptions } from "../../deploy/npm/package/testing.d.cts";
 import { systemClock, until } from "../../lib/base/clock.ts";
-import type { Disk } from "../../lib/volume/disk/disk.ts";
-import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { ErrorCode, isRefusal } from "../../lib/base/errors.ts";
+import type { Logger } from "../../lib/base/observability/logger.ts";
 import type { Broker } from "../../lib/broker/handlers/shared/served_broker.ts";
 import { createTopic } from "../../lib/broker/handlers/shared/topic_creation.ts";
-import type { Logger } from "../../lib/base/observability/logger.ts";
+import type { Instruments, Internals } from "../../lib/broker/instruments.ts";
 import { replicasOf } from "../../lib/broker/partitions/assignment_view.ts";
-import type { KaasOptions, RefusalOptions, Settings, TopicOptions } from "../../deploy/npm/package/testing.d.cts";
+import { startBroker } from "../../lib/broker/start_broker.ts";
+import type { Disk } from "../../lib/volume/disk/disk.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import { resolveSettings } from "../broker_settings.ts";
 import { type Refusals, refusingWrites } from "./refused_writes.ts";
 import { SkippingClock } from "./skipping_clock.ts";
 

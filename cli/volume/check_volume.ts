@@ -4,18 +4,18 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
+import type { VolumeReport } from "../../lib/admin/check_volume/run.ts";
 import { systemClock } from "../../lib/base/clock.ts";
+import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { probeLocks } from "../../lib/volume/disk/machine.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
-import type { VolumeReport } from "../../lib/admin/check_volume/run.ts";
-import type { CommandContext, EndWith } from "../command_context.ts";
 import { integerFrom } from "../admin/connected.ts";
+import type { CommandContext, EndWith } from "../command_context.ts";
 import { exitCode } from "../exit.ts";
 import type { Terminal } from "../terminal.ts";
 import { type Column, textTable } from "../text_table.ts";
 import { checkFormat } from "./data_folder.ts";
-import { CommandFailure } from "../../lib/base/command_errors.ts";
 
 const DEFAULT_SECONDS = 10;
 

@@ -1,11 +1,11 @@
 /** How admin commands get at a data folder. */
 
+import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { errorText } from "../../lib/base/observability/logger.ts";
-import { requireKnownFormat, UnknownFormatError } from "../../lib/volume/state/format_version.ts";
 import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import { requireKnownFormat, UnknownFormatError } from "../../lib/volume/state/format_version.ts";
 import type { CommandContext } from "../command_context.ts";
-import { CommandFailure } from "../../lib/base/command_errors.ts";
 
 /** Returns the folder that `--data` or the environment names, after {@link checkFormat}. @throws {CommandFailure} */
 export async function dataFolderOf(

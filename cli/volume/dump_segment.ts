@@ -5,18 +5,18 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
-import { DiskError } from "../../lib/volume/disk/disk.ts";
-import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { exactJson, type Int64 } from "../../lib/base/int64.ts";
 import { sizeInBytes } from "../../lib/protocol/records/batch.ts";
 import { RecordsFault } from "../../lib/protocol/records/fault.ts";
 import { type BatchRecord, recordsOf } from "../../lib/protocol/records/record.ts";
 import { walkSegmentFile } from "../../lib/storage/inspection/segment_walk.ts";
-import { type BatchHeader, batchHeader } from "./batch_header.ts";
+import { DiskError } from "../../lib/volume/disk/disk.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import type { CommandContext, EndWith } from "../command_context.ts";
 import { exitCode } from "../exit.ts";
 import type { Terminal } from "../terminal.ts";
-import { CommandFailure } from "../../lib/base/command_errors.ts";
+import { type BatchHeader, batchHeader } from "./batch_header.ts";
 
 export function dumpSegmentCommand({ terminal, giveUp }: CommandContext, endWith: EndWith) {
   return new Command("dump-segment")

@@ -2,19 +2,19 @@
 
 import { Command } from "@commander-js/extra-typings";
 import { basename, dirname, join, resolve, sep } from "node:path";
+import type { ImportReport } from "../../lib/admin/import_kafka/import_kafka.ts";
 import { systemClock, systemRandom } from "../../lib/base/clock.ts";
+import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
+import { counted } from "../../lib/base/counted.ts";
+import { KafkaError } from "../../lib/base/errors.ts";
+import { errorText } from "../../lib/base/observability/logger.ts";
 import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
-import { KafkaError } from "../../lib/base/errors.ts";
-import type { ImportReport } from "../../lib/admin/import_kafka/import_kafka.ts";
-import { errorText } from "../../lib/base/observability/logger.ts";
 import { table } from "../admin/connected.ts";
 import type { CommandContext } from "../command_context.ts";
 import { ProgressBar } from "../progress_bar.ts";
 import { sizeText } from "../text_table.ts";
 import { dataFolderOf } from "./data_folder.ts";
-import { counted } from "../../lib/base/counted.ts";
-import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 
 /** Creates the command. */
 export function importKafkaCommand({ terminal, environment, giveUp }: CommandContext) {

@@ -5,11 +5,10 @@
 
 import { Command } from "@commander-js/extra-typings";
 import { systemClock } from "../../lib/base/clock.ts";
-import { DamagedFileError } from "../../lib/volume/disk/atomic_replace.ts";
-import { DiskError } from "../../lib/volume/disk/disk.ts";
-import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 import { errorText, silentLogger } from "../../lib/base/observability/logger.ts";
 import { DataFolders } from "../../lib/cluster/topics/data_folders.ts";
+import { idFile } from "../../lib/cluster/topics/topic_store.ts";
 import { parsePartitionKey } from "../../lib/partition_state.ts";
 import { inspectPartition, type PartitionInspection } from "../../lib/storage/inspection/partition_inspection.ts";
 import {
@@ -17,14 +16,15 @@ import {
   type PartitionVerification,
   verifyPartition,
 } from "../../lib/storage/inspection/partition_verification.ts";
-import { idFile } from "../../lib/cluster/topics/topic_store.ts";
+import { DamagedFileError } from "../../lib/volume/disk/atomic_replace.ts";
+import { DiskError } from "../../lib/volume/disk/disk.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import type { CommandContext, EndWith } from "../command_context.ts";
 import { exitCode } from "../exit.ts";
 import { ProgressBar } from "../progress_bar.ts";
 import type { Terminal } from "../terminal.ts";
 import { sizeText, textTable } from "../text_table.ts";
 import { checkFormat } from "./data_folder.ts";
-import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 
 export function inspectPartitionCommand(context: CommandContext, endWith: EndWith) {
   return new Command("inspect-partition")

@@ -5,12 +5,12 @@
 
 import { Command } from "@commander-js/extra-typings";
 import { systemRandom } from "../../lib/base/clock.ts";
+import { CommandFailure } from "../../lib/base/command_errors.ts";
+import { errorText } from "../../lib/base/observability/logger.ts";
 import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
-import { errorText } from "../../lib/base/observability/logger.ts";
 import type { CommandContext } from "../command_context.ts";
 import { dataFolderOf } from "./data_folder.ts";
-import { CommandFailure } from "../../lib/base/command_errors.ts";
 
 /** Creates the command. */
 export function repairCommand({ terminal, environment, giveUp, confirm }: CommandContext) {

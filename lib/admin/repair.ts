@@ -3,10 +3,10 @@
 import type { Random } from "../base/clock.ts";
 import { proposeClusterId, readClusterId, uuidText } from "../cluster/membership/cluster_id.ts";
 import { GROUP_SHARDS, TRANSACTION_SHARDS } from "../cluster/membership/shard_layout.ts";
+import { findJournalFiles, readState } from "../storage/journal/journal_files.ts";
 import { readIfExists, replaceFile } from "../volume/disk/atomic_replace.ts";
 import type { Disk } from "../volume/disk/disk.ts";
 import { listIfExists } from "../volume/disk/list_if_exists.ts";
-import { findJournalFiles, readState } from "../storage/journal/journal_files.ts";
 
 /** Damaged files, and how to repair them. */
 interface Damage {

@@ -1,15 +1,15 @@
 /** The periodic work of a broker: retention, compaction, load reports, cleanup and external addresses. */
 import { repeat, type Timer } from "../base/clock.ts";
+import { inOrder, type Part, polling } from "../base/lifecycle.ts";
 import { removeAbandonedTemporaries } from "../cluster/membership/abandoned_temporaries.ts";
 import { readExternalAddresses } from "../cluster/membership/external_addresses.ts";
 import { DamagedFileError } from "../volume/disk/atomic_replace.ts";
 import { DiskError, ignoreDiskError } from "../volume/disk/disk.ts";
-import { inOrder, type Part, polling } from "../base/lifecycle.ts";
-import { LogMaintenance } from "./partitions/log_maintenance.ts";
-import { PartitionLoad } from "./partitions/partition_load.ts";
 import type { Internals } from "./instruments.ts";
 import type { LeadingPart } from "./leading_part.ts";
 import type { ClusterNodeOptions } from "./node_options.ts";
+import { LogMaintenance } from "./partitions/log_maintenance.ts";
+import { PartitionLoad } from "./partitions/partition_load.ts";
 import type { SessionPart } from "./session_part.ts";
 
 /** Interval between sweeps for the files of deleted topics, abandoned temporary files and damaged topic files. */

@@ -1,12 +1,12 @@
 /** The part of a broker that follows the assignment and campaigns to be the controller. */
-import { AssignmentFollower } from "../cluster/membership/assignment_follower.ts";
-import { workerOf } from "../cluster/membership/worker_ids.ts";
+import { inOrder, type Part, polling } from "../base/lifecycle.ts";
+import { errorText } from "../base/observability/logger.ts";
 import type { Controller } from "../cluster/controller/controller.ts";
 import { createController, type VolumeView, watchControllers } from "../cluster/controller/create_controller.ts";
-import { ignoreDiskError } from "../volume/disk/disk.ts";
-import { inOrder, type Part, polling } from "../base/lifecycle.ts";
+import { AssignmentFollower } from "../cluster/membership/assignment_follower.ts";
+import { workerOf } from "../cluster/membership/worker_ids.ts";
 import { BrokerHeartbeats } from "../network/client/broker_heartbeats.ts";
-import { errorText } from "../base/observability/logger.ts";
+import { ignoreDiskError } from "../volume/disk/disk.ts";
 import type { LeadingPart } from "./leading_part.ts";
 import type { ClusterNodeOptions } from "./node_options.ts";
 import type { SessionPart } from "./session_part.ts";

@@ -4,9 +4,9 @@
  */
 
 import type { Clock } from "../base/clock.ts";
-import type { Broker } from "./handlers/shared/served_broker.ts";
 import type { Connection } from "../network/server/connection.ts";
 import type { AnyHandler } from "../network/server/handler.ts";
+import type { Broker } from "./handlers/shared/served_broker.ts";
 
 /** The objects of a running broker that the hooks can access. */
 export interface Internals {

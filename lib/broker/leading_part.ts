@@ -1,28 +1,28 @@
 /** The part of a broker that holds data: topics, led partitions and coordinator shards. */
-import { GROUP_SHARDS, TRANSACTION_SHARDS } from "../cluster/membership/shard_layout.ts";
-import { logConfigOf } from "../storage/log_config_of_topic.ts";
-import { GroupCoordinators } from "./shards/group_coordinators.ts";
-import { ProducerIds } from "./shards/producer_ids.ts";
-import { TransactionCoordinators } from "./shards/transaction_coordinators.ts";
-import { TransactionGuards } from "./shards/transaction_guards.ts";
-import { writeMarkers } from "./shards/transaction_markers.ts";
-import { DiskError } from "../volume/disk/disk.ts";
+import { Yielder } from "../base/async/yielding.ts";
 import type { Part } from "../base/lifecycle.ts";
 import { errorText } from "../base/observability/logger.ts";
+import { GROUP_SHARDS, TRANSACTION_SHARDS } from "../cluster/membership/shard_layout.ts";
+import { Topics } from "../cluster/topics/topic_registry.ts";
+import { FolderTopicStore } from "../cluster/topics/topic_store.ts";
+import { defaultLogConfig, type LogConfig } from "../storage/log/log_config.ts";
+import { FolderResources } from "../storage/log/resources.ts";
+import { logConfigOf } from "../storage/log_config_of_topic.ts";
+import { DiskError } from "../volume/disk/disk.ts";
+import { ChangeLock } from "../volume/state/change_lock.ts";
+import type { ClusterNodeOptions } from "./node_options.ts";
 import { Leadership } from "./partitions/leadership.ts";
 import { PartitionMoves } from "./partitions/partition_moves.ts";
 import { PartitionStates } from "./partitions/partition_states.ts";
 import { Partitions } from "./partitions/partitions.ts";
 import { StallBackoff } from "./partitions/stall_backoff.ts";
 import { TopicPropagation } from "./partitions/topic_propagation.ts";
-import { ChangeLock } from "../volume/state/change_lock.ts";
-import { defaultLogConfig, type LogConfig } from "../storage/log/log_config.ts";
-import { FolderResources } from "../storage/log/resources.ts";
-import { Topics } from "../cluster/topics/topic_registry.ts";
-import { FolderTopicStore } from "../cluster/topics/topic_store.ts";
-import { Yielder } from "../base/async/yielding.ts";
-import type { ClusterNodeOptions } from "./node_options.ts";
 import type { SessionPart } from "./session_part.ts";
+import { GroupCoordinators } from "./shards/group_coordinators.ts";
+import { ProducerIds } from "./shards/producer_ids.ts";
+import { TransactionCoordinators } from "./shards/transaction_coordinators.ts";
+import { TransactionGuards } from "./shards/transaction_guards.ts";
+import { writeMarkers } from "./shards/transaction_markers.ts";
 
 /** The coordinators of a broker and the state they share with handlers. */
 export interface Coordinators {

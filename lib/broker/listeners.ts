@@ -6,11 +6,11 @@ import { type BrokerRecord, type BrokerRegistration, listenerForBrokers } from "
 import type { LeaseWatch } from "../cluster/membership/lease_watch.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
 import { interBrokerListener, listenerSecurities } from "../config/listener_security.ts";
+import type { InterBrokerAddress } from "../network/client/transport.ts";
 import { BrokerListener, type ListenerAddress } from "../network/server/listener.ts";
 import { planListeners } from "../network/server/listener_plan.ts";
-import type { Cluster } from "./partitions/cluster_view.ts";
 import type { ListenerTls, TlsEnvironment } from "../security/tls/listener_tls.ts";
-import type { InterBrokerAddress } from "../network/client/transport.ts";
+import type { Cluster } from "./partitions/cluster_view.ts";
 
 /** Accepts are paced. With Kafka's 50, the kernel would drop most of a burst, and clients would retry for seconds. */
 const DEFAULT_BACKLOG = 4096;

@@ -1,8 +1,11 @@
 /** The part of a broker that measures it, for metrics and for the console. */
 
+import { inOrder, type Part, polling } from "../base/lifecycle.ts";
+import { gauge, type Metric, metricsBy } from "../base/observability/metric.ts";
+import type { MetricExport } from "../base/observability/metric_export.ts";
 import { controllerMetrics } from "../cluster/controller/controller_metrics.ts";
 import type { Broker } from "./handlers/shared/served_broker.ts";
-import { inOrder, type Part, polling } from "../base/lifecycle.ts";
+import type { ClusterNode } from "./join_cluster.ts";
 import { ClientTelemetry } from "./metrics/client_telemetry.ts";
 import { folderMetrics, folderStatus } from "./metrics/folder_metrics.ts";
 import { GroupLag } from "./metrics/group_lag.ts";
@@ -12,9 +15,6 @@ import { PartitionSizes } from "./metrics/partition_sizes.ts";
 import { RequestMetrics } from "./metrics/request_metrics.ts";
 import { requestTracer } from "./metrics/request_spans.ts";
 import { TopicTraffic } from "./metrics/topic_traffic.ts";
-import { gauge, type Metric, metricsBy } from "../base/observability/metric.ts";
-import type { MetricExport } from "../base/observability/metric_export.ts";
-import type { ClusterNode } from "./join_cluster.ts";
 import type { ClusterNodeOptions } from "./node_options.ts";
 
 const RATE_INTERVAL_MS = 2000;

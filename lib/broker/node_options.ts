@@ -1,19 +1,19 @@
 /** The inputs that all parts of a broker share. */
-import type { Authorizer } from "../security/authorization/authorizer.ts";
 import type { Clock, Random } from "../base/clock.ts";
+import type { Logger } from "../base/observability/logger.ts";
 import type { BrokerRecord, BrokerRegistration } from "../cluster/membership/broker_record.ts";
 import type { LeaseWatch } from "../cluster/membership/lease_watch.ts";
+import type { DataFolders } from "../cluster/topics/data_folders.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
+import type { BrokerConnections } from "../network/client/broker_connections.ts";
+import type { Authorizer } from "../security/authorization/authorizer.ts";
+import type { CleaningExecutor } from "../storage/compaction/cleaning_task.ts";
 import type { Disk } from "../volume/disk/disk.ts";
 import type { MachineIdentity, MachineLocks } from "../volume/disk/machine.ts";
-import type { BrokerConnections } from "../network/client/broker_connections.ts";
-import type { Logger } from "../base/observability/logger.ts";
-import type { Cluster } from "./partitions/cluster_view.ts";
-import type { CleaningExecutor } from "../storage/compaction/cleaning_task.ts";
-import type { DataFolders } from "../cluster/topics/data_folders.ts";
 import type { GuardedDisk } from "../volume/isolation/guarded_disk.ts";
-import type { BatchThread } from "./partitions/batch_thread.ts";
 import type { Instruments } from "./instruments.ts";
+import type { BatchThread } from "./partitions/batch_thread.ts";
+import type { Cluster } from "./partitions/cluster_view.ts";
 
 /** The environment of a cluster node. Simulations supply their own. */
 export interface ClusterNodeOptions {

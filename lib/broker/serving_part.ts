@@ -1,11 +1,9 @@
 /** The last part of a broker: it connects the listeners to the request handlers. */
-import type { Authentication } from "../security/authentication/authentication.ts";
-import type { AclStore } from "../security/authorization/acl_store.ts";
-import type { ConfigStore } from "../cluster/broker_config_store.ts";
-import type { Broker } from "./handlers/shared/served_broker.ts";
-import { handlersOf } from "./handlers/table.ts";
+import { Yielder } from "../base/async/yielding.ts";
 import type { Part } from "../base/lifecycle.ts";
-import { brokerInfo, connectionMetrics } from "./metrics/request_metrics.ts";
+import type { MetricExport } from "../base/observability/metric_export.ts";
+import type { ConfigStore } from "../cluster/broker_config_store.ts";
+import type { DataFolders } from "../cluster/topics/data_folders.ts";
 import { connectionServices, type NetworkCounters } from "../network/server/connection.ts";
 import {
   type ConnectionLimits,
@@ -14,19 +12,21 @@ import {
 } from "../network/server/connection_registry.ts";
 import { Dispatcher } from "../network/server/dispatcher.ts";
 import type { BrokerListener } from "../network/server/listener.ts";
-import type { MetricExport } from "../base/observability/metric_export.ts";
+import type { Authentication } from "../security/authentication/authentication.ts";
+import type { AclStore } from "../security/authorization/acl_store.ts";
+import { ClientQuotas } from "../security/quotas/client_quotas.ts";
+import type { QuotaStore } from "../security/quotas/quota_store.ts";
+import type { Broker } from "./handlers/shared/served_broker.ts";
+import { handlersOf } from "./handlers/table.ts";
+import type { ClusterNode } from "./join_cluster.ts";
+import { measuringPart } from "./measuring_part.ts";
+import { brokerInfo, connectionMetrics } from "./metrics/request_metrics.ts";
+import type { ClusterNodeOptions } from "./node_options.ts";
 import { AwaitedRetries } from "./partitions/awaited_retries.ts";
 import { FetchSessionCache } from "./partitions/fetch_sessions.ts";
 import { FolderMoves } from "./partitions/folder_moves.ts";
 import { HandoverWaits } from "./partitions/handover_waits.ts";
-import { ClientQuotas } from "../security/quotas/client_quotas.ts";
-import type { QuotaStore } from "../security/quotas/quota_store.ts";
-import type { DataFolders } from "../cluster/topics/data_folders.ts";
-import { Yielder } from "../base/async/yielding.ts";
 import type { SharedUsage } from "./workers/shared_usage.ts";
-import type { ClusterNode } from "./join_cluster.ts";
-import { measuringPart } from "./measuring_part.ts";
-import type { ClusterNodeOptions } from "./node_options.ts";
 
 /** How long requests in flight may take to finish when the broker stops. */
 const FINISH_MS = 5000;

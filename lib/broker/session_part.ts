@@ -1,4 +1,7 @@
 /** The first part of a broker: its session on the volume and its view of the cluster. */
+import type { Part } from "../base/lifecycle.ts";
+import { type VolumeView, watchBrokers } from "../cluster/controller/create_controller.ts";
+import { healthNeedsLogin } from "../cluster/controller/health_access.ts";
 import type { Assignment } from "../cluster/membership/assignment.ts";
 import { AssignmentFile } from "../cluster/membership/assignment_file.ts";
 import type { BrokerRecord } from "../cluster/membership/broker_record.ts";
@@ -6,14 +9,11 @@ import { ControllerRequests } from "../cluster/membership/controller_requests.ts
 import type { LeaseWatch } from "../cluster/membership/lease_watch.ts";
 import { Membership } from "../cluster/membership/membership.ts";
 import { listenerSecurities } from "../config/listener_security.ts";
-import { type VolumeView, watchBrokers } from "../cluster/controller/create_controller.ts";
-import { healthNeedsLogin } from "../cluster/controller/health_access.ts";
-import type { JsonFile } from "../volume/disk/atomic_replace.ts";
-import type { Part } from "../base/lifecycle.ts";
 import type { BrokerConnections } from "../network/client/broker_connections.ts";
+import type { JsonFile } from "../volume/disk/atomic_replace.ts";
+import type { ClusterNodeOptions } from "./node_options.ts";
 import { AssignmentView } from "./partitions/assignment_view.ts";
 import { ClusterView } from "./partitions/cluster_view.ts";
-import type { ClusterNodeOptions } from "./node_options.ts";
 
 /** The session and the cluster view. `stop` ends the session. */
 export interface SessionPart extends Part {

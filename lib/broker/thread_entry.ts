@@ -1,7 +1,7 @@
 /** Entry point of helper threads. Dispatches on the thread's name. */
 
-import { unreachable } from "../base/errors.ts";
 import type { ThreadName } from "../base/async/thread.ts";
+import { unreachable } from "../base/errors.ts";
 
 /** Serves calls from the main thread until this thread is terminated. */
 export async function serveThread(): Promise<void> {

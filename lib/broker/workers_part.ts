@@ -3,11 +3,11 @@ import type { Clock } from "../base/clock.ts";
 import { inOrder, type Part, polling } from "../base/lifecycle.ts";
 import { HANDED_OVER } from "../base/observability/health.ts";
 import type { HealthSource } from "../base/observability/health_server.ts";
+import { partitionKey } from "../base/topic_partition.ts";
 import type { GuardedDisk } from "../volume/isolation/guarded_disk.ts";
-import type { OtherWorkers } from "./workers/other_workers.ts";
 import type { BrokerHealth } from "./broker_health.ts";
 import type { ClusterNode } from "./join_cluster.ts";
-import { partitionKey } from "../base/topic_partition.ts";
+import type { OtherWorkers } from "./workers/other_workers.ts";
 
 const DESCRIPTOR_POLL_MS = 500;
 

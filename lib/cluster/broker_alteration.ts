@@ -4,12 +4,12 @@ import { ErrorCode, isRefusal, type Refusal, refuse } from "../base/errors.ts";
 import { type Alteration, applyAlteration, type OwnValues } from "../config/alteration.ts";
 import { type ListenerSettingName, scopedSetting } from "../config/authentication_settings.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
-import type { AlteredLayer } from "./broker_config_store.ts";
 import { cordonProblem } from "../config/data_folder_settings.ts";
 import { listenerSecurities } from "../config/listener_security.ts";
 import { type Setting, unknownSetting } from "../config/setting.ts";
 import { brokerSetting, type BrokerSettingName, explainUnknownBrokerSetting } from "../config/settings.ts";
 import { missingFeatureOf } from "../config/unused_settings.ts";
+import type { AlteredLayer } from "./broker_config_store.ts";
 
 /** Returns a layer's values after the alteration, or a refusal. */
 export function alterBroker(

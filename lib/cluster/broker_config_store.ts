@@ -7,11 +7,11 @@
 
 import * as z from "zod";
 import { isRefusal, type Refusal } from "../base/errors.ts";
-import { StateFile, type StateOptions } from "../volume/state/state_file.ts";
 import type { OwnValues } from "../config/alteration.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
-import { type BrokerSettingName, brokerSettings, isBrokerSettingName } from "../config/settings.ts";
 import { formatSetting, parseSetting, type SettingValue } from "../config/setting.ts";
+import { type BrokerSettingName, brokerSettings, isBrokerSettingName } from "../config/settings.ts";
+import { StateFile, type StateOptions } from "../volume/state/state_file.ts";
 
 const fileSchema = z.looseObject({ version: z.literal(1), settings: z.record(z.string(), z.string()) });
 

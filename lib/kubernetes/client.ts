@@ -3,6 +3,7 @@
  * `api_server.ts` provides the address and credentials, and is loaded lazily.
  */
 import process from "node:process";
+import { exactJson, parseExactJson } from "../base/int64.ts";
 import {
   type DeletePreconditions,
   type FieldChange,
@@ -17,7 +18,6 @@ import {
 } from "./api.ts";
 import type { ApiServer, ApiServerOptions } from "./api_server.ts";
 import { dryRunResult, errorOf, eventOf, listOf, objectOf, shaped } from "./responses.ts";
-import { exactJson, parseExactJson } from "../base/int64.ts";
 
 export interface KubeClientOptions extends ApiServerOptions {
   /** The request timeout. */

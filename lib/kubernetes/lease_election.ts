@@ -16,11 +16,11 @@
  * LeaseElection.isHeld} was false in between.
  */
 import * as z from "zod";
+import { Backoff } from "../base/async/retry.ts";
 import { type Clock, type Random, sleep } from "../base/clock.ts";
 import { errorText } from "../base/observability/logger.ts";
 import { apiVersionOf, causeOf, type KubeApi, KubeError, type KubeObject, leases } from "./api.ts";
 import { malformed, shaped } from "./responses.ts";
-import { Backoff } from "../base/async/retry.ts";
 
 export interface LeaseElectionOptions {
   readonly api: KubeApi;

@@ -7,10 +7,10 @@
  * - no error ends the loop: it retries with backoff up to {@link MAX_PAUSE_MS};
  * - the cache is kept while the API server is unreachable.
  */
+import { Backoff } from "../base/async/retry.ts";
 import { type Clock, type Random, sleep } from "../base/clock.ts";
 import { errorText } from "../base/observability/logger.ts";
 import { causeOf, type KubeApi, KubeError, type KubeObject, type ListOptions, type ResourceKind } from "./api.ts";
-import { Backoff } from "../base/async/retry.ts";
 
 export interface ResourceWatchOptions extends ListOptions {
   readonly api: KubeApi;

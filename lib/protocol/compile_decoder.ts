@@ -11,6 +11,9 @@
  *   message is truncated.
  */
 
+import type { Int64 } from "../base/int64.ts";
+import { MalformedFrame } from "./malformed_frame.ts";
+import { type Cursor, MAX_STRING_BYTES, readText, readUuid, readVarintRest } from "./primitives.ts";
 import {
   defaultLiteral,
   type FieldSpec,
@@ -19,9 +22,6 @@ import {
   type MessageHead,
   type ScalarKind,
 } from "./schema.ts";
-import { MalformedFrame } from "./malformed_frame.ts";
-import { type Cursor, MAX_STRING_BYTES, readText, readUuid, readVarintRest } from "./primitives.ts";
-import type { Int64 } from "../base/int64.ts";
 
 /** Decodes one message at `cursor.position` and advances the cursor past it. */
 export type Decoder<Value> = (bytes: Uint8Array, view: DataView, cursor: Cursor) => Value;

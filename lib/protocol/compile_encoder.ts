@@ -6,10 +6,10 @@
  * encoded as the empty value.
  */
 
-import { defaultLiteral, type FieldSpec, isPresent, type MemberSpec } from "./schema.ts";
-import type { DecodableMessage } from "./compile_decoder.ts";
-import type { Writer } from "./writer.ts";
 import type { Int64 } from "../base/int64.ts";
+import type { DecodableMessage } from "./compile_decoder.ts";
+import { defaultLiteral, type FieldSpec, isPresent, type MemberSpec } from "./schema.ts";
+import type { Writer } from "./writer.ts";
 
 /** Appends one message to the writer. */
 export type Encoder<Input> = (value: Input, writer: Writer) => void;

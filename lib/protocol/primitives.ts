@@ -4,8 +4,8 @@
  */
 
 import { Buffer } from "node:buffer";
-import { ZERO_UUID } from "./schema.ts";
 import { MalformedFrame } from "./malformed_frame.ts";
+import { ZERO_UUID } from "./schema.ts";
 
 /** The longest string that the protocol carries. */
 export const MAX_STRING_BYTES = 0x7fff;

@@ -1,8 +1,8 @@
 /** Maps topic settings to the storage layer's log configuration. */
 
-import { defaultLogConfig, type LogConfig } from "./log/log_config.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
 import type { TopicSettingValues } from "../config/topic_settings.ts";
+import { defaultLogConfig, type LogConfig } from "./log/log_config.ts";
 
 /** Returns the log configuration for a topic's effective settings on this broker. */
 export function logConfigOf(settings: TopicSettingValues, broker: BrokerConfig): LogConfig {

@@ -1,5 +1,9 @@
 /** The actions of `kaas admin acls`. */
 
+import { type AclSource, servedAcls, storedAcls } from "../../../lib/admin/operations/acls.ts";
+import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
+import { counted } from "../../../lib/base/counted.ts";
+import { parseAddress, parseRange } from "../../../lib/base/ip_address.ts";
 import {
   type Acl,
   type AclFilter,
@@ -13,14 +17,10 @@ import {
 } from "../../../lib/security/authorization/acl.ts";
 import { AclStore } from "../../../lib/security/authorization/acl_store.ts";
 import { AclTable } from "../../../lib/security/authorization/acl_table.ts";
-import { parseAddress, parseRange } from "../../../lib/base/ip_address.ts";
-import { type AclSource, servedAcls, storedAcls } from "../../../lib/admin/operations/acls.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { type ExitCode, exitCode } from "../../exit.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 import { withVolumeState } from "../volume_state.ts";
-import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
-import { counted } from "../../../lib/base/counted.ts";
 
 interface AclOptions extends ConnectedOptions {
   readonly data?: string;

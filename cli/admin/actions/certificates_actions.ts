@@ -1,16 +1,16 @@
 /** Implements `kaas admin certificates`. */
 
 import { join } from "node:path";
-import { readIfExists } from "../../../lib/volume/disk/atomic_replace.ts";
-import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
+import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { errorText } from "../../../lib/base/observability/logger.ts";
 import { issueCertificate, type KeyPair } from "../../../lib/security/tls/issuing.ts";
 import { certificatesIn, identityIn, storeAsPem } from "../../../lib/security/tls/key_stores.ts";
 import { principalMapper } from "../../../lib/security/tls/principal_names.ts";
+import { readIfExists } from "../../../lib/volume/disk/atomic_replace.ts";
+import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { say, table } from "../connected.ts";
 import { readPassword } from "../login.ts";
-import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 
 export async function create(
   context: CommandContext,

@@ -1,8 +1,5 @@
 /** Implements `kaas admin cluster|brokers|partitions`. */
 
-import { healthHeader } from "../../../lib/security/authentication/cluster_secret.ts";
-import { brokerIdOf } from "../../../lib/cluster/membership/worker_ids.ts";
-import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import {
   type BrokerRow,
   brokerRows,
@@ -13,11 +10,14 @@ import {
 import { partitionStates } from "../../../lib/admin/operations/health.ts";
 import { servedBrokers, servedPartitions, servedSummary } from "../../../lib/admin/operations/served_cluster.ts";
 import { readVolume } from "../../../lib/admin/operations/volume.ts";
-import type { CommandContext } from "../../command_context.ts";
-import { asksKubernetes, type ConnectedOptions, say, table, withCluster } from "../connected.ts";
-import { dataFolderOf } from "../../volume/data_folder.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
+import { brokerIdOf } from "../../../lib/cluster/membership/worker_ids.ts";
+import { healthHeader } from "../../../lib/security/authentication/cluster_secret.ts";
+import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
+import type { CommandContext } from "../../command_context.ts";
+import { dataFolderOf } from "../../volume/data_folder.ts";
+import { asksKubernetes, type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 
 export interface VolumeOptions {
   readonly data?: string | undefined;

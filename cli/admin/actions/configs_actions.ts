@@ -7,11 +7,11 @@ import {
   resourceText,
   ResourceType,
 } from "../../../lib/admin/operations/configs.ts";
-import type { CommandContext } from "../../command_context.ts";
-import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
+import { UsageError } from "../../../lib/base/command_errors.ts";
 import { brokerSetting } from "../../../lib/config/settings.ts";
 import { topicSetting } from "../../../lib/config/topic_settings.ts";
-import { UsageError } from "../../../lib/base/command_errors.ts";
+import type { CommandContext } from "../../command_context.ts";
+import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 
 interface ResourceOptions extends ConnectedOptions {
   readonly topic?: string[] | undefined;

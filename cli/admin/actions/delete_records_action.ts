@@ -1,17 +1,17 @@
 /** Implements `kaas admin delete-records`. */
 
+import { existingPartitions } from "../../../lib/admin/operations/partitions.ts";
+import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
+import { counted } from "../../../lib/base/counted.ts";
+import { ErrorCode, isRetriable } from "../../../lib/base/errors.ts";
+import type { TopicPartition } from "../../../lib/base/topic_partition.ts";
 import { keysOf } from "../../../lib/network/client/leaders.ts";
 import { findOffsets, LATEST } from "../../../lib/network/client/offsets.ts";
-import { ErrorCode, isRetriable } from "../../../lib/base/errors.ts";
+import { Refused } from "../../../lib/network/client/refused.ts";
 import { deleteRecordsRequest, deleteRecordsResponse } from "../../../lib/protocol/messages/delete_records.ts";
-import { existingPartitions } from "../../../lib/admin/operations/partitions.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
-import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
-import { counted } from "../../../lib/base/counted.ts";
-import { Refused } from "../../../lib/network/client/refused.ts";
-import type { TopicPartition } from "../../../lib/base/topic_partition.ts";
 
 type Cut = TopicPartition & { offset: number };
 

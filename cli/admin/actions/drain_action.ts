@@ -1,20 +1,20 @@
 /** Implements `kaas admin drain`: writes the drain request and polls the assignment until the broker leads nothing. */
 
-import { systemClock, until } from "../../../lib/base/clock.ts";
-import type { PartitionAssignment } from "../../../lib/cluster/membership/assignment.ts";
-import { brokerIdByName } from "../../../lib/cluster/membership/broker_record.ts";
-import { cancelDrain, readDrainRequests, requestDrain } from "../../../lib/cluster/controller/drain_requests.ts";
-import { DiskError } from "../../../lib/volume/disk/disk.ts";
-import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
-import { errorText } from "../../../lib/base/observability/logger.ts";
 import { checkDrainable, readAssignment, readVolume } from "../../../lib/admin/operations/volume.ts";
-import type { CommandContext } from "../../command_context.ts";
-import { ProgressBar } from "../../progress_bar.ts";
-import type { VolumeOptions } from "./cluster_actions.ts";
-import { dataFolderOf } from "../../volume/data_folder.ts";
+import { systemClock, until } from "../../../lib/base/clock.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
+import { errorText } from "../../../lib/base/observability/logger.ts";
 import { partitionKey } from "../../../lib/base/topic_partition.ts";
+import { cancelDrain, readDrainRequests, requestDrain } from "../../../lib/cluster/controller/drain_requests.ts";
+import type { PartitionAssignment } from "../../../lib/cluster/membership/assignment.ts";
+import { brokerIdByName } from "../../../lib/cluster/membership/broker_record.ts";
+import { DiskError } from "../../../lib/volume/disk/disk.ts";
+import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
+import type { CommandContext } from "../../command_context.ts";
+import { ProgressBar } from "../../progress_bar.ts";
+import { dataFolderOf } from "../../volume/data_folder.ts";
+import type { VolumeOptions } from "./cluster_actions.ts";
 
 export interface DrainOptions extends VolumeOptions {
   readonly timeout?: number | undefined;

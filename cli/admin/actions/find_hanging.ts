@@ -1,12 +1,12 @@
 /** Implements `kaas admin transactions find-hanging`. */
 
+import { hangingIn } from "../../../lib/admin/operations/hanging_transactions.ts";
 import { partitionsOf } from "../../../lib/admin/operations/partitions.ts";
+import { CommandFailure } from "../../../lib/base/command_errors.ts";
+import { counted } from "../../../lib/base/counted.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
-import { hangingIn } from "../../../lib/admin/operations/hanging_transactions.ts";
-import { CommandFailure } from "../../../lib/base/command_errors.ts";
-import { counted } from "../../../lib/base/counted.ts";
 
 /** Longest transaction that brokers allow by default (transaction.max.timeout.ms). */
 const DEFAULT_AGE_S = 900;

@@ -1,16 +1,16 @@
 /** Implements `kaas admin groups list|describe|delete|delete-offsets`. */
 
-import { ErrorCode, errorName } from "../../../lib/base/errors.ts";
-import { offsetDeleteRequest, offsetDeleteResponse } from "../../../lib/protocol/messages/offset_delete.ts";
+import { type GroupReport, groupReport } from "../../../lib/admin/operations/group_report.ts";
 import { deleteGroup, listGroups } from "../../../lib/admin/operations/groups.ts";
+import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
+import { counted } from "../../../lib/base/counted.ts";
+import { ErrorCode, errorName } from "../../../lib/base/errors.ts";
+import type { TopicPartition } from "../../../lib/base/topic_partition.ts";
+import { Refused } from "../../../lib/network/client/refused.ts";
+import { offsetDeleteRequest, offsetDeleteResponse } from "../../../lib/protocol/messages/offset_delete.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
-import { type GroupReport, groupReport } from "../../../lib/admin/operations/group_report.ts";
-import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
-import { counted } from "../../../lib/base/counted.ts";
-import { Refused } from "../../../lib/network/client/refused.ts";
-import type { TopicPartition } from "../../../lib/base/topic_partition.ts";
 
 export async function list(
   context: CommandContext,

@@ -1,20 +1,20 @@
 /** Implements `kaas admin rebalance`: plans the moves, writes the policy, and waits until it is applied. */
 
+import { type Move, movesLeft, planRebalance, type Share } from "../../../lib/admin/operations/rebalance.ts";
+import { readAssignment, readVolume, type VolumeCluster } from "../../../lib/admin/operations/volume.ts";
 import { systemClock, until } from "../../../lib/base/clock.ts";
+import { CommandFailure } from "../../../lib/base/command_errors.ts";
+import { counted } from "../../../lib/base/counted.ts";
+import { errorText } from "../../../lib/base/observability/logger.ts";
 import { type BalancePolicy, writeBalancePolicy } from "../../../lib/cluster/membership/balance_policy.ts";
 import { DamagedFileError } from "../../../lib/volume/disk/atomic_replace.ts";
 import { DiskError } from "../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
-import { errorText } from "../../../lib/base/observability/logger.ts";
-import { readAssignment, readVolume, type VolumeCluster } from "../../../lib/admin/operations/volume.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { ProgressBar } from "../../progress_bar.ts";
-import type { VolumeOptions } from "./cluster_actions.ts";
-import { say, table } from "../connected.ts";
 import { dataFolderOf } from "../../volume/data_folder.ts";
-import { type Move, movesLeft, planRebalance, type Share } from "../../../lib/admin/operations/rebalance.ts";
-import { CommandFailure } from "../../../lib/base/command_errors.ts";
-import { counted } from "../../../lib/base/counted.ts";
+import { say, table } from "../connected.ts";
+import type { VolumeOptions } from "./cluster_actions.ts";
 
 export interface RebalanceOptions extends VolumeOptions {
   readonly by?: BalancePolicy["by"] | undefined;

@@ -3,11 +3,6 @@
  * Groups with members are rejected, because the members would overwrite the offsets.
  */
 
-import type { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
-import type { CommandContext } from "../../command_context.ts";
-import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
-import { topicsAndPartitions } from "../topic_arguments.ts";
-import type { Int64 } from "../../../lib/base/int64.ts";
 import {
   commitResets,
   committedOf,
@@ -17,7 +12,12 @@ import {
 } from "../../../lib/admin/operations/reset_offsets.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
+import type { Int64 } from "../../../lib/base/int64.ts";
 import { parsePartitionKey, type TopicPartition } from "../../../lib/base/topic_partition.ts";
+import type { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
+import type { CommandContext } from "../../command_context.ts";
+import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
+import { topicsAndPartitions } from "../topic_arguments.ts";
 
 export interface ResetOptions extends ConnectedOptions {
   readonly topic?: string[] | undefined;

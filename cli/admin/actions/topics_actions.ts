@@ -1,19 +1,19 @@
 /** Implements `kaas admin topics`. */
 
-import { EARLIEST, LATEST, offsetsAt } from "../../../lib/network/client/offsets.ts";
+import { describeConfigs, ResourceType } from "../../../lib/admin/operations/configs.ts";
+import { existingTopics, partitionsOf } from "../../../lib/admin/operations/partitions.ts";
+import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
+import { counted } from "../../../lib/base/counted.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
+import type { TopicMetadata } from "../../../lib/network/client/cluster_client.ts";
+import { EARLIEST, LATEST, offsetsAt } from "../../../lib/network/client/offsets.ts";
+import { Refused } from "../../../lib/network/client/refused.ts";
 import { createPartitionsRequest, createPartitionsResponse } from "../../../lib/protocol/messages/create_partitions.ts";
 import { createTopicsRequest, createTopicsResponse } from "../../../lib/protocol/messages/create_topics.ts";
 import { deleteTopicsRequest, deleteTopicsResponse } from "../../../lib/protocol/messages/delete_topics.ts";
 import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
-import type { TopicMetadata } from "../../../lib/network/client/cluster_client.ts";
-import { describeConfigs, ResourceType } from "../../../lib/admin/operations/configs.ts";
-import { existingTopics, partitionsOf } from "../../../lib/admin/operations/partitions.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
-import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
-import { counted } from "../../../lib/base/counted.ts";
-import { Refused } from "../../../lib/network/client/refused.ts";
 
 /** A partition's leader and offset range. The range includes offsets removed by compaction. */
 interface DescribedPartition {

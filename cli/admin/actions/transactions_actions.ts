@@ -1,16 +1,16 @@
 /** Implements `kaas admin transactions list|describe|abort`. */
 
+import { abortHanging } from "../../../lib/admin/operations/hanging_transactions.ts";
 import {
   type DescribedTransaction,
   describeTransaction,
   fenceProducer,
   listTransactions,
 } from "../../../lib/admin/operations/transactions.ts";
+import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
-import { abortHanging } from "../../../lib/admin/operations/hanging_transactions.ts";
-import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 
 export async function list(
   context: CommandContext,

@@ -1,11 +1,11 @@
 /** Implements `kaas admin users`. */
 
+import { servedUsers, storedUsers, storePassword, type Users } from "../../../lib/admin/operations/users.ts";
+import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 import { askPassword, readPassword } from "../login.ts";
 import { withVolumeState } from "../volume_state.ts";
-import { servedUsers, storedUsers, storePassword, type Users } from "../../../lib/admin/operations/users.ts";
-import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 
 interface UserOptions extends ConnectedOptions {
   readonly data?: string;

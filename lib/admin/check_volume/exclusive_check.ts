@@ -3,9 +3,9 @@
  * succeed, the others must get EEXIST, and the file must contain the winner's data.
  */
 
+import { counted } from "../../base/counted.ts";
 import { DiskError, type FileHandle } from "../../volume/disk/disk.ts";
 import { type Check, type CheckOutcome, failureText, throughWhat, type View } from "./check.ts";
-import { counted } from "../../base/counted.ts";
 
 const LEAST_ROUNDS = 50;
 /** Per view. */

@@ -1,9 +1,9 @@
 /** Checks on single files: syncs, sizes and positions after reopening, and file names. */
 
+import { counted } from "../../base/counted.ts";
 import { MAX_NAME_BYTES, replaceFile } from "../../volume/disk/atomic_replace.ts";
 import type { FileHandle } from "../../volume/disk/disk.ts";
 import { type Check, type CheckContext, type CheckOutcome, isKind, throughWhat, type View, writeNew } from "./check.ts";
-import { counted } from "../../base/counted.ts";
 
 const LEAST_SYNCS = 20;
 

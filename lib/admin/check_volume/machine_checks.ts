@@ -3,9 +3,9 @@
  * usual differences from a local file system are only warnings.
  */
 
+import { unreachable } from "../../base/errors.ts";
 import { DiskError, type FileHandle } from "../../volume/disk/disk.ts";
 import type { LockFinding } from "../../volume/disk/machine.ts";
-import { unreachable } from "../../base/errors.ts";
 import {
   type Check,
   type CheckContext,

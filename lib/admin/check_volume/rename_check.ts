@@ -6,6 +6,7 @@
  * `replace-while-open` covers handles on the writer's machine.
  */
 
+import { counted } from "../../base/counted.ts";
 import { DiskError } from "../../volume/disk/disk.ts";
 import {
   type Check,
@@ -19,7 +20,6 @@ import {
   writeNew,
 } from "./check.ts";
 import { contentOf, versionOf } from "./content.ts";
-import { counted } from "../../base/counted.ts";
 
 const LEAST_RENAMES = 100;
 /** Per reader. */

@@ -6,6 +6,7 @@
  * delayed, since network file systems cache them. A delay up to `boundMs` is a warning; a longer one is a failure.
  */
 
+import { counted } from "../../base/counted.ts";
 import { replaceFile } from "../../volume/disk/atomic_replace.ts";
 import {
   type Check,
@@ -18,7 +19,6 @@ import {
   writeNew,
 } from "./check.ts";
 import { contentOf, versionOf } from "./content.ts";
-import { counted } from "../../base/counted.ts";
 
 const LEAST_ROUNDS = 20;
 

@@ -1,14 +1,14 @@
 /** Reads `__transaction_state` and `__consumer_offsets`, and writes the committed offsets to kaas's group journals. */
 
 import { GROUP_SHARDS, groupShardOf } from "../../cluster/membership/shard_layout.ts";
-import type { Disk } from "../../volume/disk/disk.ts";
-import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { offsetEntry } from "../../coordinator/groups/group_store.ts";
 import { hasOffsetsTopicRecord } from "../../coordinator/groups/offsets_topic_records.ts";
-import { Journal } from "../../storage/journal/journal.ts";
-import type { ValueOf } from "../../protocol/schema.ts";
 import { isControl, isTransactional, producerId, readInt16 } from "../../protocol/records/batch.ts";
 import { readEndTransactionMarker } from "../../protocol/records/control.ts";
+import type { ValueOf } from "../../protocol/schema.ts";
+import { Journal } from "../../storage/journal/journal.ts";
+import type { Disk } from "../../volume/disk/disk.ts";
+import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { batchesOfReplica, dataRecords, type Reading } from "./kafka_log.ts";
 import type { Replica } from "./log_folders.ts";
 import { commitKey, commitValue, decodeRecord, transactionValue } from "./record_schemas.ts";

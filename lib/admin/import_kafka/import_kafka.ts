@@ -8,9 +8,13 @@
  */
 
 import type { Clock, Random } from "../../base/clock.ts";
+import { isRefusal } from "../../base/errors.ts";
+import { silentLogger } from "../../base/observability/logger.ts";
+import { UNFINISHED_IMPORT } from "../../cluster/controller/startup_checks.ts";
 import { clusterIdOf, uuidText } from "../../cluster/membership/cluster_id.ts";
+import { isInternalTopic, OFFSETS_TOPIC, topicNameProblem } from "../../cluster/topics/topic_name.ts";
+import { writeTopicFiles } from "../../cluster/topics/topic_store.ts";
 import { BrokerConfig } from "../../config/broker_config.ts";
-import { logConfigOf } from "../../storage/log_config_of_topic.ts";
 import { brokerSetting } from "../../config/settings.ts";
 import {
   effectiveSettings,
@@ -20,20 +24,16 @@ import {
   type TopicOverrides,
 } from "../../config/topic_config.ts";
 import { brokerSynonyms } from "../../config/topic_settings.ts";
-import { UNFINISHED_IMPORT } from "../../cluster/controller/startup_checks.ts";
+import { logConfigOf } from "../../storage/log_config_of_topic.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
-import { isRefusal } from "../../base/errors.ts";
-import { isInternalTopic, OFFSETS_TOPIC, topicNameProblem } from "../../cluster/topics/topic_name.ts";
-import { writeTopicFiles } from "../../cluster/topics/topic_store.ts";
 import { type Commit, committingProducers, readCommits, writeCommits } from "./coordinator_state.ts";
 import { endOf, newest, type Reading, type ReplicaEnd } from "./kafka_log.ts";
 import { type KafkaTopic, KraftMetadata } from "./kraft_metadata.ts";
 import { ImportError, type LogFolder, METADATA_TOPIC, readLogFolder, type Replica } from "./log_folders.ts";
 import { copyPartition } from "./partition_copy.ts";
-import { silentLogger } from "../../base/observability/logger.ts";
 
 export interface ImportOptions {
   readonly disk: Disk;

@@ -3,7 +3,6 @@
  * stand: Kafka's compaction leaves gaps anywhere.
  */
 
-import type { Disk } from "../../volume/disk/disk.ts";
 import {
   baseOffset,
   checkBatch,
@@ -18,6 +17,7 @@ import {
 import { RecordsFault } from "../../protocol/records/fault.ts";
 import { type BatchRecord, recordsOf } from "../../protocol/records/record.ts";
 import { findNextValidBatch, isPlausibleHeader } from "../../storage/segment/batch_scan.ts";
+import type { Disk } from "../../volume/disk/disk.ts";
 import { ImportError, type Replica } from "./log_folders.ts";
 
 const CHUNK_BYTES = 1024 * 1024;

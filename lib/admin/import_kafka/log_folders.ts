@@ -1,8 +1,8 @@
 /** Finds the partitions in the log folders of Apache Kafka. Read-only. */
 
+import { parseProperties } from "../../config/properties.ts";
 import { readIfExists } from "../../volume/disk/atomic_replace.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
-import { parseProperties } from "../../config/properties.ts";
 
 /** What cannot be imported, and why. */
 export class ImportError extends Error {

@@ -4,10 +4,6 @@
  */
 
 import type { Clock } from "../../base/clock.ts";
-import { replaceFiles } from "../../volume/disk/atomic_replace.ts";
-import type { Disk, FileHandle } from "../../volume/disk/disk.ts";
-import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
-import { createMarker } from "../../volume/disk/marker_file.ts";
 import type { Int64 } from "../../base/int64.ts";
 import { segmentStem } from "../../partition_state.ts";
 import {
@@ -31,6 +27,10 @@ import { buildBatch } from "../../protocol/records/record.ts";
 import type { LogConfig } from "../../storage/log/log_config.ts";
 import { PartitionLog } from "../../storage/partition_log.ts";
 import { manifestFile } from "../../storage/side_files/manifest.ts";
+import { replaceFiles } from "../../volume/disk/atomic_replace.ts";
+import type { Disk, FileHandle } from "../../volume/disk/disk.ts";
+import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
+import { createMarker } from "../../volume/disk/marker_file.ts";
 import { batchesOfReplica, type Reading } from "./kafka_log.ts";
 import { ImportError, type Replica } from "./log_folders.ts";
 

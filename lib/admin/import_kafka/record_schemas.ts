@@ -1,5 +1,7 @@
 /** The records of Kafka's internal logs that an import reads. Tagged fields that it does not need are left out. */
 
+import { decodeFront, MalformedFrame } from "../../protocol/codec.ts";
+import { data } from "../../protocol/offsets_topic_schemas.ts";
 import {
   array,
   int16,
@@ -12,8 +14,6 @@ import {
   struct,
   uuid,
 } from "../../protocol/schema.ts";
-import { data } from "../../protocol/offsets_topic_schemas.ts";
-import { decodeFront, MalformedFrame } from "../../protocol/codec.ts";
 import { ImportError } from "./log_folders.ts";
 
 /** Decodes a record from byte `start` on. @throws {ImportError} if its version is unknown or it is malformed */

@@ -1,10 +1,8 @@
 /** Reads and changes ACLs, through a broker or on the volume. */
 
-import { type Acl, type AclFilter, selects } from "../../security/authorization/acl.ts";
-import type { AclStore } from "../../security/authorization/acl_store.ts";
-import { type AclPolicy, superUsersOf } from "../../security/authorization/acl_table.ts";
-import { aclFromWire, aclToWire, filterToWire } from "../../security/authorization/acl_wire.ts";
 import { ErrorCode } from "../../base/errors.ts";
+import type { ClusterClient } from "../../network/client/cluster_client.ts";
+import { Refused } from "../../network/client/refused.ts";
 import {
   createAclsRequest,
   createAclsResponse,
@@ -13,9 +11,11 @@ import {
   describeAclsRequest,
   describeAclsResponse,
 } from "../../protocol/messages/acls.ts";
-import type { ClusterClient } from "../../network/client/cluster_client.ts";
+import { type Acl, type AclFilter, selects } from "../../security/authorization/acl.ts";
+import type { AclStore } from "../../security/authorization/acl_store.ts";
+import { type AclPolicy, superUsersOf } from "../../security/authorization/acl_table.ts";
+import { aclFromWire, aclToWire, filterToWire } from "../../security/authorization/acl_wire.ts";
 import { describeConfigs, ResourceType } from "./configs.ts";
-import { Refused } from "../../network/client/refused.ts";
 
 /** Changes are durable when they resolve. Every method throws {@link Refused}. */
 export interface AclSource {

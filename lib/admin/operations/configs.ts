@@ -1,13 +1,13 @@
 /** Describes and alters topic and broker settings. */
 
 import { ErrorCode } from "../../base/errors.ts";
+import type { ClusterClient } from "../../network/client/cluster_client.ts";
+import { Refused } from "../../network/client/refused.ts";
 import { describeConfigsRequest, describeConfigsResponse } from "../../protocol/messages/describe_configs.ts";
 import {
   incrementalAlterConfigsRequest,
   incrementalAlterConfigsResponse,
 } from "../../protocol/messages/incremental_alter_configs.ts";
-import type { ClusterClient } from "../../network/client/cluster_client.ts";
-import { Refused } from "../../network/client/refused.ts";
 
 /** Kafka's config resource types. */
 export const ResourceType = { topic: 2, broker: 4 } as const;

@@ -1,12 +1,12 @@
 /** Joins the members of a group with its committed offsets and its lag. */
 
-import { LATEST, offsetsAt } from "../../network/client/offsets.ts";
+import type { Int64 } from "../../base/int64.ts";
+import { parsePartitionKey, partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
+import { LATEST, offsetsAt } from "../../network/client/offsets.ts";
 import { committedOffsets, type DescribedGroup, describeGroup } from "./groups.ts";
 import { existingPartitions } from "./partitions.ts";
 import { secondsBehind } from "./status.ts";
-import type { Int64 } from "../../base/int64.ts";
-import { parsePartitionKey, partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
 
 /** A group's committed offset and lag in one partition. Unknown values are null. */
 interface PartitionLag extends TopicPartition {

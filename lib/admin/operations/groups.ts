@@ -1,19 +1,19 @@
 /** Group queries. Results have the same shape for classic and consumer groups. */
 
 import { ErrorCode } from "../../base/errors.ts";
-import { readAssignment } from "../../protocol/messages/consumer_protocol.ts";
+import type { Int64 } from "../../base/int64.ts";
+import type { TopicPartition } from "../../base/topic_partition.ts";
+import type { ClusterClient } from "../../network/client/cluster_client.ts";
+import { Refused } from "../../network/client/refused.ts";
 import {
   consumerGroupDescribeRequest,
   consumerGroupDescribeResponse,
 } from "../../protocol/messages/consumer_group_describe.ts";
+import { readAssignment } from "../../protocol/messages/consumer_protocol.ts";
 import { deleteGroupsRequest, deleteGroupsResponse } from "../../protocol/messages/delete_groups.ts";
 import { describeGroupsRequest, describeGroupsResponse } from "../../protocol/messages/describe_groups.ts";
 import { listGroupsRequest, listGroupsResponse } from "../../protocol/messages/list_groups.ts";
 import { offsetFetchRequest, offsetFetchResponse } from "../../protocol/messages/offset_fetch.ts";
-import type { ClusterClient } from "../../network/client/cluster_client.ts";
-import type { Int64 } from "../../base/int64.ts";
-import { Refused } from "../../network/client/refused.ts";
-import type { TopicPartition } from "../../base/topic_partition.ts";
 
 /** A group in a list. `coordinator` is a node id. */
 export interface ListedGroup {

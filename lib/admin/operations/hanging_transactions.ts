@@ -4,13 +4,13 @@
  */
 
 import { sleep, systemClock, systemRandom } from "../../base/clock.ts";
-import { ErrorCode } from "../../base/errors.ts";
-import type { ClusterClient } from "../../network/client/cluster_client.ts";
-import { type ActiveProducer, activeProducers, describeTransaction, listTransactions } from "./transactions.ts";
-import { writeTxnMarkersRequest, writeTxnMarkersResponse } from "../../protocol/messages/write_txn_markers.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
-import { Refused } from "../../network/client/refused.ts";
+import { ErrorCode } from "../../base/errors.ts";
 import type { TopicPartition } from "../../base/topic_partition.ts";
+import type { ClusterClient } from "../../network/client/cluster_client.ts";
+import { Refused } from "../../network/client/refused.ts";
+import { writeTxnMarkersRequest, writeTxnMarkersResponse } from "../../protocol/messages/write_txn_markers.ts";
+import { type ActiveProducer, activeProducers, describeTransaction, listTransactions } from "./transactions.ts";
 
 const RECHECK_MS = 2000;
 

@@ -7,10 +7,10 @@
  * or must run inside Kubernetes. The addresses are probed to find a reachable one.
  */
 
-import { type KubeApi, KubeError, type KubeObject, type ListOptions, type ResourceKind } from "../../kubernetes/api.ts";
-import { CLUSTER_LABEL, kafkaClusters, services } from "../../kubernetes/operator/shared/kinds.ts";
 import { CommandFailure, UsageError } from "../../base/command_errors.ts";
 import { formatAddress, type HostAndPort } from "../../base/ip_address.ts";
+import { type KubeApi, KubeError, type KubeObject, type ListOptions, type ResourceKind } from "../../kubernetes/api.ts";
+import { CLUSTER_LABEL, kafkaClusters, services } from "../../kubernetes/operator/shared/kinds.ts";
 
 /** A cluster's addresses and readiness, as reported by Kubernetes. */
 export interface KubeCluster {

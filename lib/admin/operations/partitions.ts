@@ -1,10 +1,10 @@
 /** Finds out which topics and partitions exist. */
 
-import { ErrorCode } from "../../base/errors.ts";
-import type { ClusterClient, TopicMetadata } from "../../network/client/cluster_client.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
-import { Refused } from "../../network/client/refused.ts";
+import { ErrorCode } from "../../base/errors.ts";
 import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
+import type { ClusterClient, TopicMetadata } from "../../network/client/cluster_client.ts";
+import { Refused } from "../../network/client/refused.ts";
 
 /** Returns those of the partitions that exist. */
 export async function existingPartitions<Key extends TopicPartition>(

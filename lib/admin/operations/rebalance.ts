@@ -1,18 +1,18 @@
 /** Predicts the moves of a rebalance by running the controller's planner on the state of the volume. */
 
 import { systemClock } from "../../base/clock.ts";
-import type { Assignment, PartitionAssignment } from "../../cluster/membership/assignment.ts";
-import { movesOf } from "../../cluster/membership/partition_index.ts";
-import type { ReportedBroker } from "../../cluster/membership/cluster_report.ts";
+import { CommandFailure } from "../../base/command_errors.ts";
+import { partitionKey } from "../../base/topic_partition.ts";
 import { planAssignment, type PlanInput } from "../../cluster/controller/assignment_plan.ts";
+import type { Assignment, PartitionAssignment } from "../../cluster/membership/assignment.ts";
 import { type BalancePolicy, readBalancePolicy } from "../../cluster/membership/balance_policy.ts";
 import { costOfLoad, type PartitionLoads, readLoads } from "../../cluster/membership/broker_load.ts";
 import { brokerIdByName, brokerName } from "../../cluster/membership/broker_record.ts";
+import type { ReportedBroker } from "../../cluster/membership/cluster_report.ts";
+import { movesOf } from "../../cluster/membership/partition_index.ts";
 import { realDisk } from "../../volume/disk/real_disk.ts";
 import { brokerRows } from "./cluster_rows.ts";
 import { readVolume, type VolumeCluster } from "./volume.ts";
-import { CommandFailure } from "../../base/command_errors.ts";
-import { partitionKey } from "../../base/topic_partition.ts";
 
 /** One partition or shard that has to move. */
 export interface Move {

@@ -1,15 +1,15 @@
 /** Plans and commits new offsets for a group without members. */
 
-import { EARLIEST, LATEST, offsetsAt } from "../../network/client/offsets.ts";
-import { ErrorCode } from "../../base/errors.ts";
-import { offsetCommitRequest, offsetCommitResponse } from "../../protocol/messages/offset_commit.ts";
-import type { ClusterClient } from "../../network/client/cluster_client.ts";
-import { committedOffsets, describeGroup } from "./groups.ts";
-import type { Int64 } from "../../base/int64.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { counted } from "../../base/counted.ts";
-import { Refused } from "../../network/client/refused.ts";
+import { ErrorCode } from "../../base/errors.ts";
+import type { Int64 } from "../../base/int64.ts";
 import type { TopicPartition } from "../../base/topic_partition.ts";
+import type { ClusterClient } from "../../network/client/cluster_client.ts";
+import { EARLIEST, LATEST, offsetsAt } from "../../network/client/offsets.ts";
+import { Refused } from "../../network/client/refused.ts";
+import { offsetCommitRequest, offsetCommitResponse } from "../../protocol/messages/offset_commit.ts";
+import { committedOffsets, describeGroup } from "./groups.ts";
 
 /** A partition's current offset (null if none) and new offset. */
 interface Reset extends TopicPartition {

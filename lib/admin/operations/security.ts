@@ -1,11 +1,11 @@
 /** Turns the security settings of a Kafka client, under Kafka's names, into what a connection needs. */
 
 import { fileURLToPath } from "node:url";
+import type { Connect } from "../../network/client/connection.ts";
+import { connectTcp } from "../../network/client/transport.ts";
 import { authenticate, type SaslCredentials } from "../../security/sasl/client.ts";
 import { jaasOptions } from "../../security/sasl/jaas.ts";
 import { isScramMechanism } from "../../security/sasl/scram.ts";
-import type { Connect } from "../../network/client/connection.ts";
-import { connectTcp } from "../../network/client/transport.ts";
 
 /** As in Kafka's `client.properties`. `sasl.username` and `sasl.password` replace the options of `sasl.jaas.config`. */
 export type ClientSettings = Record<string, string | undefined>;

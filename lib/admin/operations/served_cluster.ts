@@ -2,16 +2,16 @@
 
 import { REPORT_KEY, type ReportEntry } from "../../cluster/membership/cluster_report.ts";
 import { brokerIdOf } from "../../cluster/membership/worker_ids.ts";
+import type { ClusterClient } from "../../network/client/cluster_client.ts";
+import { Refused } from "../../network/client/refused.ts";
 import { describeClusterRequest, describeClusterResponse } from "../../protocol/messages/describe_cluster.ts";
 import { describeConfigsRequest, describeConfigsResponse } from "../../protocol/messages/describe_configs.ts";
 import {
   listPartitionReassignmentsRequest,
   listPartitionReassignmentsResponse,
 } from "../../protocol/messages/list_partition_reassignments.ts";
-import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import { type BrokerRow, type ClusterSummary, countBrokers, type PartitionRow } from "./cluster_rows.ts";
 import { ResourceType } from "./configs.ts";
-import { Refused } from "../../network/client/refused.ts";
 
 /** Returns all partitions, sorted by topic and index. @throws {CommandFailure} */
 export async function servedPartitions(client: ClusterClient): Promise<PartitionRow[]> {

@@ -1,9 +1,9 @@
 /** Asks brokers for what they have measured. Only kaas has these APIs. */
 
+import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import { describeLagRequest, describeLagResponse, MAX_LAG_POSITIONS } from "../../protocol/messages/describe_lag.ts";
 import { describeStatusRequest, describeStatusResponse } from "../../protocol/messages/describe_status.ts";
 import type { InputOf, ValueOf } from "../../protocol/schema.ts";
-import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import type { Committed } from "./groups.ts";
 import { existingPartitions } from "./partitions.ts";
 

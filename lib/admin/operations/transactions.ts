@@ -1,19 +1,19 @@
 /** Transaction queries: transactional ids from the coordinators, producer state from the leaders. */
 
-import { keysOf } from "../../network/client/leaders.ts";
+import { CommandFailure } from "../../base/command_errors.ts";
 import { ErrorCode } from "../../base/errors.ts";
+import type { Int64 } from "../../base/int64.ts";
+import type { TopicPartition } from "../../base/topic_partition.ts";
+import type { ClusterClient } from "../../network/client/cluster_client.ts";
+import { keysOf } from "../../network/client/leaders.ts";
+import { Refused } from "../../network/client/refused.ts";
 import { describeProducersRequest, describeProducersResponse } from "../../protocol/messages/describe_producers.ts";
 import {
   describeTransactionsRequest,
   describeTransactionsResponse,
 } from "../../protocol/messages/describe_transactions.ts";
-import { listTransactionsRequest, listTransactionsResponse } from "../../protocol/messages/list_transactions.ts";
-import type { ClusterClient } from "../../network/client/cluster_client.ts";
-import type { Int64 } from "../../base/int64.ts";
 import { initProducerIdRequest, initProducerIdResponse } from "../../protocol/messages/init_producer_id.ts";
-import { CommandFailure } from "../../base/command_errors.ts";
-import { Refused } from "../../network/client/refused.ts";
-import type { TopicPartition } from "../../base/topic_partition.ts";
+import { listTransactionsRequest, listTransactionsResponse } from "../../protocol/messages/list_transactions.ts";
 
 export interface ListedTransaction {
   readonly transactionalId: string;

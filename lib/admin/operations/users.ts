@@ -1,8 +1,9 @@
 /** Lists and changes SCRAM users. Passwords are hashed here, and never sent. */
 
-import { UserStore } from "../../security/authentication/user_store.ts";
-import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
+import { CommandFailure, UsageError } from "../../base/command_errors.ts";
 import { ErrorCode } from "../../base/errors.ts";
+import type { ClusterClient } from "../../network/client/cluster_client.ts";
+import { Refused } from "../../network/client/refused.ts";
 import {
   alterUserScramCredentialsRequest,
   alterUserScramCredentialsResponse,
@@ -11,6 +12,7 @@ import {
   describeUserScramCredentialsRequest,
   describeUserScramCredentialsResponse,
 } from "../../protocol/messages/describe_user_scram_credentials.ts";
+import { UserStore } from "../../security/authentication/user_store.ts";
 import {
   credentialOf,
   type SaltedPassword,
@@ -21,10 +23,8 @@ import {
   scramMechanismOf,
   scramMechanisms,
 } from "../../security/sasl/scram.ts";
+import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import type { StateOptions } from "../../volume/state/state_file.ts";
-import type { ClusterClient } from "../../network/client/cluster_client.ts";
-import { CommandFailure, UsageError } from "../../base/command_errors.ts";
-import { Refused } from "../../network/client/refused.ts";
 
 /** The users of a cluster, through its brokers or on its volume. */
 export interface Users {

@@ -1,17 +1,17 @@
 /** Reads cluster information from the data folder, without contacting a broker. */
 
 import { systemClock, until } from "../../base/clock.ts";
+import { CommandFailure } from "../../base/command_errors.ts";
+import { errorText } from "../../base/observability/logger.ts";
+import { readDrainRequests } from "../../cluster/controller/drain_requests.ts";
 import { type Assignment, parseAssignment } from "../../cluster/membership/assignment.ts";
 import { type BrokerRecord, parseBrokerRecord } from "../../cluster/membership/broker_record.ts";
 import { reportBroker, type ReportedBroker } from "../../cluster/membership/cluster_report.ts";
-import { brokerIdOf, retiredWorkers, workerOf } from "../../cluster/membership/worker_ids.ts";
-import { readDrainRequests } from "../../cluster/controller/drain_requests.ts";
 import { type LeaseRecord, parseLease } from "../../cluster/membership/lease.ts";
+import { brokerIdOf, retiredWorkers, workerOf } from "../../cluster/membership/worker_ids.ts";
 import { DamagedFileError, readJson } from "../../volume/disk/atomic_replace.ts";
 import { DiskError } from "../../volume/disk/disk.ts";
 import { realDisk } from "../../volume/disk/real_disk.ts";
-import { errorText } from "../../base/observability/logger.ts";
-import { CommandFailure } from "../../base/command_errors.ts";
 
 /** The cluster state recorded on the volume. */
 export interface VolumeCluster {

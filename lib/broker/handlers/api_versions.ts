@@ -1,9 +1,9 @@
 /** ApiVersions (KIP-35, KIP-511, KIP-584): the supported APIs, versions and features, from the handler table. */
 
 import { ErrorCode } from "../../base/errors.ts";
+import type { AnyHandler, Handler, RequestContext } from "../../network/server/handler.ts";
 import { apiVersionsRequest, apiVersionsResponse } from "../../protocol/messages/api_versions.ts";
 import type { InputOf, ValueOf } from "../../protocol/schema.ts";
-import type { AnyHandler, Handler, RequestContext } from "../../network/server/handler.ts";
 
 type ApiVersionsRequest = ValueOf<typeof apiVersionsRequest>;
 type ApiVersionsResponse = InputOf<typeof apiVersionsResponse>;

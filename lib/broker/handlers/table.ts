@@ -3,6 +3,7 @@
 import { createAclsHandler } from "./acls/create_acls.ts";
 import { deleteAclsHandler } from "./acls/delete_acls.ts";
 import { describeAclsHandler } from "./acls/describe_acls.ts";
+import { apiVersionsHandler, type FinalizedFeature } from "./api_versions.ts";
 import { alterUserScramCredentialsHandler } from "./authentication/alter_user_scram_credentials.ts";
 import {
   createDelegationTokenHandler,
@@ -10,9 +11,42 @@ import {
   expireDelegationTokenHandler,
   renewDelegationTokenHandler,
 } from "./authentication/delegation_tokens.ts";
+import { describeUserScramCredentialsHandler } from "./authentication/describe_user_scram_credentials.ts";
 import { saslAuthenticateHandler, saslHandshakeHandler } from "./authentication/sasl.ts";
+import { alterPartitionReassignmentsHandler } from "./cluster/alter_partition_reassignments.ts";
+import { alterReplicaLogDirsHandler } from "./cluster/alter_replica_log_dirs.ts";
+import { brokerHeartbeatHandler } from "./cluster/broker_heartbeat.ts";
+import { describeClusterHandler } from "./cluster/describe_cluster.ts";
+import { describeLogDirsHandler } from "./cluster/describe_log_dirs.ts";
+import { electLeadersHandler } from "./cluster/elect_leaders.ts";
+import { listPartitionReassignmentsHandler } from "./cluster/list_partition_reassignments.ts";
+import { alterClientQuotasHandler } from "./configs/alter_client_quotas.ts";
+import { alterConfigsHandler } from "./configs/alter_configs.ts";
+import { describeClientQuotasHandler } from "./configs/describe_client_quotas.ts";
+import { describeConfigsHandler } from "./configs/describe_configs.ts";
+import { incrementalAlterConfigsHandler } from "./configs/incremental_alter_configs.ts";
+import { listConfigResourcesHandler } from "./configs/list_config_resources.ts";
+import { consumerGroupDescribeHandler } from "./groups/consumer_group_describe.ts";
+import { consumerGroupHeartbeatHandler } from "./groups/consumer_group_heartbeat.ts";
+import { deleteGroupsHandler } from "./groups/delete_groups.ts";
+import { describeGroupsHandler } from "./groups/describe_groups.ts";
+import { findCoordinatorHandler } from "./groups/find_coordinator.ts";
+import { heartbeatHandler } from "./groups/heartbeat.ts";
+import { joinGroupHandler } from "./groups/join_group.ts";
+import { leaveGroupHandler } from "./groups/leave_group.ts";
+import { listGroupsHandler } from "./groups/list_groups.ts";
+import { offsetCommitHandler } from "./groups/offset_commit.ts";
+import { offsetDeleteHandler } from "./groups/offset_delete.ts";
+import { offsetFetchHandler } from "./groups/offset_fetch.ts";
+import { syncGroupHandler } from "./groups/sync_group.ts";
 import { getTelemetrySubscriptionsHandler, pushTelemetryHandler } from "./metrics/client_metrics.ts";
 import { describeLagHandler, describeStatusHandler } from "./metrics/measurements.ts";
+import { deleteRecordsHandler } from "./partitions/delete_records.ts";
+import { describeProducersHandler } from "./partitions/describe_producers.ts";
+import { fetchHandler } from "./partitions/fetch.ts";
+import { listOffsetsHandler } from "./partitions/list_offsets.ts";
+import { offsetForLeaderEpochHandler } from "./partitions/offset_for_leader_epoch.ts";
+import { produceHandler } from "./partitions/produce.ts";
 import {
   administrator,
   anyone,
@@ -26,51 +60,17 @@ import {
   transactionWriter,
 } from "./shared/guard.ts";
 import type { Broker } from "./shared/served_broker.ts";
-import { addOffsetsToTxnHandler } from "./transactions/add_offsets_to_txn.ts";
-import { addPartitionsToTxnHandler } from "./transactions/add_partitions_to_txn.ts";
-import { alterClientQuotasHandler } from "./configs/alter_client_quotas.ts";
-import { alterConfigsHandler } from "./configs/alter_configs.ts";
-import { alterPartitionReassignmentsHandler } from "./cluster/alter_partition_reassignments.ts";
-import { alterReplicaLogDirsHandler } from "./cluster/alter_replica_log_dirs.ts";
-import { apiVersionsHandler, type FinalizedFeature } from "./api_versions.ts";
-import { brokerHeartbeatHandler } from "./cluster/broker_heartbeat.ts";
-import { consumerGroupDescribeHandler } from "./groups/consumer_group_describe.ts";
-import { consumerGroupHeartbeatHandler } from "./groups/consumer_group_heartbeat.ts";
 import { createPartitionsHandler } from "./topics/create_partitions.ts";
 import { createTopicsHandler } from "./topics/create_topics.ts";
-import { deleteGroupsHandler } from "./groups/delete_groups.ts";
-import { deleteRecordsHandler } from "./partitions/delete_records.ts";
 import { deleteTopicsHandler } from "./topics/delete_topics.ts";
-import { describeClientQuotasHandler } from "./configs/describe_client_quotas.ts";
-import { describeClusterHandler } from "./cluster/describe_cluster.ts";
-import { describeConfigsHandler } from "./configs/describe_configs.ts";
-import { describeGroupsHandler } from "./groups/describe_groups.ts";
-import { describeLogDirsHandler } from "./cluster/describe_log_dirs.ts";
-import { describeProducersHandler } from "./partitions/describe_producers.ts";
 import { describeTopicPartitionsHandler } from "./topics/describe_topic_partitions.ts";
-import { describeTransactionsHandler } from "./transactions/describe_transactions.ts";
-import { describeUserScramCredentialsHandler } from "./authentication/describe_user_scram_credentials.ts";
-import { endTxnHandler } from "./transactions/end_txn.ts";
-import { electLeadersHandler } from "./cluster/elect_leaders.ts";
-import { fetchHandler } from "./partitions/fetch.ts";
-import { findCoordinatorHandler } from "./groups/find_coordinator.ts";
-import { heartbeatHandler } from "./groups/heartbeat.ts";
-import { incrementalAlterConfigsHandler } from "./configs/incremental_alter_configs.ts";
-import { initProducerIdHandler } from "./transactions/init_producer_id.ts";
-import { joinGroupHandler } from "./groups/join_group.ts";
-import { leaveGroupHandler } from "./groups/leave_group.ts";
-import { listConfigResourcesHandler } from "./configs/list_config_resources.ts";
-import { listGroupsHandler } from "./groups/list_groups.ts";
-import { listOffsetsHandler } from "./partitions/list_offsets.ts";
-import { listTransactionsHandler } from "./transactions/list_transactions.ts";
-import { listPartitionReassignmentsHandler } from "./cluster/list_partition_reassignments.ts";
 import { metadataHandler } from "./topics/metadata.ts";
-import { offsetCommitHandler } from "./groups/offset_commit.ts";
-import { offsetDeleteHandler } from "./groups/offset_delete.ts";
-import { offsetFetchHandler } from "./groups/offset_fetch.ts";
-import { offsetForLeaderEpochHandler } from "./partitions/offset_for_leader_epoch.ts";
-import { produceHandler } from "./partitions/produce.ts";
-import { syncGroupHandler } from "./groups/sync_group.ts";
+import { addOffsetsToTxnHandler } from "./transactions/add_offsets_to_txn.ts";
+import { addPartitionsToTxnHandler } from "./transactions/add_partitions_to_txn.ts";
+import { describeTransactionsHandler } from "./transactions/describe_transactions.ts";
+import { endTxnHandler } from "./transactions/end_txn.ts";
+import { initProducerIdHandler } from "./transactions/init_producer_id.ts";
+import { listTransactionsHandler } from "./transactions/list_transactions.ts";
 import { txnOffsetCommitHandler } from "./transactions/txn_offset_commit.ts";
 import { onlyBrokersCommit, writeTxnMarkersHandler } from "./transactions/write_txn_markers.ts";
 

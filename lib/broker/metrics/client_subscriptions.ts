@@ -1,8 +1,8 @@
 /** Subscriptions to the metrics of clients (KIP-714): their settings, and which clients they select. Pure. */
 
+import { ErrorCode, isRefusal, type Refusal, refuse } from "../../base/errors.ts";
 import { type Alteration, applyAlteration, type OwnValues } from "../../config/alteration.ts";
 import { int, list, named, type Setting } from "../../config/setting.ts";
-import { ErrorCode, isRefusal, type Refusal, refuse } from "../../base/errors.ts";
 import { SubscriptionRegex } from "../../coordinator/groups/regex/subscription_regex.ts";
 
 const DEFAULT_INTERVAL_MS = 300_000;

@@ -4,17 +4,17 @@
  */
 
 import type { Clock, Random } from "../../base/clock.ts";
-import type { BrokerConfig } from "../../config/broker_config.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
-import type { RequestContext } from "../../network/server/handler.ts";
 import type { OtlpExporter } from "../../base/observability/otlp/otlp_exporter.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
+import type { RequestContext } from "../../network/server/handler.ts";
 import { getTelemetrySubscriptionsResponse } from "../../protocol/messages/get_telemetry_subscriptions.ts";
 import { pushTelemetryRequest } from "../../protocol/messages/push_telemetry.ts";
-import { type InputOf, type ValueOf, ZERO_UUID } from "../../protocol/schema.ts";
 import { Compression } from "../../protocol/records/batch.ts";
 import { decompress, isKnownCompression } from "../../protocol/records/compression.ts";
 import { crc32c } from "../../protocol/records/crc32c.ts";
 import { RecordsFault } from "../../protocol/records/fault.ts";
+import { type InputOf, type ValueOf, ZERO_UUID } from "../../protocol/schema.ts";
 import { type ClientSelectors, wantedFrom } from "./client_subscriptions.ts";
 
 /** Beyond this many clients, the least recently seen is evicted. */

@@ -3,16 +3,16 @@
  * reader never waits, and each group is reported by one broker.
  */
 
+import { YieldingItems } from "../../base/async/yielding.ts";
 import { type Clock, yieldToEventLoop } from "../../base/clock.ts";
-import type { BrokerConfig } from "../../config/broker_config.ts";
-import type { GroupCoordinators } from "../shards/group_coordinators.ts";
 import { ErrorCode } from "../../base/errors.ts";
+import { Labels, type Metric, metricsOver } from "../../base/observability/metric.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { CommittedOffsets } from "../../coordinator/groups/offsets.ts";
 import type { BrokerConnections } from "../../network/client/broker_connections.ts";
-import type { Cluster } from "../partitions/cluster_view.ts";
-import { Labels, type Metric, metricsOver } from "../../base/observability/metric.ts";
 import { describeLagRequest, describeLagResponse, MAX_LAG_POSITIONS } from "../../protocol/messages/describe_lag.ts";
-import { YieldingItems } from "../../base/async/yielding.ts";
+import type { Cluster } from "../partitions/cluster_view.ts";
+import type { GroupCoordinators } from "../shards/group_coordinators.ts";
 import { type LagSample, withSample } from "./lag_history.ts";
 import { type Lag, type LogPosition, type LogProbe, UNKNOWN_LAG } from "./log_probe.ts";
 import { OnDemand } from "./on_demand.ts";

@@ -4,12 +4,12 @@
  */
 
 import { type Clock, finishesWithin } from "../../base/clock.ts";
-import { type Disk, ignoreDiskError } from "../../volume/disk/disk.ts";
-import type { Partition, Partitions } from "../partitions/partitions.ts";
 import { isControl, nextOffset } from "../../protocol/records/batch.ts";
 import { RecordsFault } from "../../protocol/records/fault.ts";
 import type { StorageResources } from "../../storage/log/resources.ts";
 import { type ClosedExtent, closedExtent } from "../../storage/unopened_log.ts";
+import { type Disk, ignoreDiskError } from "../../volume/disk/disk.ts";
+import type { Partition, Partitions } from "../partitions/partitions.ts";
 
 /** An offset in a partition. */
 export interface LogPosition {

@@ -1,13 +1,13 @@
 /** The metrics of the partitions that this broker leads. Replicas are as in Metadata: the live ones are in sync. */
 
 import type { Clock } from "../../base/clock.ts";
-import type { BrokerConfig } from "../../config/broker_config.ts";
 import { gauge, Labels, type Metric, metricsBy, metricsOver } from "../../base/observability/metric.ts";
+import type { Topics } from "../../cluster/topics/topic_registry.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
+import type { ClosedExtent } from "../../storage/unopened_log.ts";
 import { replicasOf } from "../partitions/assignment_view.ts";
 import type { Cluster } from "../partitions/cluster_view.ts";
 import type { Partition, Partitions } from "../partitions/partitions.ts";
-import type { ClosedExtent } from "../../storage/unopened_log.ts";
-import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { LogProbe } from "./log_probe.ts";
 import { OnDemand } from "./on_demand.ts";
 

@@ -1,11 +1,11 @@
 /** Counts and times requests, and describes the connections that they come from. */
 
 import type { Clock } from "../../base/clock.ts";
-import { apiName, type Exchange, type RequestObserver } from "../../network/server/dispatcher.ts";
-import type { Connection, NetworkCounters } from "../../network/server/connection.ts";
-import type { ListenerInfo } from "../../network/server/handler.ts";
 import { counter, gauge, type Metric, metricsBy, metricsOver } from "../../base/observability/metric.ts";
 import { Timings } from "../../base/observability/timings.ts";
+import type { Connection, NetworkCounters } from "../../network/server/connection.ts";
+import { apiName, type Exchange, type RequestObserver } from "../../network/server/dispatcher.ts";
+import type { ListenerInfo } from "../../network/server/handler.ts";
 import type { RequestTracer } from "./request_spans.ts";
 
 /** As Strimzi's rules spell them. */

@@ -3,12 +3,12 @@
 import type { Clock, Random } from "../../base/clock.ts";
 import { errorName } from "../../base/errors.ts";
 import type { Span } from "../../base/observability/otlp/otlp_encoding.ts";
-import { apiName, type Exchange } from "../../network/server/dispatcher.ts";
 import type { OtlpExporter } from "../../base/observability/otlp/otlp_exporter.ts";
+import type { Topics } from "../../cluster/topics/topic_registry.ts";
+import { apiName, type Exchange } from "../../network/server/dispatcher.ts";
 import { fetchRequest, fetchResponse } from "../../protocol/messages/fetch.ts";
 import { produceRequest, type ProduceResponse } from "../../protocol/messages/produce.ts";
 import type { InputOf } from "../../protocol/schema.ts";
-import type { Topics } from "../../cluster/topics/topic_registry.ts";
 
 const MAX_TEXT_LENGTH = 256;
 

@@ -7,9 +7,9 @@
  * rejected too, until it has been retried.
  */
 import type { Clock } from "../../base/clock.ts";
+import { MAX_TOPIC_NAME_LENGTH } from "../../cluster/topics/topic_name.ts";
 import { baseSequence, HEADER_BYTES, magic, producerEpoch, producerId } from "../../protocol/records/batch.ts";
 import type { PartitionLog } from "../../storage/partition_log.ts";
-import { MAX_TOPIC_NAME_LENGTH } from "../../cluster/topics/topic_name.ts";
 
 /** The producers' default delivery timeout. After it, a producer gives up on the batch and continues. */
 const MEMORY_MS = 120_000;

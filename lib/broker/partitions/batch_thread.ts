@@ -6,17 +6,17 @@
  * Invariant: the result is the same on either thread.
  */
 
+import { Mutex } from "../../base/async/mutex.ts";
+import { Thread } from "../../base/async/thread.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
+import { CloseConnection } from "../../network/server/handler.ts";
 import { MAX_UNPACKED_BYTES } from "../../protocol/records/compression.ts";
 import { RecordsFault } from "../../protocol/records/fault.ts";
 import { downConvert, type LegacyMagic } from "../../protocol/records/legacy.ts";
+import { type Preparation, prepareBatch } from "../../protocol/records/prepare_batch.ts";
 import { summarizeRecords } from "../../protocol/records/summary.ts";
 import { findByTime, type TimeQuery } from "../../protocol/records/time_lookup.ts";
-import { CloseConnection } from "../../network/server/handler.ts";
-import { type Preparation, prepareBatch } from "../../protocol/records/prepare_batch.ts";
-import { Thread } from "../../base/async/thread.ts";
 import { requireDescriptors } from "../../volume/disk/machine.ts";
-import { Mutex } from "../../base/async/mutex.ts";
 
 /** Slightly more than the clients' default maximum batch size. */
 const USUAL_BYTES = 1024 * 1024 + 64 * 1024;

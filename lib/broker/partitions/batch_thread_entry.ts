@@ -1,7 +1,7 @@
 /** The thread of `batch_thread.ts`. */
 
-import { answerBatchCall, type BatchCall } from "./batch_thread.ts";
 import { type FromThread, textOfFailure } from "../../base/async/thread.ts";
+import { answerBatchCall, type BatchCall } from "./batch_thread.ts";
 
 /** The thread's global scope. */
 declare const self: {

@@ -7,8 +7,8 @@ import { type Clock, finishesWithin } from "../../base/clock.ts";
 import type { BrokerRecord } from "../../cluster/membership/broker_record.ts";
 import { clusterReport, type ReportEntry } from "../../cluster/membership/cluster_report.ts";
 import type { ChosenLeader, ControllerRequests } from "../../cluster/membership/controller_requests.ts";
-import type { LeaseWatch } from "../../cluster/membership/lease_watch.ts";
 import type { ExternalAddress } from "../../cluster/membership/external_addresses.ts";
+import type { LeaseWatch } from "../../cluster/membership/lease_watch.ts";
 import type { AssignmentView, PartitionLeadership } from "./assignment_view.ts";
 
 /** Maximum leader choices sent at once. They are stored in the broker's lease, which every broker polls. */

@@ -13,13 +13,13 @@
  * Unless a folder is completely full, every change is a rename that a later leader fences; see `disk/fence.ts`. The
  * emptied directory stays until the topic is deleted, since its removal could not be fenced.
  */
+import type { DataFolders, Location } from "../../cluster/topics/data_folders.ts";
+import { SIDE_FILES } from "../../partition_state.ts";
 import { temporaryPath } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError, type Entry, ignoreDiskError, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
 import { fenceTemporaries } from "../../volume/disk/fence.ts";
 import { listUncached } from "../../volume/disk/list_uncached.ts";
-import { SIDE_FILES } from "../../partition_state.ts";
-import type { DataFolders, Location } from "../../cluster/topics/data_folders.ts";
 
 export interface FolderMoveOptions {
   readonly disk: Disk;

@@ -2,18 +2,18 @@
  * Client-requested moves of partitions between data folders (KIP-113). The leader runs them in the background, one at a
  * time. A move of a partition that this broker does not lead stays queued until it does.
  */
+import { unlessHung } from "../../base/async/unless_hung.ts";
 import { type Clock, sleep } from "../../base/clock.ts";
-import { type Disk, DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
-import { type DataFolders, directoryBelow } from "../../cluster/topics/data_folders.ts";
-import { MoveAbandoned, moveToFolder } from "./folder_move.ts";
-import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { Session } from "../../cluster/membership/session.ts";
-import type { FolderSpace } from "../../volume/isolation/folder_space.ts";
+import { type DataFolders, directoryBelow } from "../../cluster/topics/data_folders.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
 import { isCordoned, isSameFolder } from "../../config/data_folder_settings.ts";
+import { type Disk, DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
+import type { FolderSpace } from "../../volume/isolation/folder_space.ts";
+import { MoveAbandoned, moveToFolder } from "./folder_move.ts";
 import type { Partition, Partitions } from "./partitions.ts";
-import { unlessHung } from "../../base/async/unless_hung.ts";
 
 export interface FolderMovesOptions {
   readonly disk: Disk;

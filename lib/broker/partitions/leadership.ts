@@ -7,29 +7,29 @@
  * is opened on first use.
  */
 
+import { Mutex } from "../../base/async/mutex.ts";
 import type { Clock } from "../../base/clock.ts";
+import { errorText, type Logger } from "../../base/observability/logger.ts";
 import {
   type Assignment,
   hasChoice,
   leadershipKey,
   type PartitionAssignment,
 } from "../../cluster/membership/assignment.ts";
-import type { ControllerRequests } from "../../cluster/membership/controller_requests.ts";
 import { isOfOtherTopic, type PartitionAt } from "../../cluster/membership/broker_record.ts";
+import type { ControllerRequests } from "../../cluster/membership/controller_requests.ts";
+import type { Membership, MembershipListener } from "../../cluster/membership/membership.ts";
 import type { PartitionIndex } from "../../cluster/membership/partition_index.ts";
 import { PartitionMap } from "../../cluster/membership/partition_map.ts";
 import { hash } from "../../cluster/membership/shard_layout.ts";
-import { DiskError } from "../../volume/disk/disk.ts";
-import { errorText, type Logger } from "../../base/observability/logger.ts";
-import type { Membership, MembershipListener } from "../../cluster/membership/membership.ts";
 import type { ManualLeaders } from "../../cluster/topics/topic_plan.ts";
+import { stateOf, type Topic, type TopicListener, type Topics } from "../../cluster/topics/topic_registry.ts";
+import { DiskError } from "../../volume/disk/disk.ts";
 import type { AssignmentView } from "./assignment_view.ts";
 import type { PartitionMoves } from "./partition_moves.ts";
 import type { PartitionStates } from "./partition_states.ts";
 import type { Partition, Partitions } from "./partitions.ts";
-import { stateOf, type Topic, type TopicListener, type Topics } from "../../cluster/topics/topic_registry.ts";
 import type { TopicPropagation } from "./topic_propagation.ts";
-import { Mutex } from "../../base/async/mutex.ts";
 
 /** Limit of concurrent takeovers of partitions that no client has requested yet. */
 const TAKEN_OVER_AT_ONCE = 8;

@@ -10,15 +10,15 @@
  */
 
 import { type Clock, finishesWithin, sleep, whenSettled, yieldToEventLoop } from "../../base/clock.ts";
-import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
-import type { CleaningExecutor } from "../../storage/compaction/cleaning_task.ts";
-import type { PartitionLog } from "../../storage/partition_log.ts";
-import type { LogConfig } from "../../storage/log/log_config.ts";
-import { mayBeDirty, mayBeOverdue } from "../../storage/unopened_log.ts";
 import type { Session } from "../../cluster/membership/session.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
+import type { CleaningExecutor } from "../../storage/compaction/cleaning_task.ts";
+import type { LogConfig } from "../../storage/log/log_config.ts";
+import type { PartitionLog } from "../../storage/partition_log.ts";
+import { mayBeDirty, mayBeOverdue } from "../../storage/unopened_log.ts";
+import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import type { Partition, Partitions } from "./partitions.ts";
 
 export interface LogMaintenanceOptions {

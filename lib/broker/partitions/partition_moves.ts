@@ -1,10 +1,10 @@
 /** Records the partitions that have moved to this broker, and the time that this took. Only for operators. */
 
 import type { Clock } from "../../base/clock.ts";
-import type { Vacancy } from "../../cluster/membership/assignment.ts";
-import { nodeIdOf } from "../../cluster/membership/broker_record.ts";
 import { type Metric, metricsBy } from "../../base/observability/metric.ts";
 import { NamedTimings } from "../../base/observability/timings.ts";
+import type { Vacancy } from "../../cluster/membership/assignment.ts";
+import { nodeIdOf } from "../../cluster/membership/broker_record.ts";
 import type { Partition } from "./partitions.ts";
 
 const KEPT_MOVES = 2000;

@@ -12,25 +12,25 @@
  * A failed takeover is retried on a later request, until its epoch is released. Each leader epoch gets a new object,
  * which opens after the previous one has closed. Only this module calls the log's takeover, relinquish and abandon.
  */
-import { type Clock, finishesWithin } from "../../base/clock.ts";
-import { type Disk, DiskError } from "../../volume/disk/disk.ts";
-import type { Freshness } from "../../volume/disk/list_uncached.ts";
 import { mapLimited } from "../../base/async/map_limited.ts";
+import { unlessHung } from "../../base/async/unless_hung.ts";
+import { type Clock, finishesWithin } from "../../base/clock.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import type { NamedTimings } from "../../base/observability/timings.ts";
-import { PartitionLog } from "../../storage/partition_log.ts";
+import type { DataFolders } from "../../cluster/topics/data_folders.ts";
 import type { LogConfig } from "../../storage/log/log_config.ts";
+import type { FolderResources } from "../../storage/log/resources.ts";
+import { PartitionLog } from "../../storage/partition_log.ts";
 import type { Handover } from "../../storage/takeover/takeover.ts";
 import { closedSize } from "../../storage/unopened_log.ts";
-import type { DataFolders } from "../../cluster/topics/data_folders.ts";
+import { type Disk, DiskError } from "../../volume/disk/disk.ts";
+import type { Freshness } from "../../volume/disk/list_uncached.ts";
 import type { FolderSpace } from "../../volume/isolation/folder_space.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import type { PartitionStates, PartitionStatus } from "./partition_states.ts";
-import type { FolderResources } from "../../storage/log/resources.ts";
 import type { LogPhase, PartitionWatcher, ReadablePartition } from "./readable_partition.ts";
 import { TopicDisk } from "./topic_disk.ts";
-import { unlessHung } from "../../base/async/unless_hung.ts";
 
 /** How long a request waits for a partition to open before it gets a retriable error. */
 const OPEN_TIMEOUT_MS = 400;

@@ -2,10 +2,10 @@
  * Releases stalled partitions, so that a takeover under a new epoch can recover them. A partition that stalls repeatedly
  * is released with exponential backoff: its volume may be unavailable for a long time.
  */
+import { Backoff } from "../../base/async/retry.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { ControllerRequests } from "../../cluster/membership/controller_requests.ts";
 import type { Partition } from "./partitions.ts";
-import { Backoff } from "../../base/async/retry.ts";
 
 const BACKOFF = { minMs: 1000, maxMs: 15_000 };
 /** The backoff is reset after this long without a stall. */

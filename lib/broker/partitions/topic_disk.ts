@@ -8,6 +8,7 @@
 
 import { basename } from "node:path";
 import type { Clock } from "../../base/clock.ts";
+import { isTemporaryName } from "../../partition_state.ts";
 import {
   type Disk,
   DiskError,
@@ -16,7 +17,6 @@ import {
   ignoreDiskError,
   type OpenMode,
 } from "../../volume/disk/disk.ts";
-import { isTemporaryName } from "../../partition_state.ts";
 
 /** How long a check of the topic id stays valid. A deletion waits longer than this for an unresponsive broker. */
 const CHECK_HOLDS_MS = 250;

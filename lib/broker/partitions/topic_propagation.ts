@@ -5,8 +5,8 @@ import type { BrokerRecord } from "../../cluster/membership/broker_record.ts";
 import type { ControllerRequests } from "../../cluster/membership/controller_requests.ts";
 import type { LeaseWatch, Observation } from "../../cluster/membership/lease_watch.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
-import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import type { TopicIdentity } from "../../cluster/topics/topic_store.ts";
+import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import type { AssignmentView } from "./assignment_view.ts";
 
 /** Interval at which the progress of the other brokers is polled. */

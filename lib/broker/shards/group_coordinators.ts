@@ -3,9 +3,13 @@
  * shard to the broker that the assignment names.
  */
 
-import type { Authorizer } from "../../security/authorization/authorizer.ts";
 import type { Random } from "../../base/clock.ts";
+import { errorText } from "../../base/observability/logger.ts";
+import { ANONYMOUS_PRINCIPAL, userPrincipal } from "../../base/principal.ts";
+import { groupShardOf } from "../../cluster/membership/shard_layout.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
 import { groupSettingValue } from "../../config/group_config.ts";
+import type { TopicView } from "../../coordinator/groups/consumer/topic_view.ts";
 import {
   type ConsumerSettings,
   type CoordinatorOptions,
@@ -13,12 +17,8 @@ import {
   type GroupListing,
 } from "../../coordinator/groups/coordinator.ts";
 import type { MigrationPolicy } from "../../coordinator/groups/group_migration.ts";
-import type { TopicView } from "../../coordinator/groups/consumer/topic_view.ts";
+import type { Authorizer } from "../../security/authorization/authorizer.ts";
 import type { Journal } from "../../storage/journal/journal.ts";
-import { errorText } from "../../base/observability/logger.ts";
-import type { BrokerConfig } from "../../config/broker_config.ts";
-import { groupShardOf } from "../../cluster/membership/shard_layout.ts";
-import { ANONYMOUS_PRINCIPAL, userPrincipal } from "../../base/principal.ts";
 import { OffsetsPartition } from "./offsets_partition.ts";
 import { OwnedShards, type OwnedShardsOptions } from "./owned_shards.ts";
 

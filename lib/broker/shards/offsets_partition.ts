@@ -4,16 +4,16 @@
  */
 import { yieldToEventLoop } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
-import { offsetsTopicRecord } from "../../coordinator/groups/offsets_topic_records.ts";
 import type { Int64 } from "../../base/int64.ts";
-import type { Journal } from "../../storage/journal/journal.ts";
-import type { LogPhase, PartitionWatcher, ReadableLog, ReadablePartition } from "../partitions/readable_partition.ts";
+import { OFFSETS_TOPIC } from "../../cluster/topics/topic_name.ts";
+import { offsetsTopicRecord } from "../../coordinator/groups/offsets_topic_records.ts";
 import { HEADER_BYTES, MAX_OFFSET_DELTA } from "../../protocol/records/batch.ts";
 import { buildBatch, type RecordInput } from "../../protocol/records/record.ts";
+import type { Journal } from "../../storage/journal/journal.ts";
 import type { EpochEnd } from "../../storage/log/epochs.ts";
 import type { FoundRecord } from "../../storage/log/log_lookup.ts";
 import type { ReadOutcome, ReadRequest } from "../../storage/log/log_reader.ts";
-import { OFFSETS_TOPIC } from "../../cluster/topics/topic_name.ts";
+import type { LogPhase, PartitionWatcher, ReadableLog, ReadablePartition } from "../partitions/readable_partition.ts";
 
 /** Reads yield to the event loop after this many bytes of entries. */
 const SLICE_BYTES = 128 * 1024;

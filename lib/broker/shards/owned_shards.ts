@@ -3,13 +3,13 @@
  * reassigned under a new epoch.
  */
 import type { Clock } from "../../base/clock.ts";
+import { ErrorCode } from "../../base/errors.ts";
+import { errorText, type Logger } from "../../base/observability/logger.ts";
 import type { Session } from "../../cluster/membership/session.ts";
+import type { Topics } from "../../cluster/topics/topic_registry.ts";
+import type { JournalOptions } from "../../storage/journal/journal.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
-import { ErrorCode } from "../../base/errors.ts";
-import type { JournalOptions } from "../../storage/journal/journal.ts";
-import { errorText, type Logger } from "../../base/observability/logger.ts";
-import type { Topics } from "../../cluster/topics/topic_registry.ts";
 
 /** The coordinator of one shard. It lists its contents as `Listing`s. */
 interface Coordinator<Listing> {

@@ -12,13 +12,13 @@
  * epoch of a lease, by exclusively creating `kaas-<node id>.json.<end of the block>`.
  */
 import * as z from "zod";
+import { assert } from "../../base/errors.ts";
 import { brokerName } from "../../cluster/membership/broker_record.ts";
 import { LeaseMarks } from "../../cluster/membership/lease_marks.ts";
 import { nullIfDamaged, readJson, replaceJson } from "../../volume/disk/atomic_replace.ts";
 import { type Disk } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
-import { assert } from "../../base/errors.ts";
 
 const BLOCK_IDS = 1000;
 const IDS_PER_NODE = 2 ** 40;

@@ -3,19 +3,19 @@
  * hashes to, and a shard to the broker that the assignment names.
  */
 
-import { DiskError } from "../../volume/disk/disk.ts";
 import { errorName } from "../../base/errors.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
+import { transactionShardOf } from "../../cluster/membership/shard_layout.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
+import type { Transaction } from "../../coordinator/transactions/transaction.ts";
 import {
   TransactionCoordinator,
   type TransactionCoordinatorOptions,
   type TransactionEnvironment,
 } from "../../coordinator/transactions/transaction_coordinator.ts";
-import type { Transaction } from "../../coordinator/transactions/transaction.ts";
-import type { BrokerConfig } from "../../config/broker_config.ts";
-import { transactionShardOf } from "../../cluster/membership/shard_layout.ts";
-import type { ProducerIds } from "./producer_ids.ts";
+import { DiskError } from "../../volume/disk/disk.ts";
 import { OwnedShards, type OwnedShardsOptions } from "./owned_shards.ts";
+import type { ProducerIds } from "./producer_ids.ts";
 
 export interface TransactionCoordinatorsOptions extends OwnedShardsOptions {
   readonly config: BrokerConfig;

@@ -6,13 +6,13 @@
  * hung participant gets an error, so that it blocks neither the others nor the inter-broker connection.
  */
 
+import { unlessHung } from "../../base/async/unless_hung.ts";
 import { ErrorCode } from "../../base/errors.ts";
+import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
+import { GROUP_SHARDS } from "../../cluster/membership/shard_layout.ts";
 import { writeTxnMarkersRequest, writeTxnMarkersResponse } from "../../protocol/messages/write_txn_markers.ts";
 import { buildEndTransactionMarker, markerRefusal, type SentMarker } from "../../protocol/records/control.ts";
 import type { TransactionContext } from "./transaction_context.ts";
-import { GROUP_SHARDS } from "../../cluster/membership/shard_layout.ts";
-import { unlessHung } from "../../base/async/unless_hung.ts";
-import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
 
 /** The parts of the broker needed to end a transaction locally. */
 export type EndingBroker = Pick<

@@ -7,15 +7,15 @@
  */
 
 import { ErrorCode } from "../../base/errors.ts";
+import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
+import { GROUP_SHARDS, TRANSACTION_SHARDS, transactionShardOf } from "../../cluster/membership/shard_layout.ts";
+import type { ProducerIdentity } from "../../coordinator/transactions/transaction.ts";
 import {
   addPartitionsToTxnRequest,
   addPartitionsToTxnResponse,
 } from "../../protocol/messages/add_partitions_to_txn.ts";
-import type { ProducerIdentity } from "../../coordinator/transactions/transaction.ts";
 import type { TransactionContext } from "./transaction_context.ts";
-import { GROUP_SHARDS, TRANSACTION_SHARDS, transactionShardOf } from "../../cluster/membership/shard_layout.ts";
 import type { TransactionGuard } from "./transaction_guards.ts";
-import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
 
 /** The result of verifying a transactional write. */
 export interface Admission {

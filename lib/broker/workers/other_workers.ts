@@ -5,15 +5,15 @@
  * Workers start and fail together. A terminated thread could still complete a write, so none is restarted: the broker
  * exits instead. A hung worker loses its session and partitions like any node, and fails the health checks.
  */
+import { settleAll } from "../../base/async/settle_all.ts";
+import { Thread } from "../../base/async/thread.ts";
 import { type Clock, finishesWithin, type Random } from "../../base/clock.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
-import { settleAll } from "../../base/async/settle_all.ts";
 import { listenOn } from "../../network/server/listener_sockets.ts";
-import { Thread } from "../../base/async/thread.ts";
+import { requireDescriptors } from "../../volume/disk/machine.ts";
 import { SharedUsage, usageMemory } from "./shared_usage.ts";
 import type { WorkerCall, WorkerCalls, WorkerSetup } from "./worker_calls.ts";
 import { listenersOf, workerConfig, workerProblems } from "./worker_plan.ts";
-import { requireDescriptors } from "../../volume/disk/machine.ts";
 
 /** How long a health check or a scrape waits for a worker. Probes on Kubernetes wait for 5 s. */
 const ANSWER_MS = 4000;

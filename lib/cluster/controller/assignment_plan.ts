@@ -13,6 +13,7 @@
  * - Nothing changes while no broker is alive.
  */
 
+import type { TopicPartition } from "../../base/topic_partition.ts";
 import {
   type Assignment,
   avoids,
@@ -26,7 +27,6 @@ import { indexOf } from "../membership/partition_index.ts";
 import { PartitionMap } from "../membership/partition_map.ts";
 import { hasList, type ListedBroker, ReplicaLists } from "./replica_lists.ts";
 import { Vacancies } from "./vacancies.ts";
-import type { TopicPartition } from "../../base/topic_partition.ts";
 
 /** A broker as the planner needs it. */
 export interface PlannedBroker extends ListedBroker {

@@ -12,25 +12,25 @@
  * `assignment_follower.ts`) and the holder replaces it.
  */
 
+import { mapLimited } from "../../base/async/map_limited.ts";
 import { atNextTick, type Clock, sleep } from "../../base/clock.ts";
-import { indexOf } from "../membership/partition_index.ts";
-import { PartitionMap } from "../membership/partition_map.ts";
-import { brokerIdOf, byBroker, retiredWorkers } from "../membership/worker_ids.ts";
+import { partitionKey } from "../../base/topic_partition.ts";
 import { DamagedFileError, type JsonFile } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
-import { type Assignment, isLater } from "../membership/assignment.ts";
-import { AssignmentFile } from "../membership/assignment_file.ts";
 import { fenceTemporaries } from "../../volume/disk/fence.ts";
 import { listUncached } from "../../volume/disk/list_uncached.ts";
-import { mapLimited } from "../../base/async/map_limited.ts";
-import { planAssignment, type PlannedTopic } from "./assignment_plan.ts";
+import { type Assignment, isLater } from "../membership/assignment.ts";
+import { AssignmentFile } from "../membership/assignment_file.ts";
 import type { PartitionLoads } from "../membership/broker_load.ts";
 import { brokerName, type BrokerRecord, isOfOtherTopic } from "../membership/broker_record.ts";
 import { HeldLease, LeaseHeldError, type LeaseOptions } from "../membership/lease.ts";
 import { LEASE_POLL_MS, type LeaseWatch } from "../membership/lease_watch.ts";
+import { indexOf } from "../membership/partition_index.ts";
+import { PartitionMap } from "../membership/partition_map.ts";
+import { brokerIdOf, byBroker, retiredWorkers } from "../membership/worker_ids.ts";
+import { planAssignment, type PlannedTopic } from "./assignment_plan.ts";
 import { PlanSchedule } from "./plan_schedule.ts";
 import { type OperatorRequests, PlanningInputs } from "./planning_inputs.ts";
-import { partitionKey } from "../../base/topic_partition.ts";
 
 /** The topics on the volume. */
 export interface TopicSource {

@@ -3,13 +3,13 @@
  * deleted topic's files until no broker has them open.
  */
 import { type Clock, until } from "../../base/clock.ts";
+import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import { type Assignment, hasTopic } from "../membership/assignment.ts";
 import type { BrokerRecord } from "../membership/broker_record.ts";
-import { ignoreDiskError } from "../../volume/disk/disk.ts";
-import type { Controller } from "./controller.ts";
 import type { LeaseWatch } from "../membership/lease_watch.ts";
-import type { TopicIdentity } from "../topics/topic_store.ts";
 import type { Topic, TopicListener } from "../topics/topic_registry.ts";
+import type { TopicIdentity } from "../topics/topic_store.ts";
+import type { Controller } from "./controller.ts";
 
 /** Interval between checks of the brokers' progress. */
 const POLL_MS = 20;

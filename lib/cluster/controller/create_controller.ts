@@ -3,24 +3,24 @@
  * `kaas controller` runs one standalone.
  */
 import type { Clock, Random } from "../../base/clock.ts";
+import { errorText, type Logger } from "../../base/observability/logger.ts";
+import { parseSegmentFileName } from "../../partition_state.ts";
+import type { JsonFile } from "../../volume/disk/atomic_replace.ts";
+import { type Disk, DiskError } from "../../volume/disk/disk.ts";
+import { type MachineIdentity, type MachineLocks } from "../../volume/disk/machine.ts";
 import type { Assignment } from "../membership/assignment.ts";
 import { lastAssignment } from "../membership/assignment_file.ts";
 import { readBalancePolicy } from "../membership/balance_policy.ts";
 import { readLoads } from "../membership/broker_load.ts";
 import { type BrokerRecord, nodeIdOf, parseBrokerRecord } from "../membership/broker_record.ts";
-import type { JsonFile } from "../../volume/disk/atomic_replace.ts";
-import { Controller } from "./controller.ts";
-import { readDrainRequests } from "./drain_requests.ts";
 import { type LeaseRecord, parseLease } from "../membership/lease.ts";
 import { LeaseWatch } from "../membership/lease_watch.ts";
-import { type Disk, DiskError } from "../../volume/disk/disk.ts";
-import { type MachineIdentity, type MachineLocks } from "../../volume/disk/machine.ts";
-import { errorText, type Logger } from "../../base/observability/logger.ts";
-import { parseSegmentFileName } from "../../partition_state.ts";
-import type { DataFolders } from "../topics/data_folders.ts";
-import { coordinatorKinds, hash } from "../membership/shard_layout.ts";
 import { brokersFolder, holdsLockOn, lockPath } from "../membership/membership.ts";
+import { coordinatorKinds, hash } from "../membership/shard_layout.ts";
+import type { DataFolders } from "../topics/data_folders.ts";
 import { stateOf, type Topics } from "../topics/topic_registry.ts";
+import { Controller } from "./controller.ts";
+import { readDrainRequests } from "./drain_requests.ts";
 
 /** A process's identity and its access to the volume. */
 export interface VolumeView {

@@ -3,19 +3,19 @@
  * Describe on the cluster, which also lists all topics and groups over Kafka's protocol.
  */
 
-import { Authentication } from "../../security/authentication/authentication.ts";
-import type { ClusterSecret } from "../../security/authentication/cluster_secret.ts";
-import { AclStore } from "../../security/authorization/acl_store.ts";
-import { Authorizer } from "../../security/authorization/authorizer.ts";
-import type { BrokerRecord } from "../membership/broker_record.ts";
-import type { LeaseWatch } from "../membership/lease_watch.ts";
-import type { BrokerConfig } from "../../config/broker_config.ts";
-import { listenerSecurities } from "../../config/listener_security.ts";
 import { inOrder, type Part } from "../../base/lifecycle.ts";
 import { Audit } from "../../base/observability/audit.ts";
 import type { HealthAccess } from "../../base/observability/health_server.ts";
 import { ANONYMOUS_PRINCIPAL, type Principal } from "../../base/principal.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
+import { listenerSecurities } from "../../config/listener_security.ts";
+import { Authentication } from "../../security/authentication/authentication.ts";
+import type { ClusterSecret } from "../../security/authentication/cluster_secret.ts";
+import { AclStore } from "../../security/authorization/acl_store.ts";
+import { Authorizer } from "../../security/authorization/authorizer.ts";
 import type { StateOptions } from "../../volume/state/state_file.ts";
+import type { BrokerRecord } from "../membership/broker_record.ts";
+import type { LeaseWatch } from "../membership/lease_watch.ts";
 
 export interface HealthAccessOptions {
   readonly config: BrokerConfig;

@@ -1,15 +1,15 @@
 /** The first step of every broker and controller: opens the data folders, and initializes them if they are new. */
 import type { Clock, Random } from "../../base/clock.ts";
-import { clusterIdOf } from "../membership/cluster_id.ts";
-import { brokersFolder } from "../membership/membership.ts";
+import type { Logger } from "../../base/observability/logger.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { dataFoldersOf, isCordoned } from "../../config/data_folder_settings.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
-import type { Logger } from "../../base/observability/logger.ts";
-import { DataFolders } from "../topics/data_folders.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
-import { refuseKafkaFolders, requireSharedFolder } from "./startup_checks.ts";
 import { requireKnownFormat } from "../../volume/state/format_version.ts";
+import { clusterIdOf } from "../membership/cluster_id.ts";
+import { brokersFolder } from "../membership/membership.ts";
+import { DataFolders } from "../topics/data_folders.ts";
+import { refuseKafkaFolders, requireSharedFolder } from "./startup_checks.ts";
 
 /** An opened volume. */
 export interface Volume {

@@ -1,10 +1,10 @@
 /** The lease by which a dedicated controller shows that it is alive. Brokers do not campaign while one exists. */
 import type { Clock, Random } from "../../base/clock.ts";
-import { HeldLease, parseLease } from "../membership/lease.ts";
+import type { Part } from "../../base/lifecycle.ts";
 import { nullIfDamaged, readJson } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
-import type { Part } from "../../base/lifecycle.ts";
+import { HeldLease, parseLease } from "../membership/lease.ts";
 import { controllersFolder, type VolumeView } from "./create_controller.ts";
 
 /** A lease that has not been renewed for this long is removed. Allows for clock skew. */

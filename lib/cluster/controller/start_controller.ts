@@ -2,30 +2,30 @@
  * A dedicated controller process. Brokers do not campaign while one is alive. Of several, one is active and the others
  * stand by.
  */
-import { ClusterSecret } from "../../security/authentication/cluster_secret.ts";
 import { type Clock, systemClock, systemRandom } from "../../base/clock.ts";
-import type { Assignment } from "../membership/assignment.ts";
-import { type BrokerRecord, listenerForBrokers } from "../membership/broker_record.ts";
-import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import { inOrder, type Part, polling } from "../../base/lifecycle.ts";
-import { MetricExport } from "../../base/observability/metric_export.ts";
-import type { OtlpSettings } from "../../base/observability/otlp/otlp_settings.ts";
-import { ChangeLock } from "../../volume/state/change_lock.ts";
-import { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
-import type { Controller } from "./controller.ts";
-import { LEASE_POLL_MS, type LeaseWatch } from "../membership/lease_watch.ts";
-import { machineIdentity, machineLocks } from "../../volume/disk/machine.ts";
-import { realDisk } from "../../volume/disk/real_disk.ts";
+import { type ControllerHealthState, controllerIsHealthy, controllerIsReady } from "../../base/observability/health.ts";
 import { type HealthAccess, type HealthAddress, serveHealth } from "../../base/observability/health_server.ts";
 import type { Logger } from "../../base/observability/logger.ts";
-import { FolderTopicStore } from "../topics/topic_store.ts";
+import { MetricExport } from "../../base/observability/metric_export.ts";
+import type { OtlpSettings } from "../../base/observability/otlp/otlp_settings.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { BrokerConnections } from "../../network/client/broker_connections.ts";
-import { type ControllerHealthState, controllerIsHealthy, controllerIsReady } from "../../base/observability/health.ts";
+import { BrokerHeartbeats } from "../../network/client/broker_heartbeats.ts";
+import { ClusterSecret } from "../../security/authentication/cluster_secret.ts";
+import { ignoreDiskError } from "../../volume/disk/disk.ts";
+import { machineIdentity, machineLocks } from "../../volume/disk/machine.ts";
+import { realDisk } from "../../volume/disk/real_disk.ts";
+import { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
+import { ChangeLock } from "../../volume/state/change_lock.ts";
+import type { Assignment } from "../membership/assignment.ts";
+import { type BrokerRecord, listenerForBrokers } from "../membership/broker_record.ts";
+import { LEASE_POLL_MS, type LeaseWatch } from "../membership/lease_watch.ts";
+import { Topics } from "../topics/topic_registry.ts";
+import { FolderTopicStore } from "../topics/topic_store.ts";
+import type { Controller } from "./controller.ts";
 import { controllerMetrics } from "./controller_metrics.ts";
 import { ControllerTopics } from "./controller_topics.ts";
-import { BrokerHeartbeats } from "../../network/client/broker_heartbeats.ts";
-import { Topics } from "../topics/topic_registry.ts";
 import { createController, type Election, type VolumeView, watchBrokers } from "./create_controller.ts";
 import { controllerAccess } from "./health_access.ts";
 import { openVolume } from "./open_volume.ts";

@@ -1,14 +1,14 @@
 /** Refuses two setups that are right for Apache Kafka, and with which kaas would only seem to work. */
 
 import { type Clock, until } from "../../base/clock.ts";
-import { brokerIdOf } from "../membership/worker_ids.ts";
+import type { Logger } from "../../base/observability/logger.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { dataFoldersOf } from "../../config/data_folder_settings.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { listUncached } from "../../volume/disk/list_uncached.ts";
-import type { Logger } from "../../base/observability/logger.ts";
+import { brokerIdOf } from "../membership/worker_ids.ts";
 
 /** A file that is in a data folder while an import writes it. No topic can have this name. */
 export const UNFINISHED_IMPORT = "unfinished import";

@@ -1,8 +1,8 @@
 /** Cleans up temporary files that crashed processes left among the cluster's state files. */
 
 import type { Clock } from "../../base/clock.ts";
-import { type Disk, DiskError, type Entry } from "../../volume/disk/disk.ts";
 import { isTemporaryName } from "../../partition_state.ts";
+import { type Disk, DiskError, type Entry } from "../../volume/disk/disk.ts";
 
 /** An older temporary file is abandoned, even allowing for a slow volume and clock skew. */
 const ABANDONED_MS = 24 * 3600 * 1000;

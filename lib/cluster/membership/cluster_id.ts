@@ -5,11 +5,11 @@
 
 import * as z from "zod";
 import type { Random } from "../../base/clock.ts";
+import type { Logger } from "../../base/observability/logger.ts";
 import { DamagedFileError, readJson, replaceJson, temporaryPath } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
-import type { Logger } from "../../base/observability/logger.ts";
 import { FORMAT_VERSION } from "../../volume/state/format_version.ts";
 
 const clusterSchema = z.looseObject({ clusterId: z.string().min(1) });

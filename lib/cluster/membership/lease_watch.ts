@@ -11,8 +11,8 @@
 import type { Clock } from "../../base/clock.ts";
 import { JsonFile, nullIfDamaged } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, ignoreDiskError } from "../../volume/disk/disk.ts";
-import { listUncached } from "../../volume/disk/list_uncached.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
+import { listUncached } from "../../volume/disk/list_uncached.ts";
 import type { LeaseRecord } from "./lease.ts";
 import { LeaseMarks } from "./lease_marks.ts";
 

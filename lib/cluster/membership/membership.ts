@@ -6,16 +6,16 @@
  * if another process takes the node id or the data folder disappears.
  */
 import { type Clock, finishesWithin, sleep } from "../../base/clock.ts";
+import type { Logger } from "../../base/observability/logger.ts";
+import { partitionKey } from "../../base/topic_partition.ts";
+import { nullIfDamaged, readJson } from "../../volume/disk/atomic_replace.ts";
+import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
+import { type MachineIdentity, type MachineLocks, sameBoot } from "../../volume/disk/machine.ts";
 import { lastAssignment } from "./assignment_file.ts";
 import { brokerName, type BrokerRegistration, type PartitionAt } from "./broker_record.ts";
 import { HeldLease, LeaseHeldError, type LeaseLoss, type LeaseRecord, parseLease } from "./lease.ts";
-import { nullIfDamaged, readJson } from "../../volume/disk/atomic_replace.ts";
-import { type Disk, DiskError } from "../../volume/disk/disk.ts";
-import { type MachineIdentity, type MachineLocks, sameBoot } from "../../volume/disk/machine.ts";
-import type { Logger } from "../../base/observability/logger.ts";
 import type { Session } from "./session.ts";
-import { partitionKey } from "../../base/topic_partition.ts";
 
 /** Maximum number of changed topics listed for the controller. Beyond that, it reloads all topics. */
 const NAMED_CHANGES = 1000;

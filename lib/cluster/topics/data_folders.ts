@@ -20,14 +20,14 @@
  * - A recreated topic has a new id, so it never sees its predecessor's files.
  */
 import * as z from "zod";
-import { DamagedFileError, nullIfDamaged, readJson, replaceJson } from "../../volume/disk/atomic_replace.ts";
-import { type Disk, DiskError, ignoreDiskError, ignoreNotFound } from "../../volume/disk/disk.ts";
-import { type Freshness, listUncached } from "../../volume/disk/list_uncached.ts";
-import { exists } from "../../volume/disk/exists.ts";
-import { fenceTemporaries } from "../../volume/disk/fence.ts";
 import { parseSegmentFileName } from "../../partition_state.ts";
 import type { StorageLogger } from "../../storage/log/log_state.ts";
 import { readManifest } from "../../storage/side_files/manifest.ts";
+import { DamagedFileError, nullIfDamaged, readJson, replaceJson } from "../../volume/disk/atomic_replace.ts";
+import { type Disk, DiskError, ignoreDiskError, ignoreNotFound } from "../../volume/disk/disk.ts";
+import { exists } from "../../volume/disk/exists.ts";
+import { fenceTemporaries } from "../../volume/disk/fence.ts";
+import { type Freshness, listUncached } from "../../volume/disk/list_uncached.ts";
 
 const knownSchema = z.looseObject({ folders: z.array(z.looseObject({ id: z.string(), path: z.string() })) });
 const clusterSchema = z.looseObject({ clusterId: z.string() });

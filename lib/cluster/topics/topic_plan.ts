@@ -7,10 +7,10 @@
  */
 
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../base/errors.ts";
-import { collisionKey, internalTopicRefusal, topicNameProblem } from "./topic_name.ts";
-import { overridesConflict, parseOverrides, type TopicOverrides } from "../../config/topic_config.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { dataFoldersOf, isCordoned } from "../../config/data_folder_settings.ts";
+import { overridesConflict, parseOverrides, type TopicOverrides } from "../../config/topic_config.ts";
+import { collisionKey, internalTopicRefusal, topicNameProblem } from "./topic_name.ts";
 
 /** Most partitions that one request may create, as in Kafka. */
 export const MAX_PARTITIONS_PER_REQUEST = 10000;

@@ -10,24 +10,14 @@
  * A {@link Topic} is an immutable snapshot; each change creates a new one.
  */
 
-import { type Clock, finishesWithin, type Random, whenSettled } from "../../base/clock.ts";
-import { DiskError, ignoreDiskError, isHung } from "../../volume/disk/disk.ts";
-import { GROUP_SHARD_COUNT } from "../membership/shard_layout.ts";
-import type { SettingValue } from "../../config/setting.ts";
+import { Barrier } from "../../base/async/barrier.ts";
+import { KeyedMutex } from "../../base/async/mutex.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
+import { type Clock, finishesWithin, type Random, whenSettled } from "../../base/clock.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../base/errors.ts";
 import type { Logger } from "../../base/observability/logger.ts";
-import {
-  ChangeTimeoutError,
-  DEFAULT_CHANGE_TIMEOUT_MS,
-  type Fence,
-  refusalOfChange,
-} from "../../volume/state/change_lock.ts";
-import { Barrier } from "../../base/async/barrier.ts";
-import { layoutOf, type PartitionLayout } from "./partition_layout.ts";
-import type { FolderTopicStore, StoredConfig, StoredTopic, TopicIdentity } from "./topic_store.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
-import { brokerSynonyms, type TopicSettingName, type TopicSettingValues } from "../../config/topic_settings.ts";
+import type { SettingValue } from "../../config/setting.ts";
 import {
   effectiveSettings,
   KEEP_RECORDS,
@@ -35,9 +25,19 @@ import {
   overridesToJson,
   type TopicOverrides,
 } from "../../config/topic_config.ts";
+import { brokerSynonyms, type TopicSettingName, type TopicSettingValues } from "../../config/topic_settings.ts";
+import { DiskError, ignoreDiskError, isHung } from "../../volume/disk/disk.ts";
+import {
+  ChangeTimeoutError,
+  DEFAULT_CHANGE_TIMEOUT_MS,
+  type Fence,
+  refusalOfChange,
+} from "../../volume/state/change_lock.ts";
+import { GROUP_SHARD_COUNT } from "../membership/shard_layout.ts";
+import { layoutOf, type PartitionLayout } from "./partition_layout.ts";
 import { collisionKey, OFFSETS_TOPIC, unknownTopic } from "./topic_name.ts";
 import { type ManualLeaders, nameTaken, type TopicPlan } from "./topic_plan.ts";
-import { KeyedMutex } from "../../base/async/mutex.ts";
+import type { FolderTopicStore, StoredConfig, StoredTopic, TopicIdentity } from "./topic_store.ts";
 
 /** Limit of topics that are prepared concurrently, so that the first of a large request are done early. */
 const CREATED_AT_ONCE = 64;

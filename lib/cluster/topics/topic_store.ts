@@ -18,23 +18,23 @@
  */
 
 import * as z from "zod";
-import type { Clock, Random } from "../../base/clock.ts";
-import { KEEP_RECORDS, overridesToJson } from "../../config/topic_config.ts";
-import { DamagedFileError, MAX_NAME_BYTES, nullIfDamaged, readJson } from "../../volume/disk/atomic_replace.ts";
-import { type Disk, DiskError, type Entry, ignoreDiskError, isHung } from "../../volume/disk/disk.ts";
+import { Barrier } from "../../base/async/barrier.ts";
 import { Coalesced } from "../../base/async/coalesced.ts";
-import { exists } from "../../volume/disk/exists.ts";
-import { type Freshness, listUncached } from "../../volume/disk/list_uncached.ts";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
+import type { Clock, Random } from "../../base/clock.ts";
+import { exactJson, parseExactJson } from "../../base/int64.ts";
+import { KEEP_RECORDS, overridesToJson } from "../../config/topic_config.ts";
 import { parseSegmentFileName } from "../../partition_state.ts";
+import type { StorageLogger } from "../../storage/log/log_state.ts";
+import { DamagedFileError, MAX_NAME_BYTES, nullIfDamaged, readJson } from "../../volume/disk/atomic_replace.ts";
+import { type Disk, DiskError, type Entry, ignoreDiskError, isHung } from "../../volume/disk/disk.ts";
+import { exists } from "../../volume/disk/exists.ts";
+import { type Freshness, listUncached } from "../../volume/disk/list_uncached.ts";
 import { type ChangeLock, DELETED_FOLDER, type Fence } from "../../volume/state/change_lock.ts";
-import { Barrier } from "../../base/async/barrier.ts";
 import { MirroredFile } from "../../volume/state/mirrored_file.ts";
 import { type DataFolders, LOCATION } from "./data_folders.ts";
-import type { StorageLogger } from "../../storage/log/log_state.ts";
 import { collisionKey, isInternalTopic } from "./topic_name.ts";
-import { exactJson, parseExactJson } from "../../base/int64.ts";
 
 /** A topic's overrides in their JSON form. */
 export type StoredConfig = Readonly<Record<string, unknown>>;

@@ -9,16 +9,16 @@
 
 import type { Clock, Random } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
-import type { Journal, JournalOptions } from "../../storage/journal/journal.ts";
+import { CONSUMER_PROTOCOL_TYPE } from "../../protocol/messages/consumer_protocol.ts";
 import type { ProducerStatus, SentMarker } from "../../protocol/records/control.ts";
+import type { Journal, JournalOptions } from "../../storage/journal/journal.ts";
 import type { ClassicGroup } from "./classic/classic_group.ts";
 import type { GroupState, JoinRequest, LeavingMember, SyncRequest } from "./classic/classic_requests.ts";
+import { type JoinReply, refusedJoin, refusedSync, type SyncReply } from "./classic/replies.ts";
 import type { ConsumerGroup, ConsumerGroupRules } from "./consumer/consumer_group.ts";
 import { assignors, type ConsumerGroupPhase } from "./consumer/consumer_group_state.ts";
-import { consumerGroupRemovals } from "./consumer_group_store.ts";
 import { type ConsumerHeartbeat, emptinessProblem, heartbeatProblem } from "./consumer/consumer_heartbeat.ts";
 import { JOINING_EPOCH } from "./consumer/consumer_member.ts";
-import { CONSUMER_PROTOCOL_TYPE } from "../../protocol/messages/consumer_protocol.ts";
 import {
   groupIsFull,
   type GroupRefusal,
@@ -29,6 +29,8 @@ import {
   refusedHeartbeat,
   unknownMember,
 } from "./consumer/consumer_replies.ts";
+import type { TopicView } from "./consumer/topic_view.ts";
+import { consumerGroupRemovals } from "./consumer_group_store.ts";
 import {
   type ConsumerGroupDescription,
   describeClassic,
@@ -39,11 +41,9 @@ import { downgraded, mayDowngrade, mayUpgrade, type MigrationPolicy, upgraded } 
 import { GroupOffsets, type OffsetCommit, type OffsetSettings } from "./group_offsets.ts";
 import { type GroupEntry, GroupRegistry } from "./group_registry.ts";
 import { groupRemoval } from "./group_store.ts";
-import { hasMembers } from "./offset_retention.ts";
 import { inOrder } from "./offset_ledger.ts";
+import { hasMembers } from "./offset_retention.ts";
 import type { CommittedOffsets } from "./offsets.ts";
-import { type JoinReply, refusedJoin, refusedSync, type SyncReply } from "./classic/replies.ts";
-import type { TopicView } from "./consumer/topic_view.ts";
 
 export type { OffsetCommit, OffsetToCommit } from "./group_offsets.ts";
 export type { GroupDescription } from "./group_descriptions.ts";

@@ -7,10 +7,6 @@
  */
 
 import { ErrorCode } from "../../base/errors.ts";
-import type { ClassicGroup } from "./classic/classic_group.ts";
-import { namedOf, partitionsOf } from "./consumer/classic_protocol_adapter.ts";
-import type { ConsumerGroup } from "./consumer/consumer_group.ts";
-import { ConsumerMember } from "./consumer/consumer_member.ts";
 import {
   CONSUMER_PROTOCOL_TYPE,
   hasUserData,
@@ -18,7 +14,11 @@ import {
   readSubscription,
   writeAssignment,
 } from "../../protocol/messages/consumer_protocol.ts";
+import type { ClassicGroup } from "./classic/classic_group.ts";
 import type { GroupMember } from "./classic/group_member.ts";
+import { namedOf, partitionsOf } from "./consumer/classic_protocol_adapter.ts";
+import type { ConsumerGroup } from "./consumer/consumer_group.ts";
+import { ConsumerMember } from "./consumer/consumer_member.ts";
 import {
   PartitionsBuilder,
   samePartitions,

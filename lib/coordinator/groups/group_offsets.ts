@@ -5,14 +5,14 @@
 
 import { type Clock, repeat, type Timer } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
-import type { JournalEntry } from "../../storage/journal/journal.ts";
-import { markerRefusal, type SentMarker } from "../../protocol/records/control.ts";
-import { type GroupEntry, type GroupRegistry, MAX_WAITING_BYTES } from "./group_registry.ts";
 import type { Int64 } from "../../base/int64.ts";
+import type { TopicPartition } from "../../base/topic_partition.ts";
+import { markerRefusal, type SentMarker } from "../../protocol/records/control.ts";
+import type { JournalEntry } from "../../storage/journal/journal.ts";
+import { type GroupEntry, type GroupRegistry, MAX_WAITING_BYTES } from "./group_registry.ts";
 import { inOrder, type OffsetSelector } from "./offset_ledger.ts";
 import { hasMembers, subscriptionsOf, topicsIn } from "./offset_retention.ts";
 import type { PartitionOffset } from "./offsets.ts";
-import type { TopicPartition } from "../../base/topic_partition.ts";
 
 export interface OffsetSettings {
   readonly offsetMetadataMaxBytes: number;

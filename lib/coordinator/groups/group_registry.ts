@@ -14,10 +14,12 @@
 
 import type { Clock, Random, Timer } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
+import { MalformedFrame } from "../../protocol/malformed_frame.ts";
 import { Journal, type JournalEntry, type JournalOptions } from "../../storage/journal/journal.ts";
 import { ClassicGroup } from "./classic/classic_group.ts";
 import type { GroupEffects } from "./classic/classic_requests.ts";
 import { ConsumerGroup } from "./consumer/consumer_group.ts";
+import type { TopicView } from "./consumer/topic_view.ts";
 import { changeEntries, consumerGroupRemovals, StoredConsumerMembers } from "./consumer_group_store.ts";
 import {
   departuresEntry,
@@ -28,13 +30,11 @@ import {
   type StoredEntry,
   type StoredGroup,
 } from "./group_store.ts";
-import type { TopicView } from "./consumer/topic_view.ts";
 import { inOrder, type OffsetChange, OffsetLedger } from "./offset_ledger.ts";
 import { covers, Departures, hasMembers, toMonotonic, topicsIn } from "./offset_retention.ts";
 import type { PartitionOffset } from "./offsets.ts";
 import { hasOffsetsTopicRecord } from "./offsets_topic_records.ts";
 import { ProducerEpochs } from "./producer_epochs.ts";
-import { MalformedFrame } from "../../protocol/malformed_frame.ts";
 
 export interface GroupRegistryOptions {
   readonly clock: Clock;

@@ -1,13 +1,13 @@
 /** Converts between groups with their offsets and the journal entries of `entry_types.ts`. */
 
+import type { TopicPartition } from "../../base/topic_partition.ts";
+import { ZERO_UUID } from "../../protocol/schema.ts";
 import type { JournalEntry } from "../../storage/journal/journal.ts";
 import type { ClassicGroup } from "./classic/classic_group.ts";
-import { readConsumerEntry, type StoredConsumerEntry } from "./consumer_group_store.ts";
 import type { MemberMetadata } from "./classic/group_member.ts";
-import type { CommittedOffset } from "./offsets.ts";
+import { readConsumerEntry, type StoredConsumerEntry } from "./consumer_group_store.ts";
 import { classicGroupType, departuresType, offsetType, pendingOffsetType } from "./entry_types.ts";
-import { ZERO_UUID } from "../../protocol/schema.ts";
-import type { TopicPartition } from "../../base/topic_partition.ts";
+import type { CommittedOffset } from "./offsets.ts";
 
 export interface StoredMember {
   readonly memberId: string;

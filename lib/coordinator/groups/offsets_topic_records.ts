@@ -1,8 +1,7 @@
 /** Translates entries of the group journal into the records that Kafka keeps in `__consumer_offsets`. */
 
-import type { JournalRecord } from "../../storage/journal/change_feed.ts";
-import type { JournalEntry } from "../../storage/journal/journal.ts";
 import { encodePrefixed, prefixOf } from "../../protocol/codec.ts";
+import { MalformedFrame } from "../../protocol/malformed_frame.ts";
 import {
   consumerGroupValue,
   currentAssignmentValue,
@@ -12,7 +11,8 @@ import {
   RecordType,
   targetAssignmentValue,
 } from "../../protocol/offsets_topic_schemas.ts";
-import type { StoredGroup } from "./group_store.ts";
+import type { JournalRecord } from "../../storage/journal/change_feed.ts";
+import type { JournalEntry } from "../../storage/journal/journal.ts";
 import {
   classicGroupType,
   consumerGroupType,
@@ -21,7 +21,7 @@ import {
   offsetType,
   targetAssignmentType,
 } from "./entry_types.ts";
-import { MalformedFrame } from "../../protocol/malformed_frame.ts";
+import type { StoredGroup } from "./group_store.ts";
 
 /** Pending offsets have no record: one appears when their transaction commits. */
 const recordTypes = new Set<number>(Object.values(RecordType));

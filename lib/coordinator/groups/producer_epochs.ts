@@ -3,8 +3,8 @@
  * they fence late writes and markers. There is one journal entry per producer.
  */
 import { type Clock, inheritedAgeMs } from "../../base/clock.ts";
-import type { JournalEntry } from "../../storage/journal/journal.ts";
 import type { ProducerStatus } from "../../protocol/records/control.ts";
+import type { JournalEntry } from "../../storage/journal/journal.ts";
 import { producerType } from "./entry_types.ts";
 
 /** How long an idle producer's epochs are kept: longer than any marker can be in flight. */

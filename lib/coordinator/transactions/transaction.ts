@@ -16,8 +16,8 @@
  */
 
 import { ErrorCode, unreachable } from "../../base/errors.ts";
-import { MAX_PRODUCER_EPOCH } from "../../protocol/records/control.ts";
 import type { TopicPartition } from "../../base/topic_partition.ts";
+import { MAX_PRODUCER_EPOCH } from "../../protocol/records/control.ts";
 
 export const transactionStates = [
   "Empty",

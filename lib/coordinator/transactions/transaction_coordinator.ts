@@ -17,10 +17,13 @@
  * markers again, and the producer's next transaction follows the completion in the journal.
  */
 
+import { Backoff } from "../../base/async/retry.ts";
 import { type Clock, finishesWithin, inheritedAgeMs, repeat, sleep, type Timer } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
-import { Journal, type JournalEntry, type JournalOptions } from "../../storage/journal/journal.ts";
+import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
+import { MalformedFrame } from "../../protocol/malformed_frame.ts";
 import type { SentMarker } from "../../protocol/records/control.ts";
+import { Journal, type JournalEntry, type JournalOptions } from "../../storage/journal/journal.ts";
 import {
   type EndRequest,
   type InitRequest,
@@ -30,9 +33,6 @@ import {
   type TransitionOutcome,
 } from "./transaction.ts";
 import { readTransaction, transactionEntry, transactionRemoval } from "./transaction_store.ts";
-import { Backoff } from "../../base/async/retry.ts";
-import { MalformedFrame } from "../../protocol/malformed_frame.ts";
-import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
 
 /** Transaction settings, read on every use. */
 export interface TransactionSettings {

@@ -1,10 +1,10 @@
 /** How transactions are stored in the journal: one entry per transactional id. */
 
-import type { JournalEntry } from "../../storage/journal/journal.ts";
-import { Transaction, type TransactionState, transactionStates } from "./transaction.ts";
+import { MalformedFrame } from "../../protocol/malformed_frame.ts";
 import { array, bool, int32, int64, int8, string, struct } from "../../protocol/schema.ts";
 import { entryType } from "../../storage/journal/entry_type.ts";
-import { MalformedFrame } from "../../protocol/malformed_frame.ts";
+import type { JournalEntry } from "../../storage/journal/journal.ts";
+import { Transaction, type TransactionState, transactionStates } from "./transaction.ts";
 
 const transactionType = entryType(0, "Transaction", { transactionalId: string() }, {
   state: int8(),

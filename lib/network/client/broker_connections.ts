@@ -4,12 +4,12 @@
  */
 
 import type { Clock } from "../../base/clock.ts";
+import { formatAddress } from "../../base/ip_address.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
 import type { InputOf, Message, ValueOf } from "../../protocol/schema.ts";
 import { UntrustedBroker } from "../server/login.ts";
 import { Connection, ConnectionFailure, type SendRequest, type Transport } from "./connection.ts";
 import { connectInterBroker, type InterBrokerAddress } from "./transport.ts";
-import { formatAddress } from "../../base/ip_address.ts";
 
 export interface BrokerConnectionsOptions {
   readonly clock: Clock;

@@ -5,18 +5,18 @@
  * failures throw an error that carries the error code.
  */
 
-import { CLIENT_BACKOFF, Leaders } from "./leaders.ts";
+import { retry } from "../../base/async/retry.ts";
 import { systemClock } from "../../base/clock.ts";
+import { CommandFailure } from "../../base/command_errors.ts";
 import { ErrorCode, isRetriable } from "../../base/errors.ts";
+import { formatAddress, type HostAndPort } from "../../base/ip_address.ts";
 import { findCoordinatorRequest, findCoordinatorResponse } from "../../protocol/messages/find_coordinator.ts";
 import { metadataRequest, metadataResponse } from "../../protocol/messages/metadata.ts";
 import { type Message, type ValueOf, ZERO_UUID } from "../../protocol/schema.ts";
-import { connectTcp } from "./transport.ts";
 import { type Connect, Connection, ConnectionFailure } from "./connection.ts";
-import { CommandFailure } from "../../base/command_errors.ts";
+import { CLIENT_BACKOFF, Leaders } from "./leaders.ts";
 import { Refused } from "./refused.ts";
-import { retry } from "../../base/async/retry.ts";
-import { formatAddress, type HostAndPort } from "../../base/ip_address.ts";
+import { connectTcp } from "./transport.ts";
 
 export type Metadata = ValueOf<typeof metadataResponse>;
 export type TopicMetadata = Metadata["topics"][number];

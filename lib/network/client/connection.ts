@@ -4,6 +4,10 @@
  * Requests are pipelined. A timeout or any other error closes the connection and fails all requests in flight.
  */
 
+import { Mutex } from "../../base/async/mutex.ts";
+import { type Clock, finishesWithin, nextTurn } from "../../base/clock.ts";
+import { CommandFailure } from "../../base/command_errors.ts";
+import { formatAddress, type HostAndPort } from "../../base/ip_address.ts";
 import { decode, encode } from "../../protocol/codec.ts";
 import { requestHeaderVersion, responseHeaderVersion, writeRequestHeader } from "../../protocol/header.ts";
 import { apiVersionsRequest, apiVersionsResponse } from "../../protocol/messages/api_versions.ts";
@@ -11,11 +15,7 @@ import { offsetCommitRequest } from "../../protocol/messages/offset_commit.ts";
 import { offsetFetchRequest } from "../../protocol/messages/offset_fetch.ts";
 import type { AnyMessage, Message } from "../../protocol/schema.ts";
 import { Writer } from "../../protocol/writer.ts";
-import { CommandFailure } from "../../base/command_errors.ts";
-import { Mutex } from "../../base/async/mutex.ts";
 import type { Socket } from "../server/connection.ts";
-import { type Clock, finishesWithin, nextTurn } from "../../base/clock.ts";
-import { formatAddress, type HostAndPort } from "../../base/ip_address.ts";
 
 /** A network error, a timeout or a protocol mismatch. The broker may still have executed the request. */
 export class ConnectionFailure extends CommandFailure {}

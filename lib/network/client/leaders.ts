@@ -1,12 +1,12 @@
 /** Routes a client's requests to the leaders of partitions, and follows leaders that move or die. */
 
+import { retry } from "../../base/async/retry.ts";
 import type { Clock } from "../../base/clock.ts";
 import { ErrorCode, isRetriable, KafkaError } from "../../base/errors.ts";
+import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
 import type { metadataResponse } from "../../protocol/messages/metadata.ts";
 import type { Message, ValueOf } from "../../protocol/schema.ts";
 import { Refused } from "./refused.ts";
-import { retry } from "../../base/async/retry.ts";
-import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
 
 /** A way to reach the brokers of a cluster. Requests carry both topic names and ids, so any recent version will do. */
 export interface Brokers {

@@ -1,9 +1,9 @@
 /** Asks leaders for the start of a log, its end, or the offset at a time. */
 
 import { ErrorCode } from "../../base/errors.ts";
+import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
 import { listOffsetsRequest, listOffsetsResponse } from "../../protocol/messages/list_offsets.ts";
 import { keysOf, type Leaders } from "./leaders.ts";
-import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
 
 /** The timestamps that select the end and the start of a log. */
 export const LATEST = -1;

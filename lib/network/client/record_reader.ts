@@ -10,8 +10,8 @@
  */
 
 import { ErrorCode } from "../../base/errors.ts";
+import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
 import { fetchRequest, fetchResponse } from "../../protocol/messages/fetch.ts";
-import type { ValueOf } from "../../protocol/schema.ts";
 import {
   checkBatch,
   isControl,
@@ -23,10 +23,10 @@ import {
 import { readEndTransactionMarker } from "../../protocol/records/control.ts";
 import { RecordsFault } from "../../protocol/records/fault.ts";
 import { type BatchRecord, openRecords } from "../../protocol/records/record.ts";
+import type { ValueOf } from "../../protocol/schema.ts";
 import { keysOf, type Leaders } from "./leaders.ts";
 import { EARLIEST, LATEST, offsetsAt } from "./offsets.ts";
 import { Refused } from "./refused.ts";
-import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
 
 /** A position in a partition. `last` counts offsets back from the end, `timeMs` is in ms since 1970. */
 export type Position =

@@ -5,13 +5,13 @@
 
 import type { Random } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
+import type { TopicPartition } from "../../base/topic_partition.ts";
 import { initProducerIdRequest, initProducerIdResponse } from "../../protocol/messages/init_producer_id.ts";
 import { produceRequest, produceResponse } from "../../protocol/messages/produce.ts";
 import { Compression, incrementSequence, recordsCount } from "../../protocol/records/batch.ts";
 import { batchAround, type RecordInput, RecordsWriter } from "../../protocol/records/record.ts";
 import { keysOf, type Leaders } from "./leaders.ts";
 import { partitionOfKey } from "./partitioner.ts";
-import type { TopicPartition } from "../../base/topic_partition.ts";
 
 /** A record to write. The timestamp defaults to now. */
 export interface NewRecord extends Omit<RecordInput, "offsetDelta"> {

@@ -1,7 +1,7 @@
 /** Opens the sockets of client connections. */
 
-import type { Socket } from "../server/connection.ts";
 import type { HostAndPort } from "../../base/ip_address.ts";
+import type { Socket } from "../server/connection.ts";
 
 /** Where another broker is reached. */
 export interface InterBrokerAddress extends HostAndPort {

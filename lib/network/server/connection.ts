@@ -22,13 +22,13 @@
 import { type Clock, nextTurn, type Timer, yieldToEventLoop } from "../../base/clock.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
 import { ANONYMOUS_PRINCIPAL } from "../../base/principal.ts";
-import { FrameBuffers } from "./frame_buffers.ts";
-import type { Login, TlsHandshake } from "./login.ts";
-import { dispose, MAX_UNWRITTEN_BYTES, ReplyBatches, ReplyQueue } from "./reply_queue.ts";
+import { ConnectionWaits } from "./connection_waits.ts";
 import type { Dispatcher, Exchange, ExchangeOwner } from "./dispatcher.ts";
+import { FrameBuffers } from "./frame_buffers.ts";
 import { FrameReader, SMALL_TLS_BUFFER_BYTES } from "./frame_reader.ts";
 import { CONNECTION_ENDS, type ConnectionState, type ListenerInfo } from "./handler.ts";
-import { ConnectionWaits } from "./connection_waits.ts";
+import type { Login, TlsHandshake } from "./login.ts";
+import { dispose, MAX_UNWRITTEN_BYTES, ReplyBatches, ReplyQueue } from "./reply_queue.ts";
 
 /** Maximum number of requests in flight per connection. */
 export const MAX_UNANSWERED = 100;

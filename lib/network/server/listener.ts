@@ -6,13 +6,13 @@
  * backoff until closed connections free some.
  */
 
+import { Backoff } from "../../base/async/retry.ts";
 import { type Clock, sleep, yieldToEventLoop } from "../../base/clock.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import type { Socket } from "./connection.ts";
 import type { ConnectionRegistry } from "./connection_registry.ts";
 import type { ListenerInfo } from "./handler.ts";
 import { listenOn } from "./listener_sockets.ts";
-import { Backoff } from "../../base/async/retry.ts";
 
 const ACCEPT_BACKOFF = { minMs: 10, maxMs: 1000 };
 /** Accept failures are logged at most this often. */

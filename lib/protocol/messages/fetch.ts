@@ -9,8 +9,8 @@
  * zstd (KIP-110) · v12 diverging epoch, current leader (KIP-595) · v16 addresses of current leaders (KIP-951).
  */
 
-import { array, int16, int32, int64, int64Exact, int8, message, records, string, struct, uuid } from "../schema.ts";
 import { MAX_INT64 } from "../../base/int64.ts";
+import { array, int16, int32, int64, int64Exact, int8, message, records, string, struct, uuid } from "../schema.ts";
 
 export const fetchRequest = message(
   { name: "FetchRequest", apiKey: 1, type: "request", versions: "0-18", flexible: "12+" },

@@ -11,12 +11,12 @@ import { Buffer } from "node:buffer";
 import { constants, createGunzip, createZstdDecompress, gzipSync, zstdCompressSync } from "node:zlib";
 import { ErrorCode, unreachable } from "../../base/errors.ts";
 import { Compression } from "./batch.ts";
-import { concatenate } from "./concatenate.ts";
-import { type CompressionName, malformed, RecordsFault, tooLarge } from "./fault.ts";
 import { lz4Compress, lz4Decompress } from "./codecs/lz4.ts";
-import type { Scratch } from "./scratch.ts";
 import { snappyCompress, snappyDecompress } from "./codecs/snappy.ts";
 import { zstdFrames } from "./codecs/zstd_frames.ts";
+import { concatenate } from "./concatenate.ts";
+import { type CompressionName, malformed, RecordsFault, tooLarge } from "./fault.ts";
+import type { Scratch } from "./scratch.ts";
 
 /** Default limit on the decompressed size of one batch: 128 MiB. */
 export const MAX_UNPACKED_BYTES = 128 * 1024 * 1024;

@@ -1,5 +1,6 @@
 /** Checks passwords against users and delegation tokens. An unknown name takes the same steps as a known one. */
 
+import { KeyedMutex, Mutex } from "../../base/async/mutex.ts";
 import type { Clock } from "../../base/clock.ts";
 import { type Principal, userPrincipal } from "../../base/principal.ts";
 import {
@@ -19,7 +20,6 @@ import {
 import { LoginFailure, type ScramAccount } from "../sasl/server.ts";
 import type { TokenStore } from "./token_store.ts";
 import type { UserStore } from "./user_store.ts";
-import { KeyedMutex, Mutex } from "../../base/async/mutex.ts";
 
 /** What a client has proved. */
 export interface Proof {

@@ -1,12 +1,14 @@
 /** Finds out who the clients of a process are, on its Kafka listeners and its HTTP endpoints. */
 
 import { repeat, sleep, type Timer } from "../../base/clock.ts";
-import type { BrokerConfig } from "../../config/broker_config.ts";
-import { listenerSecurities, type ListenerSecurity } from "../../config/listener_security.ts";
-import { realDisk } from "../../volume/disk/real_disk.ts";
-import type { Login } from "../../network/server/login.ts";
 import type { Audit } from "../../base/observability/audit.ts";
 import { ANONYMOUS_PRINCIPAL, type Principal, userPrincipal } from "../../base/principal.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
+import { listenerSecurities, type ListenerSecurity } from "../../config/listener_security.ts";
+import type { Connection } from "../../network/server/connection.ts";
+import type { Login } from "../../network/server/login.ts";
+import { realDisk } from "../../volume/disk/real_disk.ts";
+import type { StateOptions } from "../../volume/state/state_file.ts";
 import { jaasOptions } from "../sasl/jaas.ts";
 import { credentialOf, fromBase64, isScramMechanism } from "../sasl/scram.ts";
 import {
@@ -17,13 +19,11 @@ import {
   type SaslExchange,
   scramExchange,
 } from "../sasl/server.ts";
-import type { StateOptions } from "../../volume/state/state_file.ts";
 import type { ListenerTls } from "../tls/listener_tls.ts";
 import { Accounts, type LoginAttempt, type Proof } from "./accounts.ts";
 import { BROKER_MECHANISM, BROKER_SCRAM, type ClusterSecret, principalOfBrokerLogin } from "./cluster_secret.ts";
 import { ConnectionLogin, type ListenerLogins } from "./connection_login.ts";
 import type { OAuthValidator } from "./oauth.ts";
-import type { Connection } from "../../network/server/connection.ts";
 import { PendingLogins } from "./pending_logins.ts";
 import { TokenStore } from "./token_store.ts";
 import { UserStore } from "./user_store.ts";

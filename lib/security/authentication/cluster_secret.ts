@@ -8,13 +8,13 @@
 
 import * as z from "zod";
 import { finishesWithin } from "../../base/clock.ts";
+import { BROKER_PRINCIPAL, type Principal, userPrincipal } from "../../base/principal.ts";
+import type { SendRequest } from "../../network/client/connection.ts";
 import { readJson } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, ignoreDiskError } from "../../volume/disk/disk.ts";
-import { BROKER_PRINCIPAL, type Principal, userPrincipal } from "../../base/principal.ts";
+import { StateFile, type StateOptions } from "../../volume/state/state_file.ts";
 import { authenticate, type SaslCredentials } from "../sasl/client.ts";
 import { hmac, isSameSecret, MIN_ITERATIONS, randomText, type SaltedPassword } from "../sasl/scram.ts";
-import { StateFile, type StateOptions } from "../../volume/state/state_file.ts";
-import type { SendRequest } from "../../network/client/connection.ts";
 
 /** The SASL mechanism of brokers, which is never listed, and shares no names with users. */
 export const BROKER_MECHANISM = "KAAS-BROKER";

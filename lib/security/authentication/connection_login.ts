@@ -8,14 +8,14 @@
  */
 
 import { type Clock, sleep, type Timer } from "../../base/clock.ts";
-import type { BrokerConfig } from "../../config/broker_config.ts";
-import { listenerSecurities, type ListenerSecurity } from "../../config/listener_security.ts";
 import { ErrorCode } from "../../base/errors.ts";
-import { type Connection, LAST_REPLIES_MS } from "../../network/server/connection.ts";
-import { BROKER_SERVER_NAME, type Login, type SaslReply, type TlsHandshake } from "../../network/server/login.ts";
 import type { Actor, Audit } from "../../base/observability/audit.ts";
 import { errorText, type LogFields } from "../../base/observability/logger.ts";
 import { ANONYMOUS_PRINCIPAL, type Principal } from "../../base/principal.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
+import { listenerSecurities, type ListenerSecurity } from "../../config/listener_security.ts";
+import { type Connection, LAST_REPLIES_MS } from "../../network/server/connection.ts";
+import { BROKER_SERVER_NAME, type Login, type SaslReply, type TlsHandshake } from "../../network/server/login.ts";
 import { apiVersionsRequest } from "../../protocol/messages/api_versions.ts";
 import { saslAuthenticateRequest } from "../../protocol/messages/sasl_authenticate.ts";
 import { saslHandshakeRequest } from "../../protocol/messages/sasl_handshake.ts";

@@ -7,9 +7,9 @@
 import { fileURLToPath } from "node:url";
 import { createLocalJWKSet, errors, jwtVerify, type JWTVerifyGetKey } from "jose";
 import { repeat, type Timer } from "../../base/clock.ts";
-import type { ListenerSecurity } from "../../config/listener_security.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import { userPrincipal } from "../../base/principal.ts";
+import type { ListenerSecurity } from "../../config/listener_security.ts";
 import { LoginFailure } from "../sasl/server.ts";
 import type { TlsEnvironment } from "../tls/listener_tls.ts";
 import type { Proof } from "./accounts.ts";

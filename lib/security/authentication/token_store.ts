@@ -6,8 +6,8 @@
 import type { Buffer } from "node:buffer";
 import * as z from "zod";
 import { ErrorCode, type Refusal, refuse } from "../../base/errors.ts";
-import { digest, hmac } from "../sasl/scram.ts";
 import { StateFile, type StateOptions } from "../../volume/state/state_file.ts";
+import { digest, hmac } from "../sasl/scram.ts";
 
 const tokenSchema = z.object({
   id: z.string(),

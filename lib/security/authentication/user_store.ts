@@ -6,8 +6,8 @@
 
 import * as z from "zod";
 import type { Refusal } from "../../base/errors.ts";
-import type { ScramCredential, ScramMechanism } from "../sasl/scram.ts";
 import { StateFile, type StateOptions } from "../../volume/state/state_file.ts";
+import type { ScramCredential, ScramMechanism } from "../sasl/scram.ts";
 
 const credentialSchema = z.looseObject({
   salt: z.string(),

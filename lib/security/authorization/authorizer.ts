@@ -6,11 +6,11 @@
  * users and brokers are allowed anything.
  */
 
-import type { BrokerConfig } from "../../config/broker_config.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import type { Actor, Audit } from "../../base/observability/audit.ts";
 import type { LogFields } from "../../base/observability/logger.ts";
 import { ANONYMOUS_PRINCIPAL, type Principal } from "../../base/principal.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
 import { type Acl, type AclOperation, CLUSTER, operationBits, operationCodes, type ResourceKind } from "./acl.ts";
 import { type AclPolicy, AclTable, EVERY_OPERATION, type Subject, superUsersOf } from "./acl_table.ts";
 

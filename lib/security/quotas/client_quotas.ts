@@ -8,8 +8,8 @@
 
 import type { Clock } from "../../base/clock.ts";
 import { ErrorCode, type Refusal, refuse } from "../../base/errors.ts";
-import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { Principal } from "../../base/principal.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { AppliedQuota, QuotaKind, QuotaTable } from "./quota_table.ts";
 import { type BucketTerms, TokenBucket, waitMs } from "./token_bucket.ts";
 

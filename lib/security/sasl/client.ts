@@ -1,5 +1,9 @@
 /** The client side of SASL mechanisms. */
 
+import { errorName } from "../../base/errors.ts";
+import type { SendRequest } from "../../network/client/connection.ts";
+import { saslAuthenticateRequest, saslAuthenticateResponse } from "../../protocol/messages/sasl_authenticate.ts";
+import { saslHandshakeRequest, saslHandshakeResponse } from "../../protocol/messages/sasl_handshake.ts";
 import {
   credentialOf,
   fromBase64,
@@ -12,10 +16,6 @@ import {
   type ScramMechanism,
   xor,
 } from "./scram.ts";
-import type { SendRequest } from "../../network/client/connection.ts";
-import { errorName } from "../../base/errors.ts";
-import { saslHandshakeRequest, saslHandshakeResponse } from "../../protocol/messages/sasl_handshake.ts";
-import { saslAuthenticateRequest, saslAuthenticateResponse } from "../../protocol/messages/sasl_authenticate.ts";
 
 /** What a client logs in with. For a delegation token, the user is its id and the password its HMAC in base64. */
 export type SaslCredentials =

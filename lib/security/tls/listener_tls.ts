@@ -4,14 +4,14 @@
  */
 
 import { Buffer } from "node:buffer";
+import { Mutex } from "../../base/async/mutex.ts";
 import type { Clock } from "../../base/clock.ts";
+import { errorText, type Logger } from "../../base/observability/logger.ts";
 import type { ListenerSecurity } from "../../config/listener_security.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
-import { errorText, type Logger } from "../../base/observability/logger.ts";
 import { Certificate, isStillTrusted, revokedIds, trustedPart, verifiedPath } from "./certificates.ts";
 import { certificatesIn, type Identity, identityIn, storeAsPem } from "./key_stores.ts";
 import { type PrincipalMapper, principalMapper } from "./principal_names.ts";
-import { Mutex } from "../../base/async/mutex.ts";
 
 export interface TlsEnvironment {
   readonly disk: Pick<Disk, "readFile">;

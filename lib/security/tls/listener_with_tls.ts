@@ -12,12 +12,12 @@ import {
   type SecureVersion,
   TLSSocket,
 } from "node:tls";
-import type { ListenerTls } from "./listener_tls.ts";
 import type { AcceptedSocket, Acceptor, ListenerAddress } from "../../network/server/listener.ts";
 import { listenOn } from "../../network/server/listener_sockets.ts";
 import type { TlsHandshake, TlsSession } from "../../network/server/login.ts";
 import { StreamSocket } from "../../network/stream_socket.ts";
 import { hasFullTls } from "../../network/tls_support.ts";
+import type { ListenerTls } from "./listener_tls.ts";
 
 /** Further certificates of a client are ignored. */
 const MAX_CHAIN_LENGTH = 8;

@@ -8,13 +8,13 @@
  * - A cancellation takes effect within a few ms, unless the machine is too busy to run low-priority threads.
  */
 
+import { textOfFailure, Thread } from "../../base/async/thread.ts";
 import { type Clock, repeat } from "../../base/clock.ts";
 import { DiskError, type DiskErrorKind } from "../../volume/disk/disk.ts";
-import { CleaningInterrupted, UncleanableError } from "./cleaner_pace.ts";
-import type { CleaningExecutor, CleaningParts, CleaningPlan, CleaningTask } from "./cleaning_task.ts";
-import { CleanerThrottle } from "./cleaner_throttle.ts";
-import { textOfFailure, Thread } from "../../base/async/thread.ts";
 import { requireDescriptors } from "../../volume/disk/machine.ts";
+import { CleaningInterrupted, UncleanableError } from "./cleaner_pace.ts";
+import { CleanerThrottle } from "./cleaner_throttle.ts";
+import type { CleaningExecutor, CleaningParts, CleaningPlan, CleaningTask } from "./cleaning_task.ts";
 
 /** Interval between checks for cancellation. */
 const POLL_MS = 5;

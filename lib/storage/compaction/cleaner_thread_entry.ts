@@ -1,15 +1,15 @@
 /** The cleaner thread: executes the calls of `cleaner_thread.ts` on the real disk. */
 
+import type { FromThread } from "../../base/async/thread.ts";
 import { systemClock } from "../../base/clock.ts";
 import type { FileHandle } from "../../volume/disk/disk.ts";
 import { lowerThreadPriority, sleepThread } from "../../volume/disk/machine.ts";
 import { realDisk } from "../../volume/disk/real_disk.ts";
 import { CleaningInterrupted } from "./cleaner_pace.ts";
-import { type CleaningTask, InlineCleaningTask } from "./cleaning_task.ts";
+import { type Failure, failureOf, type ToCleaner } from "./cleaner_thread.ts";
 import { CleanerPace } from "./cleaner_thread_pace.ts";
 import { CleanerThrottle } from "./cleaner_throttle.ts";
-import { type Failure, failureOf, type ToCleaner } from "./cleaner_thread.ts";
-import type { FromThread } from "../../base/async/thread.ts";
+import { type CleaningTask, InlineCleaningTask } from "./cleaning_task.ts";
 
 /**
  * How long the thread runs before it yields the CPU, in ms. Linux does not preempt a running thread for several ms,

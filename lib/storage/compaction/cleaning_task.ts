@@ -8,8 +8,8 @@
 
 import type { Disk, FileHandle } from "../../volume/disk/disk.ts";
 import type { AbortedTransaction } from "../segment/aborted_transactions.ts";
-import { BatchCleaner, type LastOfProducer } from "./batch_cleaner.ts";
 import { BufferPool } from "../segment/buffer_pool.ts";
+import { BatchCleaner, type LastOfProducer } from "./batch_cleaner.ts";
 import { type CleanedGroup, type SealedSegment, writeCleaned } from "./cleaned_segment.ts";
 import { KeyCollector } from "./cleaner_keys.ts";
 import { CleaningInterrupted, type Pace } from "./cleaner_pace.ts";

@@ -11,6 +11,9 @@
  * - files are closed before they are removed.
  */
 
+import { ErrorCode, KafkaError } from "../../base/errors.ts";
+import { HEADER_BYTES, NO_TIMESTAMP } from "../../protocol/records/batch.ts";
+import { concatenate } from "../../protocol/records/concatenate.ts";
 import { DiskError, type FileHandle } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import type { ChangeFeed, JournalRecord } from "./change_feed.ts";
@@ -25,9 +28,6 @@ import {
   removeOthers,
   snapshotOf,
 } from "./journal_files.ts";
-import { ErrorCode, KafkaError } from "../../base/errors.ts";
-import { concatenate } from "../../protocol/records/concatenate.ts";
-import { HEADER_BYTES, NO_TIMESTAMP } from "../../protocol/records/batch.ts";
 import { type FeedFilter, type JournalState } from "./journal_state.ts";
 
 /** One change: the value under a key, or null to remove it. */

@@ -13,13 +13,9 @@
  * are synced, so an invalid batch before a marked one is damage, and not an unfinished write.
  */
 
-import { readIfExists, replaceFiles } from "../../volume/disk/atomic_replace.ts";
-import { type Disk, DiskError, type Entry, type FileHandle } from "../../volume/disk/disk.ts";
-import { listUncached } from "../../volume/disk/list_uncached.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
-import { concatenate } from "../../protocol/records/concatenate.ts";
-import { buildBatch, type RecordInput, recordsOf } from "../../protocol/records/record.ts";
+import { isTemporaryName } from "../../partition_state.ts";
 import {
   checkBatch,
   HEADER_BYTES,
@@ -29,9 +25,13 @@ import {
   recordsCount,
   sizeInBytes,
 } from "../../protocol/records/batch.ts";
+import { concatenate } from "../../protocol/records/concatenate.ts";
 import { crc32c } from "../../protocol/records/crc32c.ts";
 import { RecordsFault } from "../../protocol/records/fault.ts";
-import { isTemporaryName } from "../../partition_state.ts";
+import { buildBatch, type RecordInput, recordsOf } from "../../protocol/records/record.ts";
+import { readIfExists, replaceFiles } from "../../volume/disk/atomic_replace.ts";
+import { type Disk, DiskError, type Entry, type FileHandle } from "../../volume/disk/disk.ts";
+import { listUncached } from "../../volume/disk/list_uncached.ts";
 import type { JournalRecord } from "./change_feed.ts";
 import { bytesOf, type FeedFilter, JournalState } from "./journal_state.ts";
 

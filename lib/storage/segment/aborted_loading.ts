@@ -1,9 +1,9 @@
 /** Loads the aborted transactions of a segment, from its `.txnindex` or, if that is damaged, from the log. */
 
-import { readIfExists } from "../../volume/disk/atomic_replace.ts";
-import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { baseOffset, isControl, isTransactional, producerId, sizeInBytes } from "../../protocol/records/batch.ts";
 import { readEndTransactionMarker } from "../../protocol/records/control.ts";
+import { readIfExists } from "../../volume/disk/atomic_replace.ts";
+import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { AbortedTransactions } from "./aborted_transactions.ts";
 import { scanPastDamage } from "./batch_scan.ts";
 import type { Segment } from "./segment.ts";

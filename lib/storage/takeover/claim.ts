@@ -6,12 +6,12 @@
  * two takeovers, at least one sees the other. The lower epoch then gives up, or loses its claim; see `disk/fence.ts`.
  */
 
+import { ErrorCode, KafkaError } from "../../base/errors.ts";
+import { isTemporaryName } from "../../partition_state.ts";
 import { temporaryPath } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError, type Entry, ignoreDiskError } from "../../volume/disk/disk.ts";
 import { fenceTemporaries } from "../../volume/disk/fence.ts";
 import { listUncached } from "../../volume/disk/list_uncached.ts";
-import { ErrorCode, KafkaError } from "../../base/errors.ts";
-import { isTemporaryName } from "../../partition_state.ts";
 
 const CLAIM_NAME = /^\.claim-(\d+)\./;
 

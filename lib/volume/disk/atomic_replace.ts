@@ -7,11 +7,11 @@
  */
 
 import { Buffer } from "node:buffer";
-import { type Clock, finishesWithin } from "../../base/clock.ts";
-import { isTemporaryName } from "../../partition_state.ts";
-import { assert } from "../../base/errors.ts";
-import { decodeChecked, encodeChecked } from "./checked_text.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
+import { type Clock, finishesWithin } from "../../base/clock.ts";
+import { assert } from "../../base/errors.ts";
+import { isTemporaryName } from "../../partition_state.ts";
+import { decodeChecked, encodeChecked } from "./checked_text.ts";
 import { type Disk, DiskError, ignoreDiskError } from "./disk.ts";
 
 /** Longest file name on common file systems, in UTF-8 bytes. */

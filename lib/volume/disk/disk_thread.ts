@@ -3,11 +3,11 @@
  * works while those of the main thread hang. Bytes are copied on the way. The thread ends when it is no longer used.
  */
 
+import { Thread } from "../../base/async/thread.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
 import { type Disk, DiskError, type DiskErrorKind, type FileHandle, ignoreDiskError } from "./disk.ts";
-import { asDiskError } from "./system_errors.ts";
-import { Thread } from "../../base/async/thread.ts";
 import { requireDescriptors } from "./machine.ts";
+import { asDiskError } from "./system_errors.ts";
 
 const IDLE_MS = 10_000;
 

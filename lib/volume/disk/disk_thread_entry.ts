@@ -1,10 +1,10 @@
 /** The thread of `disk_thread.ts`. */
 
+import type { FromThread } from "../../base/async/thread.ts";
 import { DiskError, type FileHandle, type OpenMode } from "./disk.ts";
+import type { DiskCall, DiskFailure } from "./disk_thread.ts";
 import { realDisk } from "./real_disk.ts";
 import { asDiskError } from "./system_errors.ts";
-import type { DiskCall, DiskFailure } from "./disk_thread.ts";
-import type { FromThread } from "../../base/async/thread.ts";
 
 /** The thread's global scope. */
 declare const self: {

@@ -5,8 +5,8 @@
  */
 
 import { setPriority } from "node:os";
-import { asDiskError } from "./system_errors.ts";
 import { systemClock, within } from "../../base/clock.ts";
+import { asDiskError } from "./system_errors.ts";
 
 /** A free lock is acquired within this time. */
 const LOCK_TEST_TIMEOUT_MS = 20;

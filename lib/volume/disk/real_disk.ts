@@ -10,12 +10,12 @@
  */
 
 import { statfs } from "node:fs/promises";
-import { assert } from "../../base/errors.ts";
-import { type Disk, DiskError, type Entry, type FileHandle, type FileStat, type OpenMode } from "./disk.ts";
-import { asDiskError, systemCodeOf } from "./system_errors.ts";
 import { Mutex } from "../../base/async/mutex.ts";
 import { retry } from "../../base/async/retry.ts";
 import { systemClock } from "../../base/clock.ts";
+import { assert } from "../../base/errors.ts";
+import { type Disk, DiskError, type Entry, type FileHandle, type FileStat, type OpenMode } from "./disk.ts";
+import { asDiskError, systemCodeOf } from "./system_errors.ts";
 
 const OPEN_OPTIONS: Readonly<Record<OpenMode, Deno.OpenOptions>> = {
   read: { read: true },

@@ -6,8 +6,8 @@
  */
 
 import { type Clock, repeat, type Timer } from "../../base/clock.ts";
-import { DiskError } from "../disk/disk.ts";
 import type { Logger } from "../../base/observability/logger.ts";
+import { DiskError } from "../disk/disk.ts";
 
 /** Descriptors kept for listings and whole-file reads in flight, helper threads, and connections to other brokers. */
 const RESERVE = 64;

@@ -9,13 +9,13 @@
  * So every broker that accepts records has a ballast, and the room that the last one releases is not filled by records.
  */
 
-import { type Clock, finishesWithin, onTicks, type Timer } from "../../base/clock.ts";
-import type { BrokerConfig } from "../../config/broker_config.ts";
-import { type Disk, ignoreDiskError } from "../disk/disk.ts";
-import type { Logger } from "../../base/observability/logger.ts";
-import { Ballast } from "./ballast.ts";
 import { Mutex } from "../../base/async/mutex.ts";
 import { Backoff } from "../../base/async/retry.ts";
+import { type Clock, finishesWithin, onTicks, type Timer } from "../../base/clock.ts";
+import type { Logger } from "../../base/observability/logger.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
+import { type Disk, ignoreDiskError } from "../disk/disk.ts";
+import { Ballast } from "./ballast.ts";
 
 const MIB = 1024 * 1024;
 const CHECK_INTERVAL_MS = 1000;

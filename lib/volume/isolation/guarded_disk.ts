@@ -6,16 +6,16 @@
  * for a descriptor, and their writes are retried while room is being made.
  */
 
+import { retry } from "../../base/async/retry.ts";
 import { type Clock, finishesWithin } from "../../base/clock.ts";
+import type { Logger } from "../../base/observability/logger.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { dataFoldersOf } from "../../config/data_folder_settings.ts";
 import { type Disk, DiskError, type Entry, type FileHandle, type FileStat, type OpenMode } from "../disk/disk.ts";
-import type { Logger } from "../../base/observability/logger.ts";
 import { Descriptors, SETTLE_MS } from "./descriptors.ts";
 import { FolderSpace } from "./folder_space.ts";
 import { GuardedHandle, type HandleGuard } from "./guarded_handle.ts";
 import { type Operation, POOL_THREADS, ThreadShare } from "./thread_share.ts";
-import { retry } from "../../base/async/retry.ts";
 
 /** Threads for sessions, and as many again for the other control files. */
 const CONTROL_THREADS = 3;

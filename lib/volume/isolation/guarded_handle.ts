@@ -6,9 +6,9 @@
  * descriptor: it covers all writes to the file, and reports errors that no descriptor has reported yet.
  */
 
+import { Mutex } from "../../base/async/mutex.ts";
 import { type Disk, DiskError, type FileHandle, ignoreDiskError, type OpenMode } from "../disk/disk.ts";
 import type { Operation } from "./thread_share.ts";
-import { Mutex } from "../../base/async/mutex.ts";
 
 /** What a handle needs from the disk that opened it. */
 export interface HandleGuard {

@@ -9,8 +9,8 @@
  */
 
 import { type Clock, repeat, type Timer } from "../../base/clock.ts";
-import { type Disk, DiskError } from "../disk/disk.ts";
 import { NamedTimings, Timings } from "../../base/observability/timings.ts";
+import { type Disk, DiskError } from "../disk/disk.ts";
 
 /** Threads of a pool that shares may use. The runtime has 32 for each JavaScript thread, and needs a few itself. */
 export const POOL_THREADS = 30;

@@ -9,12 +9,12 @@
  * and clocks affect only how long a change waits. Claims have no content that could be damaged, and need not be durable.
  */
 
+import { KeyedMutex } from "../../base/async/mutex.ts";
 import { type Clock, finishesWithin, type Random, sleep, type Timer } from "../../base/clock.ts";
-import { type Disk, DiskError, type Entry, ignoreDiskError } from "../disk/disk.ts";
-import { listUncached } from "../disk/list_uncached.ts";
 import { ErrorCode, type Refusal, refuse } from "../../base/errors.ts";
 import type { Logger } from "../../base/observability/logger.ts";
-import { KeyedMutex } from "../../base/async/mutex.ts";
+import { type Disk, DiskError, type Entry, ignoreDiskError } from "../disk/disk.ts";
+import { listUncached } from "../disk/list_uncached.ts";
 
 /** The folder in the data folder whose content awaits removal. */
 export const DELETED_FOLDER = ".deleted";

@@ -5,12 +5,12 @@
  * damaged or unreadable. Both are durable before a change is answered, so the copy never lacks an answered change.
  */
 
+import { settleAll } from "../../base/async/settle_all.ts";
 import type { Clock } from "../../base/clock.ts";
+import type { Logger } from "../../base/observability/logger.ts";
 import { DamagedFileError, JsonFile, replaceFiles, type Replacement, writeSynced } from "../disk/atomic_replace.ts";
 import { encodeChecked } from "../disk/checked_text.ts";
 import { type Disk, DiskError, isHung } from "../disk/disk.ts";
-import { settleAll } from "../../base/async/settle_all.ts";
-import type { Logger } from "../../base/observability/logger.ts";
 import type { ChangeLock, Fence } from "./change_lock.ts";
 
 /** The content of a file. `"damaged"` means that it exists, but is invalid and has no valid copy. */

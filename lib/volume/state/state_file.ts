@@ -6,16 +6,16 @@
  * change rewrites the file.
  */
 
+import { Mutex } from "../../base/async/mutex.ts";
 import { type Clock, onTicks, type Timer } from "../../base/clock.ts";
+import { ErrorCode, isRefusal, type Refusal, refuse } from "../../base/errors.ts";
+import { errorText, type Logger } from "../../base/observability/logger.ts";
 import { type Disk, DiskError, type Entry, ignoreDiskError } from "../disk/disk.ts";
 import { makeDurableFolder } from "../disk/durable_folder.ts";
 import { exists } from "../disk/exists.ts";
 import { listUncached } from "../disk/list_uncached.ts";
-import { ErrorCode, isRefusal, type Refusal, refuse } from "../../base/errors.ts";
-import { errorText, type Logger } from "../../base/observability/logger.ts";
 import { type ChangeLock, refusalOfChange } from "./change_lock.ts";
 import { MirroredFile } from "./mirrored_file.ts";
-import { Mutex } from "../../base/async/mutex.ts";
 
 /** A change must be in effect everywhere within a second. The file is opened each time, since its attributes may be cached. */
 const POLL_INTERVAL_MS = 500;

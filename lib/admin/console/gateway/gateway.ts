@@ -4,17 +4,17 @@
  */
 
 import { Buffer } from "node:buffer";
+import { Thread } from "../../../base/async/thread.ts";
+import { formatAddress } from "../../../base/ip_address.ts";
+import { ANONYMOUS_PRINCIPAL, type Principal } from "../../../base/principal.ts";
 import type { RunningBroker } from "../../../broker/start_broker.ts";
 import { interBrokerListener, type ListenerSecurity } from "../../../config/listener_security.ts";
 import { DiskError } from "../../../volume/disk/disk.ts";
-import { ANONYMOUS_PRINCIPAL, type Principal } from "../../../base/principal.ts";
-import { Thread } from "../../../base/async/thread.ts";
+import { requireDescriptors } from "../../../volume/disk/machine.ts";
 import { foreignRequest, protectiveHeaders } from "./browser_guard.ts";
 import { type Home, jsonReply, type Reply, type Task } from "./calls.ts";
 import { Sessions } from "./sessions.ts";
 import type { ConsoleSettings, HostSettings } from "./settings.ts";
-import { requireDescriptors } from "../../../volume/disk/machine.ts";
-import { formatAddress } from "../../../base/ip_address.ts";
 
 const IDLE_MS = 300_000;
 const MAX_BODY_BYTES = 4 << 20;

@@ -1,9 +1,9 @@
 /** Binds the console's port. All else is loaded with the first request, and nothing here can fail a broker. */
 
-import type { RunningBroker } from "../../../broker/start_broker.ts";
-import { listenerSecurities, type ListenerSecurity } from "../../../config/listener_security.ts";
 import { HttpServer } from "../../../base/observability/http_server.ts";
 import { errorText, type Logger } from "../../../base/observability/logger.ts";
+import type { RunningBroker } from "../../../broker/start_broker.ts";
+import { listenerSecurities, type ListenerSecurity } from "../../../config/listener_security.ts";
 import type { Gateway } from "./gateway.ts";
 import { type ConsoleSettings, DEFAULT_ADDRESS, type HostSettings } from "./settings.ts";
 

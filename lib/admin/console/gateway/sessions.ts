@@ -1,7 +1,7 @@
 /** The console's logins. No password is kept. A session ends with the credential that it was opened with. */
 
-import type { Proof } from "../../../security/authentication/accounts.ts";
 import type { Principal } from "../../../base/principal.ts";
+import type { Proof } from "../../../security/authentication/accounts.ts";
 import { randomText } from "../../../security/sasl/scram.ts";
 
 const LIFETIME_MS = 12 * 3_600_000;

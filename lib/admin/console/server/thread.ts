@@ -1,10 +1,11 @@
 /** The console's thread. `lib/admin/console/gateway/gateway.ts` has already found out who is asking. */
 
 import * as z from "zod";
-import { jsonReply, type Reply, type Task } from "../gateway/calls.ts";
-import { DiskError } from "../../../volume/disk/disk.ts";
-import { KafkaError } from "../../../base/errors.ts";
 import { type FromThread, textOfFailure } from "../../../base/async/thread.ts";
+import { CommandFailure, UsageError } from "../../../base/command_errors.ts";
+import { KafkaError } from "../../../base/errors.ts";
+import { DiskError } from "../../../volume/disk/disk.ts";
+import { jsonReply, type Reply, type Task } from "../gateway/calls.ts";
 import { webFile } from "./files.ts";
 import { access } from "./operations/access.ts";
 import { cluster } from "./operations/cluster.ts";
@@ -15,7 +16,6 @@ import { topics } from "./operations/topics.ts";
 import { transactions } from "./operations/transactions.ts";
 import { Streams } from "./streams.ts";
 import { Visitor } from "./visitor.ts";
-import { CommandFailure, UsageError } from "../../../base/command_errors.ts";
 
 declare const self: {
   onmessage(event: MessageEvent<Task & { id: number }>): void;

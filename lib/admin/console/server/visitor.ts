@@ -3,14 +3,14 @@
  * client's. Nothing that was read for one visitor is shown to another.
  */
 
-import { ClusterClient } from "../../../network/client/cluster_client.ts";
-import type { Home, Identity } from "../gateway/calls.ts";
-import { credentialsOnBehalf } from "../../../security/authentication/cluster_secret.ts";
 import { ANONYMOUS_PRINCIPAL } from "../../../base/principal.ts";
-import { Measurements } from "./measurements.ts";
+import { ClusterClient } from "../../../network/client/cluster_client.ts";
 import type { Connect } from "../../../network/client/connection.ts";
 import { connectInterBroker } from "../../../network/client/transport.ts";
+import { credentialsOnBehalf } from "../../../security/authentication/cluster_secret.ts";
 import { authenticate } from "../../../security/sasl/client.ts";
+import type { Home, Identity } from "../gateway/calls.ts";
+import { Measurements } from "./measurements.ts";
 
 const TIMEOUT_MS = 30_000;
 const IDLE_MS = 120_000;

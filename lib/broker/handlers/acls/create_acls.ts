@@ -1,10 +1,10 @@
 /** CreateAcls (0–3): adds the valid ACLs of a request together. Responds once they are durable and in force here. */
 
-import { type Acl, aclProblem, aclText } from "../../../security/authorization/acl.ts";
-import { aclFromWire } from "../../../security/authorization/acl_wire.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
 import { createAclsRequest, createAclsResponse } from "../../../protocol/messages/acls.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import { type Acl, aclProblem, aclText } from "../../../security/authorization/acl.ts";
+import { aclFromWire } from "../../../security/authorization/acl_wire.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import { INVALID_CODE, MAX_CHANGES, NO_AUTHORIZER, TOO_MANY } from "./refusals.ts";

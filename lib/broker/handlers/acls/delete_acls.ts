@@ -1,10 +1,10 @@
 /** DeleteAcls (0–3): removes the ACLs that match any filter. Responds once that is durable and in force here. */
 
-import { type Acl, aclText, selects } from "../../../security/authorization/acl.ts";
-import { aclToWire, filterFromWire } from "../../../security/authorization/acl_wire.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
 import { deleteAclsRequest, deleteAclsResponse } from "../../../protocol/messages/acls.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import { type Acl, aclText, selects } from "../../../security/authorization/acl.ts";
+import { aclToWire, filterFromWire } from "../../../security/authorization/acl_wire.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import { INVALID_CODE, MAX_CHANGES, NO_AUTHORIZER, TOO_MANY } from "./refusals.ts";

@@ -1,11 +1,11 @@
 /** DescribeAcls (0–3): the ACLs that match a filter, by resource pattern. Version 0 sees only literal patterns. */
 
-import { selects } from "../../../security/authorization/acl.ts";
-import { aclToWire, filterFromWire } from "../../../security/authorization/acl_wire.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import type { Handler } from "../../../network/server/handler.ts";
 import { describeAclsRequest, describeAclsResponse } from "../../../protocol/messages/acls.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import { selects } from "../../../security/authorization/acl.ts";
+import { aclToWire, filterFromWire } from "../../../security/authorization/acl_wire.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import { NO_AUTHORIZER } from "./refusals.ts";
 

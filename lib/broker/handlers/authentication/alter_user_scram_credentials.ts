@@ -1,14 +1,14 @@
 /** AlterUserScramCredentials (KIP-554). As in Kafka, a request may name a user only once. Changes are durable when answered. */
 
-import type { CredentialChange } from "../../../security/authentication/user_store.ts";
+import { YieldingItems } from "../../../base/async/yielding.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
 import {
   alterUserScramCredentialsRequest,
   alterUserScramCredentialsResponse,
 } from "../../../protocol/messages/alter_user_scram_credentials.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import type { CredentialChange } from "../../../security/authentication/user_store.ts";
 import { credentialOf, MAX_ITERATIONS, MIN_ITERATIONS, scramMechanismOf } from "../../../security/sasl/scram.ts";
-import { YieldingItems } from "../../../base/async/yielding.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import { repeatedKeys } from "../shared/repeated_keys.ts";
 import type { Broker } from "../shared/served_broker.ts";

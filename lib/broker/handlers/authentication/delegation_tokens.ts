@@ -3,11 +3,9 @@
  * token. A token is a password, so ACLs apply in trial mode too. Changes are durable when answered.
  */
 
-import type { DelegationToken, TokenStore } from "../../../security/authentication/token_store.ts";
-import type { Access } from "../../../security/authorization/authorizer.ts";
-import { uuidText } from "../../../cluster/membership/cluster_id.ts";
 import { ErrorCode, refuse } from "../../../base/errors.ts";
 import type { Int64 } from "../../../base/int64.ts";
+import { uuidText } from "../../../cluster/membership/cluster_id.ts";
 import type { RequestContext } from "../../../network/server/handler.ts";
 import {
   createDelegationTokenRequest,
@@ -26,6 +24,8 @@ import {
   renewDelegationTokenResponse,
 } from "../../../protocol/messages/renew_delegation_token.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import type { DelegationToken, TokenStore } from "../../../security/authentication/token_store.ts";
+import type { Access } from "../../../security/authorization/authorizer.ts";
 import { audited, type CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
 

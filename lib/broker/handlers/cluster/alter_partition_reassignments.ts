@@ -3,15 +3,15 @@
  * (KIP-860). The partition moves to the first broker, and returns there whenever possible. Null cancels a pending move.
  */
 
-import type { ChosenLeader } from "../../../cluster/membership/controller_requests.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
-import { reassignedTo, replicasOf } from "../../partitions/assignment_view.ts";
+import type { ChosenLeader } from "../../../cluster/membership/controller_requests.ts";
+import { replicasRefusal } from "../../../cluster/topics/topic_plan.ts";
 import {
   alterPartitionReassignmentsRequest,
   alterPartitionReassignmentsResponse,
 } from "../../../protocol/messages/alter_partition_reassignments.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
-import { replicasRefusal } from "../../../cluster/topics/topic_plan.ts";
+import { reassignedTo, replicasOf } from "../../partitions/assignment_view.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
 

@@ -4,8 +4,8 @@
  * yet.
  */
 
-import { isSameFolder } from "../../../config/data_folder_settings.ts";
 import { ErrorCode } from "../../../base/errors.ts";
+import { isSameFolder } from "../../../config/data_folder_settings.ts";
 import {
   alterReplicaLogDirsRequest,
   alterReplicaLogDirsResponse,

@@ -1,9 +1,9 @@
 /** BrokerHeartbeat (0–2): another broker reports a change on the volume. See `broker_heartbeats.ts`. */
 
+import type { Handler } from "../../../network/server/handler.ts";
 import { brokerHeartbeatRequest, brokerHeartbeatResponse } from "../../../protocol/messages/broker_heartbeat.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import type { Handler } from "../../../network/server/handler.ts";
 
 export function brokerHeartbeatHandler(
   broker: Pick<Broker, "heartbeats" | "session">,

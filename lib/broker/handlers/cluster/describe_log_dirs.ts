@@ -4,16 +4,16 @@
  * sizes of its live segments, without opening it.
  */
 
-import { DiskError } from "../../../volume/disk/disk.ts";
 import { mapLimited } from "../../../base/async/map_limited.ts";
 import { ErrorCode } from "../../../base/errors.ts";
-import { describeLogDirsRequest, describeLogDirsResponse } from "../../../protocol/messages/describe_log_dirs.ts";
-import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
-import type { Broker } from "../shared/served_broker.ts";
+import { MAX_INT64 } from "../../../base/int64.ts";
 import { isCordoned } from "../../../config/data_folder_settings.ts";
 import type { Handler } from "../../../network/server/handler.ts";
+import { describeLogDirsRequest, describeLogDirsResponse } from "../../../protocol/messages/describe_log_dirs.ts";
+import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import { DiskError } from "../../../volume/disk/disk.ts";
 import type { Partition } from "../../partitions/partitions.ts";
-import { MAX_INT64 } from "../../../base/int64.ts";
+import type { Broker } from "../shared/served_broker.ts";
 
 type DescribeLogDirsRequest = ValueOf<typeof describeLogDirsRequest>;
 type DescribeLogDirsResponse = InputOf<typeof describeLogDirsResponse>;

@@ -4,12 +4,12 @@
  * that takes over a partition has all of it.
  */
 
+import { YieldingItems } from "../../../base/async/yielding.ts";
 import { ErrorCode, type Refusal, refuse } from "../../../base/errors.ts";
 import { electLeadersRequest, electLeadersResponse } from "../../../protocol/messages/elect_leaders.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import { YieldingItems } from "../../../base/async/yielding.ts";
 
 type Request = ValueOf<typeof electLeadersRequest>;
 type Response = InputOf<typeof electLeadersResponse>;

@@ -1,14 +1,14 @@
 /** ListPartitionReassignments: the partitions that are moving away from a broker that is no longer their replica. */
 
 import { ErrorCode } from "../../../base/errors.ts";
-import { reassignedTo } from "../../partitions/assignment_view.ts";
 import {
   listPartitionReassignmentsRequest,
   listPartitionReassignmentsResponse,
 } from "../../../protocol/messages/list_partition_reassignments.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
-import type { Broker } from "../shared/served_broker.ts";
+import { reassignedTo } from "../../partitions/assignment_view.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
+import type { Broker } from "../shared/served_broker.ts";
 
 type Request = ValueOf<typeof listPartitionReassignmentsRequest>;
 type Response = InputOf<typeof listPartitionReassignmentsResponse>;

@@ -3,10 +3,10 @@
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
 import { alterClientQuotasRequest, alterClientQuotasResponse } from "../../../protocol/messages/alter_client_quotas.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import { entityOf, type QuotaTable } from "../../../security/quotas/quota_table.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import { repeatedKeys } from "../shared/repeated_keys.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import { entityOf, type QuotaTable } from "../../../security/quotas/quota_table.ts";
 
 type AlterClientQuotasRequest = ValueOf<typeof alterClientQuotasRequest>;
 type AlterClientQuotasResponse = InputOf<typeof alterClientQuotasResponse>;

@@ -3,19 +3,9 @@
  * empty name), this broker's logger, and subscriptions to client metrics.
  */
 
-import type { AclOperation } from "../../../security/authorization/acl.ts";
-import type { Access } from "../../../security/authorization/authorizer.ts";
-import { alterBroker, withoutTlsReloads } from "../../../cluster/broker_alteration.ts";
-import { alterGroup } from "../../../config/group_config.ts";
-import { alterTopic } from "../../../config/topic_alteration.ts";
-import { type ConfiguredTopic, effectiveSettings } from "../../../config/topic_config.ts";
-import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
-import { alterSubscription } from "../../metrics/client_subscriptions.ts";
 import { YieldingItems } from "../../../base/async/yielding.ts";
-import { repeatedKeys } from "../shared/repeated_keys.ts";
-import type { Broker } from "../shared/served_broker.ts";
-import { alterLogger } from "../../../config/logger_config.ts";
-import { type Alteration, ambiguousChanges, changesOf, type OwnValues } from "../../../config/alteration.ts";
+import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
+import { alterBroker, withoutTlsReloads } from "../../../cluster/broker_alteration.ts";
 import type { AlteredLayer } from "../../../cluster/broker_config_store.ts";
 import {
   internalTopicRefusal,
@@ -23,6 +13,16 @@ import {
   topicNameProblem,
   unknownTopic,
 } from "../../../cluster/topics/topic_name.ts";
+import { type Alteration, ambiguousChanges, changesOf, type OwnValues } from "../../../config/alteration.ts";
+import { alterGroup } from "../../../config/group_config.ts";
+import { alterLogger } from "../../../config/logger_config.ts";
+import { alterTopic } from "../../../config/topic_alteration.ts";
+import { type ConfiguredTopic, effectiveSettings } from "../../../config/topic_config.ts";
+import type { AclOperation } from "../../../security/authorization/acl.ts";
+import type { Access } from "../../../security/authorization/authorizer.ts";
+import { alterSubscription } from "../../metrics/client_subscriptions.ts";
+import { repeatedKeys } from "../shared/repeated_keys.ts";
+import type { Broker } from "../shared/served_broker.ts";
 
 /** Kafka's resource type codes. */
 export const ResourceType = { TOPIC: 2, BROKER: 4, BROKER_LOGGER: 8, CLIENT_METRICS: 16, GROUP: 32 } as const;

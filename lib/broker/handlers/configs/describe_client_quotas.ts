@@ -6,9 +6,9 @@ import {
   describeClientQuotasResponse,
 } from "../../../protocol/messages/describe_client_quotas.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import { fieldOf, partsOf, type QuotaEntity } from "../../../security/quotas/quota_table.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import { fieldOf, partsOf, type QuotaEntity } from "../../../security/quotas/quota_table.ts";
 
 type DescribeClientQuotasRequest = ValueOf<typeof describeClientQuotasRequest>;
 type DescribeClientQuotasResponse = InputOf<typeof describeClientQuotasResponse>;

@@ -4,16 +4,9 @@
  * of names selects all settings, like null.
  */
 
-import { REPORT_KEY } from "../../../cluster/membership/cluster_report.ts";
 import { ErrorCode, isRefusal, type Refusal } from "../../../base/errors.ts";
-import { subscriptionSettings } from "../../metrics/client_subscriptions.ts";
-import { describeConfigsRequest, describeConfigsResponse } from "../../../protocol/messages/describe_configs.ts";
-import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import { REPORT_KEY } from "../../../cluster/membership/cluster_report.ts";
 import { unknownTopic } from "../../../cluster/topics/topic_name.ts";
-import type { CheckingHandler } from "../shared/guard.ts";
-import { RepeatedAnswers } from "../shared/repeated_keys.ts";
-import type { Broker } from "../shared/served_broker.ts";
-import { describeLogger } from "../../../config/logger_config.ts";
 import {
   describeBrokerConfig,
   describeBrokerDefaults,
@@ -24,6 +17,13 @@ import {
   describeTopicConfig,
   describeUnknown,
 } from "../../../config/description.ts";
+import { describeLogger } from "../../../config/logger_config.ts";
+import { describeConfigsRequest, describeConfigsResponse } from "../../../protocol/messages/describe_configs.ts";
+import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import { subscriptionSettings } from "../../metrics/client_subscriptions.ts";
+import type { CheckingHandler } from "../shared/guard.ts";
+import { RepeatedAnswers } from "../shared/repeated_keys.ts";
+import type { Broker } from "../shared/served_broker.ts";
 import { allResourceTypes, configDenial, type ConfigResource, findConfigResource } from "./config_resources.ts";
 
 type DescribeConfigsRequest = ValueOf<typeof describeConfigsRequest>;

@@ -3,6 +3,7 @@
  */
 
 import { ErrorCode } from "../../../base/errors.ts";
+import type { Handler } from "../../../network/server/handler.ts";
 import {
   listConfigResourcesRequest,
   listConfigResourcesResponse,
@@ -10,7 +11,6 @@ import {
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import { allResourceTypes, ResourceType } from "./config_resources.ts";
-import type { Handler } from "../../../network/server/handler.ts";
 
 type Request = ValueOf<typeof listConfigResourcesRequest>;
 type Response = InputOf<typeof listConfigResourcesResponse>;

@@ -4,18 +4,18 @@
  * subscribe by regex.
  */
 
-import { consumerSettingsOf } from "../../shards/group_coordinators.ts";
 import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import type { HeartbeatReply } from "../../../coordinator/groups/consumer/consumer_replies.ts";
 import { PartitionsBuilder, type TopicPartitions } from "../../../coordinator/groups/consumer/topic_partitions.ts";
+import { later } from "../../../network/server/handler.ts";
 import {
   consumerGroupHeartbeatRequest,
   consumerGroupHeartbeatResponse,
 } from "../../../protocol/messages/consumer_group_heartbeat.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import { consumerSettingsOf } from "../../shards/group_coordinators.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import { later } from "../../../network/server/handler.ts";
 
 type Request = ValueOf<typeof consumerGroupHeartbeatRequest>;
 type Response = InputOf<typeof consumerGroupHeartbeatResponse>;

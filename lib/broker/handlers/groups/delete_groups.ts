@@ -1,11 +1,11 @@
 /** DeleteGroups (0–2): removes groups without members, with their offsets. */
 
+import { YieldingItems } from "../../../base/async/yielding.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import { deleteGroupsRequest, deleteGroupsResponse } from "../../../protocol/messages/delete_groups.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import { YieldingItems } from "../../../base/async/yielding.ts";
 
 export function deleteGroupsHandler(
   { groups }: Pick<Broker, "groups">,

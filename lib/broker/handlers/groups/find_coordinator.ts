@@ -3,12 +3,7 @@
  * only), later versions several (KIP-699). Version 6 adds share groups, which are not supported.
  */
 
-import type { Access } from "../../../security/authorization/authorizer.ts";
 import { ErrorCode } from "../../../base/errors.ts";
-import { findCoordinatorRequest, findCoordinatorResponse } from "../../../protocol/messages/find_coordinator.ts";
-import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
-import type { CheckingHandler } from "../shared/guard.ts";
-import type { Broker } from "../shared/served_broker.ts";
 import {
   GROUP_SHARDS,
   groupShardOf,
@@ -16,6 +11,11 @@ import {
   transactionShardOf,
 } from "../../../cluster/membership/shard_layout.ts";
 import type { RequestContext } from "../../../network/server/handler.ts";
+import { findCoordinatorRequest, findCoordinatorResponse } from "../../../protocol/messages/find_coordinator.ts";
+import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import type { Access } from "../../../security/authorization/authorizer.ts";
+import type { CheckingHandler } from "../shared/guard.ts";
+import type { Broker } from "../shared/served_broker.ts";
 import { brokerAddresses } from "../shared/topic_metadata.ts";
 
 type FindCoordinatorRequest = ValueOf<typeof findCoordinatorRequest>;

@@ -2,10 +2,10 @@
 
 import { finishesWithin } from "../../../base/clock.ts";
 import { ErrorCode } from "../../../base/errors.ts";
+import { type Handler, later } from "../../../network/server/handler.ts";
 import { heartbeatRequest, heartbeatResponse } from "../../../protocol/messages/heartbeat.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import { type Handler, later } from "../../../network/server/handler.ts";
 
 /** How long a heartbeat waits for its coordinator to load, in ms. */
 const LOAD_WAIT_MS = 2000;

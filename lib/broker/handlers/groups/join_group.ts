@@ -1,10 +1,10 @@
 /** JoinGroup (0–9): a member joins the next generation of a classic group. */
 
+import { later } from "../../../network/server/handler.ts";
 import { joinGroupRequest, joinGroupResponse } from "../../../protocol/messages/join_group.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
-import type { Broker } from "../shared/served_broker.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
-import { later } from "../../../network/server/handler.ts";
+import type { Broker } from "../shared/served_broker.ts";
 
 /** First version in which a new member must rejoin with the id it is given (KIP-394). */
 const KNOWN_ID_SINCE = 4;

@@ -1,10 +1,10 @@
 /** LeaveGroup (0–5): removes one member (up to version 2) or several. Static members may be named by instance id. */
 
+import { ErrorCode } from "../../../base/errors.ts";
+import type { Handler } from "../../../network/server/handler.ts";
 import { leaveGroupRequest, leaveGroupResponse } from "../../../protocol/messages/leave_group.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
-import { ErrorCode } from "../../../base/errors.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import type { Handler } from "../../../network/server/handler.ts";
 
 /** First version that takes several members. */
 const SEVERAL_SINCE = 3;

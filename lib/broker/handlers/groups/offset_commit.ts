@@ -3,16 +3,16 @@
  * `offsets.commit.timeout.ms`. Each partition is validated separately.
  */
 
-import type { Access } from "../../../security/authorization/authorizer.ts";
+import { within } from "../../../base/clock.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import type { OffsetToCommit } from "../../../coordinator/groups/coordinator.ts";
+import { later } from "../../../network/server/handler.ts";
 import { offsetCommitRequest, offsetCommitResponse } from "../../../protocol/messages/offset_commit.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import type { Access } from "../../../security/authorization/authorizer.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import { deniedCommit, listedTopics } from "../shared/offset_topics.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import { later } from "../../../network/server/handler.ts";
-import { within } from "../../../base/clock.ts";
 
 type Request = ValueOf<typeof offsetCommitRequest>;
 type Response = InputOf<typeof offsetCommitResponse>;

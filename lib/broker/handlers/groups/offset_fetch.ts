@@ -6,12 +6,12 @@
  * Commits in flight are awaited. A client may send this request right after a commit, and must not get an older offset.
  */
 
-import type { Access } from "../../../security/authorization/authorizer.ts";
 import { finishesWithin } from "../../../base/clock.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import type { CommittedOffset } from "../../../coordinator/groups/offsets.ts";
 import { offsetFetchRequest, offsetFetchResponse } from "../../../protocol/messages/offset_fetch.ts";
 import { type InputOf, type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
+import type { Access } from "../../../security/authorization/authorizer.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import { RepeatedAnswers } from "../shared/repeated_keys.ts";
 import type { Broker } from "../shared/served_broker.ts";

@@ -2,10 +2,10 @@
 
 import { ErrorCode } from "../../../base/errors.ts";
 import { refusedSync } from "../../../coordinator/groups/classic/replies.ts";
+import { type Handler, later } from "../../../network/server/handler.ts";
 import { syncGroupRequest, syncGroupResponse } from "../../../protocol/messages/sync_group.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import { type Handler, later } from "../../../network/server/handler.ts";
 
 /** First version that requires the protocol type and name (KIP-559). */
 const PROTOCOL_SINCE = 5;

@@ -1,5 +1,6 @@
 /** GetTelemetrySubscriptions and PushTelemetry (KIP-714). As in Kafka, they need no rights. */
 
+import { andThen } from "../../../base/async/yielding.ts";
 import type { Handler } from "../../../network/server/handler.ts";
 import {
   getTelemetrySubscriptionsRequest,
@@ -7,7 +8,6 @@ import {
 } from "../../../protocol/messages/get_telemetry_subscriptions.ts";
 import { pushTelemetryRequest, pushTelemetryResponse } from "../../../protocol/messages/push_telemetry.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
-import { andThen } from "../../../base/async/yielding.ts";
 import type { Broker } from "../shared/served_broker.ts";
 
 export function getTelemetrySubscriptionsHandler(

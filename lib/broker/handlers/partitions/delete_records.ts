@@ -3,15 +3,15 @@
  * start offset is durable. An offset at or below the current one has no effect.
  */
 
+import { YieldingItems } from "../../../base/async/yielding.ts";
+import { within } from "../../../base/clock.ts";
 import { ErrorCode } from "../../../base/errors.ts";
+import { isInternalTopic } from "../../../cluster/topics/topic_name.ts";
 import { deleteRecordsRequest, deleteRecordsResponse } from "../../../protocol/messages/delete_records.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
-import type { Broker } from "../shared/served_broker.ts";
 import { notLedReason } from "../shared/leader_hint.ts";
-import { YieldingItems } from "../../../base/async/yielding.ts";
-import { isInternalTopic } from "../../../cluster/topics/topic_name.ts";
-import { within } from "../../../base/clock.ts";
+import type { Broker } from "../shared/served_broker.ts";
 
 type DeleteRecordsRequest = ValueOf<typeof deleteRecordsRequest>;
 type DeleteRecordsResponse = InputOf<typeof deleteRecordsResponse>;

@@ -1,15 +1,15 @@
 /** DescribeProducers (KIP-664): the active producers of a partition, with their open transactions. */
 
-import type { Access } from "../../../security/authorization/authorizer.ts";
+import { YieldingItems } from "../../../base/async/yielding.ts";
 import { ErrorCode } from "../../../base/errors.ts";
+import { topicNameProblem } from "../../../cluster/topics/topic_name.ts";
 import { describeProducersRequest, describeProducersResponse } from "../../../protocol/messages/describe_producers.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import type { Access } from "../../../security/authorization/authorizer.ts";
 import { type CheckingHandler, TOPIC_DENIED } from "../shared/guard.ts";
+import { notLedReason } from "../shared/leader_hint.ts";
 import { RepeatedAnswers } from "../shared/repeated_keys.ts";
 import { type Broker, readablePartition } from "../shared/served_broker.ts";
-import { notLedReason } from "../shared/leader_hint.ts";
-import { YieldingItems } from "../../../base/async/yielding.ts";
-import { topicNameProblem } from "../../../cluster/topics/topic_name.ts";
 
 type DescribeProducersRequest = ValueOf<typeof describeProducersRequest>;
 type DescribeProducersResponse = InputOf<typeof describeProducersResponse>;

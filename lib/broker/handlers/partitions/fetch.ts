@@ -6,18 +6,26 @@
  *
  * kaas has no followers: a request that names a replica is served like a consumer's, but needs ClusterAction.
  */
-import type { Access } from "../../../security/authorization/authorizer.ts";
 import { ErrorCode } from "../../../base/errors.ts";
+import {
+  CONNECTION_ENDS,
+  later,
+  type Reply,
+  type RequestContext,
+  withRelease,
+} from "../../../network/server/handler.ts";
 import { fetchRequest, fetchResponse } from "../../../protocol/messages/fetch.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
-import type { CheckingHandler } from "../shared/guard.ts";
-import type { Broker } from "../shared/served_broker.ts";
+import type { Access } from "../../../security/authorization/authorizer.ts";
 import {
   type FetchPartition,
   type FetchSession,
   sessionKey,
   type SessionOutcome,
 } from "../../partitions/fetch_sessions.ts";
+import type { CheckingHandler } from "../shared/guard.ts";
+import { nodeEndpoints, withoutStorageError } from "../shared/leader_hint.ts";
+import type { Broker } from "../shared/served_broker.ts";
 import {
   type FetchReading,
   type FetchTerms,
@@ -28,14 +36,6 @@ import {
   topicOf,
 } from "./fetch_reading.ts";
 import { type WaitedFor, waitForBytes } from "./fetch_wait.ts";
-import {
-  CONNECTION_ENDS,
-  later,
-  type Reply,
-  type RequestContext,
-  withRelease,
-} from "../../../network/server/handler.ts";
-import { nodeEndpoints, withoutStorageError } from "../shared/leader_hint.ts";
 
 type FetchRequest = ValueOf<typeof fetchRequest>;
 type FetchResponse = InputOf<typeof fetchResponse>;

@@ -6,17 +6,17 @@
  * timeout; 11 the earliest offset pending upload. kaas has no tiered storage: the whole log is local, and nothing is
  * tiered or pending upload.
  */
-import { DiskError } from "../../../volume/disk/disk.ts";
 import { ErrorCode } from "../../../base/errors.ts";
-import type { ReadableLog } from "../../partitions/readable_partition.ts";
-import { listOffsetsRequest, listOffsetsResponse } from "../../../protocol/messages/list_offsets.ts";
-import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
-import type { CheckingHandler } from "../shared/guard.ts";
-import { type Broker, readablePartition } from "../shared/served_broker.ts";
-import { NO_TIMESTAMP } from "../../../protocol/records/batch.ts";
-import type { RequestContext } from "../../../network/server/handler.ts";
-import { checkLeaderEpoch, notLedReason } from "../shared/leader_hint.ts";
 import type { Int64 } from "../../../base/int64.ts";
+import type { RequestContext } from "../../../network/server/handler.ts";
+import { listOffsetsRequest, listOffsetsResponse } from "../../../protocol/messages/list_offsets.ts";
+import { NO_TIMESTAMP } from "../../../protocol/records/batch.ts";
+import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import { DiskError } from "../../../volume/disk/disk.ts";
+import type { ReadableLog } from "../../partitions/readable_partition.ts";
+import type { CheckingHandler } from "../shared/guard.ts";
+import { checkLeaderEpoch, notLedReason } from "../shared/leader_hint.ts";
+import { type Broker, readablePartition } from "../shared/served_broker.ts";
 
 type ListOffsetsRequest = ValueOf<typeof listOffsetsRequest>;
 type ListOffsetsResponse = InputOf<typeof listOffsetsResponse>;

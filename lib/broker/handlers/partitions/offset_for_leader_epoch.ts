@@ -11,8 +11,8 @@ import {
 } from "../../../protocol/messages/offset_for_leader_epoch.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
-import { type Broker, readablePartition } from "../shared/served_broker.ts";
 import { checkLeaderEpoch, notLedReason } from "../shared/leader_hint.ts";
+import { type Broker, readablePartition } from "../shared/served_broker.ts";
 
 type Request = ValueOf<typeof offsetForLeaderEpochRequest>;
 type Response = InputOf<typeof offsetForLeaderEpochResponse>;

@@ -11,10 +11,14 @@
  * Versions: 0–2 carry message sets of magic 0 and 1; 3 record batches; 7 zstd; 8 errors per record; 10 the current
  * leader; 12 adds the partition to the transaction; 13 topic ids.
  */
-import type { Access } from "../../../security/authorization/authorizer.ts";
+import { andThen } from "../../../base/async/yielding.ts";
 import { finishesWithin } from "../../../base/clock.ts";
 import { ErrorCode, isRetriable } from "../../../base/errors.ts";
-import { FirstSequences } from "../../partitions/first_sequences.ts";
+import type { TopicPartition } from "../../../base/topic_partition.ts";
+import { isInternalTopic } from "../../../cluster/topics/topic_name.ts";
+import type { Topic } from "../../../cluster/topics/topic_registry.ts";
+import type { ProducerIdentity } from "../../../coordinator/transactions/transaction.ts";
+import { CloseConnection, later, type Reply, type RequestContext } from "../../../network/server/handler.ts";
 import {
   type ProduceRequest,
   produceRequest,
@@ -39,21 +43,17 @@ import {
   RECORD_BATCHES_SINCE,
   type RecordError,
 } from "../../../protocol/records/validate.ts";
+import type { Access } from "../../../security/authorization/authorizer.ts";
 import type { PartitionLog } from "../../../storage/partition_log.ts";
-import { andThen } from "../../../base/async/yielding.ts";
-import type { CheckingHandler } from "../shared/guard.ts";
-import type { Broker } from "../shared/served_broker.ts";
-import { CloseConnection, later, type Reply, type RequestContext } from "../../../network/server/handler.ts";
-import { currentLeader, nodeEndpoints, notLedReason, withoutStorageError } from "../shared/leader_hint.ts";
 import { type BatchOrigin, type BatchTarget, originOf } from "../../partitions/awaited_retries.ts";
-import { preparationFor } from "./batch_rules.ts";
+import { FirstSequences } from "../../partitions/first_sequences.ts";
 import type { Partition } from "../../partitions/partitions.ts";
-import type { Topic } from "../../../cluster/topics/topic_registry.ts";
-import { produceErrorFor } from "../shared/transaction_errors.ts";
 import { type Admission, participate } from "../../shards/transaction_participation.ts";
-import type { ProducerIdentity } from "../../../coordinator/transactions/transaction.ts";
-import { isInternalTopic } from "../../../cluster/topics/topic_name.ts";
-import type { TopicPartition } from "../../../base/topic_partition.ts";
+import type { CheckingHandler } from "../shared/guard.ts";
+import { currentLeader, nodeEndpoints, notLedReason, withoutStorageError } from "../shared/leader_hint.ts";
+import type { Broker } from "../shared/served_broker.ts";
+import { produceErrorFor } from "../shared/transaction_errors.ts";
+import { preparationFor } from "./batch_rules.ts";
 
 type PartitionReply = ProduceResponse["responses"][number]["partitionResponses"][number];
 

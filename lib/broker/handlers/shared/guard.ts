@@ -3,12 +3,12 @@
  * it requires. Rules cover the whole request; a handler checks the items of its request itself.
  */
 
+import { assert, ErrorCode, isRefusal, refuse } from "../../../base/errors.ts";
+import type { LogFields } from "../../../base/observability/logger.ts";
+import type { AnyHandler, Handler, Reply, RequestContext } from "../../../network/server/handler.ts";
+import { defaultOf } from "../../../protocol/schema.ts";
 import type { AclOperation } from "../../../security/authorization/acl.ts";
 import type { Access } from "../../../security/authorization/authorizer.ts";
-import { assert, ErrorCode, isRefusal, refuse } from "../../../base/errors.ts";
-import type { AnyHandler, Handler, Reply, RequestContext } from "../../../network/server/handler.ts";
-import type { LogFields } from "../../../base/observability/logger.ts";
-import { defaultOf } from "../../../protocol/schema.ts";
 import type { Broker } from "./served_broker.ts";
 
 /** Does not reveal whether the topic exists. */

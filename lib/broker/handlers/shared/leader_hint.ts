@@ -1,8 +1,8 @@
 /** Leader hints in error responses, which save the client a Metadata request (KIP-951). */
 import { ErrorCode } from "../../../base/errors.ts";
+import type { RequestContext } from "../../../network/server/handler.ts";
 import type { ReadablePartition } from "../../partitions/readable_partition.ts";
 import type { Broker } from "./served_broker.ts";
-import type { RequestContext } from "../../../network/server/handler.ts";
 import { brokerAddresses } from "./topic_metadata.ts";
 
 /** A partition's part of a Produce or Fetch response. */

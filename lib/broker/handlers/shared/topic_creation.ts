@@ -1,12 +1,12 @@
 /** Topic creation for request handlers, and request timeouts for topic changes. */
 
-import type { Access } from "../../../security/authorization/authorizer.ts";
 import { type Clock, within } from "../../../base/clock.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
-import type { Broker } from "./served_broker.ts";
-import { type MutationQuota, unlimited } from "../../../security/quotas/client_quotas.ts";
 import { type PlanContext, planTopic, type TopicSpec } from "../../../cluster/topics/topic_plan.ts";
 import type { Topic } from "../../../cluster/topics/topic_registry.ts";
+import type { Access } from "../../../security/authorization/authorizer.ts";
+import { type MutationQuota, unlimited } from "../../../security/quotas/client_quotas.ts";
+import type { Broker } from "./served_broker.ts";
 
 /** A change gets at least this long, or a request with a very short timeout could never succeed. */
 const MIN_CHANGE_MS = 1000;

@@ -3,19 +3,19 @@
  * rejected (KIP-599). Older clients are throttled afterwards.
  */
 
-import type { Access } from "../../../security/authorization/authorizer.ts";
+import { YieldingItems } from "../../../base/async/yielding.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
+import { internalTopicRefusal, unknownTopic } from "../../../cluster/topics/topic_name.ts";
+import { planPartitions } from "../../../cluster/topics/topic_plan.ts";
+import type { Topic } from "../../../cluster/topics/topic_registry.ts";
 import { createPartitionsRequest, createPartitionsResponse } from "../../../protocol/messages/create_partitions.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
-import type { Topic } from "../../../cluster/topics/topic_registry.ts";
+import type { Access } from "../../../security/authorization/authorizer.ts";
+import type { MutationQuota } from "../../../security/quotas/client_quotas.ts";
 import { audited, type CheckingHandler, TOPIC_DENIED } from "../shared/guard.ts";
 import { repeatedKeys } from "../shared/repeated_keys.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import type { MutationQuota } from "../../../security/quotas/client_quotas.ts";
-import { YieldingItems } from "../../../base/async/yielding.ts";
 import { changeWithin, planContext } from "../shared/topic_creation.ts";
-import { planPartitions } from "../../../cluster/topics/topic_plan.ts";
-import { internalTopicRefusal, unknownTopic } from "../../../cluster/topics/topic_name.ts";
 
 type CreatePartitionsRequest = ValueOf<typeof createPartitionsRequest>;
 type CreatePartitionsResponse = InputOf<typeof createPartitionsResponse>;

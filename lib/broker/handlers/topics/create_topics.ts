@@ -4,19 +4,19 @@
  * the topic id.
  */
 
+import { YieldingItems } from "../../../base/async/yielding.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
+import { MAX_PARTITIONS_PER_REQUEST, planTopic, type TopicSpec } from "../../../cluster/topics/topic_plan.ts";
+import type { Topic } from "../../../cluster/topics/topic_registry.ts";
+import { type DescribedConfig, describeTopicConfig, describeValues } from "../../../config/description.ts";
+import { effectiveSettings } from "../../../config/topic_config.ts";
 import { createTopicsRequest, createTopicsResponse } from "../../../protocol/messages/create_topics.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import { ZERO_UUID } from "../../../protocol/schema.ts";
 import { audited, type CheckingHandler, TOPIC_DENIED } from "../shared/guard.ts";
 import { repeatedKeys } from "../shared/repeated_keys.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import { type DescribedConfig, describeTopicConfig, describeValues } from "../../../config/description.ts";
-import { YieldingItems } from "../../../base/async/yielding.ts";
-import { effectiveSettings } from "../../../config/topic_config.ts";
 import { allowsCreation, changeWithin, createTopic, planContext } from "../shared/topic_creation.ts";
-import { MAX_PARTITIONS_PER_REQUEST, planTopic, type TopicSpec } from "../../../cluster/topics/topic_plan.ts";
-import type { Topic } from "../../../cluster/topics/topic_registry.ts";
 
 type CreateTopicsRequest = ValueOf<typeof createTopicsRequest>;
 type CreateTopicsResponse = InputOf<typeof createTopicsResponse>;

@@ -3,17 +3,17 @@
  * client over its mutation quota is rejected (KIP-599). Older clients are throttled afterwards.
  */
 
-import type { Access } from "../../../security/authorization/authorizer.ts";
+import { YieldingItems } from "../../../base/async/yielding.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
+import { internalTopicRefusal, unknownTopic } from "../../../cluster/topics/topic_name.ts";
+import type { Topic } from "../../../cluster/topics/topic_registry.ts";
 import { deleteTopicsRequest, deleteTopicsResponse } from "../../../protocol/messages/delete_topics.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import { ZERO_UUID } from "../../../protocol/schema.ts";
+import type { Access } from "../../../security/authorization/authorizer.ts";
 import { audited, type CheckingHandler, TOPIC_DENIED } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import { YieldingItems } from "../../../base/async/yielding.ts";
 import { changeWithin } from "../shared/topic_creation.ts";
-import type { Topic } from "../../../cluster/topics/topic_registry.ts";
-import { internalTopicRefusal, unknownTopic } from "../../../cluster/topics/topic_name.ts";
 
 type DeleteTopicsRequest = ValueOf<typeof deleteTopicsRequest>;
 type DeleteTopicsResponse = InputOf<typeof deleteTopicsResponse>;

@@ -4,6 +4,8 @@
  */
 
 import { ErrorCode } from "../../../base/errors.ts";
+import { isInternalTopic, topicNameProblem } from "../../../cluster/topics/topic_name.ts";
+import type { Topic } from "../../../cluster/topics/topic_registry.ts";
 import {
   describeTopicPartitionsRequest,
   describeTopicPartitionsResponse,
@@ -14,8 +16,6 @@ import { authorizedOperations } from "../shared/authorized_operations.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import { partitionMetadata } from "../shared/topic_metadata.ts";
-import { isInternalTopic, topicNameProblem } from "../../../cluster/topics/topic_name.ts";
-import type { Topic } from "../../../cluster/topics/topic_registry.ts";
 
 type Request = ValueOf<typeof describeTopicPartitionsRequest>;
 type Response = InputOf<typeof describeTopicPartitionsResponse>;

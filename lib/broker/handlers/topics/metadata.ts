@@ -5,20 +5,20 @@
  * auto-creation; 8 adds authorized operations; 10 topic ids in responses; 12 in requests; 13 a top-level error code.
  */
 
-import type { Access } from "../../../security/authorization/authorizer.ts";
+import { YieldingItems } from "../../../base/async/yielding.ts";
+import { within } from "../../../base/clock.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
+import { isInternalTopic, topicNameProblem } from "../../../cluster/topics/topic_name.ts";
+import type { Topic } from "../../../cluster/topics/topic_registry.ts";
 import { metadataRequest, metadataResponse } from "../../../protocol/messages/metadata.ts";
 import { type InputOf, type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
+import type { Access } from "../../../security/authorization/authorizer.ts";
+import type { MutationQuota } from "../../../security/quotas/client_quotas.ts";
 import { authorizedOperations, NOT_ASKED } from "../shared/authorized_operations.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import type { MutationQuota } from "../../../security/quotas/client_quotas.ts";
-import { YieldingItems } from "../../../base/async/yielding.ts";
 import { allowsCreation, getOrCreateTopic } from "../shared/topic_creation.ts";
 import { brokerAddresses, partitionMetadata } from "../shared/topic_metadata.ts";
-import { isInternalTopic, topicNameProblem } from "../../../cluster/topics/topic_name.ts";
-import type { Topic } from "../../../cluster/topics/topic_registry.ts";
-import { within } from "../../../base/clock.ts";
 
 type MetadataRequest = ValueOf<typeof metadataRequest>;
 type MetadataResponse = InputOf<typeof metadataResponse>;

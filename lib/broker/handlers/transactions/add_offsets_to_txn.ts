@@ -1,10 +1,10 @@
 /** AddOffsetsToTxn (0–4): adds a group's offsets to a transaction. Responds once that is durable. */
 
+import { groupParticipant } from "../../../cluster/membership/shard_layout.ts";
+import { type Handler, later } from "../../../network/server/handler.ts";
 import { addOffsetsToTxnRequest, addOffsetsToTxnResponse } from "../../../protocol/messages/add_offsets_to_txn.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import { groupParticipant } from "../../../cluster/membership/shard_layout.ts";
-import { type Handler, later } from "../../../network/server/handler.ts";
 import { transactionErrorFor } from "../shared/transaction_errors.ts";
 
 type Request = ValueOf<typeof addOffsetsToTxnRequest>;

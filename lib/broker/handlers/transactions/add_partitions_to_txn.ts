@@ -4,21 +4,21 @@
  * (KIP-890). @platformatic/kafka sends those as a producer, and then gets only what version 3 offers.
  */
 
-import type { Access } from "../../../security/authorization/authorizer.ts";
+import { YieldingItems } from "../../../base/async/yielding.ts";
 import { ErrorCode, KafkaError } from "../../../base/errors.ts";
+import type { TopicPartition } from "../../../base/topic_partition.ts";
+import { GROUP_SHARD_COUNT, GROUP_SHARDS } from "../../../cluster/membership/shard_layout.ts";
+import { isInternalTopic } from "../../../cluster/topics/topic_name.ts";
+import { later } from "../../../network/server/handler.ts";
 import {
   addPartitionsToTxnRequest,
   addPartitionsToTxnResponse,
 } from "../../../protocol/messages/add_partitions_to_txn.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
-import { isInternalTopic } from "../../../cluster/topics/topic_name.ts";
+import type { Access } from "../../../security/authorization/authorizer.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import { GROUP_SHARD_COUNT, GROUP_SHARDS } from "../../../cluster/membership/shard_layout.ts";
-import { later } from "../../../network/server/handler.ts";
-import { YieldingItems } from "../../../base/async/yielding.ts";
 import { transactionErrorFor } from "../shared/transaction_errors.ts";
-import type { TopicPartition } from "../../../base/topic_partition.ts";
 
 type Request = ValueOf<typeof addPartitionsToTxnRequest>;
 type Response = InputOf<typeof addPartitionsToTxnResponse>;

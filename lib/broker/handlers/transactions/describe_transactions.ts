@@ -1,17 +1,17 @@
 /** DescribeTransactions (KIP-664): the state of transactional ids, and the partitions in their transactions. */
 
-import type { Access } from "../../../security/authorization/authorizer.ts";
 import { ErrorCode } from "../../../base/errors.ts";
+import { GROUP_SHARDS } from "../../../cluster/membership/shard_layout.ts";
+import { OFFSETS_TOPIC } from "../../../cluster/topics/topic_name.ts";
 import {
   describeTransactionsRequest,
   describeTransactionsResponse,
 } from "../../../protocol/messages/describe_transactions.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
-import { OFFSETS_TOPIC } from "../../../cluster/topics/topic_name.ts";
+import type { Access } from "../../../security/authorization/authorizer.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import { RepeatedAnswers } from "../shared/repeated_keys.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import { GROUP_SHARDS } from "../../../cluster/membership/shard_layout.ts";
 
 type Request = ValueOf<typeof describeTransactionsRequest>;
 type Response = InputOf<typeof describeTransactionsResponse>;

@@ -1,9 +1,9 @@
 /** EndTxn (0–5): commits or aborts a transaction. Version 5 bumps the producer epoch and returns it (KIP-890). */
 
+import { type Handler, later } from "../../../network/server/handler.ts";
 import { endTxnRequest, endTxnResponse } from "../../../protocol/messages/end_txn.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import { type Handler, later } from "../../../network/server/handler.ts";
 import { transactionErrorFor } from "../shared/transaction_errors.ts";
 
 type Request = ValueOf<typeof endTxnRequest>;

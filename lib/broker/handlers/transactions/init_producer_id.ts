@@ -4,12 +4,12 @@
  * lib/coordinator/transactions/transaction.ts. Two-phase commit (KIP-939) is not supported.
  */
 import { ErrorCode } from "../../../base/errors.ts";
+import { later } from "../../../network/server/handler.ts";
 import { initProducerIdRequest, initProducerIdResponse } from "../../../protocol/messages/init_producer_id.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import { newProducerId } from "../../shards/transaction_coordinators.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import { later } from "../../../network/server/handler.ts";
-import { newProducerId } from "../../shards/transaction_coordinators.ts";
 import { transactionErrorFor } from "../shared/transaction_errors.ts";
 
 type Request = ValueOf<typeof initProducerIdRequest>;

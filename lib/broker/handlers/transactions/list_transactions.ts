@@ -5,9 +5,9 @@
 
 import { ErrorCode } from "../../../base/errors.ts";
 import { SubscriptionRegex } from "../../../coordinator/groups/regex/subscription_regex.ts";
+import { type Transaction, transactionStates } from "../../../coordinator/transactions/transaction.ts";
 import { listTransactionsRequest, listTransactionsResponse } from "../../../protocol/messages/list_transactions.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
-import { type Transaction, transactionStates } from "../../../coordinator/transactions/transaction.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
 

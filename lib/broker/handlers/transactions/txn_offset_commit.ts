@@ -4,19 +4,19 @@
  * first.
  */
 
-import type { Access } from "../../../security/authorization/authorizer.ts";
+import { within } from "../../../base/clock.ts";
 import { ErrorCode } from "../../../base/errors.ts";
+import { groupParticipant } from "../../../cluster/membership/shard_layout.ts";
 import type { OffsetToCommit } from "../../../coordinator/groups/coordinator.ts";
+import { later, type Reply } from "../../../network/server/handler.ts";
 import { txnOffsetCommitRequest, txnOffsetCommitResponse } from "../../../protocol/messages/txn_offset_commit.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import type { Access } from "../../../security/authorization/authorizer.ts";
+import { participate } from "../../shards/transaction_participation.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import { deniedCommit } from "../shared/offset_topics.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import { groupParticipant } from "../../../cluster/membership/shard_layout.ts";
-import { later, type Reply } from "../../../network/server/handler.ts";
 import { transactionErrorFor } from "../shared/transaction_errors.ts";
-import { participate } from "../../shards/transaction_participation.ts";
-import { within } from "../../../base/clock.ts";
 
 type Request = ValueOf<typeof txnOffsetCommitRequest>;
 type Response = InputOf<typeof txnOffsetCommitResponse>;

@@ -3,11 +3,11 @@
  * brokers, and by administrators to abort a hanging transaction.
  */
 
+import { YieldingItems } from "../../../base/async/yielding.ts";
+import { ErrorCode } from "../../../base/errors.ts";
 import { writeTxnMarkersRequest, writeTxnMarkersResponse } from "../../../protocol/messages/write_txn_markers.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
-import { YieldingItems } from "../../../base/async/yielding.ts";
 import { type EndingBroker, endLocally } from "../../shards/transaction_markers.ts";
-import { ErrorCode } from "../../../base/errors.ts";
 import type { AccessRule, CheckingHandler } from "../shared/guard.ts";
 
 type Request = ValueOf<typeof writeTxnMarkersRequest>;

@@ -28,8 +28,8 @@ import type {
 } from "./classic_requests.ts";
 import { GroupMember, type MemberMetadata, type MemberProtocol, NO_BYTES } from "./group_member.ts";
 import { InitialDelay } from "./initial_delay.ts";
-import { ReservedMemberIds } from "./reserved_member_ids.ts";
 import { type JoinReply, refusedJoin, refusedSync, type SyncReply } from "./replies.ts";
+import { ReservedMemberIds } from "./reserved_member_ids.ts";
 
 /** Limit on a group's total member metadata and, separately, on its total assignment size. */
 const MAX_GROUP_BYTES = 64 * 1024 * 1024;

@@ -8,9 +8,6 @@
  */
 
 import { ErrorCode } from "../../../base/errors.ts";
-import type { JoinRequest, LeavingMember, SyncRequest } from "../classic/classic_requests.ts";
-import { type AssignmentRules, type ConsumerGroupState } from "./consumer_group_state.ts";
-import { ConsumerMember, type ConsumerMetadata } from "./consumer_member.ts";
 import {
   CONSUMER_PROTOCOL_TYPE,
   type NamedPartitions,
@@ -18,7 +15,10 @@ import {
   subscriptionOf,
   writeAssignment,
 } from "../../../protocol/messages/consumer_protocol.ts";
+import type { JoinRequest, LeavingMember, SyncRequest } from "../classic/classic_requests.ts";
 import { type JoinReply, refusedJoin, refusedSync, type SyncReply } from "../classic/replies.ts";
+import { type AssignmentRules, type ConsumerGroupState } from "./consumer_group_state.ts";
+import { ConsumerMember, type ConsumerMetadata } from "./consumer_member.ts";
 import { PartitionsBuilder, type TopicPartitions } from "./topic_partitions.ts";
 import type { TopicView } from "./topic_view.ts";
 

@@ -9,6 +9,8 @@
 
 import { ErrorCode } from "../../../base/errors.ts";
 import { ClassicProtocolAdapter } from "./classic_protocol_adapter.ts";
+import { type AssignmentRules, type ConsumerGroupPhase, ConsumerGroupState } from "./consumer_group_state.ts";
+import { type ConsumerHeartbeat, regexProblem } from "./consumer_heartbeat.ts";
 import {
   assignmentEpoch,
   ConsumerMember,
@@ -17,8 +19,6 @@ import {
   LEAVING_EPOCH,
   STATIC_LEAVING_EPOCH,
 } from "./consumer_member.ts";
-import { type AssignmentRules, type ConsumerGroupPhase, ConsumerGroupState } from "./consumer_group_state.ts";
-import { type ConsumerHeartbeat, regexProblem } from "./consumer_heartbeat.ts";
 import {
   fencedEpoch,
   fencedInstance,

@@ -12,9 +12,9 @@
  * - `wakeMs` is never later than the next deadline.
  */
 
+import type { Assignor } from "./assignors/assignor.ts";
 import { assignByRange } from "./assignors/range.ts";
 import { assignUniformly } from "./assignors/uniform.ts";
-import type { Assignor } from "./assignors/assignor.ts";
 import {
   ConsumerMember,
   type ConsumerMetadata,

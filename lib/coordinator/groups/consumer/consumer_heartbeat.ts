@@ -1,9 +1,9 @@
 /** The heartbeat request of the consumer protocol (KIP-848), and its validation. */
 
 import { ErrorCode } from "../../../base/errors.ts";
+import { SubscriptionRegex } from "../regex/subscription_regex.ts";
 import { JOINING_EPOCH, LEAVING_EPOCH, STATIC_LEAVING_EPOCH } from "./consumer_member.ts";
 import { type GroupRefusal, refusal } from "./consumer_replies.ts";
-import { SubscriptionRegex } from "../regex/subscription_regex.ts";
 import type { TopicPartitions } from "./topic_partitions.ts";
 
 /** A heartbeat. Fields that are null or −1 are unchanged since the last one. */

@@ -3,8 +3,8 @@
  * subscription share one list.
  */
 
-import type { ConsumerMetadata } from "./consumer_member.ts";
 import { SubscriptionRegex } from "../regex/subscription_regex.ts";
+import type { ConsumerMetadata } from "./consumer_member.ts";
 import type { TopicView } from "./topic_view.ts";
 
 const NO_TOPICS: readonly string[] = [];

@@ -10,6 +10,7 @@
  * - the partition count never decreases.
  */
 
+import { isInternalTopic } from "../../../cluster/topics/topic_name.ts";
 import type { KubeObject } from "../../api.ts";
 import { suspensionOf } from "../shared/cluster_resources.ts";
 import { type ConditionStatus, notReady, statusOf } from "../shared/conditions.ts";
@@ -22,7 +23,6 @@ import {
   type TopicPolicy,
 } from "../shared/kinds.ts";
 import type { ManagedTopic, Settings, TopicRefusal } from "./topic_admin.ts";
-import { isInternalTopic } from "../../../cluster/topics/topic_name.ts";
 
 /** The next reconciliation step. */
 export type TopicAction =

@@ -7,11 +7,11 @@
  */
 
 import * as z from "zod";
+import { ErrorCode, KafkaError, type Refusal } from "../../../base/errors.ts";
+import { userPrincipal } from "../../../base/principal.ts";
 import { type CredentialChange, UserStore } from "../../../security/authentication/user_store.ts";
 import { type Acl, aclKey } from "../../../security/authorization/acl.ts";
 import { AclStore } from "../../../security/authorization/acl_store.ts";
-import { ErrorCode, KafkaError, type Refusal } from "../../../base/errors.ts";
-import { userPrincipal } from "../../../base/principal.ts";
 import { QuotaStore } from "../../../security/quotas/quota_store.ts";
 import { quotaKinds, type QuotaValues } from "../../../security/quotas/quota_table.ts";
 import {

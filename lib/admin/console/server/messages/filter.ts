@@ -1,10 +1,10 @@
 /** Filters for records. An expression is interpreted: it has no calls and no loops, and sees nothing but the record. */
 
 import jsepModule from "jsep";
+import { CommandFailure } from "../../../../base/command_errors.ts";
 import { exactJson } from "../../../../base/int64.ts";
 import type { Search } from "../../api.ts";
 import { Content, type DecodedRecord } from "./payloads.ts";
-import { CommandFailure } from "../../../../base/command_errors.ts";
 
 /** The syntax that is allowed. */
 type Node =

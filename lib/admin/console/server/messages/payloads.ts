@@ -1,9 +1,9 @@
 /** Makes records readable: recognizes text, JSON, and data with a registered schema. */
 
 import { Buffer, isUtf8 } from "node:buffer";
-import type { ReadRecord } from "../../../../network/client/record_reader.ts";
 import { parseExactJson } from "../../../../base/int64.ts";
 import { errorText } from "../../../../base/observability/logger.ts";
+import type { ReadRecord } from "../../../../network/client/record_reader.ts";
 import type { Message, Payload } from "../../api.ts";
 import type { SchemaRegistry } from "./schema_registry.ts";
 

@@ -6,14 +6,14 @@
  * record.
  */
 
+import { type Clock, sleep } from "../../../../base/clock.ts";
+import { CommandFailure } from "../../../../base/command_errors.ts";
 import type { Leaders } from "../../../../network/client/leaders.ts";
 import { type Position, type ReadRecord, RecordReader } from "../../../../network/client/record_reader.ts";
-import { type Clock, sleep } from "../../../../base/clock.ts";
 import type { Message, OffsetRange, Search, SearchEvent, TopicPartition } from "../../api.ts";
 import { recordFilter } from "./filter.ts";
 import { decodeRecord, messageOf } from "./payloads.ts";
 import type { SchemaRegistry } from "./schema_registry.ts";
-import { CommandFailure } from "../../../../base/command_errors.ts";
 
 const PAGE = 50;
 const BUDGET = { ms: 15_000, bytes: 1 << 30 };

@@ -1,7 +1,8 @@
 /** Users and ACLs. */
 
 import * as z from "zod";
-import { servedAcls } from "../../../operations/acls.ts";
+import { ErrorCode } from "../../../../base/errors.ts";
+import { Refused } from "../../../../network/client/refused.ts";
 import {
   operationCodes,
   patternCodes,
@@ -9,10 +10,9 @@ import {
   resourceCodes,
 } from "../../../../security/authorization/acl.ts";
 import { AclTable } from "../../../../security/authorization/acl_table.ts";
-import { ErrorCode } from "../../../../base/errors.ts";
-import { byName, change, query, text } from "./operation.ts";
+import { servedAcls } from "../../../operations/acls.ts";
 import { servedUsers, storePassword } from "../../../operations/users.ts";
-import { Refused } from "../../../../network/client/refused.ts";
+import { byName, change, query, text } from "./operation.ts";
 
 function nameIn<Name extends string>(codes: Record<Name, number>) {
   return z.literal(Object.keys(codes) as Name[]);

@@ -1,20 +1,20 @@
 /** Brokers, moves and the volume. The gateway checks the right to drain and to rebalance. */
 
 import * as z from "zod";
+import { version } from "../../../../base/version.ts";
+import { cancelDrain, requestDrain } from "../../../../cluster/controller/drain_requests.ts";
+import { writeBalancePolicy } from "../../../../cluster/membership/balance_policy.ts";
+import { nodeIdOf } from "../../../../cluster/membership/broker_record.ts";
+import { brokerIdOf } from "../../../../cluster/membership/worker_ids.ts";
 import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
+import { realDisk } from "../../../../volume/disk/real_disk.ts";
+import { planRebalance } from "../../../operations/rebalance.ts";
 import { servedBrokers } from "../../../operations/served_cluster.ts";
 import { checkDrainable, readVolume, type VolumeCluster } from "../../../operations/volume.ts";
-import { version } from "../../../../base/version.ts";
-import { writeBalancePolicy } from "../../../../cluster/membership/balance_policy.ts";
-import { brokerIdOf } from "../../../../cluster/membership/worker_ids.ts";
-import { nodeIdOf } from "../../../../cluster/membership/broker_record.ts";
-import { cancelDrain, requestDrain } from "../../../../cluster/controller/drain_requests.ts";
-import { realDisk } from "../../../../volume/disk/real_disk.ts";
 import type { Cluster, Volume } from "../../api.ts";
 import { known, totalRates } from "../measurements.ts";
 import type { Visitor } from "../visitor.ts";
 import { byName, change, describeCluster, index, query } from "./operation.ts";
-import { planRebalance } from "../../../operations/rebalance.ts";
 
 const order = { by: z.enum(["count", "load"]).optional(), release: z.boolean() };
 

@@ -1,13 +1,13 @@
 /** Groups, their lag and their offsets. */
 
 import * as z from "zod";
+import { groupReport } from "../../../operations/group_report.ts";
 import { deleteGroup, listGroups } from "../../../operations/groups.ts";
 import { existingTopics, partitionsOf } from "../../../operations/partitions.ts";
+import { commitResets, committedOf, planResets, refuseActive } from "../../../operations/reset_offsets.ts";
 import { brokerStatus } from "../../../operations/status.ts";
 import { known } from "../measurements.ts";
 import { change, list, offset, query, text, topicPartition } from "./operation.ts";
-import { groupReport } from "../../../operations/group_report.ts";
-import { commitResets, committedOf, planResets, refuseActive } from "../../../operations/reset_offsets.ts";
 
 const reset = {
   group: text,

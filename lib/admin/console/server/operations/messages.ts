@@ -1,9 +1,9 @@
 /** Reading and writing messages. */
 
 import * as z from "zod";
+import { systemRandom } from "../../../../base/clock.ts";
 import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
 import { RecordWriter } from "../../../../network/client/record_writer.ts";
-import { systemRandom } from "../../../../base/clock.ts";
 import type { SearchEvent } from "../../api.ts";
 import { SchemaRegistry } from "../messages/schema_registry.ts";
 import { readMessage, searchEvents, type Source } from "../messages/search.ts";

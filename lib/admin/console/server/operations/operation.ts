@@ -2,8 +2,8 @@
 
 import * as z from "zod";
 import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
-import { operationBits } from "../../../../security/authorization/acl.ts";
 import { describeClusterRequest, describeClusterResponse } from "../../../../protocol/messages/describe_cluster.ts";
+import { operationBits } from "../../../../security/authorization/acl.ts";
 import type { Changes, Input, Output, Queries, Right } from "../../api.ts";
 import type { Visitor } from "../visitor.ts";
 

@@ -1,20 +1,20 @@
 /** Topics and settings. Nothing is asked that the user may not know, since each refusal goes to the audit trail. */
 
-import { EARLIEST, LATEST, offsetsAt } from "../../../../network/client/offsets.ts";
 import * as z from "zod";
 import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
-import { alterConfigs, describeConfigs, ResourceType } from "../../../operations/configs.ts";
+import { EARLIEST, LATEST, offsetsAt } from "../../../../network/client/offsets.ts";
+import { Refused } from "../../../../network/client/refused.ts";
 import { createPartitionsRequest, createPartitionsResponse } from "../../../../protocol/messages/create_partitions.ts";
 import { createTopicsRequest, createTopicsResponse } from "../../../../protocol/messages/create_topics.ts";
 import { deleteTopicsRequest, deleteTopicsResponse } from "../../../../protocol/messages/delete_topics.ts";
 import { describeConfigsRequest, describeConfigsResponse } from "../../../../protocol/messages/describe_configs.ts";
 import { metadataRequest, metadataResponse } from "../../../../protocol/messages/metadata.ts";
 import { ZERO_UUID } from "../../../../protocol/schema.ts";
+import { alterConfigs, describeConfigs, ResourceType } from "../../../operations/configs.ts";
 import type { Retention, Topic } from "../../api.ts";
 import { known, totalRates } from "../measurements.ts";
 import type { Visitor } from "../visitor.ts";
 import { byName, change, index, list, query, rightsOf, text, textsByName } from "./operation.ts";
-import { Refused } from "../../../../network/client/refused.ts";
 
 const owner = { kind: z.enum(["topic", "broker"]), name: text };
 

@@ -1,10 +1,10 @@
 /** Open and hanging transactions. */
 
+import { abortHanging, hangingIn } from "../../../operations/hanging_transactions.ts";
 import { partitionsOf } from "../../../operations/partitions.ts";
 import { describeTransaction, fenceProducer, listTransactions } from "../../../operations/transactions.ts";
 import type { Transaction } from "../../api.ts";
 import { change, offset, query, text, topicPartition } from "./operation.ts";
-import { abortHanging, hangingIn } from "../../../operations/hanging_transactions.ts";
 
 export const transactions = {
   transactions: query({}, async (_, client) => {
