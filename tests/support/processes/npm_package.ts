@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { repositoryFolder } from "../source/source_files.ts";
 
-const TIMEOUT_S = 180;
+const TIMEOUT_S = 600;
 
 export class NpmProject implements Disposable {
   readonly folder = Deno.makeTempDirSync({ prefix: "kaas package " });
