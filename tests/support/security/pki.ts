@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { isAvailable, succeeds } from "../processes/programs.ts";
 
-export const hasOpenssl = isAvailable("openssl", succeeds("openssl", "version"));
+export const hasOpenssl = () => isAvailable("openssl", succeeds("openssl", "version"));
 
 /** The extensions of an authority. */
 export const AUTHORITY = ["basicConstraints=critical,CA:TRUE", "keyUsage=keyCertSign,cRLSign"];

@@ -109,7 +109,8 @@ export function securityTest(
   test: (pki: Pki, t: Deno.TestContext) => void | Promise<void>,
   ...parts: Part[]
 ): void {
-  const ignore = !hasOpenssl || !brokersAreOwned || !brokerIsKaas || parts.some((part) => clientCommand(part) === null);
+  const ignore = !hasOpenssl() || !brokersAreOwned || !brokerIsKaas ||
+    parts.some((part) => clientCommand(part) === null);
   Deno.test({ name, ignore }, async (t) => {
     using pki = new Pki();
     await test(pki, t);
