@@ -26,7 +26,7 @@ const options = {
   pauses: args.includes("--pauses") || tier === "soak",
 };
 // Tests in real time often wait, so more of them run than there are cores.
-const concurrency = Number(args.find((arg) => arg.startsWith("--jobs="))?.split("=")[1] ?? cores + 1);
+const concurrency = Number(args.find((arg) => arg.startsWith("--jobs="))?.split("=")[1] ?? cores + 2);
 const jobs = planJobs(args.includes("--rest") ? "rest" : tier as Tier, paths);
 const results: Result[] = [];
 

@@ -48,6 +48,7 @@ export class BrokerConnections {
     // If an earlier request's attempt to connect fails, this request makes its own.
     if (shared?.isReady === false) await shared.ready(TIMEOUT_MS).catch(() => {});
     const timeoutMs = deadlineMs - clock.monotonicMs();
+    if (timeoutMs <= 0) return null;
     return await this.#connectionTo(nodeId)?.call(request, response, input, { version, timeoutMs }).catch(() => null) ??
       null;
   }

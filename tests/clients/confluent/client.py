@@ -1,7 +1,7 @@
 """Drives confluent-kafka (librdkafka).
 
 Reads one JSON command a line, runs each in a thread of its own and prints its events and its end. The commands are
-described in tests/support/client_process.ts. The bootstrap address is the only argument.
+described in tests/support/processes/client_process.ts. The bootstrap address is the only argument.
 """
 
 import base64

@@ -1,4 +1,4 @@
-// Drives kafkajs. Commands come as JSON lines, as described in tests/support/client_process.ts.
+// Drives kafkajs. Commands come as JSON lines, as described in tests/support/processes/client_process.ts.
 // Arguments: the folder whose node_modules holds the client, and the bootstrap address.
 //
 // kafkajs reads by group only. A consumer without a group, as `consume` and `offset` want it, is made of the same

@@ -1,4 +1,4 @@
-// Drives @platformatic/kafka. Commands come as JSON lines, as described in tests/support/client_process.ts.
+// Drives @platformatic/kafka. Commands come as JSON lines, as described in tests/support/processes/client_process.ts.
 // Arguments: the folder whose node_modules holds the client, and the bootstrap address.
 
 import { createRequire } from "node:module";
