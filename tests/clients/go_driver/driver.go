@@ -1,5 +1,5 @@
 // Package driver is what the Go clients share: JSON lines in and out, and records as the commands describe them.
-// The commands themselves are described in tests/support/client_process.ts.
+// The commands themselves are described in tests/support/processes/client_process.ts.
 package driver
 
 import (

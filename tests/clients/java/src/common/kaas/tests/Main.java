@@ -11,7 +11,7 @@ import org.apache.kafka.common.protocol.Errors;
 
 /**
  * Drives Kafka's Java client: reads one JSON command a line, runs each in a thread of its own and prints its events and
- * its end. The commands are described in tests/support/client_process.ts. The bootstrap address is the only argument.
+ * its end. The commands are described in tests/support/processes/client_process.ts. The bootstrap address is the only argument.
  */
 public final class Main {
   /** How to stop the commands that run until they are told to. */
