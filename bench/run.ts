@@ -2,6 +2,7 @@
  * `deno task bench`: kaas beside Apache Kafka, in the same run, on the same disk. See bench/README.md.
  *
  *     deno task bench [--rounds N] [--warmup N] [--only REGEX] [--baseline FILE] [--relaxed | --transactions] [--write]
+ *     deno task bench nfs …    see cluster/nfs.ts
  *
  * Prints Markdown; `--write` puts it into bench/results.md as well, with the machine that it was measured on. Every
  * broker, and every folder, is gone when it ends, also after Ctrl-C.
@@ -124,4 +125,5 @@ async function compare(
   return await output(compare, [...args, ...chosen.flatMap((s) => ["--scenario", s]), ...targets], { mayFail: true });
 }
 
-await main();
+if (Deno.args[0] === "nfs") await (await import("./cluster/nfs.ts")).measureNfs(Deno.args.slice(1));
+else await main();
