@@ -107,6 +107,11 @@ export interface Disk {
   space(path: string): Promise<{ freeBytes: number; totalBytes: number }>;
 }
 
+/** The part of a {@link Disk} that changes nothing. */
+export interface ReadOnlyDisk extends Pick<Disk, "list" | "stat" | "readFile"> {
+  open(path: string, mode: "read"): Promise<FileHandle>;
+}
+
 /** A `catch` handler for operations that are retried later anyway. Rethrows everything but a {@link DiskError}. */
 export function ignoreDiskError(error: unknown): void {
   if (!(error instanceof DiskError)) throw error;

@@ -1,7 +1,7 @@
 /**
  * Serializes the changes of cluster state (topics, settings, quotas) across all processes on a volume.
  *
- * A process creates a *claim*, a folder with a unique name in `DATA/__cluster/changes/`, and then lists the claims. It
+ * A process creates a *claim*, an {@link OwnerFolder} in `DATA/__cluster/changes/`, and then lists the claims. It
  * holds the lock if its own is the only one. Of two processes, the later one always sees the claim of the earlier.
  *
  * A change reads the current state, and commits with a rename that passes through the claim ({@link Fence}). Once the
@@ -15,6 +15,7 @@ import { ErrorCode, type Refusal, refuse } from "../../base/errors.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import { type Disk, DiskError, type Entry, ignoreDiskError } from "../disk/disk.ts";
 import { listUncached } from "../disk/list_uncached.ts";
+import { OwnerFolder } from "../fence.ts";
 
 /** The folder in the data folder whose content awaits removal. */
 export const DELETED_FOLDER = ".deleted";
@@ -229,10 +230,8 @@ export class ChangeLock {
       async rename(from, to, label = "") {
         if (clock.monotonicMs() > deadlineMs) throw new ChangeTimeoutError(claim.path);
         deadlineMs = Infinity;
-        const transit = `${claim.path}/${random.uuid()}${label}`;
         try {
-          await disk.rename(from, transit);
-          await disk.rename(transit, to);
+          await new OwnerFolder(disk, claim.path).move(from, to, `${random.uuid()}${label}`);
         } catch (error) {
           throw isMissing(error) ? new ChangeTimeoutError(claim.path) : error;
         }
@@ -241,27 +240,9 @@ export class ChangeLock {
     };
   }
 
-  /** Removes a claim. Renaming it would not fence an NFS client, which addresses folders by handle. */
-  async #remove(path: string): Promise<void> {
+  #remove(claim: string): Promise<void> {
     const { disk, dataFolder } = this.options;
-    const deleted = `${dataFolder}/${DELETED_FOLDER}`;
-    for (;;) {
-      try {
-        return await disk.remove(path);
-      } catch (error) {
-        if (isMissing(error)) return;
-        if (!(error instanceof DiskError && (error.kind === "not-empty" || error.kind === "exists"))) throw error;
-      }
-      // Move the contents away: a recursive removal could empty a topic that the holder can still rename into place.
-      await disk.makeFolder(deleted);
-      try {
-        for (const { name } of await listUncached(disk, path)) {
-          await disk.rename(`${path}/${name}`, `${deleted}/${name}`);
-        }
-      } catch (error) {
-        if (!isMissing(error)) throw error;
-      }
-    }
+    return new OwnerFolder(disk, claim).revoke(`${dataFolder}/${DELETED_FOLDER}`);
   }
 }
 

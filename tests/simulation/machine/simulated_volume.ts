@@ -162,6 +162,8 @@ function keepSectors(stable: Content, change: Change, random: SeededRandom): voi
 export class FolderNode {
   readonly kind = "folder";
   modifiedMs = 0;
+  /** Whether the folder was removed. A rename keeps its handles valid. */
+  isRemoved = false;
   readonly current = new Map<string, Node>();
   readonly stable = new Map<string, Node>();
 }
@@ -242,6 +244,9 @@ export class Volume {
   }
 
   #change(change: NameChange): void {
+    const { folder, name } = change.to ?? change.from!;
+    const unlinked = folder.current.get(name);
+    if (unlinked?.kind === "folder") unlinked.isRemoved = true;
     apply(change, "current");
     this.#waiting.push(change);
   }
