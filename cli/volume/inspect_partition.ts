@@ -16,7 +16,6 @@ import {
   type PartitionVerification,
   verifyPartition,
 } from "../../lib/storage/inspection/partition_verification.ts";
-import { DamagedFileError } from "../../lib/volume/disk/atomic_replace.ts";
 import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import type { CommandContext, EndWith } from "../command_context.ts";
@@ -25,6 +24,7 @@ import { ProgressBar } from "../progress_bar.ts";
 import type { Terminal } from "../terminal.ts";
 import { sizeText, textTable } from "../text_table.ts";
 import { checkFormat } from "./data_folder.ts";
+import { DamagedFileError } from "../../lib/volume/disk/json_file.ts";
 
 export function inspectPartitionCommand(context: CommandContext, endWith: EndWith) {
   return new Command("inspect-partition")
@@ -79,12 +79,10 @@ async function directoryOf(homeDirectory: string): Promise<string> {
   const [home, topic] = [match[1] ?? ".", match[2]];
   await checkFormat(home);
   try {
-    const file = idFile(realDisk, `${home}/${topic}`);
-    const id = await file.read();
-    if (id === "missing") return homeDirectory;
-    if (id === "damaged") throw new DamagedFileError(file.path);
+    const id = await idFile(realDisk, `${home}/${topic}`).readOrThrow();
+    if (id === null) return homeDirectory;
     const folders = await DataFolders.known(realDisk, home, silentLogger);
-    return (await folders.locate(homeDirectory, id.value.topicId)).directory;
+    return (await folders.locate(homeDirectory, id.topicId)).directory;
   } catch (error) {
     if (!(error instanceof DamagedFileError)) throw error;
     throw new CommandFailure(errorText(error));

@@ -3,7 +3,6 @@ import { repeat, type Timer } from "../base/clock.ts";
 import { inOrder, type Part, polling } from "../base/lifecycle.ts";
 import { removeAbandonedTemporaries } from "../cluster/membership/abandoned_temporaries.ts";
 import { readExternalAddresses } from "../cluster/membership/external_addresses.ts";
-import { DamagedFileError } from "../volume/disk/atomic_replace.ts";
 import { DiskError, ignoreDiskError } from "../volume/disk/disk.ts";
 import type { Internals } from "./instruments.ts";
 import type { LeadingPart } from "./leading_part.ts";
@@ -11,6 +10,7 @@ import type { ClusterNodeOptions } from "./node_options.ts";
 import { LogMaintenance } from "./partitions/log_maintenance.ts";
 import { PartitionLoad } from "./partitions/partition_load.ts";
 import type { SessionPart } from "./session_part.ts";
+import { DamagedFileError } from "../volume/disk/json_file.ts";
 
 /** Interval between sweeps for the files of deleted topics, abandoned temporary files and damaged topic files. */
 const SWEEP_INTERVAL_MS = 300_000;

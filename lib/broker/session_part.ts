@@ -10,10 +10,11 @@ import type { LeaseWatch } from "../cluster/membership/lease_watch.ts";
 import { Membership } from "../cluster/membership/membership.ts";
 import { listenerSecurities } from "../config/listener_security.ts";
 import type { BrokerConnections } from "../network/client/broker_connections.ts";
-import type { JsonFile } from "../volume/disk/atomic_replace.ts";
 import type { ClusterNodeOptions } from "./node_options.ts";
 import { AssignmentView } from "./partitions/assignment_view.ts";
 import { ClusterView } from "./partitions/cluster_view.ts";
+import { JsonFile } from "../volume/disk/json_file.ts";
+import { ignoreDiskError } from "../volume/disk/disk.ts";
 
 /** The session and the cluster view. `stop` ends the session. */
 export interface SessionPart extends Part {
@@ -57,9 +58,9 @@ export async function sessionPart(options: ClusterNodeOptions): Promise<SessionP
   const { nodeId } = membership;
   const volume = { disk, clock, dataFolder, machine, locks, nodeId, durationMs };
   const brokers = watchBrokers(volume);
-  const file = new AssignmentFile(disk, `${dataFolder}/__cluster`, clock);
+  const file = new AssignmentFile(disk, `${dataFolder}/__cluster`);
   // The previous leaders. A damaged file is ignored here; the controller reports it.
-  const before = await file.read().catch(() => null);
+  const before = (await file.read().catch(ignoreDiskError))?.value ?? null;
   const assignment = new AssignmentView(membership.name, before);
   const requests = new ControllerRequests(membership);
   const cluster = new ClusterView(nodeId, brokers, assignment, requests, clock);

@@ -4,8 +4,9 @@
  */
 
 import assert from "node:assert/strict";
-import { readJson, replaceFile, replaceJson } from "../../lib/volume/disk/atomic_replace.ts";
+import { replaceFile } from "../../lib/volume/disk/atomic_replace.ts";
 import { type Disk, DiskError, type DiskErrorKind } from "../../lib/volume/disk/disk.ts";
+import { readJson, replaceJson } from "../support/volumes/json_files.ts";
 
 /** A disk, and an empty folder on it that is the test's own. */
 export interface DiskUnderTest {

@@ -7,7 +7,6 @@ import { CommandFailure } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
 import { errorText } from "../../../lib/base/observability/logger.ts";
 import { type BalancePolicy, writeBalancePolicy } from "../../../lib/cluster/membership/balance_policy.ts";
-import { DamagedFileError } from "../../../lib/volume/disk/atomic_replace.ts";
 import { DiskError } from "../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import type { CommandContext } from "../../command_context.ts";
@@ -15,6 +14,7 @@ import { ProgressBar } from "../../progress_bar.ts";
 import { dataFolderOf } from "../../volume/data_folder.ts";
 import { say, table } from "../connected.ts";
 import type { VolumeOptions } from "./cluster_actions.ts";
+import { DamagedFileError } from "../../../lib/volume/disk/json_file.ts";
 
 export interface RebalanceOptions extends VolumeOptions {
   readonly by?: BalancePolicy["by"] | undefined;

@@ -9,9 +9,9 @@ import { type BrokerRecord, parseBrokerRecord } from "../../cluster/membership/b
 import { reportBroker, type ReportedBroker } from "../../cluster/membership/cluster_report.ts";
 import { type LeaseRecord, parseLease } from "../../cluster/membership/lease.ts";
 import { brokerIdOf, retiredWorkers, workerOf } from "../../cluster/membership/worker_ids.ts";
-import { DamagedFileError, readJson } from "../../volume/disk/atomic_replace.ts";
 import { DiskError } from "../../volume/disk/disk.ts";
 import { realDisk } from "../../volume/disk/real_disk.ts";
+import { DamagedFileError, JsonFile } from "../../volume/disk/json_file.ts";
 
 /** The cluster state recorded on the volume. */
 export interface VolumeCluster {
@@ -28,7 +28,7 @@ export async function readVolume(dataFolder: string, { watch }: { readonly watch
     const first = await brokerRecords(dataFolder);
     const renewed = watch ? await watchRenewals(dataFolder, first) : new Set<number>();
     const [controller, assignment, drains] = await Promise.all([
-      readJson(realDisk, `${dataFolder}/__cluster/controller.lease`, parseLease),
+      new JsonFile(realDisk, `${dataFolder}/__cluster/controller.lease`, parseLease).readOrThrow(),
       readAssignment(dataFolder),
       readDrainRequests(realDisk, dataFolder),
     ]);
@@ -47,7 +47,7 @@ export async function readVolume(dataFolder: string, { watch }: { readonly watch
 
 /** Reads only the assignment. @throws {DiskError} */
 export function readAssignment(dataFolder: string): Promise<Assignment | null> {
-  return readJson(realDisk, `${dataFolder}/__cluster/assignment.json`, parseAssignment);
+  return new JsonFile(realDisk, `${dataFolder}/__cluster/assignment.json`, parseAssignment).readOrThrow();
 }
 
 async function brokerRecords(dataFolder: string): Promise<BrokerRecord[]> {
@@ -55,7 +55,7 @@ async function brokerRecords(dataFolder: string): Promise<BrokerRecord[]> {
   const records: BrokerRecord[] = [];
   for (const { name } of await realDisk.list(folder)) {
     if (!/^\d+\.json$/.test(name)) continue;
-    const record = await readJson(realDisk, `${folder}/${name}`, parseBrokerRecord);
+    const record = await new JsonFile(realDisk, `${folder}/${name}`, parseBrokerRecord).readOrThrow();
     if (record !== null) records.push(record);
   }
   const retired = retiredWorkers(records);

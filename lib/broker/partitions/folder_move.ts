@@ -19,7 +19,6 @@ import { temporaryPath } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError, type Entry, ignoreDiskError, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
 import { fenceTemporaries } from "../../volume/disk/fence.ts";
-import { listUncached } from "../../volume/disk/list_uncached.ts";
 
 export interface FolderMoveOptions {
   readonly disk: Disk;
@@ -77,7 +76,7 @@ export async function moveToFolder(options: FolderMoveOptions): Promise<void> {
   // Leftovers of an earlier move could be mistaken for a later leader's writes.
   await settle(options, from.folder);
   if (from.folder === folder) return;
-  if (!isOpen) await listUncached(disk, from.directory);
+  if (!isOpen) await disk.list(from.directory);
   if (folder !== null) await folders.makeDirectory(folder, homeDirectory, topicId);
   const directory = await folders.directoryIn(folder, homeDirectory, topicId);
   await changing(options, directory, async (copy) => {
@@ -137,7 +136,7 @@ async function changing(
   change: (copy: FolderCopy) => Promise<void>,
 ): Promise<void> {
   const { disk } = options;
-  const earlier = await listUncached(disk, directory);
+  const earlier = await disk.list(directory);
   const staging = temporaryPath(disk, `${directory}/move`);
   await disk.makeFolder(staging, { parents: false });
   try {
@@ -198,7 +197,7 @@ class FolderCopy {
     const present = new Set<string>();
     const listed = await disk.list(from);
     // Deno 2.6 reports a folder that cannot be read as empty. The uncached listing notices that.
-    for (const { name } of (listed.length > 0 ? listed : await listUncached(disk, from)).filter(isLogFile)) {
+    for (const { name } of (listed.length > 0 ? listed : await disk.list(from)).filter(isLogFile)) {
       try {
         const { size, modifiedMs } = await disk.stat(`${from}/${name}`);
         present.add(name);
@@ -234,7 +233,7 @@ class FolderCopy {
   /** Removes the files that are not part of the copy. */
   async removeOthers(): Promise<void> {
     const { disk } = this.options;
-    for (const { name } of (await listUncached(disk, this.directory)).filter(isLogFile)) {
+    for (const { name } of (await disk.list(this.directory)).filter(isLogFile)) {
       if (this.#files.has(name)) continue;
       await this.#rename(`${this.directory}/${name}`, `${this.staging}/${name}`);
       await disk.remove(`${this.staging}/${name}`);

@@ -25,7 +25,6 @@ import { PartitionLog } from "../../storage/partition_log.ts";
 import type { Handover } from "../../storage/takeover/takeover.ts";
 import { closedSize } from "../../storage/unopened_log.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
-import type { Freshness } from "../../volume/disk/list_uncached.ts";
 import type { FolderSpace } from "../../volume/isolation/folder_space.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import type { PartitionStates, PartitionStatus } from "./partition_states.ts";
@@ -141,7 +140,7 @@ export class Partition implements ReadablePartition {
     return this.#directory ??= directory;
   }
 
-  async #locate(freshness: Freshness): Promise<string> {
+  async #locate(freshness: "cached" | "current"): Promise<string> {
     if (this.topicId === null) return this.folder;
     return (await this.options.folders?.locate(this.folder, this.topicId, freshness))?.directory ?? this.folder;
   }

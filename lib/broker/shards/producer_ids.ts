@@ -15,10 +15,10 @@ import * as z from "zod";
 import { assert } from "../../base/errors.ts";
 import { brokerName } from "../../cluster/membership/broker_record.ts";
 import { LeaseMarks } from "../../cluster/membership/lease_marks.ts";
-import { nullIfDamaged, readJson, replaceJson } from "../../volume/disk/atomic_replace.ts";
-import { type Disk } from "../../volume/disk/disk.ts";
+import type { Disk } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
+import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 
 const BLOCK_IDS = 1000;
 const IDS_PER_NODE = 2 ** 40;
@@ -55,8 +55,9 @@ export class ProducerIds {
   async #reserve(): Promise<void> {
     const path = `${this.folder}/${brokerName(this.nodeId)}.json`;
     await makeDurableFolder(this.disk, this.folder);
-    const found = await readJson(this.disk, path, (json) => fileSchema.parse(json))
-      .catch((error) => nullIfDamaged(error) ?? { nextBlock: 0, shared: true });
+    const file = new JsonFile(this.disk, path, fileSchema.parse);
+    const content = await file.read();
+    const found = content.kind === "damaged" ? { nextBlock: 0, shared: true } : content.value;
     if (found?.shared && this.#base !== 0) this.#base = this.#next = this.#blockEnd = 0;
     const claims = new LeaseMarks(this.disk, path);
     let first: number;
@@ -65,7 +66,7 @@ export class ProducerIds {
       const isInsideRange = first > FIRST_SHARED_ID && (first - FIRST_SHARED_ID) % RANGE_IDS !== 0;
       if (this.#base === 0 && !isInsideRange) first = await this.#claimRange();
     } while (!await claims.claim(first + BLOCK_IDS) || await claims.isChallenged(first + BLOCK_IDS));
-    await replaceJson(this.disk, path, { ...found, nextBlock: first + BLOCK_IDS });
+    await file.write(unfenced(this.disk), { ...found, nextBlock: first + BLOCK_IDS });
     await claims.removeBelow(first + BLOCK_IDS);
     this.#next = first;
     this.#blockEnd = first + BLOCK_IDS;

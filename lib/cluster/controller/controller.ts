@@ -15,10 +15,9 @@
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { atNextTick, type Clock, sleep } from "../../base/clock.ts";
 import { partitionKey } from "../../base/topic_partition.ts";
-import { DamagedFileError, type JsonFile } from "../../volume/disk/atomic_replace.ts";
+import { replaceFiles } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { fenceTemporaries } from "../../volume/disk/fence.ts";
-import { listUncached } from "../../volume/disk/list_uncached.ts";
 import { type Assignment, isLater } from "../membership/assignment.ts";
 import { AssignmentFile } from "../membership/assignment_file.ts";
 import type { PartitionLoads } from "../membership/broker_load.ts";
@@ -31,6 +30,7 @@ import { brokerIdOf, byBroker, retiredWorkers } from "../membership/worker_ids.t
 import { planAssignment, type PlannedTopic } from "./assignment_plan.ts";
 import { PlanSchedule } from "./plan_schedule.ts";
 import { type OperatorRequests, PlanningInputs } from "./planning_inputs.ts";
+import { DamagedFileError, JsonFile } from "../../volume/disk/json_file.ts";
 
 /** The topics on the volume. */
 export interface TopicSource {
@@ -111,7 +111,7 @@ export class Controller {
   readonly #file: JsonFile<Assignment>;
 
   constructor(private readonly options: ControllerOptions) {
-    this.#file = options.file ?? new AssignmentFile(options.disk, options.folder, options.clock);
+    this.#file = options.file ?? new AssignmentFile(options.disk, options.folder);
     this.#inputs = new PlanningInputs(options);
   }
 
@@ -197,7 +197,6 @@ export class Controller {
         if (current === undefined || clock.monotonicMs() - verifiedAtMs >= VERIFY_INTERVAL_MS) {
           if (verifiedAtMs === -Infinity) await this.#fencePredecessors();
           const verified = await this.#verified(current, lease);
-          await this.#findBrokersOf(verified);
           if (verifiedAtMs === -Infinity) this.#inputs.inherit(verified);
           current = verified;
           verifiedAtMs = clock.monotonicMs();
@@ -245,14 +244,6 @@ export class Controller {
     return brokers.pollIntervalMs(live.size === 1 ? LEASE_POLL_MS : POLL_INTERVAL_MS);
   }
 
-  /** Bypasses the cache if the listing lacks an assigned broker, which would otherwise be treated as dead. */
-  async #findBrokersOf(assignment: Assignment | null): Promise<void> {
-    const seen = new Set(this.#brokers().map(({ record }) => brokerName(record.nodeId)));
-    if (assignment?.brokers.some(({ id }) => !seen.has(id))) {
-      await this.options.brokers.observe({ bypassesCache: true });
-    }
-  }
-
   /** Returns the assignment on the volume. Rewrites ours if it was lost or a deposed controller overwrote it. */
   async #verified(known: Assignment | null | undefined, lease: HeldLease): Promise<Assignment | null> {
     const found = await this.#read();
@@ -272,26 +263,29 @@ export class Controller {
 
   async #fencePredecessors(): Promise<void> {
     const { disk, folder } = this.options;
-    const entries = await listUncached(disk, folder);
+    const entries = await disk.list(folder);
     await fenceTemporaries(disk, folder, entries.filter(({ name }) => name.startsWith(".assignment.json.")));
   }
 
   /** Replaces the assignment durably. The lease is checked when the temporary file exists. @throws {DiskError} */
   #write(assignment: Assignment, lease: HeldLease): Promise<void> {
-    return this.#file.write(assignment, {
-      rename: async (from, to) => {
-        if (!await lease.confirm() || await lease.isTaken()) {
-          throw new DiskError("stale", "replace without the controller lease", to);
-        }
-        await this.options.disk.rename(from, to);
-      },
-    });
+    return this.#file.write({
+      replace: (files) =>
+        replaceFiles(this.options.disk, files, undefined, {
+          rename: async (from, to) => {
+            if (!await lease.confirm() || await lease.isTaken()) {
+              throw new DiskError("stale", "replace without the controller lease", to);
+            }
+            await this.options.disk.rename(from, to);
+          },
+        }),
+    }, assignment);
   }
 
   /** Reads the file. `assignment` is null if it is missing or damaged. */
   async #read(): Promise<{ readonly assignment: Assignment | null; readonly damage: DamagedFileError | null }> {
     try {
-      return { assignment: await this.#file.read(), damage: null };
+      return { assignment: await this.#file.readOrThrow(), damage: null };
     } catch (error) {
       if (!(error instanceof DamagedFileError)) throw error;
       return { assignment: null, damage: error };

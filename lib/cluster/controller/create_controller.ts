@@ -5,9 +5,8 @@
 import type { Clock, Random } from "../../base/clock.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
 import { parseSegmentFileName } from "../../partition_state.ts";
-import type { JsonFile } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
-import { type MachineIdentity, type MachineLocks } from "../../volume/disk/machine.ts";
+import type { MachineIdentity, MachineLocks } from "../../volume/disk/machine.ts";
 import type { Assignment } from "../membership/assignment.ts";
 import { lastAssignment } from "../membership/assignment_file.ts";
 import { readBalancePolicy } from "../membership/balance_policy.ts";
@@ -21,6 +20,7 @@ import type { DataFolders } from "../topics/data_folders.ts";
 import { stateOf, type Topics } from "../topics/topic_registry.ts";
 import { Controller } from "./controller.ts";
 import { readDrainRequests } from "./drain_requests.ts";
+import type { JsonFile } from "../../volume/disk/json_file.ts";
 
 /** A process's identity and its access to the volume. */
 export interface VolumeView {

@@ -2,9 +2,10 @@
  * Drain requests: one file per broker in `DATA/__cluster/drains`. A request survives restarts until it is cancelled.
  */
 import * as z from "zod";
-import { DamagedFileError, readJson, replaceJson } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
+import { listIfExists } from "../../volume/disk/list_if_exists.ts";
+import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 
 const requestSchema = z.looseObject({ partitionTimeoutMs: z.number().positive().optional() });
 
@@ -23,26 +24,16 @@ function folderOf(dataFolder: string): string {
 /** Reads the requests by node id. A damaged file counts as a request with default options. @throws {DiskError} */
 export async function readDrainRequests(disk: Disk, dataFolder: string): Promise<ReadonlyMap<number, DrainRequest>> {
   const requests = new Map<number, DrainRequest>();
-  try {
-    for (const { name } of await disk.list(folderOf(dataFolder))) {
-      const nodeId = REQUEST_NAME.exec(name)?.[1];
-      if (nodeId !== undefined) {
-        requests.set(Number(nodeId), await readRequest(disk, `${folderOf(dataFolder)}/${name}`));
-      }
-    }
-  } catch (error) {
-    if (!(error instanceof DiskError) || error.kind !== "not-found") throw error;
+  for (const { name } of await listIfExists(disk, folderOf(dataFolder))) {
+    if (!REQUEST_NAME.test(name)) continue;
+    const { kind, value = {} } = await fileOf(disk, dataFolder, parseInt(name)).read();
+    if (kind !== "missing") requests.set(parseInt(name), value);
   }
   return requests;
 }
 
-async function readRequest(disk: Disk, path: string): Promise<DrainRequest> {
-  try {
-    return await readJson(disk, path, (json) => requestSchema.parse(json)) ?? {};
-  } catch (error) {
-    if (error instanceof DamagedFileError) return {};
-    throw error;
-  }
+function fileOf(disk: Disk, dataFolder: string, nodeId: number) {
+  return new JsonFile(disk, `${folderOf(dataFolder)}/${nodeId}.json`, requestSchema.parse);
 }
 
 /** Requests a drain; durable when it resolves. @throws {DiskError} */
@@ -53,13 +44,13 @@ export async function requestDrain(
   request: DrainRequest = {},
 ): Promise<void> {
   await makeDurableFolder(disk, folderOf(dataFolder));
-  await replaceJson(disk, `${folderOf(dataFolder)}/${nodeId}.json`, { drain: true, ...request });
+  await fileOf(disk, dataFolder, nodeId).write(unfenced(disk), { drain: true, ...request });
 }
 
 /** Cancels a drain durably. Resolves to whether one was requested. @throws {DiskError} */
 export async function cancelDrain(disk: Disk, dataFolder: string, nodeId: number): Promise<boolean> {
   try {
-    await disk.remove(`${folderOf(dataFolder)}/${nodeId}.json`);
+    await disk.remove(fileOf(disk, dataFolder, nodeId).path);
   } catch (error) {
     if (error instanceof DiskError && error.kind === "not-found") return false;
     throw error;

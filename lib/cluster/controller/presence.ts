@@ -1,11 +1,11 @@
 /** The lease by which a dedicated controller shows that it is alive. Brokers do not campaign while one exists. */
 import type { Clock, Random } from "../../base/clock.ts";
 import type { Part } from "../../base/lifecycle.ts";
-import { nullIfDamaged, readJson } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { HeldLease, parseLease } from "../membership/lease.ts";
 import { controllersFolder, type VolumeView } from "./create_controller.ts";
+import { JsonFile } from "../../volume/disk/json_file.ts";
 
 /** A lease that has not been renewed for this long is removed. Allows for clock skew. */
 const ABANDONED_MS = 60 * 60_000;
@@ -60,7 +60,7 @@ export async function acquirePresence(
 async function removeEnded(disk: Disk, clock: Clock, folder: string): Promise<void> {
   const entries = await disk.list(folder);
   for (const { name } of entries.filter(({ name }) => name.endsWith(".json"))) {
-    const lease = await readJson(disk, `${folder}/${name}`, parseLease).catch(nullIfDamaged);
+    const { value: lease } = await new JsonFile(disk, `${folder}/${name}`, parseLease).read();
     const stat = await disk.stat(`${folder}/${name}`).catch(ignoreNotFound);
     const isAbandoned = stat && clock.wallMs() - stat.modifiedMs > ABANDONED_MS;
     if (lease?.released !== true && !isAbandoned) continue;

@@ -7,7 +7,6 @@ import { dataFoldersOf } from "../../config/data_folder_settings.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
-import { listUncached } from "../../volume/disk/list_uncached.ts";
 import { brokerIdOf } from "../membership/worker_ids.ts";
 
 /** A file that is in a data folder while an import writes it. No topic can have this name. */
@@ -59,7 +58,7 @@ export async function requireSharedFolder({ disk, clock, logger, config }: Setup
   const marks = `${dataFolder}/__cluster/voters`;
   await makeDurableFolder(disk, `${marks}/${brokerIdOf(nodeId)}`);
   const isShared = async () =>
-    [...await listIfExists(disk, `${dataFolder}/__cluster/brokers`), ...await listUncached(disk, marks)]
+    [...await listIfExists(disk, `${dataFolder}/__cluster/brokers`), ...await disk.list(marks)]
       .some(({ name }) => /^\d+(\.json)?$/.test(name) && brokerIdOf(parseInt(name)) !== brokerIdOf(nodeId));
   if (await isShared()) return;
   logger.info("waiting for a second node on the data folder", { folder: dataFolder, setting });

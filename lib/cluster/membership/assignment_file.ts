@@ -11,12 +11,11 @@
  */
 
 import { Buffer } from "node:buffer";
-import type { Clock } from "../../base/clock.ts";
-import { JsonFile, nullIfDamaged } from "../../volume/disk/atomic_replace.ts";
-import { checkedContent, joinChecked } from "../../volume/disk/checked_text.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
 import { type Assignment, parseAssignment, parsePartitions, type PartitionAssignment } from "./assignment.ts";
 import { indexOf, type PartitionIndex } from "./partition_index.ts";
+import { type Content, JsonFile } from "../../volume/disk/json_file.ts";
+import { withChecksum, withoutChecksum } from "../../volume/disk/json_checksum.ts";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true });
@@ -40,15 +39,16 @@ export class AssignmentFile extends JsonFile<Assignment> {
   /** The index of `#lines`. Every version passes through this class, which derives each index from the last. */
   #index: PartitionIndex | undefined;
 
-  constructor(disk: Disk, folder: string, clock?: Clock) {
-    super(disk, `${folder}/assignment.json`, parseAssignment, clock);
+  constructor(disk: Disk, folder: string) {
+    super(disk, `${folder}/assignment.json`, parseAssignment, { isCompact: true });
   }
 
-  protected override decode(bytes: Uint8Array): Assignment {
+  protected override decode(bytes: Uint8Array): Content<Assignment> {
+    const checked = hasAt(bytes, 0, HEAD) ? withoutChecksum(bytes) : null;
     try {
-      if (hasAt(bytes, 0, HEAD)) return this.#fromLines(checkedContent(bytes));
+      if (checked !== null) return { kind: "present", value: this.#fromLines(checked) };
     } catch {
-      // The file may have been edited by hand. If it is damaged, the full parse below fails too.
+      // The full parse tells what is wrong.
     }
     return super.decode(bytes);
   }
@@ -65,7 +65,7 @@ export class AssignmentFile extends JsonFile<Assignment> {
     }
     this.#remember(lines, partitions);
     const body = lines.flatMap(({ bytes }) => [SEPARATOR, bytes]).slice(1);
-    return joinChecked([HEAD, ...body, encoder.encode(`\n],${JSON.stringify(rest).slice(1)}\n`)]);
+    return withChecksum([HEAD, ...body, encoder.encode(`\n],${JSON.stringify(rest).slice(1, -1)}`)]);
   }
 
   #fromLines(content: Uint8Array): Assignment {
@@ -87,7 +87,7 @@ export class AssignmentFile extends JsonFile<Assignment> {
       lines.push(line);
       end = start + line.bytes.length;
     } while (content[end] === COMMA);
-    const assignment = parseAssignment(JSON.parse(decoder.decode(HEAD) + decoder.decode(content.subarray(end))));
+    const assignment = parseAssignment(JSON.parse(decoder.decode(HEAD) + decoder.decode(content.subarray(end)) + "}"));
     if (assignment.partitions.length > 0) throw new Error("partitions follow the last line");
     const partitions = entriesOf(lines);
     this.#remember(lines, partitions);
@@ -101,8 +101,8 @@ export class AssignmentFile extends JsonFile<Assignment> {
 }
 
 /** Reads the assignment on the volume, valid or not. Null if it is missing or damaged. @throws {DiskError} */
-export function lastAssignment(disk: Disk, dataFolder: string): Promise<Assignment | null> {
-  return new AssignmentFile(disk, `${dataFolder}/__cluster`).read().catch(nullIfDamaged);
+export async function lastAssignment(disk: Disk, dataFolder: string): Promise<Assignment | null> {
+  return (await new AssignmentFile(disk, `${dataFolder}/__cluster`).read()).value ?? null;
 }
 
 /** Returns whether a line ends before `entry`, which is undefined after the last. */

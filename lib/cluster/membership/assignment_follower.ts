@@ -6,12 +6,12 @@
  * a file came too late for the successor to see, the lease already has the new epoch.
  */
 import { type Clock, onTicks, type Timer } from "../../base/clock.ts";
-import { DamagedFileError, JsonFile, readJson } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { type Assignment, isLater } from "./assignment.ts";
 import { AssignmentFile } from "./assignment_file.ts";
 import { parseLease } from "./lease.ts";
 import { movesOf } from "./partition_index.ts";
+import { DamagedFileError, JsonFile } from "../../volume/disk/json_file.ts";
 
 export interface FollowerOptions {
   readonly disk: Disk;
@@ -99,9 +99,9 @@ export class AssignmentFollower {
       const attributes = `${size} ${modifiedMs}`;
       const nowMs = clock.monotonicMs();
       if (attributes === this.#attributes && nowMs - this.#readAtMs < READ_INTERVAL_MS) return;
-      const assignment = await this.#file.read();
+      const assignment = await this.#file.readOrThrow();
       if (assignment === null) return;
-      const lease = await readJson(disk, `${folder}/controller.lease`, parseLease);
+      const lease = await new JsonFile(disk, `${folder}/controller.lease`, parseLease).readOrThrow();
       this.#readAtMs = nowMs;
       if (lease === null || lease.epoch !== assignment.controllerEpoch) return;
       this.#attributes = attributes;

@@ -3,10 +3,10 @@
  * Without the file, every broker gets the same number of partitions.
  */
 import * as z from "zod";
-import { DamagedFileError, readJson, replaceJson } from "../../volume/disk/atomic_replace.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
 import { balancePolicySchema } from "./assignment.ts";
 import { lastAssignment } from "./assignment_file.ts";
+import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 
 /** How partitions are spread over brokers. */
 export type BalancePolicy = z.infer<typeof balancePolicySchema>;
@@ -14,21 +14,17 @@ export type BalancePolicy = z.infer<typeof balancePolicySchema>;
 /** Applies if the file does not exist. */
 export const defaultBalancePolicy: BalancePolicy = { by: "count", releases: 0 };
 
-function pathIn(dataFolder: string): string {
-  return `${dataFolder}/__cluster/balance.json`;
+function fileIn(disk: Disk, dataFolder: string): JsonFile<BalancePolicy> {
+  return new JsonFile(disk, `${dataFolder}/__cluster/balance.json`, balancePolicySchema.parse);
 }
 
 /** Reads the volume's policy. If its file is damaged, returns the copy in the assignment. @throws {DiskError} */
 export async function readBalancePolicy(disk: Disk, dataFolder: string): Promise<BalancePolicy> {
-  try {
-    return await readJson(disk, pathIn(dataFolder), (json) => balancePolicySchema.parse(json)) ?? defaultBalancePolicy;
-  } catch (error) {
-    if (!(error instanceof DamagedFileError)) throw error;
-    return (await lastAssignment(disk, dataFolder))?.balance ?? defaultBalancePolicy;
-  }
+  const { kind, value } = await fileIn(disk, dataFolder).read();
+  return (kind === "damaged" ? (await lastAssignment(disk, dataFolder))?.balance : value) ?? defaultBalancePolicy;
 }
 
 /** Sets the policy; durable when it resolves. @throws {DiskError} */
 export async function writeBalancePolicy(disk: Disk, dataFolder: string, policy: BalancePolicy): Promise<void> {
-  await replaceJson(disk, pathIn(dataFolder), policy);
+  await fileIn(disk, dataFolder).write(unfenced(disk), policy);
 }

@@ -4,9 +4,8 @@
  * missing, incomplete or stale.
  */
 import * as z from "zod";
-import { DamagedFileError, readJson, replaceJson } from "../../volume/disk/atomic_replace.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
-import { listIfExists } from "../../volume/disk/list_if_exists.ts";
+import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 
 const loadSchema = z.looseObject({
   /** Bytes per second in and out, by `TOPIC/PARTITION`. Nearly idle partitions are omitted. */
@@ -28,10 +27,14 @@ function folderOf(dataFolder: string): string {
   return `${dataFolder}/__cluster/loads`;
 }
 
+function fileOf(disk: Disk, dataFolder: string, nodeId: number) {
+  return new JsonFile(disk, `${folderOf(dataFolder)}/${nodeId}.json`, loadSchema.parse);
+}
+
 /** Publishes a broker's partition loads. @throws {DiskError} */
 export async function writeLoads(disk: Disk, dataFolder: string, nodeId: number, loads: PartitionLoads): Promise<void> {
   await disk.makeFolder(folderOf(dataFolder));
-  await replaceJson(disk, `${folderOf(dataFolder)}/${nodeId}.json`, { bytesPerSecond: Object.fromEntries(loads) });
+  await fileOf(disk, dataFolder, nodeId).write(unfenced(disk), { bytesPerSecond: Object.fromEntries(loads) });
 }
 
 /** Reads the loads of these nodes, skipping damaged files. Dead nodes leave stale files. @throws {DiskError} */
@@ -41,21 +44,12 @@ export async function readLoads(
   liveNodeIds: readonly number[],
 ): Promise<PartitionLoads> {
   const loads = new Map<string, number>();
-  for (const { name } of await listIfExists(disk, folderOf(dataFolder))) {
-    if (!liveNodeIds.some((nodeId) => name === `${nodeId}.json`)) continue;
-    for (const [partition, rate] of Object.entries(await readOne(disk, `${folderOf(dataFolder)}/${name}`))) {
+  for (const nodeId of liveNodeIds) {
+    const { value } = await fileOf(disk, dataFolder, nodeId).read();
+    for (const [partition, rate] of Object.entries(value?.bytesPerSecond ?? {})) {
       // A partition that moved may be in two files.
       loads.set(partition, Math.max(rate, loads.get(partition) ?? 0));
     }
   }
   return loads;
-}
-
-async function readOne(disk: Disk, path: string): Promise<Readonly<Record<string, number>>> {
-  try {
-    return (await readJson(disk, path, (json) => loadSchema.parse(json)))?.bytesPerSecond ?? {};
-  } catch (error) {
-    if (error instanceof DamagedFileError) return {};
-    throw error;
-  }
 }

@@ -6,11 +6,12 @@
 import * as z from "zod";
 import type { Random } from "../../base/clock.ts";
 import type { Logger } from "../../base/observability/logger.ts";
-import { DamagedFileError, readJson, replaceJson, temporaryPath } from "../../volume/disk/atomic_replace.ts";
+import { temporaryPath } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
 import { FORMAT_VERSION } from "../../volume/state/format_version.ts";
+import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 
 const clusterSchema = z.looseObject({ clusterId: z.string().min(1) });
 
@@ -25,13 +26,12 @@ interface StoredClusterId {
 export async function readClusterId(disk: Disk, clusterFolder: string): Promise<StoredClusterId> {
   const [entry] = await listIfExists(disk, `${clusterFolder}/id`);
   const inName = entry === undefined ? null : decodeURIComponent(entry.name);
-  try {
-    const found = await readJson(disk, `${clusterFolder}/cluster.json`, (json) => clusterSchema.parse(json));
-    return { inFile: found?.clusterId ?? null, inName, isFileDamaged: false };
-  } catch (error) {
-    if (!(error instanceof DamagedFileError)) throw error;
-    return { inFile: null, inName, isFileDamaged: true };
-  }
+  const { kind, value } = await clusterFile(disk, clusterFolder).read();
+  return { inFile: value?.clusterId ?? null, inName, isFileDamaged: kind === "damaged" };
+}
+
+function clusterFile(disk: Disk, clusterFolder: string) {
+  return new JsonFile(disk, `${clusterFolder}/cluster.json`, clusterSchema.parse);
 }
 
 /**
@@ -44,13 +44,15 @@ export async function clusterIdOf(
   { disk, random, logger, clusterFolder }: { disk: Disk; random: Random; logger: Logger; clusterFolder: string },
   wanted: string | null = null,
 ): Promise<string> {
-  const file = `${clusterFolder}/cluster.json`;
+  const file = clusterFile(disk, clusterFolder);
   const { inFile, inName, isFileDamaged } = await readClusterId(disk, clusterFolder);
-  if (isFileDamaged && inName === null) throw new Error(`${file} is damaged and has no copy: run kaas admin repair`);
+  if (isFileDamaged && inName === null) {
+    throw new Error(`${file.path} is damaged and has no copy: run kaas admin repair`);
+  }
   const clusterId = inName ?? await proposeClusterId(disk, clusterFolder, inFile ?? wanted ?? uuidText(random.uuid()));
   if (inFile !== null) return inFile;
-  await replaceJson(disk, file, { formatVersion: FORMAT_VERSION, clusterId });
-  if (isFileDamaged) logger.warn("replaced a damaged file", { file });
+  await file.write(unfenced(disk), { formatVersion: FORMAT_VERSION, clusterId });
+  if (isFileDamaged) logger.warn("replaced a damaged file", { file: file.path });
   return clusterId;
 }
 

@@ -3,8 +3,8 @@
  * addresses that brokers advertise. Only the Kubernetes operator writes the file; every broker polls it.
  */
 import * as z from "zod";
-import { readJson, replaceJson } from "../../volume/disk/atomic_replace.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
+import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 
 const addressSchema = z.object({
   listener: z.string(),
@@ -23,7 +23,7 @@ function pathOf(dataFolder: string): string {
 
 /** @throws {DiskError} @throws {DamagedFileError} */
 export async function readExternalAddresses(disk: Disk, dataFolder: string): Promise<readonly ExternalAddress[]> {
-  return (await readJson(disk, pathOf(dataFolder), (json) => fileSchema.parse(json)))?.addresses ?? [];
+  return (await new JsonFile(disk, pathOf(dataFolder), fileSchema.parse).readOrThrow())?.addresses ?? [];
 }
 
 /** Writes the addresses durably. @throws {DiskError} */
@@ -32,5 +32,8 @@ export async function writeExternalAddresses(
   dataFolder: string,
   addresses: readonly ExternalAddress[],
 ): Promise<void> {
-  await replaceJson(disk, pathOf(dataFolder), { version: 1, addresses });
+  await new JsonFile(disk, pathOf(dataFolder), fileSchema.parse).write(unfenced(disk), {
+    version: 1,
+    addresses: [...addresses],
+  });
 }

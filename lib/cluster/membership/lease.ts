@@ -20,9 +20,9 @@
  */
 import * as z from "zod";
 import { type Clock, type Timer, until } from "../../base/clock.ts";
-import { DamagedFileError, readJson, replaceJson } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { LeaseMarks } from "./lease_marks.ts";
+import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 
 /** Interval at which a waiting caller checks whether a doubt is resolved. */
 const DOUBT_POLL_MS = 2;
@@ -129,7 +129,7 @@ export class HeldLease {
       released: false,
       process: options.process,
     };
-    await replaceJson(disk, path, lease);
+    await new JsonFile(disk, path, parseLease).write(unfenced(disk), lease);
     if (previous === "damaged") options.onRepaired?.(path);
     const marks = new LeaseMarks(disk, path);
     const ageMs = await marks.isChallenged(epoch) ? options.durationMs : 0;
@@ -205,7 +205,7 @@ export class HeldLease {
     if (!wasHeld) return;
     const found = await readLease(this.options);
     if (!isRecord(found) || found.incarnation !== this.options.incarnation) return;
-    await replaceJson(this.options.disk, this.options.path, {
+    await new JsonFile(this.options.disk, this.options.path, parseLease).write(unfenced(this.options.disk), {
       ...this.#lease,
       ...this.options.extraFields?.(),
       released: true,
@@ -245,7 +245,7 @@ export class HeldLease {
       if (this.#status() === "over") return this.#lose({ kind: "lapsed" });
       const renewals = this.#lease.renewals + 1;
       this.#lease = { ...this.#lease, ...extraFields?.(), renewals };
-      await replaceJson(disk, path, this.#lease);
+      await new JsonFile(disk, path, parseLease).write(unfenced(disk), this.#lease);
       if (found === "damaged") this.options.onRepaired?.(path);
       if (this.#status() === "in doubt" && await marks.isChallenged(this.epoch)) {
         return this.#lose({ kind: "lapsed" });
@@ -289,12 +289,8 @@ function isRecord(found: Found): found is LeaseRecord {
 }
 
 async function readLease({ disk, path }: LeaseOptions): Promise<Found> {
-  try {
-    return await readJson(disk, path, parseLease) ?? "missing";
-  } catch (error) {
-    if (!(error instanceof DamagedFileError)) throw error;
-    return "damaged";
-  }
+  const content = await new JsonFile(disk, path, parseLease).read();
+  return content.kind === "present" ? content.value : content.kind;
 }
 
 /** Wins the epoch after that of `previous`. @throws {LeaseHeldError} */

@@ -9,7 +9,6 @@
  */
 
 import { type Disk, type Entry, ignoreNotFound } from "../../volume/disk/disk.ts";
-import { listUncached } from "../../volume/disk/list_uncached.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
 
 /** The marks of one lease. Every method throws `DiskError`. */
@@ -35,12 +34,12 @@ export class LeaseMarks {
 
   /** Returns the highest epoch of any mark; 0 if there is none. */
   async highestEpoch(): Promise<number> {
-    return Math.max(0, ...this.#among(await listUncached(this.disk, this.#folder)).map(({ epoch }) => epoch));
+    return Math.max(0, ...this.#among(await this.disk.list(this.#folder)).map(({ epoch }) => epoch));
   }
 
   /** Returns whether another process may have treated the lease of `epoch` as expired. */
   async isChallenged(epoch: number): Promise<boolean> {
-    return this.#among(await listUncached(this.disk, this.#folder))
+    return this.#among(await this.disk.list(this.#folder))
       .some((mark) => mark.epoch > epoch || (mark.epoch === epoch && mark.isExpiry));
   }
 

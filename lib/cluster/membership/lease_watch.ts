@@ -9,12 +9,11 @@
  * - A missing or damaged file counts as unchanged. A lease does not expire while reading it fails.
  */
 import type { Clock } from "../../base/clock.ts";
-import { JsonFile, nullIfDamaged } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, ignoreDiskError } from "../../volume/disk/disk.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
-import { listUncached } from "../../volume/disk/list_uncached.ts";
 import type { LeaseRecord } from "./lease.ts";
 import { LeaseMarks } from "./lease_marks.ts";
+import { JsonFile } from "../../volume/disk/json_file.ts";
 
 /** Interval at which a process that is not the active controller polls the leases of the others. */
 export const LEASE_POLL_MS = 250;
@@ -62,16 +61,16 @@ export class LeaseWatch<Record extends LeaseRecord> {
   }
 
   /** Reads all leases. @throws {DiskError} if they cannot be listed; the view is then unchanged */
-  async observe({ bypassesCache = false } = {}): Promise<void> {
+  async observe(): Promise<void> {
     const { disk, clock, folder, parse } = this.options;
-    const entries = await (bypassesCache ? listUncached : listIfExists)(disk, folder);
+    const entries = await listIfExists(disk, folder);
     const listed = entries.filter(({ name }) => /^[^.].*\.json$/.test(name));
     const before = new Map(Array.from(this.#seen, ([path, { record }]) => [path, record]));
     const records = new Map(
       await Promise.all(listed.map(async ({ name }) => {
         const path = `${folder}/${name}`;
         const file = this.#seen.get(path)?.file ?? new JsonFile(disk, path, parse);
-        return [path, { file, record: await file.read().catch(nullIfDamaged).catch(ignoreDiskError) ?? null }] as const;
+        return [path, { file, record: (await file.read().catch(ignoreDiskError))?.value ?? null }] as const;
       })),
     );
     const nowMs = clock.monotonicMs();
@@ -128,7 +127,7 @@ export class LeaseWatch<Record extends LeaseRecord> {
   async #expire(seen: Seen<Record>): Promise<void> {
     const marks = new LeaseMarks(this.options.disk, seen.path);
     await marks.markExpired(seen.record?.epoch ?? await marks.highestEpoch());
-    const now = await seen.file.read().catch(nullIfDamaged);
+    const now = (await seen.file.read()).value ?? null;
     if (now === null || now.epoch < (seen.record?.epoch ?? 0) || !isRenewal(now, seen.record)) seen.gone = true;
   }
 }

@@ -8,7 +8,6 @@
 import { type Clock, finishesWithin, sleep } from "../../base/clock.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import { partitionKey } from "../../base/topic_partition.ts";
-import { nullIfDamaged, readJson } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
 import { type MachineIdentity, type MachineLocks, sameBoot } from "../../volume/disk/machine.ts";
@@ -16,6 +15,7 @@ import { lastAssignment } from "./assignment_file.ts";
 import { brokerName, type BrokerRegistration, type PartitionAt } from "./broker_record.ts";
 import { HeldLease, LeaseHeldError, type LeaseLoss, type LeaseRecord, parseLease } from "./lease.ts";
 import type { Session } from "./session.ts";
+import { JsonFile } from "../../volume/disk/json_file.ts";
 
 /** Maximum number of changed topics listed for the controller. Beyond that, it reloads all topics. */
 const NAMED_CHANGES = 1000;
@@ -357,7 +357,7 @@ async function candidates({ disk, dataFolder, listeners, preferredNodeId }: Memb
     const match = /^(\d{1,9})\.json$/.exec(name);
     if (match === null) continue;
     const path = `${brokersFolder(dataFolder)}/${name}`;
-    taken.set(Number(match[1]), await readJson(disk, path, parseLease).catch(nullIfDamaged));
+    taken.set(Number(match[1]), (await new JsonFile(disk, path, parseLease).read()).value ?? null);
   }
   const mine = [...taken].filter(([, lease]) => lease?.process.address === address).map(([nodeId]) => nodeId);
   const free = [...taken].filter(([, lease]) => lease?.released !== false).map(([nodeId]) => nodeId);

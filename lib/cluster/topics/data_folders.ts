@@ -23,11 +23,11 @@ import * as z from "zod";
 import { parseSegmentFileName } from "../../partition_state.ts";
 import type { StorageLogger } from "../../storage/log/log_state.ts";
 import { readManifest } from "../../storage/side_files/manifest.ts";
-import { DamagedFileError, nullIfDamaged, readJson, replaceJson } from "../../volume/disk/atomic_replace.ts";
+import { replaceFiles } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError, ignoreDiskError, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
 import { fenceTemporaries } from "../../volume/disk/fence.ts";
-import { type Freshness, listUncached } from "../../volume/disk/list_uncached.ts";
+import { DamagedFileError, JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 
 const knownSchema = z.looseObject({ folders: z.array(z.looseObject({ id: z.string(), path: z.string() })) });
 const clusterSchema = z.looseObject({ clusterId: z.string() });
@@ -144,7 +144,9 @@ export class DataFolders {
         !named.some(({ id, path }) => id === known.id || path === known.path)
       );
       folders.#known = [...kept, ...named];
-      await replaceJson(options.disk, path, { folders: folders.#known });
+      await new JsonFile(options.disk, path, knownSchema.parse).write(unfenced(options.disk), {
+        folders: [...folders.#known],
+      });
     }
     return folders;
   }
@@ -154,7 +156,7 @@ export class DataFolders {
    * @throws {DiskError} @throws {DamagedFileError}
    */
   static async known(disk: Disk, home: string, logger: StorageLogger): Promise<DataFolders> {
-    const cluster = await readJson(disk, `${home}/__cluster/cluster.json`, (json) => clusterSchema.parse(json));
+    const cluster = await new JsonFile(disk, `${home}/__cluster/cluster.json`, clusterSchema.parse).readOrThrow();
     const known = await readKnown(disk, home) ?? [];
     const paths = [home, ...known.map(({ path }) => path)];
     const folders = new DataFolders({ disk, logger, paths, clusterId: cluster?.clusterId ?? "" }, false);
@@ -217,13 +219,13 @@ export class DataFolders {
   async locate(
     homeDirectory: string,
     topicId: string,
-    freshness: Freshness = "cached",
+    freshness: "cached" | "current" = "cached",
   ): Promise<{ readonly directory: string; readonly folder: string | null }> {
     if (!this.areSeveral) return { directory: homeDirectory, folder: null };
     const { disk } = this.options;
     if (freshness === "current") {
       // The uncached listing also clears a cached "not found" for the record.
-      const entries = await listUncached(disk, homeDirectory);
+      const entries = await disk.list(homeDirectory);
       await fenceTemporaries(disk, homeDirectory, entries.filter(({ name }) => name.includes(LOCATION)));
     }
     const record = await this.recordOf(homeDirectory, topicId);
@@ -259,12 +261,14 @@ export class DataFolders {
   async recordOf(homeDirectory: string, topicId: string): Promise<Location | null> {
     const path = `${homeDirectory}/${LOCATION}`;
     try {
-      return await readJson(this.options.disk, path, (json) => locationSchema.parse(json));
+      return await new JsonFile(this.options.disk, path, locationSchema.parse).readOrThrow();
     } catch (error) {
       if (!(error instanceof DamagedFileError)) throw error;
       const holders: (string | null)[] = await this.#highestEpoch(homeDirectory) >= 0 ? [null] : [];
       // Folders may have been added since this process started.
-      const listed = await readKnown(this.options.disk, this.home).catch(nullIfDamaged);
+      const listed = await readKnown(this.options.disk, this.home).catch((error) => {
+        if (!(error instanceof DamagedFileError)) throw error;
+      });
       for (const { id, path } of listed ?? this.#known) {
         // An unmounted folder must not be mistaken for a folder without segments.
         await this.isUsable(path);
@@ -278,7 +282,12 @@ export class DataFolders {
 
   /** Writes a partition's location record durably. `renamer` puts it into place. @throws {DiskError} */
   async record(homeDirectory: string, location: Location, renamer?: Pick<Disk, "rename">): Promise<void> {
-    await replaceJson(this.options.disk, `${homeDirectory}/${LOCATION}`, location, renamer);
+    await replaceFiles(
+      this.options.disk,
+      new JsonFile(this.options.disk, `${homeDirectory}/${LOCATION}`, locationSchema.parse).replacements(location),
+      undefined,
+      renamer,
+    );
   }
 
   /** Chooses folders for `count` new partitions: by most free space, then by fewest partitions placed. */
@@ -359,7 +368,7 @@ export class DataFolders {
       await disk.makeFolder(other.path);
       // Deterministic, so that brokers that register the folder concurrently agree.
       const folderId = await idFor(clusterId, other.path);
-      await replaceJson(disk, path, { folderId, clusterId });
+      await new JsonFile(disk, path, identitySchema.parse).write(unfenced(disk), { folderId, clusterId });
       other.id = folderId;
     } catch (error) {
       if (!(error instanceof DiskError || error instanceof DamagedFileError)) throw error;
@@ -373,12 +382,14 @@ export class DataFolders {
     const { disk, clusterId, logger } = this.options;
     const file = `${folder}/${IDENTITY}`;
     try {
-      return await readJson(disk, file, (json) => identitySchema.parse(json));
+      return await new JsonFile(disk, file, identitySchema.parse).readOrThrow();
     } catch (error) {
       const folderId = this.#known.find(({ path }) => path === folder)?.id;
       if (!(error instanceof DamagedFileError) || folderId === undefined) throw error;
       logger.warn("restoring the identity file of a data folder", { file });
-      if (this.mayWrite) await replaceJson(disk, file, { folderId, clusterId });
+      if (this.mayWrite) {
+        await new JsonFile(disk, file, identitySchema.parse).write(unfenced(disk), { folderId, clusterId });
+      }
       return { folderId, clusterId };
     }
   }
@@ -406,7 +417,7 @@ export class DataFolders {
 
 /** Reads the additional folders that were ever used; undefined without the file. @throws {DiskError} @throws {DamagedFileError} */
 async function readKnown(disk: Disk, home: string) {
-  return (await readJson(disk, `${home}/${LIST}`, (json) => knownSchema.parse(json)))?.folders;
+  return (await new JsonFile(disk, `${home}/${LIST}`, knownSchema.parse).readOrThrow())?.folders;
 }
 
 /** Derives the id of a folder that is used for the first time. */

@@ -23,18 +23,17 @@ import { Coalesced } from "../../base/async/coalesced.ts";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
 import type { Clock, Random } from "../../base/clock.ts";
-import { exactJson, parseExactJson } from "../../base/int64.ts";
 import { KEEP_RECORDS, overridesToJson } from "../../config/topic_config.ts";
 import { parseSegmentFileName } from "../../partition_state.ts";
 import type { StorageLogger } from "../../storage/log/log_state.ts";
-import { DamagedFileError, MAX_NAME_BYTES, nullIfDamaged, readJson } from "../../volume/disk/atomic_replace.ts";
+import { MAX_NAME_BYTES, replaceFiles, writeSynced } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError, type Entry, ignoreDiskError, isHung } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
-import { type Freshness, listUncached } from "../../volume/disk/list_uncached.ts";
 import { type ChangeLock, DELETED_FOLDER, type Fence } from "../../volume/state/change_lock.ts";
-import { MirroredFile } from "../../volume/state/mirrored_file.ts";
 import { type DataFolders, LOCATION } from "./data_folders.ts";
 import { collisionKey, isInternalTopic } from "./topic_name.ts";
+import { DamagedFileError, JsonFile } from "../../volume/disk/json_file.ts";
+import { restoreCopies } from "../../volume/state/state_file.ts";
 
 /** A topic's overrides in their JSON form. */
 export type StoredConfig = Readonly<Record<string, unknown>>;
@@ -142,7 +141,7 @@ export class FolderTopicStore {
     return this.#inStagingFolder(topicId, async (staging, onMoved) => {
       await this.#staged.after(async () => {
         await this.#makePartitions(staging, topicId, partitions);
-        await settleAll(topicFiles(disk, staging, topic).map(({ file, text }) => file.create(text)));
+        await settleAll(topicFiles(disk, staging, topic).map((file) => writeSynced(disk, file.path, file)));
         await disk.syncFolder(staging);
       });
       return await commit(async (fence) => {
@@ -201,8 +200,8 @@ export class FolderTopicStore {
   /** Returns whether the topic of this name still has this id. */
   async isPresent({ name, topicId }: TopicIdentity): Promise<boolean> {
     const id = await this.#ids.run(`${this.#options.dataFolder}/${name}`);
-    if (id === "missing") return false;
-    return (id === "damaged" ? await this.#assignedId(name) : id.value.topicId) === topicId;
+    if (id.kind === "missing") return false;
+    return (id.kind === "damaged" ? await this.#assignedId(name) : id.value.topicId) === topicId;
   }
 
   async #makePartitions(staging: string, topicId: string, partitions: readonly number[]): Promise<void> {
@@ -220,16 +219,16 @@ export class FolderTopicStore {
 
   /** Replaces a topic's settings. @throws {DiskError} `"not-found"` if the topic no longer exists */
   async writeConfig(fence: Fence, topic: TopicIdentity, config: StoredConfig): Promise<void> {
-    await configFile(this.#options.disk, await this.#folderOf(topic)).write(fence, textOf(config));
+    await configFile(this.#options.disk, await this.#folderOf(topic)).write(fence, config);
   }
 
   /** Restores a topic's files from their copies, and writes the copies that are missing. */
   async repair(name: string): Promise<void> {
-    const { disk, dataFolder, lock, logger } = this.#options;
+    const { disk, dataFolder } = this.#options;
     const folder = `${dataFolder}/${name}`;
-    for (const fileIn of (await disk.list(folder)).some(isConfig) ? [idFile, configFile] : [idFile]) {
-      await fileIn(disk, folder).repair(lock, lockKey(name), logger);
-    }
+    const hasConfig = (await disk.list(folder)).some(isConfig);
+    await restoreCopies(idFile(disk, folder), lockKey(name), this.#options);
+    if (hasConfig) await restoreCopies(configFile(disk, folder), lockKey(name), this.#options);
   }
 
   /**
@@ -289,7 +288,7 @@ export class FolderTopicStore {
    * Reads a topic without the lock. Returns null if there is none, and `"no id"` if {@link readTopic} has to give it
    * one. A cached listing may lack partitions that another machine has just added.
    */
-  async peekTopic(name: string, listing: Freshness): Promise<StoredTopic | "no id" | null> {
+  async peekTopic(name: string, listing: "cached" | "current"): Promise<StoredTopic | "no id" | null> {
     if (!isTopicFolderName(name)) return null;
     const { disk, dataFolder } = this.#options;
     const folder = `${dataFolder}/${name}`;
@@ -298,21 +297,17 @@ export class FolderTopicStore {
       if (listing === "current") await disk.stat(folder);
       if (listing === "current" && await this.#isOtherCase(name)) return null;
       const id = await idFile(disk, folder).read();
-      if (id === "damaged") return "no id";
+      if (id.kind === "damaged") return "no id";
       // A folder without an id is a topic if a partition has segments, here or in another data folder.
-      if (id === "missing") {
+      if (id.kind === "missing") {
         const isOfLog = (entry: Entry) => isSegment(entry) || entry.name === LOCATION;
         return !name.startsWith(".") && await this.#partitionsHave(folder, isOfLog) ? "no id" : null;
       }
-      // A full or read-only volume allows only the cached listing.
-      const current = listing === "current" ? await listUncached(disk, folder).catch(ignoreDiskError) : undefined;
-      const entries = current ?? await disk.list(folder);
+      const entries = await disk.list(folder);
       const partitions = partitionsOf(entries);
-      const mayHaveConfig = entries.some(isConfig) ||
-        (current === undefined && await exists(disk, `${folder}/${CONFIG_NAME}`));
-      const content = mayHaveConfig ? await configFile(disk, folder).read() : "missing";
-      if (content === "missing") return { name, ...id.value, partitions };
-      return { name, ...id.value, config: content === "damaged" ? null : content.value, partitions };
+      const content = entries.some(isConfig) ? await configFile(disk, folder).read() : { kind: "missing" as const };
+      if (content.kind === "missing") return { name, ...id.value, partitions };
+      return { name, ...id.value, config: content.kind === "damaged" ? null : content.value, partitions };
     } catch (error) {
       if (error instanceof DiskError && error.kind === "not-found") return null;
       throw error;
@@ -325,12 +320,7 @@ export class FolderTopicStore {
     // The listing also evicts the folder of an earlier topic with this name from the NFS cache.
     await fence.listDataFolder();
     const folder = `${dataFolder}/${name}`;
-    let topic = await this.peekTopic(name, "current");
-    if (topic === "no id") {
-      // NFS may remember that the id file was missing before another process wrote it.
-      await listUncached(disk, folder);
-      topic = await this.peekTopic(name, "current");
-    }
+    const topic = await this.peekTopic(name, "current");
     if (topic !== "no id") return topic;
     const file = idFile(disk, folder);
     const assigned = await this.#assignedId(name);
@@ -341,13 +331,13 @@ export class FolderTopicStore {
     }
     // Whatever lost both id files, such as a backup without dot files, may have lost the settings too.
     const settings = configFile(disk, folder);
-    if (assigned !== null && await file.read() === "missing" && await settings.read() === "missing") {
+    if (assigned !== null && (await file.read()).kind === "missing" && (await settings.read()).kind === "missing") {
       logger.error("topic settings may be lost; no records are deleted until they are set again", { topic: name });
-      await settings.write(fence, textOf(overridesToJson(KEEP_RECORDS)));
+      await settings.write(fence, overridesToJson(KEEP_RECORDS));
     }
     const topicId = assigned ?? random.uuid();
     logger.warn("topic has no valid id file; writing one", { topic: name, topicId, restored: assigned !== null });
-    await file.write(fence, textOf({ topicId }));
+    await file.write(fence, { topicId });
     return await this.readTopic(fence, name);
   }
 
@@ -374,10 +364,10 @@ export class FolderTopicStore {
     return (await this.#assignment())?.topics.find((topic) => topic.name === name)?.topicId ?? null;
   }
 
-  #assignment() {
+  async #assignment() {
     const { disk, dataFolder } = this.#options;
     const path = `${dataFolder}/${CLUSTER_FOLDER}/assignment.json`;
-    return readJson(disk, path, (json) => assignedSchema.parse(json)).catch(nullIfDamaged);
+    return (await new JsonFile(disk, path, assignedSchema.parse).read()).value;
   }
 
   async #partitionsHave(folder: string, matches: (entry: Entry) => boolean): Promise<boolean> {
@@ -472,29 +462,22 @@ function isSegment({ name }: Entry): boolean {
 
 /** Durably writes the id and settings of a new topic to a folder that no broker serves yet. @throws {DiskError} */
 export async function writeTopicFiles(disk: Disk, folder: string, topic: TopicProperties): Promise<void> {
-  await settleAll(topicFiles(disk, folder, topic).map(({ file, text }) => file.write(disk, text)));
+  await replaceFiles(disk, topicFiles(disk, folder, topic));
 }
 
 function topicFiles(disk: Disk, folder: string, { topicId, replicationFactor = 1, config }: TopicProperties) {
   const id = replicationFactor > 1 ? { topicId, replicationFactor } : { topicId };
   return [
-    { file: idFile(disk, folder), text: textOf(id) },
-    ...Object.keys(config ?? {}).length > 0 ? [{ file: configFile(disk, folder), text: textOf(config) }] : [],
+    ...idFile(disk, folder).replacements(id),
+    ...Object.keys(config ?? {}).length > 0 ? configFile(disk, folder).replacements(config!) : [],
   ];
 }
 
 /** Returns the file with the id of the topic in `folder`. */
-export function idFile(disk: Disk, folder: string): MirroredFile<z.infer<typeof idSchema>> {
-  return new MirroredFile(disk, `${folder}/${ID_NAME}`, (json) => idSchema.parse(json));
+export function idFile(disk: Disk, folder: string): JsonFile<z.infer<typeof idSchema>> {
+  return new JsonFile(disk, `${folder}/${ID_NAME}`, idSchema.parse, { hasCopy: true });
 }
 
-function configFile(disk: Disk, folder: string): MirroredFile<StoredConfig> {
-  return new MirroredFile(disk, `${folder}/${CONFIG_NAME}`, (json, text) => {
-    if (typeof json !== "object" || json === null || Array.isArray(json)) throw new TypeError("not an object");
-    return parseExactJson(text) as StoredConfig;
-  });
-}
-
-function textOf(json: unknown): string {
-  return `${exactJson(json, 2)}\n`;
+function configFile(disk: Disk, folder: string): JsonFile<StoredConfig> {
+  return new JsonFile(disk, `${folder}/${CONFIG_NAME}`, (json) => json, { hasCopy: true, hasInt64: true });
 }

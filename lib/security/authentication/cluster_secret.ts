@@ -10,11 +10,11 @@ import * as z from "zod";
 import { finishesWithin } from "../../base/clock.ts";
 import { BROKER_PRINCIPAL, type Principal, userPrincipal } from "../../base/principal.ts";
 import type { SendRequest } from "../../network/client/connection.ts";
-import { readJson } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, ignoreDiskError } from "../../volume/disk/disk.ts";
 import { StateFile, type StateOptions } from "../../volume/state/state_file.ts";
 import { authenticate, type SaslCredentials } from "../sasl/client.ts";
 import { hmac, isSameSecret, MIN_ITERATIONS, randomText, type SaltedPassword } from "../sasl/scram.ts";
+import { JsonFile } from "../../volume/disk/json_file.ts";
 
 /** The SASL mechanism of brokers, which is never listed, and shares no names with users. */
 export const BROKER_MECHANISM = "KAAS-BROKER";
@@ -96,8 +96,8 @@ export class ClusterSecret {
 
 /** Returns the Authorization header that opens health listeners, and nothing else; null if the secret cannot be read. */
 export async function healthHeader(disk: Disk, dataFolder: string): Promise<string | null> {
-  const file = await readJson(disk, `${dataFolder}/__cluster/secret.json`, (json) => fileSchema.parse(json)).catch(() =>
-    null
+  const file = await new JsonFile(disk, `${dataFolder}/__cluster/secret.json`, fileSchema.parse).readOrThrow().catch(
+    () => null,
   );
   return file && `Kaas ${hmac(BROKER_SCRAM, file.secret, "health").toString("hex")}`;
 }

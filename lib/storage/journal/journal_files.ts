@@ -31,7 +31,6 @@ import { RecordsFault } from "../../protocol/records/fault.ts";
 import { buildBatch, type RecordInput, recordsOf } from "../../protocol/records/record.ts";
 import { readIfExists, replaceFiles } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError, type Entry, type FileHandle } from "../../volume/disk/disk.ts";
-import { listUncached } from "../../volume/disk/list_uncached.ts";
 import type { JournalRecord } from "./change_feed.ts";
 import { bytesOf, type FeedFilter, JournalState } from "./journal_state.ts";
 
@@ -74,7 +73,7 @@ function parseName(name: string): FileName | null {
 
 /** Finds the newest snapshot and the last file. @throws {KafkaError} NOT_COORDINATOR if a later epoch owns them */
 export async function findJournalFiles({ disk, folder, epoch }: JournalLocation) {
-  const files = (await listUncached(disk, folder)).flatMap(({ name }) => parseName(name) ?? []);
+  const files = (await disk.list(folder)).flatMap(({ name }) => parseName(name) ?? []);
   const newest = files.findLast(({ isSnapshot }) => isSnapshot);
   if (newest !== undefined && newest.epoch > epoch) {
     throw new KafkaError(ErrorCode.NOT_COORDINATOR, `${folder} belongs to epoch ${newest.epoch}`);

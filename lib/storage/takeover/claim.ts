@@ -11,7 +11,6 @@ import { isTemporaryName } from "../../partition_state.ts";
 import { temporaryPath } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError, type Entry, ignoreDiskError } from "../../volume/disk/disk.ts";
 import { fenceTemporaries } from "../../volume/disk/fence.ts";
-import { listUncached } from "../../volume/disk/list_uncached.ts";
 
 const CLAIM_NAME = /^\.claim-(\d+)\./;
 
@@ -36,7 +35,7 @@ export async function withClaim<T>(
   try {
     // This also invalidates a cached listing.
     await (await disk.open(path, "create")).close();
-    for (let listed = await disk.list(folder);; listed = await listUncached(disk, folder)) {
+    for (let listed = await disk.list(folder);; listed = await disk.list(folder)) {
       // Deno 2.6 reports a folder that cannot be read as empty. The log would seem to have lost its segments.
       if (listed.length === 0) throw new DiskError("io", "list", folder);
       const entries = listed.filter(({ name }) => !path.endsWith(`/${name}`));

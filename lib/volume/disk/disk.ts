@@ -86,7 +86,11 @@ export interface Disk {
   readonly writerId: string;
   /** Opens a file. @throws {DiskError} */
   open(path: string, mode: OpenMode): Promise<FileHandle>;
-  /** Lists a folder, sorted by name. @throws {DiskError} */
+  /**
+   * Lists a folder, sorted by name, with the changes of other machines (close-to-open consistency). Other calls may
+   * resolve a name from a cache, until its folder is listed.
+   * @throws {DiskError}
+   */
   list(path: string): Promise<Entry[]>;
   /** @throws {DiskError} `"not-found"` among others */
   stat(path: string): Promise<FileStat>;

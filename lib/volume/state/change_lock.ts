@@ -14,8 +14,9 @@ import { type Clock, finishesWithin, type Random, sleep, type Timer } from "../.
 import { ErrorCode, type Refusal, refuse } from "../../base/errors.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import { type Disk, DiskError, type Entry, ignoreDiskError } from "../disk/disk.ts";
-import { listUncached } from "../disk/list_uncached.ts";
 import { OwnerFolder } from "../fence.ts";
+import type { Replacer } from "../disk/json_file.ts";
+import { replaceFiles } from "../disk/atomic_replace.ts";
 
 /** The folder in the data folder whose content awaits removal. */
 export const DELETED_FOLDER = ".deleted";
@@ -42,7 +43,7 @@ export function refusalOfChange(error: unknown): Refusal {
 }
 
 /** The only way in which a change may modify shared state. */
-export interface Fence {
+export interface Fence extends Replacer {
   /**
    * Like {@link Disk.rename}, but only while the lock is held. If it is interrupted, `from` may end up in
    * {@link DELETED_FOLDER}, under a name that ends with `label`.
@@ -161,7 +162,7 @@ export class ChangeLock {
     for (let attempt = 0; this.#waiting.size > 0; attempt++) {
       if (!isFirst(others)) {
         await pause();
-        others = await this.#withoutExpired(claimsOf(await listUncached(disk, this.#folder)));
+        others = await this.#withoutExpired(claimsOf(await disk.list(this.#folder)));
         continue;
       }
       const name = `${ticket}-${attempt}@${holder}`;
@@ -226,7 +227,10 @@ export class ChangeLock {
   #fence(claim: LockClaim, deadlineMs: number): Fence {
     const { disk, clock, random, dataFolder } = this.options;
     return {
-      listDataFolder: () => claim.listing ??= listUncached(disk, dataFolder),
+      replace(files) {
+        return replaceFiles(disk, files, undefined, this);
+      },
+      listDataFolder: () => claim.listing ??= disk.list(dataFolder),
       async rename(from, to, label = "") {
         if (clock.monotonicMs() > deadlineMs) throw new ChangeTimeoutError(claim.path);
         deadlineMs = Infinity;

@@ -4,8 +4,8 @@
  */
 
 import * as z from "zod";
-import { DamagedFileError, readJson } from "../disk/atomic_replace.ts";
 import type { Disk } from "../disk/disk.ts";
+import { JsonFile } from "../disk/json_file.ts";
 
 export const FORMAT_VERSION = 1;
 
@@ -24,10 +24,8 @@ export class UnknownFormatError extends Error {
  */
 export async function requireKnownFormat(disk: Disk, dataFolder: string): Promise<void> {
   const path = `${dataFolder}/__cluster/cluster.json`;
-  const found = await readJson(disk, path, (json) => versioned.or(unversioned).parse(json)).catch(async (error) => {
-    if (!(error instanceof DamagedFileError)) throw error;
-    return legibleVersion(await disk.readFile(path));
-  });
+  const content = await new JsonFile(disk, path, versioned.or(unversioned).parse).read();
+  const found = content.kind === "damaged" ? legibleVersion(await disk.readFile(path)) : content.value ?? null;
   if (found === null || found.formatVersion === FORMAT_VERSION) return;
   const has = found.formatVersion === null
     ? "no formatVersion"

@@ -5,10 +5,10 @@ import { CachingDisk } from "../../simulation/machine/caching_disk.ts";
 import { SimulatedClock } from "../../simulation/machine/simulated_clock.ts";
 import { BrokerConfig } from "../../../lib/config/broker_config.ts";
 import { ConfigStore } from "../../../lib/cluster/broker_config_store.ts";
-import { readJson, replaceJson } from "../../../lib/volume/disk/atomic_replace.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { ErrorCode, refuse } from "../../../lib/base/errors.ts";
 import { stateOptions } from "../../support/brokers/cluster_state.ts";
+import { readJson, replaceJson } from "../../support/volumes/json_files.ts";
 
 async function withFolder(
   test: (open: () => Promise<{ store: ConfigStore; config: BrokerConfig }>, folder: string) => Promise<void>,

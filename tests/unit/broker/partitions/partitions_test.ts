@@ -11,6 +11,7 @@ import { until } from "../../../support/processes/broker_process.ts";
 import { Unhandled } from "../../../support/processes/unhandled.ts";
 import { append, batchOf, failing, HookedDisk, ManualClock, offsetsOf, produce } from "../../storage/support.ts";
 import { loggedLines } from "../../network/server/toy_broker.ts";
+import { parseUnchecked } from "../../../support/volumes/json_files.ts";
 
 /** Partitions on a folder of their own, whose disk can be made to fail or to wait. */
 class World {
@@ -265,7 +266,7 @@ Deno.test("Leaving in order leaves a manifest of everything; one partition's fai
     const failures = await world.partitions.relinquishAll();
     assert.deepEqual(failures.map(({ partition }) => partition.index), [1]);
     for (const index of [0, 2]) {
-      const manifest = JSON.parse(Deno.readTextFileSync(`${world.folder}/${index}/manifest.json`));
+      const manifest = parseUnchecked(Deno.readTextFileSync(`${world.folder}/${index}/manifest.json`));
       assert.equal(manifest.highWatermark, index + 1);
     }
     assert.deepEqual([...world.partitions.all()], []);

@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
 import { ProducerIds } from "../../../../lib/broker/shards/producer_ids.ts";
-import { replaceFile, replaceJson } from "../../../../lib/volume/disk/atomic_replace.ts";
+import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
 import { SimulatedDisk } from "../../../simulation/machine/simulated_disk.ts";
 import { HookedDisk } from "../../storage/support.ts";
+import { replaceJson } from "../../../support/volumes/json_files.ts";
 
 const FOLDER = "data/__cluster/producer_ids";
 

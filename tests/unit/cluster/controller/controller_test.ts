@@ -5,7 +5,7 @@ import { type BrokerRecord, parseBrokerRecord } from "../../../../lib/cluster/me
 import { Controller, type ControllerOptions } from "../../../../lib/cluster/controller/controller.ts";
 import { parseLease } from "../../../../lib/cluster/membership/lease.ts";
 import { LeaseWatch } from "../../../../lib/cluster/membership/lease_watch.ts";
-import { readJson, replaceFile, replaceJson } from "../../../../lib/volume/disk/atomic_replace.ts";
+import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { ProcessGate } from "../../../simulation/machine/process_gate.ts";
 import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
@@ -13,6 +13,7 @@ import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
 import { SimulatedDisk } from "../../../simulation/machine/simulated_disk.ts";
 import { Unhandled } from "../../../support/processes/unhandled.ts";
 import { HookedDisk } from "../../storage/support.ts";
+import { readJson, replaceJson } from "../../../support/volumes/json_files.ts";
 
 const FOLDER = "/data/__cluster";
 const PATH = `${FOLDER}/assignment.json`;

@@ -7,7 +7,8 @@ import { PlanningInputs } from "../../../../lib/cluster/controller/planning_inpu
 import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
 import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
 import { SimulatedDisk } from "../../../simulation/machine/simulated_disk.ts";
-import { replaceFile, replaceJson } from "../../../../lib/volume/disk/atomic_replace.ts";
+import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
+import { replaceJson } from "../../../support/volumes/json_files.ts";
 
 async function world() {
   const clock = new SimulatedClock();

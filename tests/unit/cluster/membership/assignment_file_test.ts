@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import type { Assignment, PartitionAssignment } from "../../../../lib/cluster/membership/assignment.ts";
 import { AssignmentFile } from "../../../../lib/cluster/membership/assignment_file.ts";
 import { indexOf } from "../../../../lib/cluster/membership/partition_index.ts";
-import { DamagedFileError } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
 import { numbers, storageTest } from "../../storage/support.ts";
+import { DamagedFileError, unfenced } from "../../../../lib/volume/disk/json_file.ts";
 
 const NAME = "assignment.json";
 
@@ -22,8 +22,8 @@ storageTest("Every version is plain JSON, and is read as it was written", async 
   const moved = all.with(70, { ...all[70], moveTo: "kaas-1", unknown: { kept: true } });
   for (const partitions of [[], all, moved, all, all.slice(0, -1), all, all.slice(3), [], all.slice(200, 201)]) {
     const written = assignmentOf(partitions);
-    await writer.write(written);
-    assert.deepEqual([bench.json(NAME), await reader.read()], [written, written]);
+    await writer.write(unfenced(bench.disk), written);
+    assert.deepEqual([bench.json(NAME), await reader.readOrThrow()], [written, written]);
   }
 });
 
@@ -31,21 +31,21 @@ storageTest("Only the partitions near a change are encoded and parsed again", as
   const [writer, reader] = [0, 1].map(() => new AssignmentFile(bench.disk, bench.folder));
   let encoded = 0;
   const all: PartitionAssignment[] = topic("b", 1000).map((entry) => ({ ...entry, toJSON: () => (encoded++, entry) }));
-  await writer.write(assignmentOf(all));
-  const before = new Set((await reader.read())!.partitions);
+  await writer.write(unfenced(bench.disk), assignmentOf(all));
+  const before = new Set((await reader.readOrThrow())!.partitions);
   encoded = 0;
   const moved = { ...topic("b", 501)[500], epoch: 1 };
-  await writer.write(assignmentOf([...topic("a", 3), ...all.with(500, moved)]));
-  const parsed = (await reader.read())!.partitions.filter((entry) => !before.has(entry)).length;
+  await writer.write(unfenced(bench.disk), assignmentOf([...topic("a", 3), ...all.with(500, moved)]));
+  const parsed = (await reader.readOrThrow())!.partitions.filter((entry) => !before.has(entry)).length;
   assert.deepEqual([encoded, parsed], [63, 3 + 64]);
 });
 
 storageTest("After a deleted topic, only one line is parsed again", async (bench) => {
   const [writer, reader] = [0, 1].map(() => new AssignmentFile(bench.disk, bench.folder));
-  await writer.write(assignmentOf([...topic("a", 200), ...topic("b", 1000)]));
-  const before = new Set((await reader.read())!.partitions);
-  await writer.write(assignmentOf(topic("b", 1000)));
-  assert.equal((await reader.read())!.partitions.filter((entry) => !before.has(entry)).length, 64);
+  await writer.write(unfenced(bench.disk), assignmentOf([...topic("a", 200), ...topic("b", 1000)]));
+  const before = new Set((await reader.readOrThrow())!.partitions);
+  await writer.write(unfenced(bench.disk), assignmentOf(topic("b", 1000)));
+  assert.equal((await reader.readOrThrow())!.partitions.filter((entry) => !before.has(entry)).length, 64);
 });
 
 storageTest("Whatever changes and is skipped, each version and its index are as if read afresh", async (bench) => {
@@ -63,9 +63,9 @@ storageTest("Whatever changes and is skipped, each version and its index are as 
       entries[entry.partition] = moveTo ? { ...entry, epoch: entry.epoch + 1 } : { ...entry, moveTo: "kaas-1" };
     }
     const written = assignmentOf(topics.flat());
-    await writer.write(written);
+    await writer.write(unfenced(bench.disk), written);
     if (random.chance(0.3)) continue;
-    const read = (await reader.read())!;
+    const read = (await reader.readOrThrow())!;
     assert.deepEqual(read, written);
     for (const { partitions } of [written, read]) {
       const index = indexOf(partitions);
@@ -85,11 +85,11 @@ storageTest("Whatever changes and is skipped, each version and its index are as 
 storageTest("A file in another layout is read, and a damaged line is noticed", async (bench) => {
   const written = assignmentOf([...topic("a", 2), ...topic("b", 2)]);
   const file = new AssignmentFile(bench.disk, bench.folder);
-  await file.write(written);
-  const text = Deno.readTextFileSync(bench.path(NAME)).trimEnd(); // without the checksum
+  await file.write(unfenced(bench.disk), written);
+  const text = Deno.readTextFileSync(bench.path(NAME)).replace(/,\s*"crc32.*/, "");
   const read = (changed: string) => {
     Deno.writeTextFileSync(bench.path(NAME), changed);
-    return file.read();
+    return file.readOrThrow();
   };
   for (
     const layout of [JSON.stringify(written), JSON.stringify(written, null, 2), text.replace(',"epoch"', ',\n"epoch"')]

@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
 import type { Assignment } from "../../../../lib/cluster/membership/assignment.ts";
 import { AssignmentFollower } from "../../../../lib/cluster/membership/assignment_follower.ts";
-import { replaceFile, replaceJson } from "../../../../lib/volume/disk/atomic_replace.ts";
+import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
 import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
 import { SimulatedDisk } from "../../../simulation/machine/simulated_disk.ts";
+import { replaceJson } from "../../../support/volumes/json_files.ts";
 
 const FOLDER = "/data/__cluster";
 

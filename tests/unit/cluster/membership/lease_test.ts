@@ -6,13 +6,14 @@ import {
   type LeaseOptions,
   parseLease,
 } from "../../../../lib/cluster/membership/lease.ts";
-import { replaceFile, replaceJson } from "../../../../lib/volume/disk/atomic_replace.ts";
+import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
 import type { Disk } from "../../../../lib/volume/disk/disk.ts";
 import { createMarker } from "../../../../lib/volume/disk/marker_file.ts";
 import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
 import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
 import { SimulatedDisk } from "../../../simulation/machine/simulated_disk.ts";
 import { HookedDisk } from "../../storage/support.ts";
+import { parseUnchecked, replaceJson } from "../../../support/volumes/json_files.ts";
 
 const DURATION_MS = 8_000;
 const PATH = "/data/controller.lease";
@@ -59,7 +60,7 @@ class World {
   }
 
   async content(): Promise<ReturnType<typeof parseLease>> {
-    return parseLease(JSON.parse(new TextDecoder().decode(await this.simulated.readFile(PATH))));
+    return parseLease(parseUnchecked(new TextDecoder().decode(await this.simulated.readFile(PATH))));
   }
 }
 

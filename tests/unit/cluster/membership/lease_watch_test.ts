@@ -1,11 +1,12 @@
 import assert from "node:assert/strict";
 import { type LeaseRecord, parseLease } from "../../../../lib/cluster/membership/lease.ts";
 import { LeaseWatch } from "../../../../lib/cluster/membership/lease_watch.ts";
-import { replaceFile, replaceJson } from "../../../../lib/volume/disk/atomic_replace.ts";
+import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { createMarker } from "../../../../lib/volume/disk/marker_file.ts";
 import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
 import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
 import { SimulatedDisk } from "../../../simulation/machine/simulated_disk.ts";
+import { replaceJson } from "../../../support/volumes/json_files.ts";
 
 const DURATION_MS = 8000;
 const POLL_MS = 250;

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { QuotaTable } from "../../../../lib/security/quotas/quota_table.ts";
 import { QuotaStore } from "../../../../lib/security/quotas/quota_store.ts";
-import { readJson, replaceJson } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
 import { stateOptions } from "../../../support/brokers/cluster_state.ts";
 import { until } from "../../../support/processes/broker_process.ts";
+import { readJson, replaceJson } from "../../../support/volumes/json_files.ts";
 
 const clock = new SimulatedClock();
 

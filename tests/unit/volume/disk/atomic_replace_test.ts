@@ -1,20 +1,17 @@
 import assert from "node:assert/strict";
 import {
-  DamagedFileError,
-  JsonFile,
   MAX_NAME_BYTES,
-  readJson,
   replaceFile,
   replaceFiles,
-  replaceJson,
   temporaryName,
 } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { type Disk, DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { isTemporaryName } from "../../../../lib/partition_state.ts";
 import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
 import { SimulatedDisk } from "../../../simulation/machine/simulated_disk.ts";
-import { HookedDisk, ManualClock } from "../../storage/support.ts";
 import { NO_FAULTS } from "../../../simulation/machine/simulated_handle.ts";
+import { DamagedFileError, JsonFile } from "../../../../lib/volume/disk/json_file.ts";
+import { readJson, replaceJson } from "../../../support/volumes/json_files.ts";
 
 const encoder = new TextEncoder();
 
@@ -90,14 +87,14 @@ Deno.test("A replacement that fails leaves old or new content, no handle and, wh
   assert.ok(failures > 20, "the faults did not strike");
 });
 
-Deno.test("readJson gives null for no file, and what parse makes of one that is there", async () => {
+Deno.test("JsonFile gives null for no file, and what parse makes of one that is there", async () => {
   const disk = await diskWith(null, 1);
   assert.equal(await readJson(disk, "/data/state", (json) => json), null);
   await replaceJson(disk, "/data/state", { epoch: 3 });
   assert.equal(await readJson(disk, "/data/state", (json) => (json as { epoch: number }).epoch), 3);
 });
 
-Deno.test("readJson names the file that is damaged", async () => {
+Deno.test("JsonFile names the file that is damaged", async () => {
   const invalid = new Uint8Array([0x22, 0xff, 0x22]);
   for (const content of [encoder.encode(""), encoder.encode('{"epoch":'), encoder.encode("\0\0\0"), invalid]) {
     const disk = await diskWith(null, 1);
@@ -105,7 +102,6 @@ Deno.test("readJson names the file that is damaged", async () => {
     await assert.rejects(readJson(disk, "/data/state", (json) => json), (error) => {
       assert.ok(error instanceof DamagedFileError);
       assert.equal(error.path, "/data/state");
-      assert.ok(error.cause instanceof Error);
       return true;
     });
   }
@@ -116,13 +112,13 @@ Deno.test("readJson names the file that is damaged", async () => {
   await assert.rejects(readJson(disk, "/data/state", refuse), DamagedFileError);
 });
 
-Deno.test("readJson passes on what the volume says", async () => {
+Deno.test("JsonFile passes on what the volume says", async () => {
   const disk = await diskWith("{}", 1);
   disk.faults = { ...NO_FAULTS, read: 1 };
   await assert.rejects(readJson(disk, "/data/state", (json) => json), DiskError);
 });
 
-Deno.test("readJson finds a file that is out of sight while it is replaced, and believes that one is gone that leaves no sign", async () => {
+Deno.test("JsonFile finds a file that is out of sight while it is replaced, and believes that one is gone that leaves no sign", async () => {
   for (const sign of ["state", ".nfs00000000004", ".fuse_hidden0001", null]) {
     const disk = await diskWith('{"epoch": 3}', 5);
     let hiddenReads = 3;
@@ -144,7 +140,7 @@ Deno.test("readJson finds a file that is out of sight while it is replaced, and 
   }
 });
 
-Deno.test("readJson gives up on a file that only a crash's leftover speaks of", async () => {
+Deno.test("JsonFile gives up on a file that only a crash's leftover speaks of", async () => {
   const disk = await diskWith(null, 6);
   (await disk.open(`/data/${temporaryName(disk, "state")}`, "create")).close();
   assert.equal(await readJson(disk, "/data/state", (json) => json), null);
@@ -184,56 +180,30 @@ Deno.test("Nothing is replaced when what goes on meanwhile fails", async () => {
 Deno.test("A JSON file that is read again is parsed again only when its text has changed", async () => {
   const disk = await diskWith('{"x":1}', 1);
   const file = new JsonFile(disk, "/data/state", (json) => ({ of: json }));
-  const first = await file.read();
+  const first = await file.readOrThrow();
   await replaceFile(disk, "/data/state", encoder.encode('{"x":1}'));
-  assert.equal(await file.read(), first);
+  assert.equal(await file.readOrThrow(), first);
   await replaceFile(disk, "/data/state", encoder.encode("{"));
-  await assert.rejects(file.read(), DamagedFileError);
+  await assert.rejects(file.readOrThrow(), DamagedFileError);
   await replaceFile(disk, "/data/state", encoder.encode('{"x":2}'));
-  assert.deepEqual(await file.read(), { of: { x: 2 } });
+  assert.deepEqual(await file.readOrThrow(), { of: { x: 2 } });
   await disk.remove("/data/state");
-  assert.equal(await file.read(), null);
+  assert.equal(await file.readOrThrow(), null);
 });
 
-Deno.test("A large JSON file is no longer read once it has settled, and every change is still seen at once", async () => {
-  const text = (version: number) => JSON.stringify({ version, padding: "x".repeat(300_000) });
-  const disk = new HookedDisk(await diskWith(text(1), 1));
-  const clock = new ManualClock();
-  const file = new JsonFile(disk, "/data/state", (json) => (json as { version: number }).version, clock);
-  const readsOf = async (version: number) => {
-    disk.operations.length = 0;
-    assert.equal(await file.read(), version);
-    return disk.operations.filter((operation) => operation.startsWith("readFile")).length;
-  };
-  assert.equal(await readsOf(1), 1);
-  clock.advance(500);
-  assert.deepEqual([await readsOf(1), await readsOf(1)], [1, 1]);
-  // The disk's clock stands still, so this write changes no attribute.
-  const handle = await disk.open("/data/state", "write");
-  await handle.write(0, encoder.encode(text(2))).finally(() => handle.close());
-  assert.deepEqual([await readsOf(2), await readsOf(2)], [1, 1]);
-  assert.equal(disk.operations.length, 1, "right after a change, it is read without a look at its attributes");
-  clock.advance(500);
-  assert.equal(await readsOf(2), 1);
-  clock.advance(3000);
-  assert.deepEqual([await readsOf(2), await readsOf(2)], [1, 0]);
-  await replaceFile(disk, "/data/state", encoder.encode(text(3)));
-  assert.equal(await readsOf(3), 1);
-  await disk.remove("/data/state");
-  assert.equal(await file.read(), null);
-});
-
-Deno.test("A large JSON file that cannot be opened in time is read, so that a hung volume is reported", async () => {
-  const disk = new HookedDisk(await diskWith(JSON.stringify("x".repeat(300_000)), 1));
-  const clock = new ManualClock();
-  const file = new JsonFile(disk, "/data/state", (json) => json, clock);
-  await file.read();
-  clock.advance(500);
-  disk.hook = (operation, path) => {
-    if (operation === "readFile") throw new DiskError("hung", operation, path);
-    return new Promise<void>(() => {});
-  };
-  const reading = file.read();
-  clock.advance(1000);
-  await assert.rejects(reading, { kind: "hung" });
+Deno.test("A JSON file shows its checksum, is read without one, and no flipped bit changes its value unnoticed", async () => {
+  for (const value of [{}, { retentionMs: -1, é: [12345], nested: {} }]) {
+    const disk = await diskWith(JSON.stringify(value), 1);
+    const read = () => new JsonFile(disk, "/data/state", (json) => json).read();
+    assert.deepEqual((await read()).value, value);
+    await replaceJson(disk, "/data/state", value);
+    assert.deepEqual((await read()).value, value);
+    assert.deepEqual(Object.keys(JSON.parse((await contentOf(disk))!)), [...Object.keys(value), "crc32"]);
+    const bytes = await disk.readFile("/data/state");
+    for (let bit = 0; bit < 8 * bytes.length; bit++) {
+      await replaceFile(disk, "/data/state", bytes.with(bit >> 3, bytes[bit >> 3] ^ 1 << bit % 8));
+      const content = await read();
+      if (content.kind !== "damaged") assert.deepEqual(content.value, value, `bit ${bit}`);
+    }
+  }
 });

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
-import { replaceFile, replaceJson } from "../../../../lib/volume/disk/atomic_replace.ts";
+import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { silentLogger } from "../../../../lib/base/observability/logger.ts";
 import { GuardedDisk } from "../../../../lib/volume/isolation/guarded_disk.ts";
@@ -8,6 +8,7 @@ import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
 import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
 import { SimulatedDisk } from "../../../simulation/machine/simulated_disk.ts";
 import { HookedDisk } from "../../storage/support.ts";
+import { replaceJson } from "../../../support/volumes/json_files.ts";
 
 /** A guarded disk on `/data` whose pools call `hook`. */
 async function world(settings: Parameters<typeof BrokerConfig.of>[0] = {}) {

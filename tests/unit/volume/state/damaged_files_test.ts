@@ -1,16 +1,16 @@
 /** The ways back from emptied files of topics, broker settings and quotas. */
 
 import assert from "node:assert/strict";
-import { replaceFile, replaceJson } from "../../../../lib/volume/disk/atomic_replace.ts";
+import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { silentLogger } from "../../../../lib/base/observability/logger.ts";
 import { segmentStem } from "../../../../lib/partition_state.ts";
-import { MirroredFile } from "../../../../lib/volume/state/mirrored_file.ts";
 import type { Topic } from "../../../../lib/cluster/topics/topic_registry.ts";
 import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
 import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
 import { SimulatedDisk } from "../../../simulation/machine/simulated_disk.ts";
 import { type ClusterState, loadState } from "../../../support/brokers/cluster_state.ts";
+import { replaceJson } from "../../../support/volumes/json_files.ts";
 
 const FILES = ["t/.config.json", "__cluster/configs/brokers.json", "__cluster/configs/quotas.json"];
 const withCopies = (files: readonly string[]) => files.flatMap((file) => [file, `${file}.copy`]);
@@ -105,18 +105,6 @@ Deno.test("A lost topic id comes from the assignment, or is replaced unless part
   assert.equal(await afterLoss(), undefined);
   await write(["__cluster/assignment.json"], JSON.stringify({ topics: [{ name: "t", topicId }] }));
   assert.equal(await afterLoss(), topicId);
-});
-
-Deno.test("A file that is polled is parsed only when it has changed", async () => {
-  const disk = new SimulatedDisk({ random: new SeededRandom(1) });
-  await disk.makeFolder("data");
-  const parsed: unknown[] = [];
-  const file = new MirroredFile(disk, "data/acls.json", (json) => parsed.push(json));
-  for (const text of ["1", "1", "2", "1"]) {
-    await file.write(disk, text);
-    await file.read();
-  }
-  assert.deepEqual(parsed, [1, 2, 1]);
 });
 
 Deno.test("A file in which a digit has changed is read from its copy, and does not replace it", async () => {

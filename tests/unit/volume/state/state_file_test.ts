@@ -7,7 +7,7 @@ import { loadState } from "../../../support/brokers/cluster_state.ts";
 import { loggedLines } from "../../network/server/toy_broker.ts";
 import { HookedDisk } from "../../storage/support.ts";
 
-Deno.test("Missing state files cost one listing for each poll, and a new or changed one is in effect after half a second", async () => {
+Deno.test("Missing state files cost one listing for each poll, and a new or changed one is in effect after a second", async () => {
   const [clock, random] = [new SimulatedClock(), new SeededRandom(1)];
   const volume = new SimulatedDisk({ random });
   await volume.makeFolder("data/__cluster");

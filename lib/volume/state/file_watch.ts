@@ -1,0 +1,47 @@
+/**
+ * Notices changes of files without opening them, which takes NFS three round trips for each.
+ *
+ * A check lists the folder, once for all watches that check at the same moment. On NFS that is one round trip, which
+ * also drops the cached attributes of replaced files. The attributes of the others then come from the cache.
+ */
+
+import { Coalesced } from "../../base/async/coalesced.ts";
+import type { Clock } from "../../base/clock.ts";
+import { folderOf } from "../disk/atomic_replace.ts";
+import { type Disk, type Entry, ignoreNotFound } from "../disk/disk.ts";
+import { listIfExists } from "../disk/list_if_exists.ts";
+
+/** The interval of watches that need not be quick. Checks on the same ticks share their listings. */
+export const WATCH_INTERVAL_MS = 1000;
+/** Two writes that are this far apart have different modification times. */
+const SETTLE_MS = 1000;
+/** Damage changes no attribute, so files count as changed this often. */
+const DISTRUST_MS = 300_000;
+
+const listings = new WeakMap<Disk, Coalesced<readonly Entry[]>>();
+
+/** Watches some files of one folder. */
+export class FileWatch {
+  readonly #listings: Coalesced<readonly Entry[]>;
+  #seen = { attributes: "", trustedUntilMs: -Infinity };
+
+  constructor(private readonly disk: Disk, private readonly clock: Clock, private readonly paths: readonly string[]) {
+    this.#listings = listings.get(disk) ?? new Coalesced((folder) => listIfExists(disk, folder));
+    listings.set(disk, this.#listings);
+  }
+
+  /** Calls `read` if a file may have changed since its last successful call. @throws {DiskError} */
+  async ifChanged(read: () => Promise<unknown>): Promise<void> {
+    const entries = await this.#listings.run(folderOf(this.paths[0]));
+    let attributes = "";
+    for (const path of this.paths) {
+      const isListed = entries.some(({ name }) => path.endsWith(`/${name}`));
+      const stat = isListed ? await this.disk.stat(path).catch(ignoreNotFound) : undefined;
+      attributes += `${stat?.size} ${stat?.modifiedMs},`;
+    }
+    const [isSame, nowMs] = [attributes === this.#seen.attributes, this.clock.monotonicMs()];
+    if (isSame && nowMs < this.#seen.trustedUntilMs) return;
+    await read();
+    this.#seen = { attributes, trustedUntilMs: nowMs + (isSame ? DISTRUST_MS : SETTLE_MS) };
+  }
+}
