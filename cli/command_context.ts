@@ -15,7 +15,10 @@ export interface CommandContext {
   readonly environment: Readonly<Record<string, string>>;
   /** Reads a text file. @throws the system error */
   readonly readTextFile: (path: string) => Promise<string>;
-  /** Permanently revokes permissions that the command no longer needs, for both kaas and its dependencies. */
+  /**
+   * Permanently revokes permissions that the command no longer needs, for both kaas and its dependencies. A command that
+   * reads the volume keeps `sys`, to recognize NFS.
+   */
   readonly giveUp: (...rights: ("env" | "net" | "write" | "sys")[]) => Promise<void>;
   /** Asks the user for confirmation. Returns false if stdin is not a terminal. */
   readonly confirm: (question: string) => boolean;

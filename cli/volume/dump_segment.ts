@@ -25,7 +25,7 @@ export function dumpSegmentCommand({ terminal, giveUp }: CommandContext, endWith
     .option("--records", "print the records of each batch too")
     .option("--json", "print one JSON object per line instead of text")
     .action(async (paths, options) => {
-      await giveUp("env", "net", "write", "sys");
+      await giveUp("env", "net", "write");
       const dump = new Dump(terminal, options.json === true, options.records === true);
       for (const path of paths) {
         if (paths.length > 1) dump.begin(path);

@@ -29,7 +29,7 @@ export function importKafkaCommand({ terminal, environment, giveUp }: CommandCon
       const data = await dataFolderOf({ environment }, options);
       const { importKafka } = await import("../../lib/admin/import_kafka/import_kafka.ts");
       const { ImportError } = await import("../../lib/admin/import_kafka/log_folders.ts");
-      await giveUp("env", "net", "sys");
+      await giveUp("env", "net");
       const dataFolder = await realPath(data);
       for (const source of sources) {
         if (!(dataFolder + sep).startsWith(await realPath(source) + sep)) continue;

@@ -37,7 +37,7 @@ export function inspectPartitionCommand(context: CommandContext, endWith: EndWit
     .action(async (partition, options) => {
       const { terminal, environment, giveUp } = context;
       const dataFolder = options.data ?? (environment.KAAS_DATA || undefined);
-      await giveUp("env", "net", "write", "sys");
+      await giveUp("env", "net", "write");
       try {
         const inspection = await inspectPartition(realDisk, await folderOf(partition, dataFolder));
         const verification = options.verify === true ? await verifyWithProgress(inspection, terminal) : null;

@@ -23,7 +23,7 @@ export function repairCommand({ terminal, environment, giveUp, confirm }: Comman
     .action(async ({ clusterId, yes, ...options }) => {
       const data = await dataFolderOf({ environment }, options);
       const { findDamage } = await import("../../lib/admin/repair.ts");
-      await giveUp("env", "net", "sys");
+      await giveUp("env", "net");
       try {
         const damages = await findDamage({ disk: realDisk, random: systemRandom, dataFolder: data, clusterId });
         if (damages.length === 0) return terminal.out("Nothing needs a repair.\n");

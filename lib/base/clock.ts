@@ -225,7 +225,7 @@ export const systemClock: Clock = {
       });
       return { cancel: () => timer.cancel() };
     }
-    const id = setTimeout(fire, delayMs);
+    const id = setTimeout(fire, Math.max(delayMs, 0));
     Deno.unrefTimer(id as unknown as number);
     return { cancel: () => clearTimeout(id) };
   },

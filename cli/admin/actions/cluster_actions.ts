@@ -58,7 +58,7 @@ export async function cluster(context: CommandContext, options: SourceOptions): 
 
 async function volumeSummary(context: CommandContext, options: VolumeOptions): Promise<ClusterSummary> {
   const folder = await dataFolderOf(context, options);
-  await context.giveUp("env", "net", "write", "sys");
+  await context.giveUp("env", "net", "write");
   const { controller, assignment, brokers } = await readVolume(folder, { watch: true });
   const alive = new Set(brokers.filter(({ state }) => state === "alive").map(({ nodeId }) => `kaas-${nodeId}`));
   const partitions = assignment?.partitions ?? [];
@@ -112,7 +112,7 @@ function workerCell({ nodeId, state }: BrokerRow): string {
 
 async function volumeBrokers(context: CommandContext, options: VolumeOptions): Promise<readonly BrokerRow[]> {
   const folder = await dataFolderOf(context, options);
-  await context.giveUp("env", "net", "write", "sys");
+  await context.giveUp("env", "net", "write");
   return (await readVolume(folder, { watch: true })).brokers;
 }
 
@@ -176,7 +176,7 @@ function partitionCells(one: PartitionRow) {
 
 async function volumePartitions(context: CommandContext, options: VolumeOptions, wantsStates: boolean) {
   const folder = await dataFolderOf(context, options);
-  await context.giveUp("env", "write", "sys", ...(wantsStates ? [] : ["net"] as const));
+  await context.giveUp("env", "write", ...(wantsStates ? [] : ["net"] as const));
   const { assignment, brokers } = await readVolume(folder, { watch: wantsStates });
   const nodeIdOf = (broker: string | undefined) => broker === undefined ? null : Number(/\d+$/.exec(broker)?.[0] ?? -1);
   const rows = (assignment?.partitions ?? []).map(({ topic, partition, broker, epoch, moveTo, preferred }) => ({

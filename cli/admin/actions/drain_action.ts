@@ -43,7 +43,7 @@ export async function drain(context: CommandContext, nodeId: number, options: Dr
   if (options.cancel === true && options.status === true) {
     throw new UsageError(["--cancel and --status are mutually exclusive"]);
   }
-  await context.giveUp("env", "net", "sys");
+  await context.giveUp("env", "net");
   try {
     if (options.cancel === true) await cancel(context, folder, nodeId, options);
     else if (options.status === true) await status(context, folder, nodeId, options);

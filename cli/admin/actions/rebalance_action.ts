@@ -28,7 +28,7 @@ const POLL_INTERVAL_MS = 100;
 
 export async function rebalance(context: CommandContext, options: RebalanceOptions): Promise<void> {
   const folder = await dataFolderOf(context, options);
-  await context.giveUp("env", "net", "sys");
+  await context.giveUp("env", "net");
   try {
     await rebalanceVolume(context, folder, options);
   } catch (error) {

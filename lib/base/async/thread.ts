@@ -72,6 +72,12 @@ export class Thread<Message, Failure> {
     });
   }
 
+  /** Rejects a call in flight. Its result, if one comes, is dropped. */
+  reject(id: number, error: Error): void {
+    this.#calls.get(id)?.reject(error);
+    this.#calls.delete(id);
+  }
+
   /** Terminates the thread immediately and rejects all calls in flight. */
   end(reason = `the ${this.#options.name} thread was terminated`): void {
     this.#worker?.terminate();

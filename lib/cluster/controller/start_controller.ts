@@ -14,9 +14,8 @@ import { BrokerConnections } from "../../network/client/broker_connections.ts";
 import { BrokerHeartbeats } from "../../network/client/broker_heartbeats.ts";
 import { ClusterSecret } from "../../security/authentication/cluster_secret.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
-import { machineIdentity, machineLocks } from "../../volume/disk/machine.ts";
+import { machineIdentity } from "../../volume/disk/machine.ts";
 import { realDisk } from "../../volume/disk/real_disk.ts";
-import { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import { ChangeLock } from "../../volume/state/change_lock.ts";
 import type { Assignment } from "../membership/assignment.ts";
 import { type BrokerRecord, listenerForBrokers } from "../membership/broker_record.ts";
@@ -30,6 +29,7 @@ import { createController, type Election, type VolumeView, watchBrokers } from "
 import { controllerAccess } from "./health_access.ts";
 import { openVolume } from "./open_volume.ts";
 import { acquirePresence, type Presence } from "./presence.ts";
+import { accessVolume } from "../../volume/isolation/volume_access.ts";
 
 /** The state available to work that runs while the controller is active. */
 export interface ActiveController {
@@ -54,6 +54,8 @@ export interface StartControllerOptions {
   readonly healthAddress?: HealthAddress | null;
   /** Where to push metrics; null for nowhere. */
   readonly otlp?: OtlpSettings | null;
+  /** Entry module of helper threads, or null to do all work on this thread. */
+  readonly threadModule?: string | null;
   /** Starts additional work of the active controller. It is stopped when the controller steps down. */
   onActive?(controller: ActiveController): { stop(): Promise<void> };
 }
@@ -76,15 +78,15 @@ export interface RunningController {
 export async function startController(
   config: BrokerConfig,
   logger: Logger,
-  { election, operator, onActive, otlp, healthAddress = null }: StartControllerOptions = {},
+  { election, operator, onActive, otlp, healthAddress = null, threadModule = null }: StartControllerOptions = {},
 ): Promise<RunningController> {
   const [clock, random] = [systemClock, systemRandom];
-  const disk = new GuardedDisk({ disk: realDisk, clock, logger, config });
+  const { disk, locks } = await accessVolume({ disk: realDisk, clock, logger, config }, threadModule);
   const machine = machineIdentity();
   const { dataFolder, clusterId, folders } = await openVolume({ disk, clock, random, logger, config });
   const durationMs = config.get("broker.session.timeout.ms");
   const name = `controller-${machine.host}-${random.uuid().slice(0, 8)}`;
-  const view: VolumeView = { disk, clock, dataFolder, machine, locks: machineLocks, nodeId: null, durationMs };
+  const view: VolumeView = { disk, clock, dataFolder, machine, locks, nodeId: null, durationMs };
   const brokers = watchBrokers(view);
   const presence = await acquirePresence(view, random, name);
   const lock = new ChangeLock({ disk, clock, random, logger, dataFolder, holder: name, expiryMs: durationMs });

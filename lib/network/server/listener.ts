@@ -15,6 +15,8 @@ import type { ListenerInfo } from "./handler.ts";
 import { listenOn } from "./listener_sockets.ts";
 
 const ACCEPT_BACKOFF = { minMs: 10, maxMs: 1000 };
+/** The errors of accepting a connection that its client has given up meanwhile. */
+const CLIENT_LEFT = [Deno.errors.ConnectionAborted, Deno.errors.ConnectionReset, Deno.errors.NotConnected];
 /** Accept failures are logged at most this often. */
 const LOG_INTERVAL_MS = 10_000;
 /** In a burst of connections, the listener yields to open connections after this many accepts. */
@@ -92,7 +94,7 @@ export class BrokerListener {
         socket = await acceptor.accept();
       } catch (error) {
         if (signal.aborted) return;
-        if (error instanceof Deno.errors.ConnectionAborted || error instanceof Deno.errors.ConnectionReset) continue;
+        if (CLIENT_LEFT.some((kind) => error instanceof kind)) continue;
         if (clock.monotonicMs() >= loggedAtMs + LOG_INTERVAL_MS) {
           loggedAtMs = clock.monotonicMs();
           logger.error("connections cannot be accepted", { listener: this.info.name, error });

@@ -1,21 +1,27 @@
 /**
- * The machine's file systems through a helper thread. Each thread has its own pool of threads for file operations, so it
- * works while those of the main thread hang. Bytes are copied on the way. The thread ends when it is no longer used.
+ * The machine's file systems through helper threads, so that the calling thread makes no system call on the volume.
+ *
+ * A disk thread runs `real_disk.ts` with a runtime pool of its own, so many calls are in flight together. The few system
+ * calls that Deno makes on the disk thread itself can block it. The calls that it has not begun are then withdrawn.
  */
 
+import { type Clock, repeat, type Timer } from "../../base/clock.ts";
+import { type Disk, DiskError, type DiskErrorKind, type FileHandle, ignoreDiskError, type OpenMode } from "./disk.ts";
+import { type MachineLocks, requireDescriptors } from "./machine.ts";
 import { Thread } from "../../base/async/thread.ts";
-import type { Clock, Timer } from "../../base/clock.ts";
-import { type Disk, DiskError, type DiskErrorKind, type FileHandle, ignoreDiskError } from "./disk.ts";
-import { requireDescriptors } from "./machine.ts";
 import { asDiskError } from "./system_errors.ts";
+import { realDisk } from "./real_disk.ts";
 
-const IDLE_MS = 10_000;
+/** A thread is blocked if it begins none of its waiting calls between two checks. */
+const CHECK_INTERVAL_MS = 500;
+/** Reads and writes pass through shared buffers of this size. */
+const BUFFER_BYTES = 1 << 20;
 
-/** A method of the disk or, with `handle`, of the file that the call with that id has opened. */
+/** A method of the disk or the locks or, with `handle`, of the file that the call with that id has opened. */
 export interface DiskCall {
   readonly id: number;
   readonly handle?: number;
-  readonly method: Exclude<keyof Disk | keyof FileHandle, "writerId" | "path">;
+  readonly method: Exclude<keyof Disk | keyof FileHandle | keyof MachineLocks, "writerId" | "path"> | "start";
   readonly args: unknown[];
 }
 
@@ -27,61 +33,174 @@ export interface DiskFailure {
   readonly cause: string;
 }
 
-/** Creates the disk. `module` is the program's main module. The thread starts with the first operation. */
-export function threadDisk(module: string, clock: Clock, writerId: string): Disk {
-  const thread = new Thread<DiskCall, DiskFailure>({
-    name: "disk",
-    module,
-    requireDescriptors,
-    errorOf: ({ kind, operation, path, cause }) => new DiskError(kind, operation, path, { cause: new Error(cause) }),
-  });
+/** A call was taken back from a blocked thread, which will never begin it. Another thread may run the call. */
+export class WithdrawnError extends Error {
+  override readonly name = "WithdrawnError";
+}
+
+/** A disk with its own threads for file operations. Its calls may fail with {@link WithdrawnError}. */
+export interface DiskPool extends Disk {
+  /** Whether new calls would wait for a system call on another file. */
+  readonly isBlocked?: boolean;
+}
+
+/** One helper thread. It starts with the first call. */
+export class DiskThread {
+  isBlocked = false;
+  readonly #thread: Thread<DiskCall, DiskFailure>;
+  /** The id of the last call that was begun or withdrawn. Both threads change the id atomically. */
+  readonly #taken = new BigInt64Array(new SharedArrayBuffer(8));
+  #takenAtCheck: bigint | null = null;
+  #lastId = 0;
+  #checks: Timer | null = null;
+  #starting: Promise<unknown> | null = null;
   /** Calls in flight and open files. */
-  let uses = 0;
-  let idle: Timer | null = null;
-  const count = (change: 1 | -1) => {
-    idle?.cancel();
-    uses += change;
-    idle = uses === 0 ? clock.schedule(IDLE_MS, () => thread.end()) : null;
-  };
-  const call = async <T>(method: DiskCall["method"], path: string, args: unknown[] = [path], handle?: number) => {
-    count(1);
+  #uses = 0;
+  #idle: Timer | null = null;
+  readonly #buffers: Uint8Array[] = [];
+
+  /**
+   * @param module the program's main module
+   * @param idleMs how long the thread stays without calls and open files; for ever by default
+   */
+  constructor(module: string, private readonly clock: Clock, private readonly idleMs?: number) {
+    this.#thread = new Thread({
+      name: "disk",
+      module,
+      requireDescriptors,
+      errorOf: ({ kind, operation, path, cause }) => new DiskError(kind, operation, path, { cause: new Error(cause) }),
+    });
+  }
+
+  /** Resolves when the thread serves calls. */
+  start(): Promise<unknown> {
+    if (!this.#thread.isRunning) this.#starting = this.#send("start", [this.#taken]);
+    return this.#starting!;
+  }
+
+  /** @throws {DiskError} @throws {WithdrawnError} */
+  async call<T>(method: DiskCall["method"], path: string, args: unknown[] = [path], handle?: number): Promise<T> {
+    this.#count(1);
     try {
-      return await thread.call((id) => ({ id, handle, method, args })) as T;
+      await this.start();
+      this.#checks ??= repeat(this.clock, CHECK_INTERVAL_MS, () => this.#check());
+      return await this.#send(method, args, handle) as T;
     } catch (error) {
-      throw asDiskError(method, path, error);
+      throw error instanceof WithdrawnError ? error : asDiskError(method, path, error);
     } finally {
-      count(-1);
+      this.#count(-1);
     }
-  };
-  const fileOf = (path: string, handle: number): FileHandle => {
+  }
+
+  /** Like {@link call}, for what no other thread can do: waits while this thread is blocked. @throws {DiskError} */
+  async insist<T>(...call: Parameters<DiskThread["call"]>): Promise<T> {
+    for (;;) {
+      try {
+        return await this.call(...call);
+      } catch (error) {
+        if (!(error instanceof WithdrawnError)) throw error;
+      }
+    }
+  }
+
+  /** With `identifies`, the file's identity is read at once, so that it is known while the thread is blocked. */
+  async open(path: string, mode: OpenMode, identifies: boolean): Promise<FileHandle> {
+    const [handle, identity] = await this.call<[number, string?]>("open", path, [path, mode, identifies]);
     let closing: Promise<void> | undefined;
-    count(1);
+    this.#count(1);
     return {
       path,
-      async read(position, into) {
-        const bytes = await call<Uint8Array>("read", path, [position, into.length], handle);
-        into.set(bytes);
-        return bytes.length;
-      },
-      // Copy the bytes: posting a view would clone its whole underlying buffer.
-      write: (position, bytes) => call("write", path, [position, new Uint8Array(bytes)], handle),
-      sync: () => call("sync", path, [], handle),
-      truncate: (size) => call("truncate", path, [size], handle),
-      size: () => call("size", path, [], handle),
-      identity: () => call("identity", path, [], handle),
-      close: () => closing ??= call("close", path, [], handle).catch(ignoreDiskError).then(() => count(-1)),
+      read: (position, into) =>
+        this.#inPieces(into.length, async (at, buffer) => {
+          const count = await this.call<number>("read", path, [position + at, buffer], handle);
+          into.set(buffer.subarray(0, count), at);
+          return count;
+        }),
+      write: async (position, bytes) =>
+        void await this.#inPieces(bytes.length, async (at, buffer) => {
+          buffer.set(bytes.subarray(at, at + buffer.length));
+          await this.call("write", path, [position + at, buffer], handle);
+          return buffer.length;
+        }),
+      sync: () => this.call("sync", path, [], handle),
+      truncate: (size) => this.call("truncate", path, [size], handle),
+      size: () => this.call("size", path, [], handle),
+      identity: async () => identity ?? await this.insist("identity", path, [], handle),
+      close: () =>
+        closing ??= this.insist("close", path, [], handle).catch(ignoreDiskError).then(() => this.#count(-1)),
     };
-  };
+  }
+
+  /** Moves `length` bytes through a shared buffer. Returns the sum of `move`'s counts; a short count ends the loop. */
+  async #inPieces(length: number, move: (at: number, buffer: Uint8Array) => Promise<number>): Promise<number> {
+    const buffer = this.#buffers.pop() ?? new Uint8Array(new SharedArrayBuffer(BUFFER_BYTES));
+    try {
+      for (let done = 0;;) {
+        const count = await move(done, buffer.subarray(0, length - done));
+        done += count;
+        if (done === length || count < BUFFER_BYTES) return done;
+      }
+    } finally {
+      this.#buffers.push(buffer);
+    }
+  }
+
+  #send(method: DiskCall["method"], args: unknown[], handle?: number): Promise<unknown> {
+    return this.#thread.call((id) => ({ id: this.#lastId = id, handle, method, args }));
+  }
+
+  #check(): void {
+    const [taken, last] = [Atomics.load(this.#taken, 0), BigInt(this.#lastId)];
+    const isStuck = taken === this.#takenAtCheck;
+    this.#takenAtCheck = taken === last ? null : taken;
+    if (taken === last) {
+      this.#checks?.cancel();
+      this.#checks = null;
+    } else if (isStuck && !this.isBlocked && Atomics.compareExchange(this.#taken, 0, taken, last) === taken) {
+      this.isBlocked = true;
+      for (let id = Number(taken) + 1; id <= this.#lastId; id++) this.#thread.reject(id, new WithdrawnError());
+      void this.#send("start", [this.#taken]).catch(() => {}).then(() => this.isBlocked = false);
+    }
+  }
+
+  #count(change: 1 | -1): void {
+    this.#idle?.cancel();
+    this.#uses += change;
+    if (this.#uses > 0 || this.idleMs === undefined) return;
+    this.#idle = this.clock.schedule(this.idleMs, () => {
+      this.#thread.end();
+      this.#buffers.length = 0;
+    });
+  }
+}
+
+/**
+ * Returns the disk that `thread` serves. Its files must be used by one call at a time, as `GuardedDisk` does.
+ * @param logThread keeps the segments and journals, so that commits do not wait for the opens and closes of other files
+ */
+export function threadDisk(thread: DiskThread, logThread = thread): DiskPool {
   return {
-    writerId,
-    open: async (path, mode) => fileOf(path, await call("open", path, [path, mode])),
-    list: (path) => call("list", path),
-    stat: (path) => call("stat", path),
-    readFile: (path) => call("readFile", path),
-    makeFolder: (path, options) => call("makeFolder", path, [path, options]),
-    rename: (from, to) => call("rename", from, [from, to]),
-    remove: (path, options) => call("remove", path, [path, options]),
-    syncFolder: (path) => call("syncFolder", path),
-    space: (path) => call("space", path),
+    writerId: realDisk.writerId,
+    get isBlocked() {
+      return thread.isBlocked || logThread.isBlocked;
+    },
+    open: (path, mode) => path.endsWith(".log") ? logThread.open(path, mode, true) : thread.open(path, mode, false),
+    list: (path) => thread.call("list", path),
+    stat: (path) => thread.call("stat", path),
+    readFile: (path) => thread.call("readFile", path),
+    makeFolder: (path, options) => thread.call("makeFolder", path, [path, options]),
+    rename: (from, to) => thread.call("rename", from, [from, to]),
+    remove: (path, options) => thread.call("remove", path, [path, options]),
+    syncFolder: (path) => thread.call("syncFolder", path),
+    space: (path) => thread.call("space", path),
+  };
+}
+
+/** Returns the file locks of `thread`, which end with that thread. */
+export function threadLocks(thread: DiskThread): MachineLocks {
+  return {
+    lockForLife: (path, waitMs) => thread.insist("lockForLife", path, [path, waitMs]),
+    isLockFree: (path) => thread.insist("isLockFree", path),
+    unlock: (path) => thread.insist("unlock", path),
   };
 }

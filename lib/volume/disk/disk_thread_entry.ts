@@ -3,8 +3,10 @@
 import type { FromThread } from "../../base/async/thread.ts";
 import { DiskError, type FileHandle, type OpenMode } from "./disk.ts";
 import type { DiskCall, DiskFailure } from "./disk_thread.ts";
-import { realDisk } from "./real_disk.ts";
+import { openFile, realDisk } from "./real_disk.ts";
 import { asDiskError } from "./system_errors.ts";
+import { machineLocks } from "./machine.ts";
+import { fileSystemOf } from "./file_system.ts";
 
 /** The thread's global scope. */
 declare const self: {
@@ -12,11 +14,19 @@ declare const self: {
   postMessage(message: FromThread<DiskFailure>): void;
 };
 
+const volume = { ...realDisk, ...machineLocks };
 const files = new Map<number, FileHandle>();
+/** A thread serves one data folder. */
+let isOnNfs: boolean | undefined;
+/** The id of the last call that was begun or withdrawn. */
+let taken: BigInt64Array;
 
 /** Serves calls from the main thread until this thread is terminated. */
 export function serveDisk(): void {
   self.onmessage = async ({ data }) => {
+    const id = BigInt(data.id);
+    if (data.method === "start") Atomics.store(taken = data.args[0] as BigInt64Array, 0, id);
+    else if (Atomics.compareExchange(taken, 0, id - 1n, id) !== id - 1n) return;
     try {
       self.postMessage({ id: data.id, value: await answer(data) });
     } catch (error) {
@@ -28,17 +38,25 @@ export function serveDisk(): void {
 }
 
 async function answer({ id, handle, method, args }: DiskCall): Promise<unknown> {
-  const invoke = (target: object) => Reflect.apply(Reflect.get(target, method), target, args);
-  if (method === "open") {
-    files.set(id, await realDisk.open(...args as [string, OpenMode]));
-    return id;
+  if (method === "start") return;
+  if (method === "open") return await open(id, ...args as [string, OpenMode, boolean]);
+  const target = handle === undefined ? volume : files.get(handle);
+  if (target === undefined) throw new DiskError("closed", method, "a file");
+  if (method === "close") files.delete(handle!);
+  return await Reflect.apply(Reflect.get(target, method), target, args);
+}
+
+async function open(id: number, path: string, mode: OpenMode, identifies: boolean): Promise<[number, string?]> {
+  // After an asynchronous write, Deno closes a duplicate descriptor on this thread. On NFS that close sends the data and
+  // waits, so only one file would be written at a time. A synchronous write leaves the sending to the sync.
+  isOnNfs ??= await fileSystemOf(path) === "nfs";
+  const file = await openFile(path, mode, isOnNfs);
+  try {
+    const identity = identifies ? await file.identity() : undefined;
+    files.set(id, file);
+    return [id, identity];
+  } catch (error) {
+    await file.close();
+    throw error;
   }
-  if (handle === undefined) return await invoke(realDisk);
-  const file = files.get(handle);
-  if (file === undefined) throw new DiskError("closed", method, "a file");
-  if (method === "close") files.delete(handle);
-  if (method !== "read") return await invoke(file);
-  const [position, length] = args as [number, number];
-  const bytes = new Uint8Array(length);
-  return bytes.subarray(0, await file.read(position, bytes));
 }

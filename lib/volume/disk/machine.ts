@@ -39,7 +39,8 @@ export type LockOutcome = "locked" | "held" | "unsupported";
 
 /** Locks the file at `path` (created if missing) until exit or {@link unlock}. Waits for a holder for `waitMs`. */
 export async function lockForLife(path: string, waitMs: number): Promise<LockOutcome> {
-  const file = await Deno.open(path, { read: true, write: true, create: true }).catch(() => null);
+  // Lock files are opened write-only, which gets no NFS delegation.
+  const file = await Deno.open(path, { write: true, create: true }).catch(() => null);
   if (file === null) return "unsupported";
   const locking = file.lock(true).then(() => "locked" as const, () => "unsupported" as const);
   const outcome = await within(systemClock, waitMs, locking, "held");
@@ -50,10 +51,10 @@ export async function lockForLife(path: string, waitMs: number): Promise<LockOut
 }
 
 /** Releases a lock that {@link lockForLife} has granted. */
-async function unlock(path: string): Promise<void> {
-  using file = locked.get(path);
+function unlock(path: string): Promise<void> {
+  locked.get(path)?.close();
   locked.delete(path);
-  await file?.unlock().catch(() => {}); // waits on another thread if the volume hangs
+  return Promise.resolve();
 }
 
 /**
@@ -64,8 +65,7 @@ export async function isLockFree(path: string): Promise<boolean> {
   if (awaited.has(path) || awaited.size >= MAX_AWAITED) return false;
   let file: Deno.FsFile;
   try {
-    await Deno.stat(path); // waits on another thread if the volume hangs; the open would block this one
-    file = await Deno.open(path, { read: true, write: true });
+    file = await Deno.open(path, { write: true });
   } catch {
     return false;
   }
@@ -88,8 +88,8 @@ export type LockFinding = "exclusive" | "shared" | "unsupported";
 export async function probeLocks(path: string, otherPath: string): Promise<LockFinding> {
   const opened: Deno.FsFile[] = [];
   try {
-    opened.push(await Deno.open(path, { read: true, write: true, create: true }));
-    opened.push(await Deno.open(otherPath, { read: true, write: true }));
+    opened.push(await Deno.open(path, { write: true, create: true }));
+    opened.push(await Deno.open(otherPath, { write: true }));
   } catch (error) {
     for (const file of opened) file.close();
     throw asDiskError("open", path, error);
@@ -170,7 +170,7 @@ export interface MachineLocks {
   unlock?(path: string): Promise<void>;
 }
 
-/** The real file locks. */
+/** The real file locks. On a network volume they block the calling thread, as `realDisk` does. */
 export const machineLocks: MachineLocks = { lockForLife, isLockFree, unlock };
 
 /** Files whose lock is being waited for. */

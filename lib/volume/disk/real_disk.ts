@@ -5,8 +5,11 @@
  * - No descriptor leaks: a call that returns no handle leaves nothing open, whatever failed.
  * - Short reads and writes are continued. A read ends early only at the end of the file.
  * - Every failure is a {@link DiskError}, with its kind derived from errno and the original error as `cause`.
- * - The calling thread does not block on an unresponsive volume. Seeks only change kernel memory. Deno's synchronous
- *   path resolution and close run only if the volume responded a moment ago.
+ * - No NFS delegation is kept; see `nfs_delegations.ts`.
+ *
+ * Deno resolves paths and closes descriptors on the calling thread, also a duplicate after each read, write and sync.
+ * On a local file system those calls do not wait for the device. On any other they wait for the server, so a thread
+ * that serves clients uses this disk only through `disk_thread.ts`.
  */
 
 import { statfs } from "node:fs/promises";
@@ -16,6 +19,8 @@ import { systemClock } from "../../base/clock.ts";
 import { assert } from "../../base/errors.ts";
 import { type Disk, DiskError, type Entry, type FileHandle, type FileStat, type OpenMode } from "./disk.ts";
 import { asDiskError, systemCodeOf } from "./system_errors.ts";
+import { type FileSystem, fileSystemOf } from "./file_system.ts";
+import { openUndelegated, readUndelegated, returnDelegation } from "./nfs_delegations.ts";
 
 const OPEN_OPTIONS: Readonly<Record<OpenMode, Deno.OpenOptions>> = {
   read: { read: true },
@@ -24,17 +29,42 @@ const OPEN_OPTIONS: Readonly<Record<OpenMode, Deno.OpenOptions>> = {
   "create-private": { read: true, write: true, createNew: true, mode: 0o600 },
 };
 
-/** A volume that responded this recently is assumed to still be responsive. */
-const FRESH_ANSWER_MS = 50;
+/** A file that is replaced while it is being read can be gone from an NFS server before the READ. */
+const STALE_READS = 5;
 
 const IS_WINDOWS = Deno.build.os === "windows";
 
+/** By device number. */
+const fileSystems = new Map<number, FileSystem>();
+
 /**
- * Resolves when `path` responds. Await it before an open, or the stat of an open file: Deno resolves symlinks on the
- * calling thread, and Deno 2.6 also opens the file there, which blocks while the volume is unresponsive.
+ * Stats a path before it is opened. The lookups wait on a thread of the runtime's pool, and leave the names in the
+ * kernel's cache for Deno's own path resolution.
+ * @throws the system error
  */
-async function responds(path: string): Promise<void> {
-  await Deno.stat(path).catch(() => {}); // the open will report any error
+async function lookUp(path: string): Promise<{ isOnNfs: boolean; mode: number }> {
+  const { dev, mode } = await Deno.stat(path);
+  if (!fileSystems.has(dev)) fileSystems.set(dev, await fileSystemOf(path));
+  return { isOnNfs: fileSystems.get(dev) === "nfs", mode: mode! };
+}
+
+/**
+ * Opens a file. With `writesInline`, writes go to the page cache from the calling thread.
+ * @throws {DiskError}
+ */
+export async function openFile(path: string, mode: OpenMode, writesInline = false): Promise<FileHandle> {
+  const options = OPEN_OPTIONS[mode];
+  try {
+    const found = await (options.createNew ? lookUp(path).catch(() => null) : lookUp(path));
+    if (found?.isOnNfs && mode === "read" && Deno.permissions.querySync({ name: "write" }).state !== "granted") {
+      return await openUndelegated(path);
+    }
+    const file = await Deno.open(path, options);
+    if (found?.isOnNfs && !options.createNew) await returnDelegation(path, found.mode);
+    return new RealFileHandle(path, file, writesInline);
+  } catch (error) {
+    throw asDiskError("open", path, error);
+  }
 }
 
 class RealFileHandle implements FileHandle {
@@ -43,11 +73,9 @@ class RealFileHandle implements FileHandle {
   /** The descriptor's file position; −1 if unknown. Saves a seek on sequential access. */
   #cursor = 0;
   readonly #mutex = new Mutex();
-  /** When the volume last responded on this handle, monotonic ms. */
-  #answeredMs = performance.now();
   #closing: Promise<void> | null = null;
 
-  constructor(path: string, file: Deno.FsFile) {
+  constructor(path: string, file: Deno.FsFile, private readonly writesInline: boolean) {
     this.path = path;
     this.#file = file;
   }
@@ -70,7 +98,10 @@ class RealFileHandle implements FileHandle {
     return this.#exclusively("write", async () => {
       let done = 0;
       this.#seek(position);
-      while (done < bytes.byteLength) done += await this.#file.write(done === 0 ? bytes : bytes.subarray(done));
+      while (done < bytes.byteLength) {
+        const rest = done === 0 ? bytes : bytes.subarray(done);
+        done += this.writesInline ? this.#file.writeSync(rest) : await this.#file.write(rest);
+      }
       this.#cursor = position + done;
     });
   }
@@ -84,23 +115,20 @@ class RealFileHandle implements FileHandle {
   }
 
   size(): Promise<number> {
-    return this.#exclusively("size", async () => (await this.#stat()).size);
+    // Unlike Deno's stat of an open file, a seek does not resolve the path again.
+    return this.#exclusively("size", async () => this.#cursor = await this.#file.seek(0, Deno.SeekMode.End));
   }
 
   identity(): Promise<string> {
     return this.#exclusively("identify", async () => {
       // Include the birth time, because inode numbers are reused.
-      const { ino, birthtime } = await this.#stat();
+      const { ino, birthtime } = await this.#file.stat();
       return `${ino} ${birthtime?.getTime()}`;
     });
   }
 
   close(): Promise<void> {
-    return this.#closing ??= this.#mutex.settled.then(async () => {
-      // Closing is synchronous and would block on an unresponsive network volume, so wait for a response first.
-      if (performance.now() - this.#answeredMs > FRESH_ANSWER_MS) await this.#stat().catch(() => {});
-      this.#file.close();
-    });
+    return this.#closing ??= this.#mutex.settled.then(() => this.#file.close());
   }
 
   #exclusively<T>(operation: string, run: () => Promise<T>): Promise<T> {
@@ -114,14 +142,7 @@ class RealFileHandle implements FileHandle {
     } catch (error) {
       this.#cursor = -1;
       throw asDiskError(operation, this.path, error);
-    } finally {
-      this.#answeredMs = performance.now();
     }
-  }
-
-  async #stat(): Promise<Deno.FileInfo> {
-    if (performance.now() - this.#answeredMs > FRESH_ANSWER_MS) await responds(this.path);
-    return await this.#file.stat();
   }
 
   #seek(position: number): void {
@@ -135,14 +156,7 @@ class RealFileHandle implements FileHandle {
 export const realDisk: Disk = {
   writerId: crypto.randomUUID().replaceAll("-", "").slice(0, 12),
 
-  async open(path: string, mode: OpenMode): Promise<FileHandle> {
-    await responds(path);
-    try {
-      return new RealFileHandle(path, await Deno.open(path, OPEN_OPTIONS[mode]));
-    } catch (error) {
-      throw asDiskError("open", path, error);
-    }
-  },
+  open: openFile,
 
   async list(path: string): Promise<Entry[]> {
     const entries: Entry[] = [];
@@ -166,11 +180,12 @@ export const realDisk: Disk = {
   },
 
   async readFile(path: string): Promise<Uint8Array> {
-    await responds(path);
-    try {
-      return await Deno.readFile(path);
-    } catch (error) {
-      throw asDiskError("read", path, error);
+    for (let reads = 1;; reads++) {
+      try {
+        return await ((await lookUp(path)).isOnNfs ? readUndelegated(path) : Deno.readFile(path));
+      } catch (error) {
+        if (systemCodeOf(error) !== "ESTALE" || reads === STALE_READS) throw asDiskError("read", path, error);
+      }
     }
   },
 
@@ -201,8 +216,9 @@ export const realDisk: Disk = {
   async syncFolder(path: string): Promise<void> {
     // Windows cannot open a folder as a file.
     if (IS_WINDOWS) return;
-    await responds(path);
     try {
+      // An NFS server makes a change of a name durable before it replies, and the client sends nothing for this sync.
+      if ((await lookUp(path)).isOnNfs) return;
       const folder = await Deno.open(path, { read: true });
       try {
         await folder.sync();

@@ -2,7 +2,7 @@
  * The {@link Disk} of a broker or controller. It confines a fault to the affected files, by rationing what all file
  * operations compete for: threads (`thread_share.ts`), descriptors (`descriptors.ts`) and space (`folder_space.ts`).
  *
- * Sessions, the other control files, and each data folder have threads of their own. Files below `__cluster` never wait
+ * Leases, the other control files, and each data folder have threads of their own. Files below `__cluster` never wait
  * for a descriptor, and their writes are retried while room is being made.
  */
 
@@ -16,9 +16,12 @@ import { Descriptors, SETTLE_MS } from "./descriptors.ts";
 import { FolderSpace } from "./folder_space.ts";
 import { GuardedHandle, type HandleGuard } from "./guarded_handle.ts";
 import { type Operation, POOL_THREADS, ThreadShare } from "./thread_share.ts";
+import type { DiskPool } from "../disk/disk_thread.ts";
 
-/** Threads for sessions, and as many again for the other control files. */
+/** Threads of a shared pool for the leases, and as many again for the other control files. */
 const CONTROL_THREADS = 3;
+/** The names in `__cluster` that hold leases, with their temporary files and folders. */
+const LEASE_NAME = /^brokers$|^\.?controller/;
 /** Delays after ENOSPC and EMFILE. */
 const BACKOFF = { minMs: 16, maxMs: SETTLE_MS / 2 };
 /** Retries after ENOSPC last about a second. */
@@ -35,7 +38,13 @@ export interface GuardedDiskOptions {
   readonly logger: Logger;
   readonly config: BrokerConfig;
   /** Returns `disk` with a new thread pool. If absent, operations wait while all threads of their share are hung. */
-  readonly sparePool?: () => Disk;
+  readonly sparePool?: () => DiskPool;
+  /** Pools that take the place of a share of `disk`. `folders` is in the order of the data folders. */
+  readonly pools?: {
+    readonly leases?: DiskPool;
+    readonly control?: DiskPool;
+    readonly folders: readonly (DiskPool | undefined)[];
+  };
 }
 
 /** Where a path belongs. */
@@ -55,23 +64,25 @@ export class GuardedDisk implements Disk {
   readonly spaces: readonly FolderSpace[];
   /** Longest path first, since one folder may be mounted inside another. */
   readonly #folders: readonly Pick<Route, "threads" | "space">[];
-  readonly #sessions: ThreadShare;
+  readonly #leases: ThreadShare;
   readonly #control: ThreadShare;
   readonly #hung = new Set<Operation<unknown>>();
 
   constructor(private readonly options: GuardedDiskOptions) {
-    const { disk, clock, logger, config } = options;
+    const { disk, clock, logger, config, pools } = options;
     const hungMs = config.get("broker.session.timeout.ms");
-    const share = (threads: number, isQuiet = false) =>
-      new ThreadShare({ ...options, threads, isQuiet, hungMs, onHung: this.#onHung });
+    const share = (pool: DiskPool | undefined, threads: number, isQuiet = false) => {
+      const own = pool && { disk: pool, threads: POOL_THREADS };
+      return new ThreadShare({ ...options, threads, ...own, isQuiet, hungMs, onHung: this.#onHung });
+    };
     this.writerId = disk.writerId;
     this.descriptors = new Descriptors(clock, logger);
     this.spaces = dataFoldersOf(config).map((folder) => new FolderSpace({ disk: this, clock, logger, config, folder }));
-    this.#sessions = share(CONTROL_THREADS, true);
-    this.#control = share(CONTROL_THREADS, true);
+    this.#leases = share(pools?.leases, CONTROL_THREADS, true);
+    this.#control = share(pools?.control, CONTROL_THREADS, true);
     const threads = Math.max(1, Math.floor((POOL_THREADS - 2 * CONTROL_THREADS) / this.spaces.length));
-    this.#folders = this.spaces.toSorted((a, b) => b.folder.length - a.folder.length)
-      .map((space) => ({ space, threads: share(threads) }));
+    this.#folders = this.spaces.map((space, i) => ({ space, threads: share(pools?.folders[i], threads) }))
+      .sort((a, b) => b.space.folder.length - a.space.folder.length);
   }
 
   /** Describes the operations that are hung; null if there are none. */
@@ -110,7 +121,7 @@ export class GuardedDisk implements Disk {
         if (hang !== null && (hungMs += STOP_POLL_MS) > STOP_GRACE_MS) throw new Error(hang);
       }
     } finally {
-      for (const share of [this.#sessions, this.#control, ...this.#folders.map(({ threads }) => threads)]) {
+      for (const share of [this.#leases, this.#control, ...this.#folders.map(({ threads }) => threads)]) {
         share.stopTimer();
       }
     }
@@ -191,8 +202,9 @@ export class GuardedDisk implements Disk {
     if (top !== "__cluster") return { threads, space, scope: `${top}/${second}`, isClusterState: false };
     // Journals are written as often as partitions are, so they need as many threads.
     const isJournal = second === "groups" || second === "transactions";
-    const isSession = second === "brokers" || second === "controllers";
-    const share = isJournal ? threads : isSession ? this.#sessions : this.#control;
+    // A renewal of the controller's lease also lists and syncs `__cluster` itself.
+    const isLease = second === "" || LEASE_NAME.test(second);
+    const share = isJournal ? threads : isLease ? this.#leases : this.#control;
     return { threads: share, space, scope: `${top}/${second}/${third}`, isClusterState: true };
   }
 

@@ -7,8 +7,9 @@
  */
 
 import { Mutex } from "../../base/async/mutex.ts";
-import { type Disk, DiskError, type FileHandle, ignoreDiskError, type OpenMode } from "../disk/disk.ts";
+import { DiskError, type FileHandle, ignoreDiskError, type OpenMode } from "../disk/disk.ts";
 import type { Operation } from "./thread_share.ts";
+import type { DiskPool } from "../disk/disk_thread.ts";
 
 /** What a handle needs from the disk that opened it. */
 export interface HandleGuard {
@@ -21,7 +22,7 @@ export interface HandleGuard {
 /** The handle that `GuardedDisk.open` returns. */
 export class GuardedHandle implements FileHandle {
   readonly path: string;
-  readonly #handles = new Map<Disk, FileHandle>();
+  readonly #handles = new Map<DiskPool, FileHandle>();
   readonly #mutex = new Mutex();
   #isUnsynced = false;
   #closing: Promise<void> | null = null;
@@ -29,7 +30,7 @@ export class GuardedHandle implements FileHandle {
   /** `handle` was opened in `pool`. */
   constructor(
     handle: FileHandle,
-    private pool: Disk,
+    private pool: DiskPool,
     private readonly mode: OpenMode,
     private readonly guard: HandleGuard,
   ) {
@@ -84,7 +85,7 @@ export class GuardedHandle implements FileHandle {
     });
   }
 
-  #exclusively<T>(name: string, run: (pool: Disk) => Promise<T>): Promise<T> {
+  #exclusively<T>(name: string, run: (pool: DiskPool) => Promise<T>): Promise<T> {
     const { path, guard } = this;
     return this.#mutex.run(() => {
       // On NFS, a write may report the failure of an earlier one. Repeating it would hide that loss.
@@ -93,14 +94,14 @@ export class GuardedHandle implements FileHandle {
     });
   }
 
-  async #moveTo<T>(pool: Disk, run: (handle: FileHandle) => Promise<T>): Promise<T> {
+  async #moveTo<T>(pool: DiskPool, run: (handle: FileHandle) => Promise<T>): Promise<T> {
     const result = await run(await this.#handleIn(pool));
     this.pool = pool;
     if (!this.#isUnsynced) await this.#closeAllBut(pool);
     return result;
   }
 
-  async #handleIn(pool: Disk): Promise<FileHandle> {
+  async #handleIn(pool: DiskPool): Promise<FileHandle> {
     const present = this.#handles.get(pool);
     if (present !== undefined) return present;
     const handle = await pool.open(this.path, this.mode === "read" ? "read" : "write");
@@ -116,9 +117,10 @@ export class GuardedHandle implements FileHandle {
     return handle;
   }
 
-  async #closeAllBut(kept: Disk | null): Promise<void> {
+  async #closeAllBut(kept: DiskPool | null): Promise<void> {
     for (const [pool, handle] of this.#handles) {
-      if (pool === kept) continue;
+      // The descriptor in a blocked pool is closed by a later operation.
+      if (pool === kept || (kept !== null && pool.isBlocked)) continue;
       this.#handles.delete(pool);
       await handle.close();
     }

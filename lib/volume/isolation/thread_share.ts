@@ -5,12 +5,14 @@
  * - A share never uses more of the main pool than its own threads, so it cannot hold up another share.
  * - One scope, such as a partition, has at most {@link PER_SCOPE} operations running or ready to run.
  * - While slow operations occupy half of the share, spare pools make up for them, so other scopes progress.
+ * - A spare pool also stands in for a pool that is blocked, and gets the operations that were withdrawn from it.
  * - A scope is *hung* while one of its operations has run for `hungMs`. Only time in which this process ran counts.
  */
 
 import { type Clock, repeat, type Timer } from "../../base/clock.ts";
 import { NamedTimings, Timings } from "../../base/observability/timings.ts";
-import { type Disk, DiskError } from "../disk/disk.ts";
+import { DiskError } from "../disk/disk.ts";
+import { type DiskPool, WithdrawnError } from "../disk/disk_thread.ts";
 
 /** Threads of a pool that shares may use. The runtime has 32 for each JavaScript thread, and needs a few itself. */
 export const POOL_THREADS = 30;
@@ -31,13 +33,13 @@ export interface Operation<T> {
    */
   readonly ifHung: "wait" | "refuse" | "abandon";
   /** The pool to stay in while spare pools are in use. */
-  readonly preferred?: Disk;
-  run(pool: Disk): Promise<T>;
+  readonly preferred?: DiskPool;
+  run(pool: DiskPool): Promise<T>;
 }
 
 export interface ThreadShareOptions {
   /** The main pool. */
-  readonly disk: Disk;
+  readonly disk: DiskPool;
   readonly clock: Clock;
   /** How many threads of the main pool it may use. */
   readonly threads: number;
@@ -45,13 +47,13 @@ export interface ThreadShareOptions {
   /** Whether operations are rare. Stopping the timer after each then costs less than the wake-up for its last tick. */
   readonly isQuiet?: boolean;
   /** Returns the same volume with a new thread pool. */
-  readonly sparePool?: () => Disk;
+  readonly sparePool?: () => DiskPool;
   /** Called when an operation has become hung, and when it has returned after all. */
   onHung(operation: Operation<unknown>, isHung: boolean): void;
 }
 
 interface Pool {
-  readonly disk: Disk;
+  readonly disk: DiskPool;
   free: number;
 }
 
@@ -141,10 +143,11 @@ export class ThreadShare {
     const { threads, sparePool } = this.options;
     const pools = this.#pools;
     if (this.#running.size - this.#slow >= threads) return;
-    if (2 * this.#slow < threads) return pools[0].free > 0 ? pools[0] : undefined;
-    const usable = pools.filter(({ free }) => free > 0);
+    if (2 * this.#slow < threads && !pools[0].disk.isBlocked) return pools[0].free > 0 ? pools[0] : undefined;
+    const usable = pools.filter(({ disk, free }) => free > 0 && !disk.isBlocked);
     if (usable.length > 0) return usable.find(({ disk }) => disk === preferred) ?? usable[0];
-    if (sparePool === undefined || pools.length > MAX_SPARE_POOLS) return;
+    // The last resort is a blocked pool: an operation must be running to be reported as hung.
+    if (sparePool === undefined || pools.length > MAX_SPARE_POOLS) return pools.find(({ free }) => free > 0);
     pools.push({ disk: sparePool(), free: POOL_THREADS });
     return pools.at(-1);
   }
@@ -154,17 +157,20 @@ export class ThreadShare {
     pool.free--;
     this.#running.add(task);
     this.#ticker ??= repeat(this.options.clock, TICK_MS, () => this.#tick());
+    let isWithdrawn = false;
     try {
       task.resolve(await task.operation.run(pool.disk));
     } catch (error) {
-      task.reject(error);
+      isWithdrawn = error instanceof WithdrawnError;
+      if (!isWithdrawn) task.reject(error);
     }
     this.times.of(task.operation.name).recordSince(startMs);
     pool.free++;
     this.#running.delete(task);
     if (task.ticks >= SLOW_TICKS) this.#slow--;
     if (task.ticks >= this.#hungTicks) this.#countHung(task, -1);
-    this.#leave(task);
+    if (isWithdrawn) this.#ready.push({ ...task, ticks: 0 });
+    else this.#leave(task);
     this.#dispatch();
   }
 

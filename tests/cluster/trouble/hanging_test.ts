@@ -72,7 +72,7 @@ troubleTest(
         await cluster.createTopic("spread", 2 * SICK);
         await untilEachWritten(broker, "spread", 2 * SICK);
         await outlastSession();
-        await volume.hang([broker]);
+        volume.hang();
         const hung = writeEach(broker, "spread", 2 * SICK);
         try {
           await untilHealth(broker, /does not respond.*and 48 more/);

@@ -1,0 +1,49 @@
+/**
+ * Decides on which threads a broker or controller uses its data folders.
+ *
+ * A folder that may be on a network gets disk threads. A local folder does not need them (see `disk/real_disk.ts`), and is
+ * spared their memory and two thread hops for each operation.
+ */
+
+import { within } from "../../base/clock.ts";
+import { GuardedDisk, type GuardedDiskOptions } from "./guarded_disk.ts";
+import { type MachineLocks, machineLocks } from "../disk/machine.ts";
+import { fileSystemOf } from "../disk/file_system.ts";
+import { dataFoldersOf } from "../../config/data_folder_settings.ts";
+import { DiskThread, threadDisk, threadLocks } from "../disk/disk_thread.ts";
+
+/** A folder that does not report its file system in this time gets disk threads, which suit any file system. */
+const STATFS_TIMEOUT_MS = 1000;
+const SPARE_IDLE_MS = 10_000;
+
+/**
+ * Returns the disk and the file locks of a process that serves clients. Its disk threads last until the process ends.
+ * @param module the program's main module, or null to start no threads
+ */
+export async function accessVolume(
+  options: GuardedDiskOptions,
+  module: string | null,
+): Promise<{ disk: GuardedDisk; locks: MachineLocks }> {
+  if (module === null) return { disk: new GuardedDisk(options), locks: machineLocks };
+  const { clock, config } = options;
+  const isLocal = (folder: string) =>
+    within(clock, STATFS_TIMEOUT_MS, fileSystemOf(folder).then((kind) => kind === "local", () => false), false);
+  const areLocal = await Promise.all(dataFoldersOf(config).map(isLocal));
+  const starts: Promise<unknown>[] = [];
+  const startThread = () => {
+    const thread = new DiskThread(module, clock);
+    starts.push(thread.start());
+    return thread;
+  };
+  const control = areLocal[0] ? undefined : startThread();
+  const pools = {
+    ...control && { control: threadDisk(control), leases: threadDisk(startThread()) },
+    folders: areLocal.map((local) => local ? undefined : threadDisk(startThread(), startThread())),
+  };
+  await Promise.all(starts);
+  const sparePool = () => threadDisk(new DiskThread(module, clock, SPARE_IDLE_MS));
+  return {
+    disk: new GuardedDisk({ ...options, pools, sparePool }),
+    locks: control ? threadLocks(control) : machineLocks,
+  };
+}
