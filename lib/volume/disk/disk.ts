@@ -52,6 +52,8 @@ export interface FileStat {
 /**
  * `"create"`: read and write, fails with `"exists"`. `"create-private"`: the same, for a file that only its owner may
  * read. `"write"`: read and write, must exist. `"read"`: read only.
+ *
+ * A temporary file (`isTemporaryName`) must have a new name, and cannot be read through the handle that creates it.
  */
 export type OpenMode = "read" | "write" | "create" | "create-private";
 

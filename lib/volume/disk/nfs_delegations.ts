@@ -3,8 +3,8 @@
  *
  * A server delegates a file to a client that opens it for reading. If that client dies, no other client can write,
  * replace or remove the file until the NFS lease has expired, which takes 90 s or more. Linux's client declines the
- * delegation in an O_DIRECT open (NFS 4.1 and later), and returns it before a chmod. Linux's server grants no read
- * delegation for an exclusive create or a write-only open.
+ * delegation in an O_DIRECT open (NFS 4.1 and later), and returns it before a chmod, as well as at the end of an
+ * exclusive create. A write-only open gets no read delegation.
  */
 
 import { constants, type FileHandle as NodeFile, open } from "node:fs/promises";

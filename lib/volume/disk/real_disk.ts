@@ -21,6 +21,8 @@ import { type Disk, DiskError, type Entry, type FileHandle, type FileStat, type 
 import { asDiskError, systemCodeOf } from "./system_errors.ts";
 import { type FileSystem, fileSystemOf } from "./file_system.ts";
 import { openUndelegated, readUndelegated, returnDelegation } from "./nfs_delegations.ts";
+import { basename } from "node:path";
+import { isTemporaryName } from "../../partition_state.ts";
 
 const OPEN_OPTIONS: Readonly<Record<OpenMode, Deno.OpenOptions>> = {
   read: { read: true },
@@ -28,6 +30,9 @@ const OPEN_OPTIONS: Readonly<Record<OpenMode, Deno.OpenOptions>> = {
   create: { read: true, write: true, createNew: true },
   "create-private": { read: true, write: true, createNew: true, mode: 0o600 },
 };
+
+/** A temporary file's name is unique. On NFS, O_EXCL would cost a SETATTR, and read access a DELEGRETURN. */
+const TEMPORARY: Deno.OpenOptions = { write: true, create: true };
 
 /** A file that is replaced while it is being read can be gone from an NFS server before the READ. */
 const STALE_READS = 5;
@@ -59,7 +64,7 @@ export async function openFile(path: string, mode: OpenMode, writesInline = fals
     if (found?.isOnNfs && mode === "read" && Deno.permissions.querySync({ name: "write" }).state !== "granted") {
       return await openUndelegated(path);
     }
-    const file = await Deno.open(path, options);
+    const file = await Deno.open(path, mode === "create" && isTemporaryName(basename(path)) ? TEMPORARY : options);
     if (found?.isOnNfs && !options.createNew) await returnDelegation(path, found.mode);
     return new RealFileHandle(path, file, writesInline);
   } catch (error) {

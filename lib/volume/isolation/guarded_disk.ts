@@ -21,7 +21,7 @@ import type { DiskPool } from "../disk/disk_thread.ts";
 /** Threads of a shared pool for the leases, and as many again for the other control files. */
 const CONTROL_THREADS = 3;
 /** The names in `__cluster` that hold leases, with their temporary files and folders. */
-const LEASE_NAME = /^brokers$|^\.?controller/;
+const LEASE_NAME = /^brokers$|controller/;
 /** Delays after ENOSPC and EMFILE. */
 const BACKOFF = { minMs: 16, maxMs: SETTLE_MS / 2 };
 /** Retries after ENOSPC last about a second. */

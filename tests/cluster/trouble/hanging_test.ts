@@ -112,6 +112,32 @@ troubleTest(
   },
 );
 
+troubleTest(
+  "Other partitions leave a disk thread that a hung file blocks",
+  canInjectFaults && hasSillyVolumes,
+  async () => {
+    using faults = new InjectedFaults();
+    const volume = await sillyVolume();
+    const options = { brokerCount: 1, settings, dataFolder: `${volume.folder}/data`, optionsOf: () => faults };
+    await withCluster(options, async (cluster) => {
+      const [broker] = cluster.brokers;
+      for (const topic of ["sick", "healthy"]) {
+        await cluster.createTopic(topic, 1);
+        await write(cluster, topic, "before");
+      }
+      faults.start("hang closes", "/sick/");
+      const hung = writeEach(broker, "sick", 1);
+      await untilHealth(broker, /does not respond.*sick/);
+      await write(cluster, "healthy", "meanwhile");
+      faults.end();
+      await hung;
+      await write(cluster, "healthy", "after");
+      assert.deepEqual(await read(cluster, "healthy"), ["before", "meanwhile", "after"]);
+      assertSessionsKept(cluster);
+    }).finally(volume.unmount);
+  },
+);
+
 troubleTest("A further worker gets around hung files too", canInjectFaults, async () => {
   using faults = new InjectedFaults();
   const optionsOf = () => ({ environment: faults.environment, workers: 2 });

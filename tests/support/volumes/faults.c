@@ -15,7 +15,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-enum kind { LOOKUP, READ, CHANGE, WRITE, SYNC, LOCK };
+enum kind { LOOKUP, READ, CHANGE, WRITE, SYNC, LOCK, CLOSE };
 
 static const char *volatile fault = "";
 
@@ -31,6 +31,8 @@ static int hits(char letter, const char *path) {
 
 // Waits as the fault says. Returns nonzero, with errno set, if the operation must fail.
 static int fails(enum kind kind, const char *path) {
+  while (kind == CLOSE && hits('c', path)) usleep(20000);
+  if (kind == CLOSE) return 0;
   while (hits('h', path) || ((kind == WRITE || kind == SYNC) && hits('w', path))) usleep(20000);
   if (kind == SYNC && hits('s', path)) usleep(200000);
   if ((kind == CHANGE || kind == WRITE) && hits('r', path)) return errno = EROFS;
@@ -73,6 +75,7 @@ int rename(const char *from, const char *to) { return fails(CHANGE, from) ? -1 :
 int unlink(const char *path) { return fails(CHANGE, path) ? -1 : REAL(unlink)(path); }
 ssize_t read(int fd, void *into, size_t n) { return fails_on(READ, fd) ? -1 : REAL(read)(fd, into, n); }
 ssize_t write(int fd, const void *from, size_t n) { return fails_on(WRITE, fd) ? -1 : REAL(write)(fd, from, n); }
+int close(int fd) { return fails_on(CLOSE, fd) ? -1 : REAL(close)(fd); }
 int fsync(int fd) { return fails_on(SYNC, fd) ? -1 : REAL(fsync)(fd); }
 int fdatasync(int fd) { return fails_on(SYNC, fd) ? -1 : REAL(fdatasync)(fd); }
 int flock(int fd, int operation) { return fails_on(LOCK, fd) ? -1 : REAL(flock)(fd, operation); }

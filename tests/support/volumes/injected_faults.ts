@@ -5,6 +5,8 @@ import { isAvailable, succeeds } from "../processes/programs.ts";
 const LETTERS = {
   hang: "h",
   "hang writes": "w",
+  /** Only on a network volume can a close hang. */
+  "hang closes": "c",
   "slow syncs": "s",
   "read-only": "r",
   "no locks": "l",

@@ -73,6 +73,19 @@ Deno.test("A failing accept is logged once and tried again at growing intervals"
   client.close();
 });
 
+Deno.test("A client that left before it was accepted is no error", async () => {
+  await using broker = toyBroker();
+  const bound = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  let accepts = 0;
+  const accept = () => accepts++ === 0 ? Promise.reject(new Deno.errors.NotConnected()) : bound.accept();
+  const listener = new BrokerListener(address, { addr: bound.addr, close: () => bound.close(), accept });
+  const serving = listener.serve(broker.registry, broker.services);
+  await macrotask();
+  listener.close();
+  await serving;
+  assert.deepEqual([accepts, broker.logged], [2, []]);
+});
+
 /** Lets everything happen that needs no time. */
 function macrotask(): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, 0));
