@@ -2,23 +2,24 @@
 import { repeat, type Timer } from "../base/clock.ts";
 import { inOrder, type Part, polling } from "../base/lifecycle.ts";
 import { removeAbandonedTemporaries } from "../cluster/membership/abandoned_temporaries.ts";
-import { readExternalAddresses } from "../cluster/membership/external_addresses.ts";
-import { DiskError, ignoreDiskError } from "../volume/disk/disk.ts";
+import { addressesFile } from "../cluster/membership/external_addresses.ts";
+import { ignoreDiskError } from "../volume/disk/disk.ts";
 import type { Internals } from "./instruments.ts";
 import type { LeadingPart } from "./leading_part.ts";
 import type { ClusterNodeOptions } from "./node_options.ts";
 import { LogMaintenance } from "./partitions/log_maintenance.ts";
 import { PartitionLoad } from "./partitions/partition_load.ts";
 import type { SessionPart } from "./session_part.ts";
-import { DamagedFileError } from "../volume/disk/json_file.ts";
+import { FileWatch, WATCH_INTERVAL_MS } from "../volume/state/file_watch.ts";
 
 /** Interval between sweeps for the files of deleted topics, abandoned temporary files and damaged topic files. */
 const SWEEP_INTERVAL_MS = 300_000;
-const ADDRESS_POLL_MS = 2000;
+/** A sweep checks the files of so many topics, so that its cost does not grow with the cluster. */
+const TOPICS_PER_SWEEP = 32;
 
 /** Creates the part. Stopping it waits for the retention or compaction step in progress. */
 export function backgroundPart(
-  { disk, guard, clock, logger, config, dataFolder, cleaning, reloadConfig }: ClusterNodeOptions,
+  { disk, guard, clock, random, logger, config, dataFolder, cleaning, reloadConfig }: ClusterNodeOptions,
   { membership, cluster }: SessionPart,
   { store, topics, partitions, logSettings }: LeadingPart,
 ): Part & Pick<Internals, "maintainLogs"> {
@@ -32,7 +33,9 @@ export function backgroundPart(
         hasSwept = true;
         await store.sweep();
         await removeAbandonedTemporaries(disk, clock, `${dataFolder}/__cluster`);
-        for (const { name } of [...topics.all()]) {
+        const all = [...topics.all()];
+        const first = Math.floor(random.next() * all.length);
+        for (const { name } of [...all.slice(first), ...all.slice(0, first)].slice(0, TOPICS_PER_SWEEP)) {
           if (!stopping.signal.aborted) await store.repair(name).catch(ignoreDiskError);
         }
       });
@@ -42,13 +45,11 @@ export function backgroundPart(
       stopping.abort();
     },
   };
+  const addresses = addressesFile(disk, dataFolder);
+  const watch = new FileWatch(disk, clock, addresses.paths);
   const readAddresses = async () => {
-    try {
-      cluster.setExternalAddresses(await readExternalAddresses(disk, dataFolder));
-    } catch (error) {
-      // The previous addresses stay in effect.
-      if (!(error instanceof DiskError || error instanceof DamagedFileError)) throw error;
-    }
+    const { kind, value } = await addresses.read();
+    if (kind !== "damaged") cluster.setExternalAddresses(value?.addresses ?? []);
   };
   const maintenance = new LogMaintenance({
     disk,
@@ -69,7 +70,7 @@ export function backgroundPart(
     maintenance,
     new PartitionLoad({ disk, clock, dataFolder, nodeId: membership.nodeId, partitions }),
     sweeping,
-    polling(clock, ADDRESS_POLL_MS, readAddresses),
+    polling(clock, WATCH_INTERVAL_MS, () => watch.ifChanged(readAddresses).catch(ignoreDiskError)),
   );
   return { ...parts, maintainLogs: () => maintenance.enforceRetention().then(() => maintenance.compact()) };
 }

@@ -2,42 +2,42 @@
 import { inOrder, type Part, polling } from "../base/lifecycle.ts";
 import { errorText } from "../base/observability/logger.ts";
 import type { Controller } from "../cluster/controller/controller.ts";
-import { createController, type VolumeView, watchControllers } from "../cluster/controller/create_controller.ts";
+import { createController, watchControllers } from "../cluster/controller/create_controller.ts";
 import { AssignmentFollower } from "../cluster/membership/assignment_follower.ts";
 import { workerOf } from "../cluster/membership/worker_ids.ts";
-import { BrokerHeartbeats } from "../network/client/broker_heartbeats.ts";
 import { ignoreDiskError } from "../volume/disk/disk.ts";
 import type { LeadingPart } from "./leading_part.ts";
 import type { ClusterNodeOptions } from "./node_options.ts";
 import type { SessionPart } from "./session_part.ts";
+import type { Assignment } from "../cluster/membership/assignment.ts";
 
-/** Interval at which a worker other than the first checks whether it must read the leases. */
-const WORKER_POLL_MS = 500;
-
-/** The controller and its heartbeats. `stop` resigns as controller. */
+/** The controller. `stop` resigns as controller. */
 export interface ControllingPart extends Part {
   readonly controller: Controller;
-  readonly heartbeats: BrokerHeartbeats;
 }
 
 /** Creates the part. Once started, it passes every new assignment to `leadership`. */
 export function controllingPart(
   { disk, clock, random, logger, dataFolder, folders, listeners }: ClusterNodeOptions,
-  { membership, volume, brokers, assignment, assignmentFile: file, requests, cluster, links }: SessionPart,
+  { membership, volume, brokers, assignment, assignmentFile: file, heartbeats }: SessionPart,
   { topics, leadership }: LeadingPart,
 ): ControllingPart {
   const isFirstWorker = workerOf(membership.nodeId) === 0;
+  const isInformed = (): boolean => controller.isActive || heartbeats.hearsController;
+  /** Whether this broker has seen the leases since it last heard a controller. */
+  let isWatching = false;
   const follower = new AssignmentFollower({
     disk,
     clock,
     folder: `${dataFolder}/__cluster`,
     file,
-    // The controller sees its own writes. Workers after the first rely on heartbeats, to limit the total polling.
-    pollsSlowly: (): boolean => controller.isActive || !isFirstWorker,
-    onAssignment: (assignment) => leadership.apply(assignment),
+    isInformed,
+    onAssignment(assignment) {
+      leadership.apply(assignment);
+      followSessions(brokers, assignment).catch(ignoreDiskError);
+    },
     onProblem: (problem, error) => logger.error(problem, { error: errorText(error) }),
   });
-  const heartbeats = new BrokerHeartbeats({ links, sender: membership });
   const controllers = watchControllers(volume);
   const controller = createController({
     ...volume,
@@ -52,49 +52,47 @@ export function controllingPart(
     remembered: () => follower.latest,
     // A dedicated controller takes precedence.
     shouldYield: () => controllers.observations().some(({ alive }) => alive),
-    onAssigned({ assignmentVersion }) {
-      void follower.pollAgain();
-      for (const id of cluster.nodeIds()) heartbeats.send(id, assignmentVersion);
-    },
+    heartbeats,
+    shouldCampaign: () => isWatching,
+    onAssigned: (assignment) => follower.accept(assignment),
   });
-  heartbeats.onHeartbeat = (assignmentVersion) => {
-    controller.wake();
-    void follower.pollAgain(assignmentVersion);
-  };
-  requests.onRequest = () => {
-    controller.wake();
-    heartbeats.send(assignment.controllerId);
+  heartbeats.onAssignment = (version) => void follower.pollAgain(version);
+  membership.announce = () => {
+    heartbeats.announceRecord(assignment.controllerId);
+    return isInformed();
   };
   const pollLeases = async () => {
-    // An active controller polls the brokers itself.
-    await Promise.all([controller.isActive ? undefined : brokers.observe(), controllers.observe()]).catch(
-      ignoreDiskError,
-    );
+    if (controller.isActive) return await controllers.observe();
+    if (heartbeats.hearsController) {
+      isWatching = false;
+      return await followSessions(brokers, follower.latest);
+    }
+    // The next controller finds the record on the volume.
+    void membership.store();
+    await Promise.all([brokers.observe(), isFirstWorker && controllers.observe()]);
+    if (!isWatching) controller.wake();
+    isWatching = true;
   };
-  // Of a broker's workers, only the first campaigns.
-  const parts = isFirstWorker
-    ? [polling(clock, brokers.pollIntervalMs(), pollLeases), controller]
-    : [pollingOnChange(volume, brokers, follower)];
-  return { controller, heartbeats, ...inOrder(...parts, follower) };
+  const parts = inOrder(
+    polling(clock, brokers.pollIntervalMs(), () => pollLeases().catch(ignoreDiskError)),
+    // Of a broker's workers, only the first campaigns.
+    ...isFirstWorker ? [controller] : [],
+    { start: () => void membership.announce(), stop() {} },
+    follower,
+  );
+  return { controller, ...parts };
 }
 
-/**
- * Reads the leases as often as they are renewed, and sooner if the assignment shows a change of brokers. The cost of
- * polling grows with the square of the number of workers.
- */
-function pollingOnChange(
-  { clock, durationMs }: VolumeView,
-  brokers: SessionPart["brokers"],
-  follower: AssignmentFollower,
-): Part {
-  let last = { states: "", atMs: -Infinity };
-  return polling(clock, brokers.pollIntervalMs(WORKER_POLL_MS), async () => {
-    const listed = follower.latest?.brokers ?? [];
-    const states = listed.map(({ id, health, brokerEpoch }) => `${id} ${health} ${brokerEpoch}`).join();
-    const alive = new Set(brokers.observations().filter(({ alive }) => alive).map(({ record }) => record.holder));
-    const isKnown = states === last.states && listed.every(({ id, health }) => alive.has(id) === (health !== "dead"));
-    if (isKnown && clock.monotonicMs() - last.atMs < durationMs / 4) return;
-    last = { states, atMs: clock.monotonicMs() };
-    await brokers.observe().catch(ignoreDiskError);
+/** Adopts the controller's view of who is alive. Reads the leases only for sessions that are news. @throws {DiskError} */
+async function followSessions(brokers: SessionPart["brokers"], assignment: Assignment | null): Promise<void> {
+  const observed = new Map(brokers.observations().map((one) => [one.record.holder, one]));
+  const sessions = assignment?.brokers ?? [];
+  const hasNews = sessions.some(({ id, health, brokerEpoch = 0 }) => {
+    const known = observed.get(id);
+    if (known === undefined) return health !== "dead";
+    return known.record.epoch < brokerEpoch ||
+      (known.record.epoch === brokerEpoch && known.alive === (health === "dead"));
   });
+  if (hasNews) await brokers.observe();
+  for (const { id, health, brokerEpoch = 0 } of sessions) if (health === "dead") brokers.markExpired(id, brokerEpoch);
 }

@@ -51,9 +51,9 @@ export interface LeadingPart extends Part, Coordinators {
  */
 export async function leadingPart(options: ClusterNodeOptions, session: SessionPart): Promise<LeadingPart> {
   const { disk, guard, clock, random, logger, config, dataFolder, folders } = options;
-  const { membership, brokers, assignment, requests } = session;
-  const propagation = new TopicPropagation({ clock, membership, brokers, assignment, requests });
-  const stalls = new StallBackoff(clock, requests);
+  const { membership, heartbeats, assignment } = session;
+  const propagation = new TopicPropagation({ clock, membership, heartbeats, assignment });
+  const stalls = new StallBackoff(clock, membership);
   const expiryMs = config.get("broker.session.timeout.ms");
   const lock = new ChangeLock({ disk, clock, random, logger, dataFolder, holder: membership.name, expiryMs });
   const store = new FolderTopicStore({ disk, clock, dataFolder, random, logger, folders, lock });
@@ -96,7 +96,7 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
   const coordinators = createCoordinators({ ...options, clock: coordinatorClock }, session, topics, partitions);
   const shardsOf = (kind: string) => kind === TRANSACTION_SHARDS ? coordinators.transactions : coordinators.groups;
   const leadership = new Leadership({
-    ...{ clock, logger, membership, assignment, requests, propagation, topics, partitions, states, moves },
+    ...{ clock, logger, membership, assignment, propagation, topics, partitions, states, moves },
     coordinators: {
       lead: (kind, shard, epoch) => shardsOf(kind).lead(shard, epoch),
       resign: (kind, shard) => shardsOf(kind).resign(shard),
@@ -140,7 +140,7 @@ function storageResources({ batchThread, clock }: ClusterNodeOptions): FolderRes
 
 function createCoordinators(
   { disk, guard, clock, random, logger, config, dataFolder, authorizer }: ClusterNodeOptions,
-  { membership: session, requests, cluster, links }: SessionPart,
+  { membership: session, cluster, links }: SessionPart,
   topics: Topics,
   partitions: Partitions,
 ): Coordinators {
@@ -149,7 +149,7 @@ function createCoordinators(
     ...{ disk, guard, clock, logger, config, topics, session },
     folderOf: (shard: number) => `${dataFolder}/${kind}/${shard}`,
     onStalled: (shard: number, epoch: number) =>
-      void requests.release([{ topic: kind, partition: shard, epoch }], "stalled"),
+      void session.release([{ topic: kind, partition: shard, epoch }], "stalled"),
   });
   const groups = new GroupCoordinators({ ...shards(GROUP_SHARDS), random, authorizer });
   const producerIds = new ProducerIds(disk, `${dataFolder}/__cluster/producer_ids`, nodeId);

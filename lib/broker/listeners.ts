@@ -3,7 +3,7 @@
  */
 
 import { type BrokerRecord, type BrokerRegistration, listenerForBrokers } from "../cluster/membership/broker_record.ts";
-import type { LeaseWatch } from "../cluster/membership/lease_watch.ts";
+import type { LeaseWatch } from "../cluster/lease/lease_watch.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
 import { interBrokerListener, listenerSecurities } from "../config/listener_security.ts";
 import type { InterBrokerAddress } from "../network/client/transport.ts";

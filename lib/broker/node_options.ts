@@ -2,7 +2,7 @@
 import type { Clock, Random } from "../base/clock.ts";
 import type { Logger } from "../base/observability/logger.ts";
 import type { BrokerRecord, BrokerRegistration } from "../cluster/membership/broker_record.ts";
-import type { LeaseWatch } from "../cluster/membership/lease_watch.ts";
+import type { LeaseWatch } from "../cluster/lease/lease_watch.ts";
 import type { DataFolders } from "../cluster/topics/data_folders.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
 import type { BrokerConnections } from "../network/client/broker_connections.ts";

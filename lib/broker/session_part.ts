@@ -1,12 +1,11 @@
 /** The first part of a broker: its session on the volume and its view of the cluster. */
-import type { Part } from "../base/lifecycle.ts";
+import { inOrder, type Part } from "../base/lifecycle.ts";
 import { type VolumeView, watchBrokers } from "../cluster/controller/create_controller.ts";
 import { healthNeedsLogin } from "../cluster/controller/health_access.ts";
 import type { Assignment } from "../cluster/membership/assignment.ts";
 import { AssignmentFile } from "../cluster/membership/assignment_file.ts";
 import type { BrokerRecord } from "../cluster/membership/broker_record.ts";
-import { ControllerRequests } from "../cluster/membership/controller_requests.ts";
-import type { LeaseWatch } from "../cluster/membership/lease_watch.ts";
+import type { LeaseWatch } from "../cluster/lease/lease_watch.ts";
 import { Membership } from "../cluster/membership/membership.ts";
 import { listenerSecurities } from "../config/listener_security.ts";
 import type { BrokerConnections } from "../network/client/broker_connections.ts";
@@ -15,6 +14,11 @@ import { AssignmentView } from "./partitions/assignment_view.ts";
 import { ClusterView } from "./partitions/cluster_view.ts";
 import { JsonFile } from "../volume/disk/json_file.ts";
 import { ignoreDiskError } from "../volume/disk/disk.ts";
+import { Heartbeats } from "../cluster/membership/heartbeats.ts";
+import { finishesWithin } from "../base/clock.ts";
+
+/** How long a stopping broker waits for its last heartbeats to arrive. */
+const FAREWELL_MS = 100;
 
 /** The session and the cluster view. `stop` ends the session. */
 export interface SessionPart extends Part {
@@ -23,7 +27,7 @@ export interface SessionPart extends Part {
   readonly brokers: LeaseWatch<BrokerRecord>;
   readonly assignment: AssignmentView;
   readonly assignmentFile: JsonFile<Assignment>;
-  readonly requests: ControllerRequests;
+  readonly heartbeats: Heartbeats;
   readonly cluster: ClusterView;
   readonly links: Pick<BrokerConnections, "call" | "close">;
 }
@@ -62,14 +66,18 @@ export async function sessionPart(options: ClusterNodeOptions): Promise<SessionP
   // The previous leaders. A damaged file is ignored here; the controller reports it.
   const before = (await file.read().catch(ignoreDiskError))?.value ?? null;
   const assignment = new AssignmentView(membership.name, before);
-  const requests = new ControllerRequests(membership);
-  const cluster = new ClusterView(nodeId, brokers, assignment, requests, clock);
+  const cluster = new ClusterView(nodeId, brokers, assignment, membership, clock);
   const links = options.connect(cluster, brokers);
-  const stop = async () => {
-    links.close();
-    await membership.leave();
-  };
-  return { membership, volume, brokers, assignment, assignmentFile: file, requests, cluster, links, stop };
+  // Responses keep their order, so on shared connections a heartbeat would wait for a marker's sync.
+  const heartbeatLinks = options.connect(cluster, brokers);
+  const heartbeats = new Heartbeats({ clock, links: heartbeatLinks, brokers, membership });
+  const { stop } = inOrder(
+    { stop: () => heartbeatLinks.close() },
+    { stop: async () => void await finishesWithin(clock, FAREWELL_MS, heartbeats.settled()) },
+    { stop: () => membership.leave() },
+    { stop: () => links.close() },
+  );
+  return { membership, volume, brokers, assignment, assignmentFile: file, heartbeats, cluster, links, stop };
 }
 
 /** Returns the StatefulSet ordinal at the end of a host name (`kaas-2`), or null. */

@@ -7,7 +7,7 @@ import { readDrainRequests } from "../../cluster/controller/drain_requests.ts";
 import { type Assignment, parseAssignment } from "../../cluster/membership/assignment.ts";
 import { type BrokerRecord, parseBrokerRecord } from "../../cluster/membership/broker_record.ts";
 import { reportBroker, type ReportedBroker } from "../../cluster/membership/cluster_report.ts";
-import { type LeaseRecord, parseLease } from "../../cluster/membership/lease.ts";
+import { type LeaseRecord, parseLease } from "../../cluster/lease/lease.ts";
 import { brokerIdOf, retiredWorkers, workerOf } from "../../cluster/membership/worker_ids.ts";
 import { DiskError } from "../../volume/disk/disk.ts";
 import { realDisk } from "../../volume/disk/real_disk.ts";

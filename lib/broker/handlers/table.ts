@@ -73,6 +73,7 @@ import { initProducerIdHandler } from "./transactions/init_producer_id.ts";
 import { listTransactionsHandler } from "./transactions/list_transactions.ts";
 import { txnOffsetCommitHandler } from "./transactions/txn_offset_commit.ts";
 import { onlyBrokersCommit, writeTxnMarkersHandler } from "./transactions/write_txn_markers.ts";
+import { routing } from "./shared/routing.ts";
 
 /** Features whose levels the brokers of a cluster have agreed on. */
 const features: readonly FinalizedFeature[] = [
@@ -89,10 +90,10 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     guard(produceHandler(broker), perItem),
     guard(fetchHandler(broker), perItem),
     guard(listOffsetsHandler(broker), perItem),
-    guard(metadataHandler(broker), perItem),
+    routing(broker, guard(metadataHandler(broker), perItem)),
     guard(offsetCommitHandler(broker), onGroup("Read"), perItem),
     guard(offsetFetchHandler(broker), perItem),
-    guard(findCoordinatorHandler(broker), perItem),
+    routing(broker, guard(findCoordinatorHandler(broker), perItem)),
     guard(joinGroupHandler(broker), onGroup("Read")),
     guard(heartbeatHandler(broker), onGroup("Read")),
     guard(leaveGroupHandler(broker), onGroup("Read")),
@@ -133,7 +134,7 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     guard(renewDelegationTokenHandler(broker), perItem),
     guard(expireDelegationTokenHandler(broker), perItem),
     guard(describeDelegationTokenHandler(broker), perItem),
-    guard(describeClusterHandler(broker), anyone),
+    routing(broker, guard(describeClusterHandler(broker), anyone)),
     guard(brokerHeartbeatHandler(broker), brokersOnly),
     guard(consumerGroupHeartbeatHandler(broker), onGroup("Read"), perItem),
     guard(consumerGroupDescribeHandler(broker), perItem),
@@ -141,7 +142,7 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     guard(describeTransactionsHandler(broker), perItem),
     guard(listTransactionsHandler(broker), perItem),
     guard(listConfigResourcesHandler(broker), onCluster("DescribeConfigs")),
-    guard(describeTopicPartitionsHandler(broker), perItem),
+    routing(broker, guard(describeTopicPartitionsHandler(broker), perItem)),
     guard(getTelemetrySubscriptionsHandler(broker), anyone),
     guard(pushTelemetryHandler(broker), anyone),
     guard(describeStatusHandler(broker), perItem),

@@ -6,15 +6,16 @@
 import { type Clock, finishesWithin } from "../../base/clock.ts";
 import type { BrokerRecord } from "../../cluster/membership/broker_record.ts";
 import { clusterReport, type ReportEntry } from "../../cluster/membership/cluster_report.ts";
-import type { ChosenLeader, ControllerRequests } from "../../cluster/membership/controller_requests.ts";
 import type { ExternalAddress } from "../../cluster/membership/external_addresses.ts";
-import type { LeaseWatch } from "../../cluster/membership/lease_watch.ts";
+import type { LeaseWatch } from "../../cluster/lease/lease_watch.ts";
 import type { AssignmentView, PartitionLeadership } from "./assignment_view.ts";
+import { type ChosenLeader, Membership } from "../../cluster/membership/membership.ts";
 
-/** Maximum leader choices sent at once. They are stored in the broker's lease, which every broker polls. */
+/** Maximum leader choices sent at once. They are part of the broker's record. */
 const CHOICES_AT_ONCE = 5000;
 /** After this long without an answer from the controller, the rest is sent anyway. */
 const PORTION_WAIT_MS = 5000;
+const ASSIGNMENT_WAIT_MS = 500;
 
 /** A live broker's address for the requesting client. */
 export interface BrokerAddress {
@@ -51,7 +52,7 @@ export interface Cluster {
 export class ClusterView implements Cluster {
   #alive: readonly BrokerRecord[] = [];
   #aliveIds: ReadonlySet<number> = new Set();
-  #pollCount = -1;
+  #brokersVersion = -1;
   /** By listener and node id. */
   #external: ReadonlyMap<string, ExternalAddress> = new Map();
 
@@ -59,7 +60,7 @@ export class ClusterView implements Cluster {
     private readonly nodeId: number,
     private readonly brokers: LeaseWatch<BrokerRecord>,
     private readonly assignment: AssignmentView,
-    private readonly requests: ControllerRequests,
+    private readonly membership: Membership,
     private readonly clock: Clock,
   ) {}
 
@@ -97,7 +98,7 @@ export class ClusterView implements Cluster {
   }
 
   async chooseLeaders(chosen: readonly ChosenLeader[]): Promise<void> {
-    const isFull = () => this.requests.pendingChoices >= CHOICES_AT_ONCE;
+    const isFull = () => this.membership.pendingChoices >= CHOICES_AT_ONCE;
     let isAnswered = true;
     for (let at = 0; at < chosen.length; at += CHOICES_AT_ONCE) {
       while (isAnswered && isFull()) isAnswered = await this.eventually(() => !isFull(), PORTION_WAIT_MS);
@@ -106,13 +107,16 @@ export class ClusterView implements Cluster {
   }
 
   async #choose(chosen: readonly ChosenLeader[]): Promise<void> {
-    await this.requests.chooseLeaders(chosen);
+    await this.membership.chooseLeaders(chosen);
     // Only a new assignment clears a choice from the lease, so force one for choices that may change nothing.
     const repeated = chosen.filter(({ topic, partition, replicas }) =>
       this.leadershipOf(topic, partition)?.chosen === replicas[0]
     );
     const topics = new Set(repeated.map(({ topic }) => topic));
-    await Promise.all(Array.from(topics, (topic) => this.requests.topicChanged(topic)));
+    await Promise.all(Array.from(topics, (topic) => this.membership.topicChanged(topic)));
+    // The next assignment makes the choices durable, which saves two writes of the lease.
+    const isDurable = () => this.membership.isStored || this.membership.pendingChoices === 0;
+    if (!await this.eventually(isDurable, ASSIGNMENT_WAIT_MS)) await this.membership.store();
   }
 
   async eventually(condition: () => boolean, timeoutMs: number): Promise<boolean> {
@@ -141,8 +145,8 @@ export class ClusterView implements Cluster {
 
   /** Returns the live brokers. This broker counts as alive regardless of its observed lease. */
   #liveBrokers(): readonly BrokerRecord[] {
-    if (this.#pollCount === this.brokers.pollCount) return this.#alive;
-    this.#pollCount = this.brokers.pollCount;
+    if (this.#brokersVersion === this.brokers.version) return this.#alive;
+    this.#brokersVersion = this.brokers.version;
     this.#alive = this.brokers.observations()
       .filter(({ record, alive }) => alive || record.nodeId === this.nodeId)
       .map(({ record }) => record)

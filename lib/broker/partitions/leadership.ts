@@ -17,7 +17,6 @@ import {
   type PartitionAssignment,
 } from "../../cluster/membership/assignment.ts";
 import { isOfOtherTopic, type PartitionAt } from "../../cluster/membership/broker_record.ts";
-import type { ControllerRequests } from "../../cluster/membership/controller_requests.ts";
 import type { Membership, MembershipListener } from "../../cluster/membership/membership.ts";
 import type { PartitionIndex } from "../../cluster/membership/partition_index.ts";
 import { PartitionMap } from "../../cluster/membership/partition_map.ts";
@@ -52,7 +51,6 @@ export interface LeadershipOptions {
   readonly partitions: Partitions;
   readonly coordinators: CoordinatorListener;
   readonly assignment: AssignmentView;
-  readonly requests: ControllerRequests;
   readonly propagation: TopicPropagation;
   readonly states?: PartitionStates;
   readonly moves?: PartitionMoves;
@@ -104,7 +102,7 @@ export class Leadership implements TopicListener, MembershipListener {
 
   async partitionsAdded(topic: Topic, firstPartition: number, leaders: ManualLeaders): Promise<void> {
     if (leaders.size > 0) {
-      await this.options.requests.chooseLeaders(
+      await this.options.membership.chooseLeaders(
         Array.from(leaders, ([partition, replicas]) => ({ topic: topic.name, partition, replicas })),
       );
     }
@@ -128,7 +126,7 @@ export class Leadership implements TopicListener, MembershipListener {
   }
 
   topicAltered(name: string): void {
-    void this.options.requests.topicChanged(name);
+    void this.options.membership.topicChanged(name);
   }
 
   async nameFreed(name: string): Promise<void> {
@@ -164,10 +162,11 @@ export class Leadership implements TopicListener, MembershipListener {
     const me = assignment.brokers.find(({ id }) => id === membership.name);
     const changesSeen = me?.changes ?? 0;
     const changed = await this.#followTopics(assignment, changesSeen);
-    if (changed) this.#followed = null;
+    if (changed.size > 0) this.#followed = null;
     await membership.confirm();
     const before = this.options.assignment.partitions;
     this.options.assignment.update(assignment);
+    this.options.propagation.reconcile(changed, topics);
     const known = new Set(
       assignment.topics?.filter(({ name, topicId }) => topics.get(name)?.topicId === topicId).map(({ name }) => name),
     );
@@ -176,14 +175,15 @@ export class Leadership implements TopicListener, MembershipListener {
       this.#follow(known, before);
       this.#followShards(assignment.coordinators ?? []);
       if (this.options.assignment.isDrained(membership.nodeId)) this.#releaseUnused(assignment.partitions);
+      const isFirst = membership.assignmentVersion === 0;
       const acted = { version: assignment.assignmentVersion, changesSeen };
       membership.assigned(acted, (released) => this.#isSettled(released), (choice) => {
         const entry = this.options.assignment.entryOf(choice.topic, choice.partition);
         const isGranted = entry !== undefined && hasChoice(entry, choice.replicas ?? [choice.broker]);
         return isGranted || topics.get(choice.topic) === undefined;
       });
-      // The broker that changed the topic may be waiting for this.
-      if (changed) void membership.publish();
+      // The broker that changed a topic waits for this, and so do the moves to a broker that is starting.
+      if (changed.size > 0 || isFirst) void membership.publish();
       this.#firstApplied.resolve();
     }
     this.options.assignment.notify();
@@ -196,10 +196,10 @@ export class Leadership implements TopicListener, MembershipListener {
       isOfOtherTopic(released, assignment.topicOf(released.topic));
   }
 
-  /** Reloads the topics that changed, or on which this broker and the assignment disagree. Resolves to whether there were any. */
-  async #followTopics(assignment: Assignment, changesSeen: number): Promise<boolean> {
+  /** Reloads the topics that changed, or on which this broker and the assignment disagree. Resolves to their names. */
+  async #followTopics(assignment: Assignment, changesSeen: number): Promise<Set<string>> {
     const { topics, membership } = this.options;
-    if (assignment.topics === undefined) return false;
+    if (assignment.topics === undefined) return new Set();
     const view = this.options.assignment;
     const changed = new Set([...topics.all(), ...view.latest?.topics ?? []].map(({ name }) => name));
     // New topics that this process has just created or read. Topics that the controller has not seen yet are checked
@@ -217,7 +217,7 @@ export class Leadership implements TopicListener, MembershipListener {
       else current.delete(name);
     }
     await topics.reloadEach(changed.difference(current));
-    return changed.size > 0;
+    return changed;
   }
 
   /** @param known the topics that have the same id here and in the assignment */
@@ -271,7 +271,7 @@ export class Leadership implements TopicListener, MembershipListener {
 
   /** Releases all unopened partitions of a draining broker at once, since they need no closing. */
   #releaseUnused(entries: readonly PartitionAssignment[]): void {
-    const { partitions, membership, requests } = this.options;
+    const { partitions, membership } = this.options;
     const unused = entries.filter(({ broker, topic, partition, epoch, moveTo }) => {
       if (broker !== membership.name || moveTo !== undefined) return false;
       const led = partitions.get(topic, partition);
@@ -291,7 +291,7 @@ export class Leadership implements TopicListener, MembershipListener {
       epoch,
       endedMs,
     }));
-    void requests.release(released, "closed");
+    void membership.release(released, "closed");
   }
 
   /** Called when a partition is led again after a folder move. Starts a handover requested in the meantime. */
@@ -303,7 +303,7 @@ export class Leadership implements TopicListener, MembershipListener {
 
   /** Closes a partition cleanly and releases it. */
   #handOver({ topic, partition, epoch }: PartitionAssignment): void {
-    const { partitions, requests, logger } = this.options;
+    const { partitions, membership, logger } = this.options;
     const led = partitions.get(topic, partition);
     if (led === undefined || led.leaderEpoch !== epoch || led.isLeaving) return;
     void led.relinquish({ hasSuccessor: true }).catch((error) => {
@@ -311,12 +311,12 @@ export class Leadership implements TopicListener, MembershipListener {
       logger.error("failed to close partition cleanly", { topic, partition, error: errorText(error) });
     }).then(() => {
       const { closedMs: endedMs, syncedOffset, topicId } = led;
-      return requests.release([{ topic, topicId, partition, epoch, endedMs, syncedOffset }], "closed");
+      return membership.release([{ topic, topicId, partition, epoch, endedMs, syncedOffset }], "closed");
     });
   }
 
   #followShards(entries: readonly PartitionAssignment[]): void {
-    const { membership, coordinators, requests } = this.options;
+    const { membership, coordinators } = this.options;
     const mine = new Set<string>();
     for (const { broker, topic: kind, partition: shard, epoch, moveTo } of entries) {
       if (broker !== membership.name) continue;
@@ -330,7 +330,7 @@ export class Leadership implements TopicListener, MembershipListener {
       if (moveTo === undefined || led === undefined || led.handedOver) continue;
       led.handedOver = true;
       void coordinators.resign(kind, shard)
-        .then(() => requests.release([{ topic: kind, partition: shard, epoch }], "closed"));
+        .then(() => membership.release([{ topic: kind, partition: shard, epoch }], "closed"));
     }
     for (const key of [...this.#ledShards.keys()]) {
       if (mine.has(key)) continue;

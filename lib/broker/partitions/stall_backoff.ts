@@ -4,8 +4,8 @@
  */
 import { Backoff } from "../../base/async/retry.ts";
 import type { Clock } from "../../base/clock.ts";
-import type { ControllerRequests } from "../../cluster/membership/controller_requests.ts";
 import type { Partition } from "./partitions.ts";
+import type { Membership } from "../../cluster/membership/membership.ts";
 
 const BACKOFF = { minMs: 1000, maxMs: 15_000 };
 /** The backoff is reset after this long without a stall. */
@@ -16,7 +16,7 @@ export class StallBackoff {
   /** Oldest first. */
   readonly #stalls = new Map<string, { readonly backoff: Backoff; readonly atMs: number }>();
 
-  constructor(private readonly clock: Clock, private readonly requests: Pick<ControllerRequests, "release">) {}
+  constructor(private readonly clock: Clock, private readonly membership: Pick<Membership, "release">) {}
 
   /** Releases a partition: at once the first time, otherwise after the backoff, if it is still led and stalled. */
   stalled(partition: Partition, isStillLed: () => boolean): void {
@@ -35,7 +35,7 @@ export class StallBackoff {
     const endedMs = this.clock.wallMs();
     const release = () => {
       partition.isReleased = true;
-      void this.requests.release([{ topic, topicId, partition: index, epoch: leaderEpoch, endedMs }], why);
+      void this.membership.release([{ topic, topicId, partition: index, epoch: leaderEpoch, endedMs }], why);
     };
     if (backoff === undefined) return release();
     this.clock.schedule(backoff.nextMs(), () => {

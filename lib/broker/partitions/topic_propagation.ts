@@ -1,31 +1,35 @@
 /** Reports topic changes made through this broker to the controller, and waits until the other brokers see them. */
-import { type Clock, finishesWithin, until } from "../../base/clock.ts";
+import { type Clock, finishesWithin, type Timer, until } from "../../base/clock.ts";
 import { hasTopic } from "../../cluster/membership/assignment.ts";
-import type { BrokerRecord } from "../../cluster/membership/broker_record.ts";
-import type { ControllerRequests } from "../../cluster/membership/controller_requests.ts";
-import type { LeaseWatch, Observation } from "../../cluster/membership/lease_watch.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
 import type { TopicIdentity } from "../../cluster/topics/topic_store.ts";
-import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import type { AssignmentView } from "./assignment_view.ts";
+import { Heartbeats } from "../../cluster/membership/heartbeats.ts";
+import { Backoff } from "../../base/async/retry.ts";
+import { stateOf, Topics } from "../../cluster/topics/topic_registry.ts";
+import { hash } from "../../cluster/membership/shard_layout.ts";
 
 /** Interval at which the progress of the other brokers is polled. */
 const POLL_MS = 10;
 /** Longest time that a response waits for the other brokers. The client's next request may go to any of them. */
 const RESPONSE_WAIT_MS = 1000;
+const RECONCILE_BACKOFF = { minMs: 1000, maxMs: 60_000 };
 
 export interface TopicPropagationOptions {
   readonly clock: Clock;
   readonly membership: Membership;
-  readonly brokers: LeaseWatch<BrokerRecord>;
+  readonly heartbeats: Heartbeats;
   readonly assignment: AssignmentView;
-  readonly requests: ControllerRequests;
 }
 
 /** Every wait ends early when the session is lost or the broker stops. */
 export class TopicPropagation {
   /** Deleted topics whose files may still be open on some broker, by topic id. */
   readonly #closing = new Map<string, Promise<void>>();
+  /** The topics that differed from the last assignment. */
+  #suspects = new Set<string>();
+  readonly #backoff = new Backoff(RECONCILE_BACKOFF);
+  #reconciling: Timer | null = null;
   #stopped = false;
 
   constructor(private readonly options: TopicPropagationOptions) {}
@@ -50,21 +54,43 @@ export class TopicPropagation {
     await finishesWithin(this.options.clock, RESPONSE_WAIT_MS, this.closedEverywhere(topic));
   }
 
+  /**
+   * Follows up on topics that have just been read. While one differs from the assignment, this broker or the controller
+   * has had an outdated answer from the volume. A report makes both read the topic again.
+   */
+  reconcile(names: Iterable<string>, topics: Topics): void {
+    const { clock, membership, assignment } = this.options;
+    const differs = (name: string) => {
+      const [known, assigned] = [topics.get(name), assignment.topicOf(name)];
+      return !topics.isInDoubt(name) &&
+        (known?.topicId !== assigned?.topicId || (known !== undefined && hash(stateOf(known)) !== assigned?.digest));
+    };
+    const before = this.#suspects;
+    this.#suspects = new Set([...before, ...names].filter(differs));
+    if (!this.#suspects.isSubsetOf(before)) this.#backoff.reset();
+    if (this.#suspects.size === 0 || this.#stopped) return;
+    // A topic that differs only later may simply be ahead of the assignment.
+    const suspects = this.#suspects;
+    this.#reconciling ??= clock.schedule(this.#backoff.nextMs(), () => {
+      this.#reconciling = null;
+      for (const name of suspects) if (differs(name)) void membership.topicChanged(name);
+      this.reconcile([], topics);
+    });
+  }
+
   stop(): void {
+    this.#reconciling?.cancel();
     this.#stopped = true;
     this.options.assignment.notify();
   }
 
   async #propagate(topic: TopicIdentity, isApplied: () => boolean, othersTimeoutMs: number): Promise<void> {
-    const { clock, membership, brokers, assignment, requests } = this.options;
+    const { clock, membership, heartbeats, assignment } = this.options;
     const mayWait = () => !this.#stopped && membership.confirm() !== false;
-    await requests.topicChanged(topic.name);
+    await membership.topicChanged(topic.name);
     while (!isApplied() && mayWait()) await assignment.nextChange();
     const version = assignment.latest?.assignmentVersion ?? 0;
-    const isBehind = ({ record, alive }: Observation<BrokerRecord>) =>
-      alive && record.nodeId !== membership.nodeId && record.assignmentVersion < version;
-    const isDone = () => !brokers.observations().some(isBehind) || !mayWait();
-    const poll = () => isDone() || brokers.observe().catch(ignoreDiskError).then(isDone);
+    const poll = () => !mayWait() || heartbeats.haveApplied(version);
     await until(clock, poll, { intervalMs: POLL_MS, timeoutMs: othersTimeoutMs });
   }
 }

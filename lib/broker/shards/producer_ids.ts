@@ -14,7 +14,7 @@
 import * as z from "zod";
 import { assert } from "../../base/errors.ts";
 import { brokerName } from "../../cluster/membership/broker_record.ts";
-import { LeaseMarks } from "../../cluster/membership/lease_marks.ts";
+import { LeaseMarks } from "../../cluster/lease/lease_marks.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";

@@ -32,6 +32,8 @@ import { Vacancies } from "./vacancies.ts";
 export interface PlannedBroker extends ListedBroker {
   readonly alive: boolean;
   readonly draining: boolean;
+  /** Whether it has yet to apply its first assignment. A partition that moved there would wait for the start. */
+  readonly isStarting?: boolean;
   /** Epoch of its session. */
   readonly brokerEpoch: number;
   readonly given: BrokerRegistration["given"];
@@ -153,8 +155,8 @@ class Plan {
   /** The partitions in `#given`, for a lookup without building a string key. */
   readonly #released: PartitionMap<TopicPartition>;
   readonly #brokerEpochs = new Map<string, number>();
-  /** Brokers on which several partitions stalled. Empty if most brokers qualify: the volume is then at fault. */
-  readonly #faulty: ReadonlySet<string>;
+  /** Brokers that are starting, or on which several partitions stalled. If most stall, the volume is at fault instead. */
+  readonly #unfit: ReadonlySet<string>;
 
   constructor(
     private readonly input: PlanInput,
@@ -177,7 +179,8 @@ class Plan {
     }
     const stalls = Map.groupBy(held.filter(({ stalled }) => stalled).flatMap(({ stalled }) => stalled!.on), (id) => id);
     const faulty = this.#eligible.filter((id) => (stalls.get(id)?.length ?? 0) > 1);
-    this.#faulty = new Set(2 * faulty.length > this.#eligible.length ? [] : faulty);
+    const starting = alive.flatMap(({ id, isStarting }) => isStarting ? id : []);
+    this.#unfit = new Set([...starting, ...2 * faulty.length > this.#eligible.length ? [] : faulty]);
     for (const entry of held) this.#count(entry.moveTo ?? entry.broker, entry, 1);
   }
 
@@ -360,7 +363,8 @@ class Plan {
   /** Returns the broker that a partition returns to, if it can lead. Balancing by load overrules a list's order. */
   #home(entry: PartitionAssignment): string | undefined {
     const home = this.#usable(entry.preferred ?? (this.byLoad ? undefined : entry.replicas?.[0]));
-    return home !== undefined && avoids(entry, home) ? undefined : home;
+    if (home === undefined || avoids(entry, home)) return undefined;
+    return home !== entry.broker && this.#brokers.get(home)!.isStarting ? undefined : home;
   }
 
   /**
@@ -390,9 +394,9 @@ class Plan {
     return others.length === 0 ? entry.broker : this.#leastLoaded(others);
   }
 
-  /** Faulty brokers are chosen last: their load is low only because stalled partitions leave them. */
+  /** Unfit brokers are chosen last, however low their load is. */
   #leastLoaded(among: readonly string[] = this.#eligible): string {
-    const healthy = this.#faulty.size === 0 ? among : among.filter((id) => !this.#faulty.has(id));
+    const healthy = this.#unfit.size === 0 ? among : among.filter((id) => !this.#unfit.has(id));
     return (healthy.length > 0 ? healthy : among).reduce((least, id) =>
       this.#loadOf(id) < this.#loadOf(least) ? id : least
     );

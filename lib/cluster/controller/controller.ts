@@ -7,30 +7,30 @@
  *   continues from the file that a failed write or a predecessor left.
  * - If brokers or topics cannot be read, the assignment stays as it is.
  *
- * Each term begins by fencing the write of a paused predecessor (`disk/fence.ts`). A plan from that stale file could
- * give out a leader epoch twice. If a file of a lower controller epoch appears anyway, brokers ignore that file (see
- * `assignment_follower.ts`) and the holder replaces it.
+ * The assignment is written through the lease's fence. A paused predecessor's late write could otherwise make a plan
+ * give out a leader epoch twice.
  */
 
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { atNextTick, type Clock, sleep } from "../../base/clock.ts";
 import { partitionKey } from "../../base/topic_partition.ts";
-import { replaceFiles } from "../../volume/disk/atomic_replace.ts";
-import { type Disk, DiskError } from "../../volume/disk/disk.ts";
-import { fenceTemporaries } from "../../volume/disk/fence.ts";
+import { type Disk, DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
 import { type Assignment, isLater } from "../membership/assignment.ts";
 import { AssignmentFile } from "../membership/assignment_file.ts";
 import type { PartitionLoads } from "../membership/broker_load.ts";
-import { brokerName, type BrokerRecord, isOfOtherTopic } from "../membership/broker_record.ts";
-import { HeldLease, LeaseHeldError, type LeaseOptions } from "../membership/lease.ts";
-import { LEASE_POLL_MS, type LeaseWatch } from "../membership/lease_watch.ts";
+import { brokerName, type BrokerRecord, isOfOtherTopic, nodeIdOf } from "../membership/broker_record.ts";
+import { HeldLease, LeaseHeldError, type LeaseOptions } from "../lease/lease.ts";
+import { LEASE_POLL_MS, type LeaseWatch } from "../lease/lease_watch.ts";
 import { indexOf } from "../membership/partition_index.ts";
 import { PartitionMap } from "../membership/partition_map.ts";
 import { brokerIdOf, byBroker, retiredWorkers } from "../membership/worker_ids.ts";
 import { planAssignment, type PlannedTopic } from "./assignment_plan.ts";
 import { PlanSchedule } from "./plan_schedule.ts";
 import { type OperatorRequests, PlanningInputs } from "./planning_inputs.ts";
-import { DamagedFileError, JsonFile } from "../../volume/disk/json_file.ts";
+import { DamagedFileError, JsonFile, type Replacer } from "../../volume/disk/json_file.ts";
+import { Heartbeats } from "../membership/heartbeats.ts";
+import { FileWatch } from "../../volume/state/file_watch.ts";
+import { FencedError } from "../../volume/fence.ts";
 
 /** The topics on the volume. */
 export interface TopicSource {
@@ -57,6 +57,8 @@ export interface ControllerOptions {
   /** Returns a unique id for each session. */
   newIncarnation(): string;
   readonly brokers: LeaseWatch<BrokerRecord>;
+  /** Without heartbeats, the controller reads all leases in every round. */
+  readonly heartbeats?: Heartbeats;
   readonly topics: TopicSource;
   readonly coordinators: readonly { readonly name: string; readonly partitionCount: number }[];
   /** Returns the highest epoch in the segment names of a partition or shard; -1 for none. @throws {DiskError} */
@@ -69,6 +71,8 @@ export interface ControllerOptions {
   remembered?(): Assignment | null;
   /** Returns whether a preferred candidate exists. If so, this one steps down and does not campaign. */
   shouldYield?(): boolean;
+  /** Returns false while another controller is known to work, so that its lease need not be watched. */
+  shouldCampaign?(): boolean;
   /** Called when this candidate has become the controller, with its epoch. */
   onElected?(epoch: number): void;
   /** Called after an assignment was written. */
@@ -86,7 +90,7 @@ const REFRESH_INTERVAL_MS = 30_000;
 const REFRESH_MS_PER_TOPIC = 200;
 /** Delay of that reload when the live sessions change: a broker may have died mid-change, but failover comes first. */
 const EARLY_REFRESH_MS = 1000;
-/** Interval between checks that no deposed controller has overwritten the assignment. */
+/** Interval between checks that the assignment on the volume is intact. */
 const VERIFY_INTERVAL_MS = 1000;
 /** Maximum number of concurrent moves for balancing. */
 const BALANCING_MOVES = 8;
@@ -109,15 +113,24 @@ export class Controller {
   readonly #inputs: PlanningInputs;
   readonly #schedule = new PlanSchedule();
   readonly #file: JsonFile<Assignment>;
+  readonly #watch: FileWatch;
 
   constructor(private readonly options: ControllerOptions) {
     this.#file = options.file ?? new AssignmentFile(options.disk, options.folder);
+    this.#watch = new FileWatch(options.disk, options.clock, this.#file.paths);
     this.#inputs = new PlanningInputs(options);
+    if (options.heartbeats) options.heartbeats.onRecord = () => this.wake();
   }
 
   /** Whether this candidate holds the lease. */
   get isActive(): boolean {
     return this.#lease?.isValid() === true;
+  }
+
+  /** Guards the files in `DATA/__cluster` that only the controller writes. @throws {FencedError} between terms */
+  get fence(): Replacer {
+    if (this.#lease === null) throw new FencedError(this.options.folder);
+    return this.#lease.fence;
   }
 
   /** Starts campaigning. */
@@ -144,24 +157,29 @@ export class Controller {
   }
 
   async #campaign(): Promise<void> {
-    const { clock } = this.options;
+    const { clock, shouldYield, shouldCampaign, heartbeats } = this.options;
+    const pauseMs = this.options.lease.durationMs / 16;
     while (!this.#stopped) {
-      if (this.options.shouldYield?.() !== true) {
-        const lease = await this.#acquire();
-        // The holder has just renewed. If that was its last renewal, a pause here would delay the failover.
-        if (lease === "held") continue;
-        if (lease !== null) {
-          this.#lease = lease;
-          this.options.onElected?.(lease.epoch);
-          try {
-            await this.#runTerm(lease);
-          } finally {
-            this.#lease = null;
-            await lease.release().catch((error) => this.#report("cannot release the controller lease", error));
-          }
+      if (shouldYield?.() === true || shouldCampaign?.() === false) {
+        this.#woken = Promise.withResolvers();
+        await this.#sleepUntilWoken(Math.min(pauseMs, LEASE_POLL_MS));
+        continue;
+      }
+      const lease = await this.#acquire();
+      // The holder has just renewed. If that was its last renewal, a pause here would delay the failover.
+      if (lease === "held") continue;
+      if (lease !== null) {
+        this.#lease = lease;
+        this.options.onElected?.(lease.epoch);
+        try {
+          await this.#runTerm(lease);
+        } finally {
+          this.#lease = null;
+          await lease.release().catch((error) => this.#report("cannot release the controller lease", error));
+          heartbeats?.announceResignation();
         }
       }
-      if (!this.#stopped) await sleep(clock, this.options.lease.durationMs / 16);
+      if (!this.#stopped) await sleep(clock, pauseMs);
     }
   }
 
@@ -178,7 +196,7 @@ export class Controller {
   }
 
   async #runTerm(lease: HeldLease): Promise<void> {
-    const { clock } = this.options;
+    const { clock, brokers, heartbeats } = this.options;
     this.#refreshWanted = null;
     this.#schedule.reset();
     this.#epochs.clear();
@@ -189,13 +207,13 @@ export class Controller {
     while (await lease.confirm() && !this.#stopped && this.options.shouldYield?.() !== true) {
       this.#woken = Promise.withResolvers();
       try {
-        await this.options.brokers.observe();
+        // A term must not begin with what was read before the election.
+        await (current === undefined ? brokers : heartbeats ?? brokers).observe();
         const live = this.#brokers().map(({ record, alive }) => alive ? record.epoch : "").join();
         if (live !== sessions) refreshAtMs = Math.min(refreshAtMs, clock.monotonicMs() + EARLY_REFRESH_MS);
         sessions = live;
         if (clock.monotonicMs() >= refreshAtMs) this.#refreshWanted = "all";
         if (current === undefined || clock.monotonicMs() - verifiedAtMs >= VERIFY_INTERVAL_MS) {
-          if (verifiedAtMs === -Infinity) await this.#fencePredecessors();
           const verified = await this.#verified(current, lease);
           if (verifiedAtMs === -Infinity) this.#inputs.inherit(verified);
           current = verified;
@@ -216,16 +234,16 @@ export class Controller {
           refreshAtMs = clock.monotonicMs() + intervalMs;
         }
         // A broker that is missing from the plan would lose its partitions, although it may be alive.
-        const next = this.options.brokers.isComplete ? await this.#plan(current, lease) : null;
+        const next = brokers.isComplete ? await this.#plan(current, lease) : null;
         if (next !== null && lease.isValid()) {
           // If the write fails, either version may be on the volume.
           current = undefined;
-          await this.#write(next, lease);
-          current = next;
-          this.options.onAssigned?.(next);
+          current = await this.#write(next, lease);
         }
+        heartbeats?.announceAssignment(current?.assignmentVersion ?? 0);
       } catch (error) {
         this.#report("controller cannot update the assignment; retrying", error);
+        if (error instanceof FencedError) return;
         // Step down after an unexpected error: the next term starts from the state on the volume.
         if (!isVolumeError(error)) return await sleep(clock, VERIFY_INTERVAL_MS);
         await sleep(clock, POLL_INTERVAL_MS);
@@ -244,70 +262,44 @@ export class Controller {
     return brokers.pollIntervalMs(live.size === 1 ? LEASE_POLL_MS : POLL_INTERVAL_MS);
   }
 
-  /** Returns the assignment on the volume. Rewrites ours if it was lost or a deposed controller overwrote it. */
+  /** Returns the assignment on the volume. Rewrites ours if the file was lost, or replaced by an earlier one. */
   async #verified(known: Assignment | null | undefined, lease: HeldLease): Promise<Assignment | null> {
-    const found = await this.#read();
-    if (known === undefined || known === null) {
-      return found.assignment ?? this.#remembered(found.damage);
+    if (!known) {
+      const { value: found } = await this.#file.read();
+      // After a failed write, the file may have a version that is neither durable nor delivered.
+      return found?.controllerEpoch === lease.epoch ? await this.#write(found, lease) : found ?? this.#remembered();
     }
-    if (found.assignment !== null) {
-      if (isLater(found.assignment, known)) return found.assignment;
-      const { controllerEpoch, assignmentVersion } = found.assignment;
-      if (controllerEpoch === known.controllerEpoch && assignmentVersion === known.assignmentVersion) return known;
-    }
-    if (!lease.isValid()) return known;
-    const again = { ...known, assignmentVersion: known.assignmentVersion + 1 };
-    await this.#write(again, lease);
-    return again;
+    let verified = known;
+    await this.#watch.ifChanged(async () => {
+      const { value: found } = await this.#file.read();
+      if (found === undefined || isLater(known, found)) {
+        verified = await this.#write({ ...known, assignmentVersion: known.assignmentVersion + 1 }, lease);
+      } else if (isLater(found, known)) verified = found;
+    });
+    // Opening for writing recalls the NFS delegation of a program that has read the file, while its machine still lives.
+    await this.options.disk.open(this.#file.path, "write").then((file) => file.close(), ignoreDiskError);
+    return verified;
   }
 
-  async #fencePredecessors(): Promise<void> {
-    const { disk, folder } = this.options;
-    const entries = await disk.list(folder);
-    await fenceTemporaries(disk, folder, entries.filter(({ name }) => name.startsWith(".assignment.json.")));
-  }
-
-  /** Replaces the assignment durably. The lease is checked when the temporary file exists. @throws {DiskError} */
-  #write(assignment: Assignment, lease: HeldLease): Promise<void> {
-    return this.#file.write({
-      replace: (files) =>
-        replaceFiles(this.options.disk, files, undefined, {
-          rename: async (from, to) => {
-            if (!await lease.confirm() || await lease.isTaken()) {
-              throw new DiskError("stale", "replace without the controller lease", to);
-            }
-            await this.options.disk.rename(from, to);
-          },
-        }),
-    }, assignment);
-  }
-
-  /** Reads the file. `assignment` is null if it is missing or damaged. */
-  async #read(): Promise<{ readonly assignment: Assignment | null; readonly damage: DamagedFileError | null }> {
-    try {
-      return { assignment: await this.#file.readOrThrow(), damage: null };
-    } catch (error) {
-      if (!(error instanceof DamagedFileError)) throw error;
-      return { assignment: null, damage: error };
-    }
+  /** Replaces the assignment durably, and returns it. @throws {DiskError} */
+  async #write(assignment: Assignment, lease: HeldLease): Promise<Assignment> {
+    await this.#file.write(lease.fence, assignment);
+    this.options.onAssigned?.(assignment);
+    return assignment;
   }
 
   /**
    * Returns the assignment that a new controller starts from if the file is lost. Without a copy in memory the leaders
    * are unknown, so it can start from scratch only if no live broker uses the old assignment.
    */
-  #remembered(damage: DamagedFileError | null): Assignment | null {
+  #remembered(): Assignment | null {
     const remembered = this.options.remembered?.() ?? null;
     if (remembered !== null) return { ...remembered, assignmentVersion: remembered.assignmentVersion + 1 };
     const acting = this.#brokers().find(({ record, alive }) => alive && record.assignmentVersion > 0);
     if (acting === undefined) return null;
     const problem =
-      `${this.#path} is lost while broker ${acting.record.holder} uses it; stop that broker or restore the file`;
-    throw new DiskError("io", problem, this.#path, { cause: damage });
-  }
-
-  get #path(): string {
-    return `${this.options.folder}/assignment.json`;
+      `${this.#file.path} is lost while broker ${acting.record.holder} uses it; stop that broker or restore the file`;
+    throw new DiskError("io", problem, this.#file.path);
   }
 
   async #plan(previous: Assignment | null, lease: HeldLease): Promise<Assignment | null> {
@@ -317,10 +309,11 @@ export class Controller {
     const draining = byBroker(this.#brokers().flatMap(({ record, alive }) => alive && record.draining ? record : []));
     const hasReleases = this.#brokers().some(({ record }) => record.given.length > 0);
     const assigned = new Map(hasReleases ? previous?.topics?.map((topic) => [topic.name, topic]) : []);
-    const brokers = this.#brokers().map(({ record, alive }) => ({
+    const registered = this.#brokers().map(({ record, alive }) => ({
       id: brokerName(record.nodeId),
       alive,
       gone: this.#inputs.isGone(record, alive) || (!alive && retired.has(record.nodeId)),
+      isStarting: record.assignmentVersion === 0,
       rack: record.rack,
       draining: draining.has(brokerIdOf(record.nodeId)) || this.#inputs.isDrained(record.nodeId),
       brokerEpoch: record.epoch,
@@ -328,6 +321,16 @@ export class Controller {
       diedMs: alive ? undefined : record.writtenMs,
       changes: record.changes.count,
     }));
+    // A broker whose lease has expired unread keeps its place in replica lists, like any other that is down.
+    const unread = previous?.brokers.filter(({ id }) => !registered.some((one) => one.id === id)) ?? [];
+    const brokers = [
+      ...registered,
+      ...unread.flatMap(({ id, brokerEpoch = 0, changes = 0 }) =>
+        this.#inputs.isGone({ nodeId: nodeIdOf(id), epoch: brokerEpoch }, false)
+          ? []
+          : { id, alive: false, draining: false, brokerEpoch, changes, given: [] }
+      ),
+    ];
     // A broker that has not applied the current assignment may lead partitions that are not in it.
     const isBehind = previous !== null &&
       this.#brokers().some(({ record, alive }) => alive && record.assignmentVersion < previous.assignmentVersion);

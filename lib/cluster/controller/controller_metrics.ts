@@ -3,7 +3,7 @@
 import { gauge, type Metric } from "../../base/observability/metric.ts";
 import type { Assignment } from "../membership/assignment.ts";
 import { brokerIdByName, brokerName, type BrokerRecord } from "../membership/broker_record.ts";
-import type { LeaseWatch } from "../membership/lease_watch.ts";
+import type { LeaseWatch } from "../lease/lease_watch.ts";
 
 /** Returns the metrics of a process that runs for controller. */
 export function* controllerMetrics(

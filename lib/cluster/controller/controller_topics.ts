@@ -3,10 +3,9 @@
  * deleted topic's files until no broker has them open.
  */
 import { type Clock, until } from "../../base/clock.ts";
-import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import { type Assignment, hasTopic } from "../membership/assignment.ts";
 import type { BrokerRecord } from "../membership/broker_record.ts";
-import type { LeaseWatch } from "../membership/lease_watch.ts";
+import type { LeaseWatch } from "../lease/lease_watch.ts";
 import type { Topic, TopicListener } from "../topics/topic_registry.ts";
 import type { TopicIdentity } from "../topics/topic_store.ts";
 import type { Controller } from "./controller.ts";
@@ -69,9 +68,7 @@ export class ControllerTopics implements TopicListener {
     const version = this.#assignment?.assignmentVersion ?? 0;
     const isBehind = () =>
       brokers.observations().some(({ record, alive }) => alive && record.assignmentVersion < version);
-    const isDone = () => !isBehind() || !this.#isActive;
-    const poll = () => isDone() || brokers.observe().catch(ignoreDiskError).then(isDone);
-    await until(clock, poll, { intervalMs: POLL_MS });
+    await until(clock, () => !isBehind() || !this.#isActive, { intervalMs: POLL_MS });
   }
 
   get #isActive(): boolean {

@@ -12,8 +12,8 @@ import { lastAssignment } from "../membership/assignment_file.ts";
 import { readBalancePolicy } from "../membership/balance_policy.ts";
 import { readLoads } from "../membership/broker_load.ts";
 import { type BrokerRecord, nodeIdOf, parseBrokerRecord } from "../membership/broker_record.ts";
-import { type LeaseRecord, parseLease } from "../membership/lease.ts";
-import { LeaseWatch } from "../membership/lease_watch.ts";
+import { type LeaseRecord, parseLease } from "../lease/lease.ts";
+import { LeaseWatch } from "../lease/lease_watch.ts";
 import { brokersFolder, holdsLockOn, lockPath } from "../membership/membership.ts";
 import { coordinatorKinds, hash } from "../membership/shard_layout.ts";
 import type { DataFolders } from "../topics/data_folders.ts";
@@ -21,6 +21,7 @@ import { stateOf, type Topics } from "../topics/topic_registry.ts";
 import { Controller } from "./controller.ts";
 import { readDrainRequests } from "./drain_requests.ts";
 import type { JsonFile } from "../../volume/disk/json_file.ts";
+import { Heartbeats } from "../membership/heartbeats.ts";
 
 /** A process's identity and its access to the volume. */
 export interface VolumeView {
@@ -56,6 +57,7 @@ export interface CreateControllerOptions extends VolumeView {
   /** Informational only. */
   readonly address: string;
   readonly brokers: LeaseWatch<BrokerRecord>;
+  readonly heartbeats: Heartbeats;
   /** All topics as this process knows them. */
   readonly topics: Topics;
   /** The data folders, if there may be more than `dataFolder`. */
@@ -65,6 +67,7 @@ export interface CreateControllerOptions extends VolumeView {
   readonly file?: JsonFile<Assignment> | undefined;
   remembered?(): Assignment | null;
   shouldYield?(): boolean;
+  shouldCampaign?(): boolean;
   onAssigned?(assignment: Assignment): void;
 }
 
@@ -120,6 +123,8 @@ export function createController(options: CreateControllerOptions): Controller {
     },
     newIncarnation: () => random.uuid(),
     brokers: options.brokers,
+    heartbeats: options.heartbeats,
+    shouldCampaign: options.shouldCampaign,
     topics: {
       all: () => topics.all(),
       isInDoubt: (name) => topics.isInDoubt(name),

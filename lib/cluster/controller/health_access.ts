@@ -15,7 +15,7 @@ import { AclStore } from "../../security/authorization/acl_store.ts";
 import { Authorizer } from "../../security/authorization/authorizer.ts";
 import type { StateOptions } from "../../volume/state/state_file.ts";
 import type { BrokerRecord } from "../membership/broker_record.ts";
-import type { LeaseWatch } from "../membership/lease_watch.ts";
+import type { LeaseWatch } from "../lease/lease_watch.ts";
 
 export interface HealthAccessOptions {
   readonly config: BrokerConfig;

@@ -3,9 +3,10 @@ import type { Clock, Random } from "../../base/clock.ts";
 import type { Part } from "../../base/lifecycle.ts";
 import { type Disk, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
-import { HeldLease, parseLease } from "../membership/lease.ts";
+import { HeldLease, leaseRole, parseLease } from "../lease/lease.ts";
 import { controllersFolder, type VolumeView } from "./create_controller.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
+import { Fence } from "../../volume/fence.ts";
 
 /** A lease that has not been renewed for this long is removed. Allows for clock skew. */
 const ABANDONED_MS = 60 * 60_000;
@@ -64,6 +65,7 @@ async function removeEnded(disk: Disk, clock: Clock, folder: string): Promise<vo
     const stat = await disk.stat(`${folder}/${name}`).catch(ignoreNotFound);
     const isAbandoned = stat && clock.wallMs() - stat.modifiedMs > ABANDONED_MS;
     if (lease?.released !== true && !isAbandoned) continue;
+    await Fence.revoke(disk, folder, leaseRole(name));
     for (const one of entries) {
       if (one.name.startsWith(name)) await disk.remove(`${folder}/${one.name}`).catch(ignoreNotFound);
     }

@@ -11,7 +11,6 @@ import { MetricExport } from "../../base/observability/metric_export.ts";
 import type { OtlpSettings } from "../../base/observability/otlp/otlp_settings.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { BrokerConnections } from "../../network/client/broker_connections.ts";
-import { BrokerHeartbeats } from "../../network/client/broker_heartbeats.ts";
 import { ClusterSecret } from "../../security/authentication/cluster_secret.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import { machineIdentity } from "../../volume/disk/machine.ts";
@@ -19,7 +18,7 @@ import { realDisk } from "../../volume/disk/real_disk.ts";
 import { ChangeLock } from "../../volume/state/change_lock.ts";
 import type { Assignment } from "../membership/assignment.ts";
 import { type BrokerRecord, listenerForBrokers } from "../membership/broker_record.ts";
-import { LEASE_POLL_MS, type LeaseWatch } from "../membership/lease_watch.ts";
+import { LEASE_POLL_MS, type LeaseWatch } from "../lease/lease_watch.ts";
 import { Topics } from "../topics/topic_registry.ts";
 import { FolderTopicStore } from "../topics/topic_store.ts";
 import type { Controller } from "./controller.ts";
@@ -30,6 +29,8 @@ import { controllerAccess } from "./health_access.ts";
 import { openVolume } from "./open_volume.ts";
 import { acquirePresence, type Presence } from "./presence.ts";
 import { accessVolume } from "../../volume/isolation/volume_access.ts";
+import { Heartbeats } from "../membership/heartbeats.ts";
+import type { Replacer } from "../../volume/disk/json_file.ts";
 
 /** The state available to work that runs while the controller is active. */
 export interface ActiveController {
@@ -39,6 +40,8 @@ export interface ActiveController {
   readonly lock: ChangeLock;
   readonly topics: Topics;
   readonly brokers: LeaseWatch<BrokerRecord>;
+  /** Returns the fence of the current term. @throws {DiskError} between terms */
+  fence(): Replacer;
   /** Returns the latest assignment it wrote, or null. */
   assignment(): Assignment | null;
   /** Must be checked before each action that only the active controller may take. */
@@ -114,11 +117,7 @@ export async function startController(
     addressOf: (id) => listenerForBrokers(brokers.observations().find(({ record }) => record.nodeId === id)?.record),
     logIn: (exchange, certificate) => secret.logIn(exchange, certificate),
   });
-  // A dedicated controller only sends heartbeats. It learns of changes by polling.
-  const heartbeats = new BrokerHeartbeats({
-    links,
-    sender: { nodeId: -1, brokerEpoch: -1, assignmentVersion: 0 },
-  });
+  const heartbeats = new Heartbeats({ clock, links, brokers });
   const controller: Controller = createController({
     ...view,
     random,
@@ -129,12 +128,8 @@ export async function startController(
     topics,
     folders,
     election,
-    onAssigned(assignment) {
-      changes.assigned(assignment);
-      for (const { record, alive } of brokers.observations()) {
-        if (alive) heartbeats.send(record.nodeId, assignment.assignmentVersion);
-      }
-    },
+    heartbeats,
+    onAssigned: (assignment) => changes.assigned(assignment),
     // Brokers campaign once the presence lease has expired.
     shouldYield: () => presence.lease.confirm() === false,
   });
@@ -143,6 +138,7 @@ export async function startController(
     ...{ name, dataFolder, config, lock, topics, brokers },
     assignment: () => changes.assignment,
     isActive: () => controller.isActive,
+    fence: () => controller.fence,
   };
   const logins = healthAddress && controllerAccess({ disk, clock, logger, lock, dataFolder, config, secret }, brokers);
   const health = healthPart(logins && { ...healthAddress, access: logins.access }, active, presence, {
@@ -162,7 +158,11 @@ export async function startController(
     controller,
     activeDuty(clock, logger, active, onActive),
     changes,
-    polling(clock, brokers.pollIntervalMs(), () => brokers.observe().then(presence.restore).catch(ignoreDiskError)),
+    polling(clock, brokers.pollIntervalMs(), async () => {
+      // An active controller watches the brokers itself.
+      if (!controller.isActive) await brokers.observe().catch(ignoreDiskError);
+      await presence.restore().catch(ignoreDiskError);
+    }),
     { stop: health.stopping },
   );
   await parts.start();

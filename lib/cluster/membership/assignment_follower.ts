@@ -1,17 +1,17 @@
 /**
  * Watches the assignment file and delivers each valid new version to the broker.
  *
- * An assignment is valid if its controller epoch matches the controller lease, read *after* the assignment. This
- * detects a late write by a deposed controller: the successor acquires the lease before it reads the assignment, so if
- * a file came too late for the successor to see, the lease already has the new epoch.
+ * Each version must be later than the last, and come from the holder of the controller lease.
  */
 import { type Clock, onTicks, type Timer } from "../../base/clock.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { type Assignment, isLater } from "./assignment.ts";
 import { AssignmentFile } from "./assignment_file.ts";
-import { parseLease } from "./lease.ts";
+import { parseLease } from "../lease/lease.ts";
 import { movesOf } from "./partition_index.ts";
 import { DamagedFileError, JsonFile } from "../../volume/disk/json_file.ts";
+import { FileWatch } from "../../volume/state/file_watch.ts";
+import { LEASE_POLL_MS } from "../lease/lease_watch.ts";
 
 export interface FollowerOptions {
   readonly disk: Disk;
@@ -20,28 +20,28 @@ export interface FollowerOptions {
   readonly folder: string;
   /** The assignment file, if this process shares it. */
   readonly file?: JsonFile<Assignment> | undefined;
-  /** Returns whether to poll rarely, and leave it to `pollAgain` to find changes quickly. */
-  pollsSlowly?(): boolean;
+  /** Returns whether a controller announces its assignments to this process. */
+  isInformed?(): boolean;
   onAssignment(assignment: Assignment): void;
   onProblem(problem: string, error: unknown): void;
 }
 
-/** Poll interval, for changes that no heartbeat announced. */
+/** Poll interval while no controller announces its assignments. */
 const POLL_INTERVAL_MS = 100;
-/** Poll interval with `pollsSlowly`. */
-const SLOW_POLL_INTERVAL_MS = 500;
+/** While a controller does, the file is checked only this often. */
+const INFORMED_INTERVAL_MS = 30_000;
 /** Poll interval while partitions are moving. */
 const MOVING_POLL_INTERVAL_MS = 20;
-/** The file is reread this often regardless: cached attributes may be seconds old, but opening gets fresh content. */
-const READ_INTERVAL_MS = 1000;
 /** Minimum time between reports of a failed check. */
 const REPORT_INTERVAL_MS = 10_000;
 
 /** Polls the assignment file. */
 export class AssignmentFollower {
   #latest: Assignment | null = null;
-  #attributes = "";
-  #readAtMs = -Infinity;
+  /** Whether the file must be read, whatever its attributes. */
+  #isOutdated = false;
+  #polledAtMs = -Infinity;
+  readonly #watch: FileWatch;
   #reportedAtMs = -Infinity;
   #polling: Promise<void> | null = null;
   #timer: Timer | null = null;
@@ -52,6 +52,7 @@ export class AssignmentFollower {
 
   constructor(private readonly options: FollowerOptions) {
     this.#file = options.file ?? new AssignmentFile(options.disk, options.folder);
+    this.#watch = new FileWatch(options.disk, options.clock, this.#file.paths);
   }
 
   /** The last accepted assignment. */
@@ -63,12 +64,19 @@ export class AssignmentFollower {
   async start(): Promise<void> {
     await this.poll();
     if (this.#stopped) return;
-    this.#timer = onTicks(this.options.clock, () => this.#intervalMs(), () => this.poll());
+    const { clock, isInformed } = this.options;
+    const intervalMs = () =>
+      isInformed?.() ? LEASE_POLL_MS : this.#isMoving ? MOVING_POLL_INTERVAL_MS : POLL_INTERVAL_MS;
+    const isDue = () => !isInformed?.() || clock.monotonicMs() - this.#polledAtMs >= INFORMED_INTERVAL_MS;
+    this.#timer = onTicks(clock, intervalMs, () => isDue() && this.poll());
   }
 
-  #intervalMs(): number {
-    if (this.#isMoving) return MOVING_POLL_INTERVAL_MS;
-    return this.options.pollsSlowly?.() ? SLOW_POLL_INTERVAL_MS : POLL_INTERVAL_MS;
+  /** Delivers a durable assignment of the controller, unless a later one has been delivered. */
+  accept(assignment: Assignment): void {
+    if (this.#latest !== null && !isLater(assignment, this.#latest)) return;
+    this.#latest = assignment;
+    this.#isMoving = movesOf(assignment).length > 0;
+    if (!this.#stopped) this.options.onAssignment(assignment);
   }
 
   async stop(): Promise<void> {
@@ -87,28 +95,29 @@ export class AssignmentFollower {
   async pollAgain(version = Infinity): Promise<void> {
     await this.#polling;
     if (version <= (this.#latest?.assignmentVersion ?? 0)) return;
-    this.#attributes = "";
+    this.#isOutdated = true;
     await this.poll();
+  }
+
+  async #read(): Promise<void> {
+    const { disk, folder, isInformed } = this.options;
+    this.#isOutdated = true;
+    const assignment = await this.#file.readOrThrow();
+    if (assignment === null) return;
+    if (!isInformed?.() || assignment.controllerEpoch !== this.#latest?.controllerEpoch) {
+      const lease = await new JsonFile(disk, `${folder}/controller.lease`, parseLease).readOrThrow();
+      if (lease?.epoch !== assignment.controllerEpoch) return;
+    }
+    this.#isOutdated = false;
+    this.accept(assignment);
   }
 
   async #poll(): Promise<void> {
     const { disk, clock, folder } = this.options;
-    const path = `${folder}/assignment.json`;
+    this.#polledAtMs = clock.monotonicMs();
     try {
-      const { size, modifiedMs } = await disk.stat(path);
-      const attributes = `${size} ${modifiedMs}`;
-      const nowMs = clock.monotonicMs();
-      if (attributes === this.#attributes && nowMs - this.#readAtMs < READ_INTERVAL_MS) return;
-      const assignment = await this.#file.readOrThrow();
-      if (assignment === null) return;
-      const lease = await new JsonFile(disk, `${folder}/controller.lease`, parseLease).readOrThrow();
-      this.#readAtMs = nowMs;
-      if (lease === null || lease.epoch !== assignment.controllerEpoch) return;
-      this.#attributes = attributes;
-      if (this.#latest !== null && !isLater(assignment, this.#latest)) return;
-      this.#latest = assignment;
-      this.#isMoving = movesOf(assignment).length > 0;
-      if (!this.#stopped) this.options.onAssignment(assignment);
+      if (this.#isOutdated) await disk.list(folder).then(() => this.#read());
+      else await this.#watch.ifChanged(() => this.#read());
     } catch (error) {
       if (error instanceof DiskError && error.kind === "not-found") return;
       if (!(error instanceof DiskError || error instanceof DamagedFileError)) throw error;

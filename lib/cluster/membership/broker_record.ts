@@ -4,7 +4,7 @@
  */
 
 import * as z from "zod";
-import { parseLease } from "./lease.ts";
+import { parseLease } from "../lease/lease.ts";
 import { brokerIdOf } from "./worker_ids.ts";
 
 const partitionAt = z.object({

@@ -4,7 +4,7 @@
  */
 import * as z from "zod";
 import type { Disk } from "../../volume/disk/disk.ts";
-import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
+import { JsonFile } from "../../volume/disk/json_file.ts";
 
 const addressSchema = z.object({
   listener: z.string(),
@@ -12,28 +12,11 @@ const addressSchema = z.object({
   host: z.string().min(1),
   port: z.int().min(1).max(65535),
 });
-const fileSchema = z.looseObject({ version: z.literal(1), addresses: z.array(addressSchema) });
+const fileSchema = z.looseObject({ version: z.literal(1), addresses: z.array(addressSchema).readonly() });
 
 /** Where clients of a listener reach a broker. */
 export type ExternalAddress = Readonly<z.infer<typeof addressSchema>>;
 
-function pathOf(dataFolder: string): string {
-  return `${dataFolder}/__cluster/addresses.json`;
-}
-
-/** @throws {DiskError} @throws {DamagedFileError} */
-export async function readExternalAddresses(disk: Disk, dataFolder: string): Promise<readonly ExternalAddress[]> {
-  return (await new JsonFile(disk, pathOf(dataFolder), fileSchema.parse).readOrThrow())?.addresses ?? [];
-}
-
-/** Writes the addresses durably. @throws {DiskError} */
-export async function writeExternalAddresses(
-  disk: Disk,
-  dataFolder: string,
-  addresses: readonly ExternalAddress[],
-): Promise<void> {
-  await new JsonFile(disk, pathOf(dataFolder), fileSchema.parse).write(unfenced(disk), {
-    version: 1,
-    addresses: [...addresses],
-  });
+export function addressesFile(disk: Disk, dataFolder: string): JsonFile<z.infer<typeof fileSchema>> {
+  return new JsonFile(disk, `${dataFolder}/__cluster/addresses.json`, fileSchema.parse);
 }

@@ -7,13 +7,13 @@
  */
 import { type Clock, finishesWithin, sleep } from "../../base/clock.ts";
 import type { Logger } from "../../base/observability/logger.ts";
-import { partitionKey } from "../../base/topic_partition.ts";
+import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
 import { type MachineIdentity, type MachineLocks, sameBoot } from "../../volume/disk/machine.ts";
 import { lastAssignment } from "./assignment_file.ts";
-import { brokerName, type BrokerRegistration, type PartitionAt } from "./broker_record.ts";
-import { HeldLease, LeaseHeldError, type LeaseLoss, type LeaseRecord, parseLease } from "./lease.ts";
+import { brokerName, type BrokerRecord, type BrokerRegistration, type PartitionAt } from "./broker_record.ts";
+import { HeldLease, LeaseHeldError, type LeaseLoss, type LeaseRecord, parseLease } from "../lease/lease.ts";
 import type { Session } from "./session.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
 
@@ -61,10 +61,16 @@ export interface MembershipOptions {
   newIncarnation(): string;
 }
 
+/** The brokers that an operator chose to lead a partition. */
+export interface ChosenLeader extends TopicPartition {
+  /** Node ids, the preferred leader first. */
+  readonly replicas: readonly number[];
+}
+
 /** Receives session events. */
 export interface MembershipListener {
   /** Called when the session is lost. Nothing may be acknowledged, and all logs must be closed without writing. */
-  sessionLost(loss: LeaseLoss): Promise<void>;
+  sessionLost(loss: LeaseLoss): void | Promise<void>;
   /** Called when a new session follows a lost one. */
   sessionStarted?(): void;
 }
@@ -72,10 +78,12 @@ export interface MembershipListener {
 /** Holds this broker's node id and keeps its session alive. */
 export class Membership implements Session {
   #lease: HeldLease | null = null;
-  #listener: MembershipListener | null = null;
+  readonly #listeners: MembershipListener[] = [];
   #stopped = false;
   #draining = false;
   #assignmentVersion = 0;
+  #revision = 0;
+  #publishedRevision = 0;
   #released: BrokerRegistration["given"] = [];
   /** By partition. */
   readonly #leaderChoices = new Map<string, BrokerRegistration["leaderChoices"][number]>();
@@ -86,6 +94,9 @@ export class Membership implements Session {
   readonly #superseded = Promise.withResolvers<string>();
   /** Resolves with the reason when this process can no longer use its node id. */
   readonly superseded: Promise<string> = this.#superseded.promise;
+
+  /** Sends the record to the controller. Returns false unless a controller is known to listen. */
+  announce: () => boolean = () => false;
 
   private constructor(
     private readonly options: MembershipOptions,
@@ -138,6 +149,11 @@ export class Membership implements Session {
     return this.#lease?.isValid() ? this.#lease.epoch : -1;
   }
 
+  /** The current record, which the lease may not have yet; null between sessions. */
+  get record(): BrokerRecord | null {
+    return this.#lease && this.#lease.record as BrokerRecord;
+  }
+
   isValid(): boolean {
     return this.#lease?.isValid() === true;
   }
@@ -169,15 +185,15 @@ export class Membership implements Session {
     return this.#draining;
   }
 
-  /** Sets the listener for session loss. */
+  /** Adds a listener for session events. */
   listen(listener: MembershipListener): void {
-    this.#listener = listener;
+    this.#listeners.push(listener);
   }
 
-  /** Reports partitions as closed or stalled under these leader epochs. Resolves after the lease write. */
+  /** Reports partitions as closed or stalled under these leader epochs. See {@link publish}. */
   async release(partitions: readonly PartitionAt[], why: BrokerRegistration["given"][number]["why"]): Promise<void> {
     this.#released = [...this.#released, ...partitions.map((partition) => ({ ...partition, why }))];
-    await this.#lease?.renewNow();
+    await this.publish();
   }
 
   /** The partitions that were released, until an assignment shows their next epoch. */
@@ -194,13 +210,16 @@ export class Membership implements Session {
     isSettled: (given: PartitionAt) => boolean,
     isGranted: (choice: BrokerRegistration["leaderChoices"][number]) => boolean,
   ): void {
+    this.#revision++;
     this.#assignmentVersion = version;
     this.#changes = { count: this.#changes.count, latest: this.changesAfter(changesSeen) };
     this.#released = this.#released.filter((one) => !isSettled(one));
     const leaderChoices = this.#leaderChoices.size;
     for (const [key, choice] of this.#leaderChoices) if (isGranted(choice)) this.#leaderChoices.delete(key);
-    // A choice that stayed in the lease could undo a later one.
-    if (this.#leaderChoices.size < leaderChoices) void this.publish();
+    if (this.#leaderChoices.size === leaderChoices) return;
+    // A choice that stayed in the record could undo a later one, also under the next controller.
+    void this.publish();
+    if ((this.#lease?.written as BrokerRecord | undefined)?.leaderChoices.length) void this.store();
   }
 
   /** Returns the names of the topics that this process reported after its first `seen` reports. */
@@ -209,10 +228,14 @@ export class Membership implements Session {
     return latest.slice(Math.max(0, latest.length - Math.max(0, count - seen)));
   }
 
-  /** Publishes manual leader choices, which replace earlier ones for the same partitions. Resolves after the lease write. */
-  async chooseLeaders(leaderChoices: BrokerRegistration["leaderChoices"]): Promise<void> {
-    for (const choice of leaderChoices) this.#leaderChoices.set(partitionKey(choice), choice);
-    await this.#lease?.renewNow();
+  /** Publishes manual leader choices, which replace earlier ones for the same partitions. See {@link publish}. */
+  async chooseLeaders(chosen: readonly ChosenLeader[]): Promise<void> {
+    for (const { topic, partition, replicas } of chosen) {
+      const names = replicas.map(brokerName);
+      const choice = { topic, partition, broker: names[0], ...names.length > 1 && { replicas: names } };
+      this.#leaderChoices.set(partitionKey(choice), choice);
+    }
+    await this.publish();
   }
 
   /** The number of leader choices that no assignment has yet. */
@@ -220,22 +243,35 @@ export class Membership implements Session {
     return this.#leaderChoices.size;
   }
 
-  /** Reports that a topic was changed on the volume. Resolves after the lease write. */
+  /** Reports that a topic was changed on the volume. See {@link publish}. */
   async topicChanged(name: string): Promise<void> {
     const { count, latest } = this.#changes;
     this.#changes = { count: count + 1, latest: [...latest, name].slice(-NAMED_CHANGES) };
-    await this.#lease?.renewNow();
+    await this.publish();
   }
 
-  /** Writes the current state to the lease now. */
+  /** Tells the controller of a change of the record: by heartbeat, or else by writing the lease. */
   async publish(): Promise<void> {
-    await this.#lease?.renewNow();
+    this.#publishedRevision = ++this.#revision;
+    if (!this.announce()) await this.store();
   }
 
-  /** Requests or cancels a drain. Resolves after the lease write. */
+  /** Whether the lease has all published changes. */
+  get isStored(): boolean {
+    return (this.#lease?.storedRevision ?? Infinity) >= this.#publishedRevision;
+  }
+
+  /** Writes published changes to the lease. If that fails, the next renewal writes them. */
+  async store(): Promise<void> {
+    if (!this.isStored) await this.#lease?.renewNow();
+  }
+
+  /** Requests or cancels a drain. See {@link publish}. */
   async drain(draining: boolean): Promise<void> {
     this.#draining = draining;
-    await this.#lease?.renewNow();
+    await this.publish();
+    // Commands and the operator read this from the volume.
+    await this.store();
   }
 
   /** Leaves the cluster and releases the session. @throws {DiskError} */
@@ -243,6 +279,7 @@ export class Membership implements Session {
     this.#stopped = true;
     await this.#rejoining;
     await this.#lease?.release();
+    this.announce();
     await this.#unlock();
   }
 
@@ -284,6 +321,7 @@ export class Membership implements Session {
 
   #extraFields(): BrokerRegistration {
     return {
+      revision: this.#revision,
       nodeId: this.nodeId,
       rack: this.options.rack,
       listeners: this.options.listeners,
@@ -307,7 +345,8 @@ export class Membership implements Session {
     this.#lease = null;
     if (loss.kind === "lapsed") logger.error("session expired: leading no partitions until a new one starts");
     // Bound the wait: hung files must not keep the broker from serving its other partitions.
-    if (this.#listener) await finishesWithin(clock, durationMs, this.#listener.sessionLost(loss).catch(reportError));
+    const closing = Promise.all(this.#listeners.map((listener) => listener.sessionLost(loss)));
+    await finishesWithin(clock, durationMs, closing.catch(reportError));
     this.#released = [];
     // Stale choices would overrule what an operator has chosen in the meantime.
     this.#leaderChoices.clear();
@@ -320,7 +359,8 @@ export class Membership implements Session {
         if (!await exists(this.options.disk, this.#path)) return this.#superseded.resolve(FOLDER_GONE);
         this.#lease = await this.#acquire(incarnation);
         logger.info("new session started", { brokerEpoch: this.#lease.epoch });
-        this.#listener?.sessionStarted?.();
+        for (const listener of this.#listeners) listener.sessionStarted?.();
+        this.announce();
         return;
       } catch (error) {
         if (error instanceof LeaseHeldError) {

@@ -16,10 +16,18 @@ import { type ChangeLock, refusalOfChange } from "./change_lock.ts";
 import { FileWatch, WATCH_INTERVAL_MS } from "./file_watch.ts";
 import { listIfExists } from "../disk/list_if_exists.ts";
 import { JsonFile } from "../disk/json_file.ts";
+import { Coalesced } from "../../base/async/coalesced.ts";
 
 const REPAIR_INTERVAL_MS = 5000;
 /** Clients must not grow a file until reading it stalls every broker. */
 const MAX_BYTES = 8 << 20;
+
+/** Tells processes of changed state files before their next poll. */
+export interface StateNews {
+  announceStateChange(): void;
+  /** Called when another process has announced a change. */
+  readonly stateListeners: Set<() => void>;
+}
 
 /** What all state files of a process share. */
 export interface StateOptions {
@@ -27,6 +35,7 @@ export interface StateOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly lock: ChangeLock;
+  readonly news?: StateNews;
   /** Its `__cluster` folder must exist and be durable. */
   readonly dataFolder: string;
 }
@@ -82,15 +91,19 @@ export class StateFile<T extends object> {
 
   /** Starts to follow changes by other processes, and to repair the file. */
   start(): void {
-    const { disk, clock } = this.options;
+    const { disk, clock, news } = this.options;
     const [file, both] = [[this.#file.path], this.#file.paths].map((paths) => new FileWatch(disk, clock, paths));
     const repair = () => restoreCopies(this.#file, this.#file.path, this.options);
     const unreadable = (error: unknown) => {
       if (!(error instanceof DiskError)) throw error;
       this.#report("state file cannot be read; keeping the current values", { error: errorText(error) });
     };
+    const polls = new Coalesced(() => file.ifChanged(() => this.load()).catch(unreadable));
+    const poll = () => polls.run(this.#file.path);
+    news?.stateListeners.add(poll);
     this.#timers = [
-      onTicks(clock, WATCH_INTERVAL_MS, () => file.ifChanged(() => this.load()).catch(unreadable)),
+      { cancel: () => news?.stateListeners.delete(poll) },
+      onTicks(clock, WATCH_INTERVAL_MS, poll),
       onTicks(clock, REPAIR_INTERVAL_MS, () => both.ifChanged(repair).catch(ignoreDiskError)),
     ];
   }
@@ -122,6 +135,7 @@ export class StateFile<T extends object> {
         await this.#file.write(fence, value);
         this.#isLost = false;
         this.#use(value, true);
+        this.options.news?.announceStateChange();
         return null;
       })).catch(refusalOfChange);
   }

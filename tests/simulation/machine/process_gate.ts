@@ -11,10 +11,7 @@ import type { Disk, Entry, FileHandle, FileStat, OpenMode } from "../../../lib/v
 import { CachingDisk } from "./caching_disk.ts";
 
 export interface GateOptions {
-  /**
-   * How long names in folders and facts about files are remembered, in ms, as network file systems do. A change that the
-   * process makes in a folder, and its opening of a file, ask anew.
-   */
+  /** How long names and attributes are cached, in ms; see {@link CachingDisk}. */
   readonly attributeCacheMs?: number;
   /** Whether the process's clocks stand still while it is paused, which no machine's wall clock does. */
   readonly clockStops?: boolean;

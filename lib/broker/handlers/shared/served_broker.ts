@@ -8,7 +8,6 @@ import { OFFSETS_TOPIC } from "../../../cluster/topics/topic_name.ts";
 import type { Topics } from "../../../cluster/topics/topic_registry.ts";
 import type { BrokerConfig } from "../../../config/broker_config.ts";
 import type { BrokerConnections } from "../../../network/client/broker_connections.ts";
-import type { BrokerHeartbeats } from "../../../network/client/broker_heartbeats.ts";
 import type { ListenerInfo } from "../../../network/server/handler.ts";
 import type { Authentication } from "../../../security/authentication/authentication.ts";
 import type { AclStore } from "../../../security/authorization/acl_store.ts";
@@ -35,6 +34,7 @@ import type { GroupCoordinators } from "../../shards/group_coordinators.ts";
 import type { ProducerIds } from "../../shards/producer_ids.ts";
 import type { TransactionCoordinators } from "../../shards/transaction_coordinators.ts";
 import type { TransactionGuards } from "../../shards/transaction_guards.ts";
+import type { Heartbeats } from "../../../cluster/membership/heartbeats.ts";
 
 /** The state and services of the running broker. */
 export interface Broker {
@@ -79,7 +79,7 @@ export interface Broker {
   /** Yields to the event loop between long synchronous tasks. */
   readonly yielder: Yielder;
   /** Notifications from other brokers about changes on the volume. */
-  readonly heartbeats: Pick<BrokerHeartbeats, "received">;
+  readonly heartbeats: Pick<Heartbeats, "answer">;
   readonly fetchSessions: FetchSessionCache;
   readonly traffic: TopicTraffic;
   readonly telemetry: ClientTelemetry;

@@ -3,8 +3,8 @@ import { type Assignment, parseAssignment } from "../../../../lib/cluster/member
 import type { PlannedTopic } from "../../../../lib/cluster/controller/assignment_plan.ts";
 import { type BrokerRecord, parseBrokerRecord } from "../../../../lib/cluster/membership/broker_record.ts";
 import { Controller, type ControllerOptions } from "../../../../lib/cluster/controller/controller.ts";
-import { parseLease } from "../../../../lib/cluster/membership/lease.ts";
-import { LeaseWatch } from "../../../../lib/cluster/membership/lease_watch.ts";
+import { HeldLease, parseLease } from "../../../../lib/cluster/lease/lease.ts";
+import { LeaseWatch } from "../../../../lib/cluster/lease/lease_watch.ts";
 import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { ProcessGate } from "../../../simulation/machine/process_gate.ts";
@@ -373,9 +373,30 @@ Deno.test("A controller whose lease was taken before its time writes no assignme
   await world.pass(1200);
   const before = await world.assignment();
   const lease = (await readJson(world.disk, `${FOLDER}/controller.lease`, parseLease))!;
-  await replaceJson(world.disk, `${FOLDER}/controller.lease`, { ...lease, epoch: lease.epoch + 1, incarnation: "b" });
+  await HeldLease.acquire({
+    ...{ ...lease, incarnation: "b", disk: world.disk, clock: world.clock },
+    path: `${FOLDER}/controller.lease`,
+    holderIsGone: () => true,
+  });
   world.topics = [];
   controller.topicChanged("orders");
   await world.pass(300);
   assert.deepEqual(await world.assignment(), before);
+});
+
+Deno.test("A broker that is down keeps its place in replica lists, even if its lease is damaged", async () => {
+  const world = await World.make([0, 1, 2]);
+  world.topics = [{ name: "orders", topicId: "id", partitionCount: 3, replicationFactor: 2 }];
+  const first = world.controller("a");
+  first.start();
+  await world.pass(1000);
+  const lists = async () => (await world.assignment()).partitions.map(({ replicas }) => replicas);
+  const before = await lists();
+  await first.stop();
+  world.alive.delete(1);
+  await replaceFile(world.disk, `${FOLDER}/brokers/1.json`, new Uint8Array(0));
+  world.controller("b").start();
+  await world.pass(2 * DURATION_MS);
+  assert.ok(!(await world.leaders()).includes("kaas-1"));
+  assert.deepEqual(await lists(), before);
 });

@@ -25,7 +25,7 @@ storageTest(
     await Deno.utime(`${leases}/dead.json`, longAgo, longAgo);
     await start("new");
     assert.deepEqual(
-      new Set((await disk.list(leases)).map(({ name }) => name.split(".")[0])),
+      new Set((await disk.list(leases)).map(({ name }) => name.replace(".owner.", "").split(".")[0])),
       new Set(["new", "silent"]),
     );
   },

@@ -112,7 +112,8 @@ Deno.test("However many ask for another look, there is one at a time, and one mo
   const one = await costOf(1);
   assert.ok(one > 0);
   assert.equal(await costOf(1000), one);
-  const first = world.follower.poll();
+  const first = world.follower.pollAgain();
+  await null;
   assert.ok(await costOf(1000) <= 2 * one);
   await first;
 });

@@ -5,8 +5,8 @@ import {
   type MembershipOptions,
   NodeIdInUseError,
 } from "../../../../lib/cluster/membership/membership.ts";
-import { LeaseMarks } from "../../../../lib/cluster/membership/lease_marks.ts";
-import type { LeaseLoss } from "../../../../lib/cluster/membership/lease.ts";
+import { LeaseMarks } from "../../../../lib/cluster/lease/lease_marks.ts";
+import type { LeaseLoss } from "../../../../lib/cluster/lease/lease.ts";
 import type { MachineLocks } from "../../../../lib/volume/disk/machine.ts";
 import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
 import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
@@ -218,11 +218,11 @@ Deno.test("What a broker says of itself is on the volume when it has said it, an
   };
   await membership.drain(true);
   // The next choice replaces this one.
-  await membership.chooseLeaders([{ topic: "t", partition: 1, broker: "kaas-2" }]);
-  await membership.chooseLeaders([{ topic: "t", partition: 0, broker: "kaas-1" }, {
+  await membership.chooseLeaders([{ topic: "t", partition: 1, replicas: [2] }]);
+  await membership.chooseLeaders([{ topic: "t", partition: 0, replicas: [1] }, {
     topic: "t",
     partition: 1,
-    broker: "kaas-1",
+    replicas: [1],
   }]);
   await membership.release([{ topic: "t", partition: 0, epoch: 1 }], "closed");
   const changed = Array.from({ length: 70 }, (_, i) => `t${i}`);

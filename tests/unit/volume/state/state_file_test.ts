@@ -20,8 +20,10 @@ Deno.test("Missing state files cost one listing for each poll, and a new or chan
   idle.configStore.start();
   await pass(123);
   idle.quotaStore.start();
+  await pass(877);
+  await pass(1000);
   disk.operations.length = 0;
-  await pass(377);
+  await pass(1000);
   assert.deepEqual(disk.operations, ["list configs"]);
 
   const other = await loadState({ disk: volume, clock, random, dataFolder: "data", nodeId: 1 });
@@ -29,7 +31,7 @@ Deno.test("Missing state files cost one listing for each poll, and a new or chan
     await other.quotaStore.alter((table) =>
       table.altered({ user: "u" }, [{ key: "producer_byte_rate", value, remove: false }])
     );
-    await pass(500);
+    await pass(1000);
     assert.equal(idle.quotaStore.table.find("producer_byte_rate", "u", "")?.rate, value);
   }
 });

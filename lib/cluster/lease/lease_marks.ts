@@ -2,13 +2,14 @@
  * The empty files next to a lease:
  *
  *     <lease>.<epoch>           a candidate has claimed this epoch
+ *     <lease>.<epoch>.<n>ms     the holder's duration, for observers that find the lease damaged
  *     <lease>.<epoch>.expired   an observer is about to treat the holder of this epoch as dead
  *
  * Before a process treats a lease as expired, it creates a mark and rereads the lease. So if a holder renews and then
  * finds no mark, no process has acted on an expiry, and any that is about to will see the renewal.
  */
 
-import { type Disk, type Entry, ignoreNotFound } from "../../volume/disk/disk.ts";
+import { type Disk, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
 
 /** The marks of one lease. Every method throws `DiskError`. */
@@ -32,28 +33,39 @@ export class LeaseMarks {
     await createMarker(this.disk, `${this.path}.${epoch}.expired`);
   }
 
+  async markDuration(epoch: number, durationMs: number): Promise<void> {
+    await createMarker(this.disk, `${this.path}.${epoch}.${Math.ceil(durationMs)}ms`);
+  }
+
+  /** Returns the longest duration in ms that a holder may have, and at least `assumedMs`. */
+  async durationMs(assumedMs: number): Promise<number> {
+    return Math.max(assumedMs, ...(await this.#list()).map(({ durationMs }) => durationMs));
+  }
+
   /** Returns the highest epoch of any mark; 0 if there is none. */
   async highestEpoch(): Promise<number> {
-    return Math.max(0, ...this.#among(await this.disk.list(this.#folder)).map(({ epoch }) => epoch));
+    return Math.max(0, ...(await this.#list()).map(({ epoch }) => epoch));
   }
 
   /** Returns whether another process may have treated the lease of `epoch` as expired. */
   async isChallenged(epoch: number): Promise<boolean> {
-    return this.#among(await this.disk.list(this.#folder))
+    return (await this.#list())
       .some((mark) => mark.epoch > epoch || (mark.epoch === epoch && mark.isExpiry));
   }
 
   /** Removes the marks of earlier holders. */
   async removeBelow(epoch: number): Promise<void> {
-    for (const mark of this.#among(await this.disk.list(this.#folder))) {
+    for (const mark of await this.#list()) {
       if (mark.epoch < epoch) await this.disk.remove(`${this.#folder}/${mark.name}`).catch(ignoreNotFound);
     }
   }
 
-  #among(entries: readonly Entry[]): { name: string; epoch: number; isExpiry: boolean }[] {
-    return entries.flatMap(({ name }) => {
-      const parts = name.startsWith(this.#prefix) && /^(\d+)(\.expired)?$/.exec(name.slice(this.#prefix.length));
-      return parts ? [{ name, epoch: Number(parts[1]), isExpiry: parts[2] !== undefined }] : [];
+  async #list(): Promise<{ name: string; epoch: number; isExpiry: boolean; durationMs: number }[]> {
+    return (await this.disk.list(this.#folder)).flatMap(({ name }) => {
+      const parts = name.startsWith(this.#prefix) &&
+        /^(\d+)(\.expired|\.(\d+)ms)?$/.exec(name.slice(this.#prefix.length));
+      if (!parts) return [];
+      return { name, epoch: Number(parts[1]), isExpiry: parts[2] === ".expired", durationMs: Number(parts[3] ?? 0) };
     });
   }
 }

@@ -5,7 +5,7 @@ import {
   type LeaseLoss,
   type LeaseOptions,
   parseLease,
-} from "../../../../lib/cluster/membership/lease.ts";
+} from "../../../../lib/cluster/lease/lease.ts";
 import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
 import type { Disk } from "../../../../lib/volume/disk/disk.ts";
 import { createMarker } from "../../../../lib/volume/disk/marker_file.ts";
@@ -14,6 +14,7 @@ import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
 import { SimulatedDisk } from "../../../simulation/machine/simulated_disk.ts";
 import { HookedDisk } from "../../storage/support.ts";
 import { parseUnchecked, replaceJson } from "../../../support/volumes/json_files.ts";
+import { LeaseWatch } from "../../../../lib/cluster/lease/lease_watch.ts";
 
 const DURATION_MS = 8_000;
 const PATH = "/data/controller.lease";
@@ -316,12 +317,16 @@ Deno.test("A claim whose maker died of it is passed over after the time of a lea
   assert.equal(outcome.now, "done");
   const lease = await acquiring;
   assert.equal(lease.epoch, 2);
-  const names = (await world.simulated.list("/data")).map(({ name }) => name);
-  assert.deepEqual(names, ["controller.lease", "controller.lease.2"], "older claims are gone");
+  const names = (await world.simulated.list("/data")).filter(({ isFile }) => isFile).map(({ name }) => name);
+  assert.deepEqual(
+    names,
+    ["controller.lease", "controller.lease.2", "controller.lease.2.8000ms"],
+    "older claims are gone",
+  );
   await lease.release();
 });
 
-Deno.test("A candidate that was paused after its claim, and passed over, does not hold the lease it then writes", async () => {
+Deno.test("A candidate that was paused after its claim, and passed over, is told who holds the lease", async () => {
   const world = await World.make();
   await (await world.acquire("first")).release();
   const resumed = Promise.withResolvers<void>();
@@ -333,11 +338,8 @@ Deno.test("A candidate that was paused after its claim, and passed over, does no
   await world.pass(DURATION_MS + 1000);
   assert.equal((await successor).epoch, 3);
   resumed.resolve();
-  assert.deepEqual([(await paused).epoch, (await paused).isValid()], [2, false]);
-  await (await paused).release();
-  const next = world.acquire("a");
-  await world.pass(DURATION_MS + 1000);
-  assert.equal((await next).epoch, 4);
+  await assert.rejects(paused, /held by b/);
+  assert.equal((await world.content()).holder, "b");
 });
 
 Deno.test("A candidate that passes over a claim gives up if its maker has written the lease after all", async () => {
@@ -373,4 +375,16 @@ Deno.test("Many claims of failed attempts cost one wait", async () => {
   void world.acquire("b");
   await world.pass(DURATION_MS + 1000);
   assert.equal((await world.content()).epoch, 10);
+});
+
+Deno.test("A damaged lease lasts as long as its holder's duration, however short that of others is", async () => {
+  const world = await World.make();
+  const { simulated: disk, clock } = world;
+  const path = "/data/a.json";
+  const lease = await world.acquire("a", { path, durationMs: 10 * DURATION_MS });
+  await replaceFile(disk, path, new Uint8Array(0));
+  const outcome = outcomeOf(world.acquire("b", { path }));
+  const watch = new LeaseWatch({ disk, clock, folder: "/data", durationMs: DURATION_MS, parse: parseLease });
+  for (let ms = 0; ms < 2 * DURATION_MS; ms += 1000) await watch.observe().then(() => world.pass(1000));
+  assert.deepEqual([lease.isValid(), outcome.now, watch.isComplete], [true, "pending", false]);
 });

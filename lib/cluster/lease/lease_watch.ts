@@ -15,7 +15,7 @@ import type { LeaseRecord } from "./lease.ts";
 import { LeaseMarks } from "./lease_marks.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
 
-/** Interval at which a process that is not the active controller polls the leases of the others. */
+/** Interval at which a process that hears no controller polls the leases of the others. */
 export const LEASE_POLL_MS = 250;
 
 /** A lease as last read. */
@@ -29,7 +29,7 @@ export interface LeaseWatchOptions<Record> {
   readonly clock: Clock;
   /** Holds one lease in each of its `.json` files. */
   readonly folder: string;
-  /** The duration assumed for a lease that could never be read. */
+  /** The least duration assumed for a lease that could never be read. */
   readonly durationMs: number;
   parse(json: unknown): Record;
   /** Returns whether the holder of an unreleased lease is known to have died. Called when a renewal is overdue. */
@@ -41,6 +41,8 @@ interface Seen<Record> {
   readonly file: JsonFile<Record>;
   /** Null if the file has never been readable. */
   record: Record | null;
+  /** The latest record that came by heartbeat. */
+  heard?: Record | undefined;
   changedAtMs: number;
   /** Whether it has expired, or its process is known to have died. */
   gone: boolean;
@@ -50,7 +52,7 @@ interface Seen<Record> {
 export class LeaseWatch<Record extends LeaseRecord> {
   readonly #seen = new Map<string, Seen<Record>>();
   #observedAtMs = -Infinity;
-  #pollCount = 0;
+  #version = 0;
 
   constructor(private readonly options: LeaseWatchOptions<Record>) {}
 
@@ -80,29 +82,52 @@ export class LeaseWatch<Record extends LeaseRecord> {
       const seen = this.#seen.get(path);
       // A poll that overlapped this one may have seen a later state, such as a new session after a released one.
       if (record && seen?.record && seen.record !== before.get(path) && isEarlier(record, seen.record)) continue;
-      // Ignore a late write by a paused predecessor: the current holder may still be alive.
+      // Ignore an earlier lease, as from a cache or a backup: the current holder may still be alive.
       if (record && seen?.record && mayBeHeld(seen) && record.epoch < seen.record.epoch) continue;
       if (seen === undefined || (record !== null && isRenewal(record, seen.record))) {
-        this.#seen.set(path, { path, file, record, changedAtMs: nowMs, gone: false });
+        this.#seen.set(path, { path, file, record, heard: seen?.heard, changedAtMs: nowMs, gone: false });
       } else seen.record = record ?? seen.record;
     }
     for (const seen of this.#seen.values()) {
       if (!mayBeHeld(seen)) continue;
-      const { durationMs } = seen.record ?? this.options;
+      const durationMs = seen.record?.durationMs ??
+        await new LeaseMarks(disk, seen.path).durationMs(this.options.durationMs);
       if (gapMs > durationMs / 2) seen.changedAtMs = Math.max(seen.changedAtMs, nowMs);
       const silentMs = nowMs - seen.changedAtMs;
       // Opening a lock file blocks the event loop while the volume hangs, so the lease must just have been read.
       const record = records.get(seen.path)?.record;
-      if (silentMs > durationMs / 2 && record && await this.options.isGone?.(record)) {
+      if (silentMs > durationMs / 3 && record && await this.options.isGone?.(record)) {
         seen.gone = true;
       } else if (silentMs >= durationMs) await this.#expire(seen).catch(ignoreDiskError);
     }
-    this.#pollCount++;
+    this.#version++;
   }
 
-  /** Number of completed polls. The result of {@link observations} changes only during a poll. */
-  get pollCount(): number {
-    return this.#pollCount;
+  /** Takes note of a record from its holder. That renews nothing, and only the volume can show a new session. */
+  hear(record: Record): "known" | "changed" | "new session" {
+    const seen = this.#seenOf(record.holder);
+    if (seen === undefined || seen.record!.epoch < record.epoch) return "new session";
+    if (!isRevisionOf(record, latestOf(seen)!)) return "known";
+    seen.heard = record;
+    this.#version++;
+    return "changed";
+  }
+
+  /** Adopts another observer's finding that a session has expired. */
+  markExpired(holder: string, epoch: number): void {
+    const seen = this.#seenOf(holder);
+    if (seen?.record?.epoch !== epoch || seen.gone) return;
+    seen.gone = true;
+    this.#version++;
+  }
+
+  #seenOf(holder: string): Seen<Record> | undefined {
+    return this.#seen.values().find(({ record }) => record?.holder === holder);
+  }
+
+  /** Changes whenever the result of {@link observations} may. */
+  get version(): number {
+    return this.#version;
   }
 
   /** False while a lease that could never be read may have a live holder, who is missing from {@link observations}. */
@@ -110,10 +135,10 @@ export class LeaseWatch<Record extends LeaseRecord> {
     return [...this.#seen.values()].every((seen) => seen.record !== null || !mayBeHeld(seen));
   }
 
-  /** Returns all leases ever read, as of the last {@link observe}. */
+  /** Returns all leases ever read. */
   observations(): Observation<Record>[] {
     return [...this.#seen.values()].flatMap((seen) =>
-      seen.record === null ? [] : { record: seen.record, alive: mayBeHeld(seen) }
+      seen.record === null ? [] : { record: latestOf(seen)!, alive: mayBeHeld(seen) }
     );
   }
 
@@ -132,8 +157,17 @@ export class LeaseWatch<Record extends LeaseRecord> {
   }
 }
 
-function mayBeHeld({ record, gone }: Seen<LeaseRecord>): boolean {
-  return !gone && record?.released !== true;
+function latestOf<Record extends LeaseRecord>({ record, heard }: Seen<Record>): Record | null {
+  return record && heard && isRevisionOf(heard, record) ? heard : record;
+}
+
+function isRevisionOf(later: LeaseRecord, earlier: LeaseRecord): boolean {
+  return later.incarnation === earlier.incarnation && !earlier.released &&
+    (later.released || (later.revision ?? 0) > (earlier.revision ?? 0));
+}
+
+function mayBeHeld(seen: Seen<LeaseRecord>): boolean {
+  return !seen.gone && latestOf(seen)?.released !== true;
 }
 
 function isEarlier(one: LeaseRecord, other: LeaseRecord): boolean {

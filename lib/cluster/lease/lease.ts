@@ -8,8 +8,8 @@
  * - Each new holder has a higher epoch. It claims the epoch by an exclusive create of `<lease>.<epoch>` before it
  *   replaces the lease, so two candidates never win the same epoch. The holder's claim file stays, and the lease is
  *   reread after a claim, so a slow candidate cannot claim a past epoch.
- * - A candidate that was paused, and passed over, may still write its lease. It then finds the higher claim, and the
- *   lease starts as expired.
+ * - The file is written only through the holder's fence, so no late renewal or release replaces a successor's lease.
+ * - A candidate that finds a higher claim after writing its lease was passed over. Its lease starts as expired.
  * - `isValid` is false as soon as the last renewal is older than the duration, whatever the volume does.
  * - If only the wall clock shows expiry, the lease is *in doubt*: the clock was set, or the machine was suspended. It
  *   is invalid until the volume shows that no process has treated it as expired (see `lease_marks.ts`).
@@ -22,7 +22,9 @@ import * as z from "zod";
 import { type Clock, type Timer, until } from "../../base/clock.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { LeaseMarks } from "./lease_marks.ts";
-import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
+import { JsonFile } from "../../volume/disk/json_file.ts";
+import { Fence, FencedError } from "../../volume/fence.ts";
+import { folderOf } from "../../volume/disk/atomic_replace.ts";
 
 /** Interval at which a waiting caller checks whether a doubt is resolved. */
 const DOUBT_POLL_MS = 2;
@@ -34,6 +36,8 @@ const leaseSchema = z.looseObject({
   durationMs: z.number().positive(),
   /** Incremented by each renewal, so that the content changes. */
   renewals: z.int().nonnegative(),
+  /** Counts the changes of the holder's own keys, which can also travel by heartbeat. */
+  revision: z.int().optional(),
   released: z.boolean(),
   /** Identifies the holder's process, for operators and for {@link LeaseOptions.holderIsGone}. */
   process: z.looseObject({
@@ -98,14 +102,23 @@ export class HeldLease {
   #renewedWallMs = 0;
   #lease: LeaseRecord;
   #timer: Timer | null = null;
+  #expiry: Timer | null = null;
+  #storedRevision: number;
   #renewing: Promise<void> | null = null;
   #verdict: Promise<boolean> | null = null;
   #ended = false;
   /** Whether the last renewal failed. The next one then comes sooner, since little time may be left. */
   #hasFailed = false;
 
-  private constructor(private readonly options: LeaseOptions, lease: LeaseRecord, startedAt: Moment) {
+  private constructor(
+    private readonly options: LeaseOptions,
+    /** Also guards the other files that only the holder may write. */
+    readonly fence: Fence,
+    lease: LeaseRecord,
+    startedAt: Moment,
+  ) {
     this.#lease = lease;
+    this.#storedRevision = lease.revision ?? 0;
     this.#markRenewed(startedAt);
   }
 
@@ -115,9 +128,22 @@ export class HeldLease {
    * @throws {DiskError}
    */
   static async acquire(options: LeaseOptions): Promise<HeldLease> {
+    try {
+      return await HeldLease.#acquire(options);
+    } catch (error) {
+      const winner = error instanceof FencedError ? await readLease(options) : "missing";
+      throw isRecord(winner) ? new LeaseHeldError(winner, options.path) : error;
+    }
+  }
+
+  static async #acquire(options: LeaseOptions): Promise<HeldLease> {
     const { disk, path, clock } = options;
     const previous = await readLease(options);
     const epoch = isRecord(previous) ? await succeed(options, previous) : await succeedUnknown(options, previous);
+    const marks = new LeaseMarks(disk, path);
+    const verify = async () => await marks.highestEpoch() === epoch;
+    const fence = await Fence.acquire(disk, folderOf(path), { role: leaseRole(path), epoch, verify });
+    await marks.markDuration(epoch, options.durationMs);
     const startedAt = momentOf(clock);
     const lease: LeaseRecord = {
       ...options.extraFields?.(),
@@ -129,12 +155,11 @@ export class HeldLease {
       released: false,
       process: options.process,
     };
-    await new JsonFile(disk, path, parseLease).write(unfenced(disk), lease);
+    await fileOf(options).write(fence, lease);
     if (previous === "damaged") options.onRepaired?.(path);
-    const marks = new LeaseMarks(disk, path);
     const ageMs = await marks.isChallenged(epoch) ? options.durationMs : 0;
     await marks.removeBelow(epoch);
-    const held = new HeldLease(options, lease, { ...startedAt, monotonicMs: startedAt.monotonicMs - ageMs });
+    const held = new HeldLease(options, fence, lease, { ...startedAt, monotonicMs: startedAt.monotonicMs - ageMs });
     held.#scheduleRenewal(held.sinceRenewalMs());
     return held;
   }
@@ -142,6 +167,21 @@ export class HeldLease {
   /** The epoch of this session; higher than any before on this volume. */
   get epoch(): number {
     return this.#lease.epoch;
+  }
+
+  /** The content that a write would have now. */
+  get record(): LeaseRecord {
+    return { ...this.#lease, ...this.options.extraFields?.() };
+  }
+
+  /** The content of the last write that has begun. */
+  get written(): LeaseRecord {
+    return this.#lease;
+  }
+
+  /** The revision of the last write that has succeeded. */
+  get storedRevision(): number {
+    return this.#storedRevision;
   }
 
   /** Returns the time since the start of the last successful renewal. */
@@ -187,28 +227,18 @@ export class HeldLease {
     await this.#startRenewal();
   }
 
-  /**
-   * Returns whether the volume shows a successor. The winner of an external election does not wait for expiry.
-   * @throws {DiskError}
-   */
-  async isTaken(): Promise<boolean> {
-    const found = await readLease(this.options);
-    return isRecord(found) && found.epoch > this.epoch;
-  }
-
   /** Releases the lease, so that the next process need not wait. @throws {DiskError} */
   async release(): Promise<void> {
     const wasHeld = !this.#ended;
     this.#ended = true;
     this.#timer?.cancel();
+    this.#expiry?.cancel();
     await this.#renewing;
+    await using fence = this.fence;
     if (!wasHeld) return;
-    const found = await readLease(this.options);
-    if (!isRecord(found) || found.incarnation !== this.options.incarnation) return;
-    await new JsonFile(this.options.disk, this.options.path, parseLease).write(unfenced(this.options.disk), {
-      ...this.#lease,
-      ...this.options.extraFields?.(),
-      released: true,
+    this.#lease = { ...this.record, released: true };
+    await fileOf(this.options).write(fence, this.#lease).catch((error) => {
+      if (!(error instanceof FencedError)) throw error;
     });
   }
 
@@ -230,7 +260,7 @@ export class HeldLease {
 
   /** Renews once. A failure is retried by the timer; meanwhile `isValid` expires on its own. */
   async #renew(): Promise<void> {
-    const { clock, disk, path, incarnation, extraFields } = this.options;
+    const { clock, disk, path, incarnation } = this.options;
     if (this.#status() === "over") return this.#lose({ kind: "lapsed" });
     const startedAt = momentOf(clock);
     const marks = new LeaseMarks(disk, path);
@@ -240,12 +270,12 @@ export class HeldLease {
       if (found === "missing") return this.#lose({ kind: "removed" });
       if (isRecord(found) && found.incarnation !== incarnation) return this.#lose({ kind: "taken", by: found });
       const isSure = isRecord(found) && this.#status() === "valid";
-      // The write below must not replace the lease of a successor.
+      // A renewal must not revive a lease that others have treated as expired.
       if (!isSure && await marks.isChallenged(this.epoch)) return this.#lose({ kind: "lapsed" });
       if (this.#status() === "over") return this.#lose({ kind: "lapsed" });
-      const renewals = this.#lease.renewals + 1;
-      this.#lease = { ...this.#lease, ...extraFields?.(), renewals };
-      await new JsonFile(disk, path, parseLease).write(unfenced(disk), this.#lease);
+      this.#lease = { ...this.record, renewals: this.#lease.renewals + 1 };
+      await fileOf(this.options).write(this.fence, this.#lease);
+      this.#storedRevision = this.#lease.revision ?? 0;
       if (found === "damaged") this.options.onRepaired?.(path);
       if (this.#status() === "in doubt" && await marks.isChallenged(this.epoch)) {
         return this.#lose({ kind: "lapsed" });
@@ -255,6 +285,7 @@ export class HeldLease {
       this.#hasFailed = false;
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
+      if (error instanceof FencedError) this.#lose({ kind: "lapsed" });
       this.#hasFailed = true;
     }
   }
@@ -269,6 +300,13 @@ export class HeldLease {
   #markRenewed(at: Moment): void {
     this.#renewedMonotonicMs = at.monotonicMs;
     this.#renewedWallMs = at.wallMs;
+    // A renewal that hangs must not keep the holder from learning of the expiry.
+    const { clock, durationMs } = this.options;
+    this.#expiry?.cancel();
+    this.#expiry = clock.schedule(
+      Math.max(0, durationMs - this.sinceRenewalMs()),
+      () => this.#lose({ kind: "lapsed" }),
+    );
   }
 }
 
@@ -288,8 +326,17 @@ function isRecord(found: Found): found is LeaseRecord {
   return typeof found === "object";
 }
 
-async function readLease({ disk, path }: LeaseOptions): Promise<Found> {
-  const content = await new JsonFile(disk, path, parseLease).read();
+/** Returns the role of the fence that guards the lease at `path`. */
+export function leaseRole(path: string): string {
+  return path.slice(path.lastIndexOf("/") + 1, path.lastIndexOf(".")).replace(/[^\w-]/g, "_");
+}
+
+function fileOf({ disk, path }: LeaseOptions): JsonFile<LeaseRecord> {
+  return new JsonFile(disk, path, parseLease);
+}
+
+async function readLease(options: LeaseOptions): Promise<Found> {
+  const content = await fileOf(options).read();
   return content.kind === "present" ? content.value : content.kind;
 }
 
@@ -311,8 +358,11 @@ async function succeed(options: LeaseOptions, previous: LeaseRecord): Promise<nu
 
 /** Waits out any unknown holder, then wins an epoch above all on the volume. @throws {LeaseHeldError} */
 async function succeedUnknown(options: LeaseOptions, found: "missing" | "damaged"): Promise<number> {
-  const claimed = await new LeaseMarks(options.disk, options.path).highestEpoch();
-  if (found === "damaged" || claimed > 0) await waitForHolder(options, 0);
+  const marks = new LeaseMarks(options.disk, options.path);
+  const claimed = await marks.highestEpoch();
+  if (found === "damaged" || claimed > 0) {
+    await waitForHolder({ ...options, durationMs: await marks.durationMs(options.durationMs) }, 0);
+  }
   const epoch = await claimEpoch(options, Math.max(claimed, await options.recordedEpoch?.() ?? 0) + 1);
   const now = await readLease(options);
   if (isRecord(now)) throw new LeaseHeldError(now, options.path);

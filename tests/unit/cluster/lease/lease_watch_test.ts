@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { type LeaseRecord, parseLease } from "../../../../lib/cluster/membership/lease.ts";
-import { LeaseWatch } from "../../../../lib/cluster/membership/lease_watch.ts";
+import { type LeaseRecord, parseLease } from "../../../../lib/cluster/lease/lease.ts";
+import { LeaseWatch } from "../../../../lib/cluster/lease/lease_watch.ts";
 import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { createMarker } from "../../../../lib/volume/disk/marker_file.ts";
 import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";

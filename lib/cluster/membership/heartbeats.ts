@@ -1,0 +1,225 @@
+/**
+ * Heartbeats carry a cluster's news, so that nobody has to poll the volume for it.
+ *
+ * - The controller sends its assignment version to every broker several times a second, while it can read the volume.
+ *   A broker that hears it watches no leases, and reads the assignment only when there is a new one.
+ * - A broker sends its record to the controller when the record changes, and to anybody in a response.
+ *
+ * The volume stays the authority. A heartbeat renews no session and assigns nothing, and every record is also written
+ * with the next renewal. Where heartbeats do not get through, both sides poll.
+ */
+
+import type { Clock } from "../../base/clock.ts";
+import type { BrokerConnections } from "../../network/client/broker_connections.ts";
+import { brokerHeartbeatRequest, brokerHeartbeatResponse } from "../../protocol/messages/broker_heartbeat.ts";
+import type { InputOf, ValueOf } from "../../protocol/schema.ts";
+import { ignoreDiskError } from "../../volume/disk/disk.ts";
+import type { LeaseWatch } from "../lease/lease_watch.ts";
+import { type BrokerRecord, parseBrokerRecord } from "./broker_record.ts";
+import type { Membership } from "./membership.ts";
+import type { StateNews } from "../../volume/state/state_file.ts";
+
+const HEARTBEAT_VERSION = 0;
+const INTERVAL_MS = 250;
+/** After this many intervals without a heartbeat or a response, a process falls back on the volume. */
+const SILENT_INTERVALS = 3;
+/** The controller reads the leases this often for their renewals, and at most this often for a silent broker. */
+const READ_MS = { usual: 500, shortest: 20 };
+
+type Heartbeat = ValueOf<typeof brokerHeartbeatRequest>;
+
+/** What a heartbeat announces. */
+type News = Partial<Pick<Heartbeat, "currentMetadataOffset" | "controllerState" | "stateChanged">> & {
+  readonly hasRecord?: true;
+};
+
+const ControllerState = { ACTIVE: 1, RESIGNED: 2 } as const;
+
+interface Peer {
+  /** The exchange in flight, with those that are queued behind it. */
+  sending: Promise<void> | null;
+  queued: News | null;
+  /** When the oldest heartbeat without a response was sent; -Infinity after a failure. */
+  unansweredSinceMs: number;
+}
+
+export interface HeartbeatsOptions {
+  readonly clock: Clock;
+  readonly links: Pick<BrokerConnections, "call">;
+  readonly brokers: LeaseWatch<BrokerRecord>;
+  /** Absent in a dedicated controller, which has no listener and learns everything from responses. */
+  readonly membership?: Pick<Membership, "nodeId" | "record" | "isValid">;
+}
+
+/** Sends and receives the heartbeats of one process. */
+export class Heartbeats implements StateNews {
+  /** Called with the assignment version of each heartbeat from the controller. */
+  onAssignment: (version: number) => void = () => {};
+  /** Called when the record of a broker has changed. */
+  onRecord: () => void = () => {};
+  readonly stateListeners = new Set<() => void>();
+
+  readonly #peers = new Map<number, Peer>();
+  #hearsControllerUntilMs = -Infinity;
+  #announced = { version: 0, atMs: -Infinity };
+  #readAtMs = -Infinity;
+
+  constructor(private readonly options: HeartbeatsOptions) {}
+
+  /** Whether another process has recently shown that it is a working controller. */
+  get hearsController(): boolean {
+    return this.options.clock.monotonicMs() < this.#hearsControllerUntilMs;
+  }
+
+  /** For the controller: brings the brokers' records and renewals up to date. @throws {DiskError} */
+  async observe(): Promise<void> {
+    const { clock, brokers, membership } = this.options;
+    const isAnySilent = this.#others().some((record) => this.#isSilent(record));
+    if (!this.#isDue(this.#readAtMs, isAnySilent ? READ_MS.shortest : READ_MS.usual)) return;
+    this.#readAtMs = clock.monotonicMs();
+    await brokers.observe().catch((error) => {
+      this.#readAtMs = -Infinity;
+      throw error;
+    });
+    const own = membership?.record;
+    if (own) brokers.hear(own);
+  }
+
+  /** For the controller, after each successful round. */
+  announceAssignment(version: number): void {
+    const { clock, membership } = this.options;
+    if (membership && version === this.#announced.version && !this.#isDue(this.#announced.atMs, INTERVAL_MS)) return;
+    this.#announced = { version, atMs: clock.monotonicMs() };
+    this.#broadcast({ controllerState: ControllerState.ACTIVE, currentMetadataOffset: version });
+  }
+
+  /** For the controller, when its term has ended. */
+  announceResignation(): void {
+    this.#broadcast({ controllerState: ControllerState.RESIGNED });
+  }
+
+  announceStateChange(): void {
+    this.#broadcast({ stateChanged: true });
+  }
+
+  /** Sends this broker's record to the controller, whose id is -1 unless it is a broker. */
+  announceRecord(controllerId: number): void {
+    const { nodeId, record } = this.options.membership!;
+    this.#hear(record);
+    if (controllerId >= 0 && controllerId !== nodeId) this.#send(controllerId, { hasRecord: true });
+  }
+
+  /** Returns whether all other live brokers are known to have applied an assignment, and asks those that are not. */
+  async haveApplied(version: number): Promise<boolean> {
+    const behind = () => this.#others().filter(({ assignmentVersion }) => assignmentVersion < version);
+    for (const { nodeId } of behind()) if (!this.#peers.get(nodeId)?.sending) this.#send(nodeId, {});
+    if (behind().some((record) => this.#isSilent(record))) await this.observe().catch(ignoreDiskError);
+    return behind().length === 0;
+  }
+
+  /** Resolves when the heartbeats so far have been answered or have failed. */
+  async settled(): Promise<void> {
+    await Promise.all(this.#peers.values().map(({ sending }) => sending));
+  }
+
+  /** Handles a heartbeat. */
+  answer(heartbeat: Heartbeat): InputOf<typeof brokerHeartbeatResponse> {
+    const { clock, membership } = this.options;
+    if (heartbeat.controllerState === ControllerState.ACTIVE) {
+      this.#hearsControllerUntilMs = clock.monotonicMs() + this.#silenceMs;
+      this.onAssignment(heartbeat.currentMetadataOffset);
+    } else if (heartbeat.controllerState === ControllerState.RESIGNED) this.#hearsControllerUntilMs = -Infinity;
+    if (heartbeat.stateChanged) { for (const listener of this.stateListeners) listener(); }
+    this.#hear(decoded(heartbeat.record));
+    const { record } = membership!;
+    return {
+      throttleTimeMs: 0,
+      errorCode: 0,
+      isCaughtUp: (record?.assignmentVersion ?? 0) >= heartbeat.currentMetadataOffset,
+      isFenced: !membership!.isValid(),
+      shouldShutDown: false,
+      record: encoded(heartbeat.knownRecord === versionOf(record) ? null : record),
+    };
+  }
+
+  #hear(record: BrokerRecord | null): void {
+    const outcome = record === null ? "known" : this.options.brokers.hear(record);
+    if (outcome === "new session") this.#readAtMs = -Infinity;
+    if (outcome !== "known") this.onRecord();
+  }
+
+  #broadcast(news: News): void {
+    for (const { nodeId } of this.#others()) this.#send(nodeId, news);
+  }
+
+  /** At most one heartbeat to each broker is in flight. All news that comes meanwhile shares the next. */
+  #send(nodeId: number, news: News): void {
+    const peer = this.#peers.get(nodeId) ?? { sending: null, queued: null, unansweredSinceMs: Infinity };
+    this.#peers.set(nodeId, peer);
+    peer.queued = { ...peer.queued, ...news };
+    peer.sending ??= this.#exchange(nodeId, peer);
+  }
+
+  async #exchange(nodeId: number, peer: Peer): Promise<void> {
+    const { clock, links, membership } = this.options;
+    while (peer.queued !== null) {
+      const { hasRecord, ...news } = peer.queued;
+      peer.queued = null;
+      peer.unansweredSinceMs = Math.min(peer.unansweredSinceMs, clock.monotonicMs());
+      const response = await links.call(nodeId, brokerHeartbeatRequest, brokerHeartbeatResponse, HEARTBEAT_VERSION, {
+        brokerId: membership?.nodeId ?? -1,
+        currentMetadataOffset: 0,
+        wantFence: false,
+        wantShutDown: false,
+        knownRecord: versionOf(this.#others().find((record) => record.nodeId === nodeId)),
+        record: encoded(hasRecord && membership?.record),
+        ...news,
+      });
+      const record = response && decoded(response.record);
+      // A wrong address can lead to another broker.
+      const isAnswered = response?.errorCode === 0 && (record?.nodeId ?? nodeId) === nodeId;
+      peer.unansweredSinceMs = isAnswered ? Infinity : -Infinity;
+      this.#hear(record);
+    }
+    peer.sending = null;
+  }
+
+  #others(): BrokerRecord[] {
+    const { brokers, membership } = this.options;
+    return brokers.observations().flatMap(({ record, alive }) =>
+      alive && record.nodeId !== membership?.nodeId ? record : []
+    );
+  }
+
+  #isSilent({ nodeId }: BrokerRecord): boolean {
+    const sinceMs = this.#peers.get(nodeId)?.unansweredSinceMs ?? -Infinity;
+    return this.options.clock.monotonicMs() - sinceMs > this.#silenceMs;
+  }
+
+  get #silenceMs(): number {
+    return SILENT_INTERVALS * this.options.brokers.pollIntervalMs(INTERVAL_MS);
+  }
+
+  /** Allows for timers that fire early. */
+  #isDue(lastMs: number, intervalMs: number): boolean {
+    const { clock, brokers } = this.options;
+    return clock.monotonicMs() - lastMs >= 0.9 * brokers.pollIntervalMs(intervalMs);
+  }
+}
+
+function versionOf(record: BrokerRecord | null | undefined): string {
+  return record ? `${record.incarnation} ${record.revision}` : "";
+}
+
+function encoded(record: BrokerRecord | null | undefined): Uint8Array {
+  return new TextEncoder().encode(record ? JSON.stringify(record) : "");
+}
+
+/** Returns null unless there is a valid record. The volume then supplies it. */
+function decoded(bytes: Uint8Array): BrokerRecord | null {
+  try {
+    return bytes.length === 0 ? null : parseBrokerRecord(JSON.parse(new TextDecoder().decode(bytes)));
+  } catch {
+    return null;
+  }
+}
