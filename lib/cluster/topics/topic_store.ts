@@ -96,6 +96,7 @@ export class FolderTopicStore {
   readonly #options: TopicStoreOptions;
   /** Coalesced, because many topics may be created or deleted at once, and many partitions of one topic opened. */
   readonly #syncs = new Coalesced((folder) => this.#options.disk.syncFolder(folder));
+  readonly #listings = new Coalesced((folder) => this.#options.disk.list(folder));
   readonly #stats = new Coalesced((folder) => this.#options.disk.stat(folder));
   readonly #ids = new Coalesced((folder) => idFile(this.#options.disk, folder).read());
   /** Topics that are prepared together take the lock together. */
@@ -286,16 +287,19 @@ export class FolderTopicStore {
 
   /**
    * Reads a topic without the lock. Returns null if there is none, and `"no id"` if {@link readTopic} has to give it
-   * one. A cached listing may lack partitions that another machine has just added.
+   * one. A cached name may lead to the folder of a topic that another machine has deleted.
    */
   async peekTopic(name: string, listing: "cached" | "current"): Promise<StoredTopic | "no id" | null> {
     if (!isTopicFolderName(name)) return null;
     const { disk, dataFolder } = this.#options;
     const folder = `${dataFolder}/${name}`;
     try {
-      // Fail early if the topic does not exist, instead of looking up each of its files.
-      if (listing === "current") await disk.stat(folder);
-      if (listing === "current" && await this.#isOtherCase(name)) return null;
+      if (listing === "current") {
+        await this.#listings.run(dataFolder);
+        // Fail early if the topic does not exist, instead of looking up each of its files.
+        await disk.stat(folder);
+        if (await this.#isOtherCase(name)) return null;
+      }
       const id = await idFile(disk, folder).read();
       if (id.kind === "damaged") return "no id";
       // A folder without an id is a topic if a partition has segments, here or in another data folder.
@@ -317,8 +321,6 @@ export class FolderTopicStore {
   /** Reads a topic, or returns null. A missing or damaged id is restored from the assignment, or else generated. */
   async readTopic(fence: Fence, name: string): Promise<StoredTopic | null> {
     const { disk, dataFolder, random, logger } = this.#options;
-    // The listing also evicts the folder of an earlier topic with this name from the NFS cache.
-    await fence.listDataFolder();
     const folder = `${dataFolder}/${name}`;
     const topic = await this.peekTopic(name, "current");
     if (topic !== "no id") return topic;
