@@ -188,8 +188,9 @@ export const realDisk: Disk = {
     for (let reads = 1;; reads++) {
       try {
         return await ((await lookUp(path)).isOnNfs ? readUndelegated(path) : Deno.readFile(path));
-      } catch (error) {
-        if (systemCodeOf(error) !== "ESTALE" || reads === STALE_READS) throw asDiskError("read", path, error);
+      } catch (cause) {
+        const error = asDiskError("read", path, cause);
+        if (error.kind !== "stale" || reads === STALE_READS) throw error;
       }
     }
   },

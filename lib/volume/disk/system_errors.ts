@@ -10,6 +10,7 @@ const KINDS: Readonly<Record<string, DiskErrorKind>> = {
   EDQUOT: "no-space",
   EFBIG: "no-space",
   ESTALE: "stale",
+  UNKNOWN: "stale", // what `node:fs` makes of ESTALE
   EACCES: "permission",
   EPERM: "permission",
   EROFS: "permission",
