@@ -20,6 +20,7 @@ import { dumpSegmentCommand } from "./volume/dump_segment.ts";
 import { importKafkaCommand } from "./volume/import_kafka.ts";
 import { inspectPartitionCommand } from "./volume/inspect_partition.ts";
 import { repairCommand } from "./volume/repair.ts";
+import { freeSpaceCommand } from "./volume/free_space.ts";
 
 export function adminCommand(context: CommandContext, endWith: EndWith) {
   return new Command("admin")
@@ -41,6 +42,7 @@ export function adminCommand(context: CommandContext, endWith: EndWith) {
     .addCommand(importStrimziCommand(context))
     .addCommand(checkVolumeCommand(context, endWith))
     .addCommand(repairCommand(context))
+    .addCommand(freeSpaceCommand(context))
     .addCommand(inspectPartitionCommand(context, endWith))
     .addCommand(dumpSegmentCommand(context, endWith));
 }

@@ -26,6 +26,8 @@ import { exitCode } from "./exit.ts";
 import { greeting } from "./greeting.ts";
 import { ownNames } from "./setting_names.ts";
 import { gatherSettings, reportKafkaSettings, withSettingOptions } from "./start_options.ts";
+import { adviceIfFull } from "../lib/volume/isolation/ballast.ts";
+import { dataFoldersOf } from "../lib/config/data_folder_settings.ts";
 
 /** Creates the command. It calls `endWith` if the broker does not stop cleanly. */
 export function brokerCommand(context: CommandContext, endWith: EndWith) {
@@ -67,7 +69,8 @@ async function serve(settings: StartSettings, context: CommandContext): Promise<
     const environment = { healthAddress, otlp, threadModule: Deno.mainModule, spareDescriptor, workers };
     broker = await unlessStopped(startBroker(config, logger, environment), stopSignal);
   } catch (error) {
-    throw new CommandFailure(`cannot start: ${errorText(error, { forPeople: true })}`);
+    const advice = adviceIfFull(error, dataFoldersOf(settings.config)[0]);
+    throw new CommandFailure(`cannot start: ${errorText(error, { forPeople: true })}${advice}`);
   }
   const webConsole = startConsole(broker, settings, logger);
   sayStarted(broker, settings, logger, webConsole?.url);

@@ -37,6 +37,12 @@ spec:
           labels: { severity: critical }
           annotations:
             summary: "{{ $value }} partitions refuse writes. /healthz names them."
+        - alert: KaasFilesLost
+          expr: max_over_time(kaas_lost_files[5m]) > 0
+          for: 1m
+          labels: { severity: critical }
+          annotations:
+            summary: "{{ $labels.instance }} misses settings or a journal. Run kaas admin repair."
         - alert: KaasSessionLost
           expr: kaas_session_valid == 0
           for: 1m

@@ -2,11 +2,20 @@
 
 import type { Random } from "../base/clock.ts";
 import { proposeClusterId, readClusterId, uuidText } from "../cluster/membership/cluster_id.ts";
-import { GROUP_SHARDS, TRANSACTION_SHARDS } from "../cluster/membership/shard_layout.ts";
+import {
+  coordinatorKinds,
+  GROUP_SHARDS,
+  shardWitness,
+  TRANSACTION_SHARDS,
+} from "../cluster/membership/shard_layout.ts";
 import { findJournalFiles, readState } from "../storage/journal/journal_files.ts";
-import { readIfExists, replaceFile } from "../volume/disk/atomic_replace.ts";
+import { folderOf, readIfExists, replaceFile } from "../volume/disk/atomic_replace.ts";
 import type { Disk } from "../volume/disk/disk.ts";
-import { listIfExists } from "../volume/disk/list_if_exists.ts";
+import { makeDurableFolder } from "../volume/disk/durable_folder.ts";
+import { Witness } from "../volume/state/witness.ts";
+import { JsonFile, unfenced } from "../volume/disk/json_file.ts";
+import { configFile, idFile } from "../cluster/topics/topic_store.ts";
+import { KEEP_RECORDS, overridesToJson } from "../config/topic_config.ts";
 
 /** Damaged files, and how to repair them. */
 interface Damage {
@@ -33,7 +42,12 @@ const JOURNAL_LOSSES = {
 /** Changes nothing. @throws {DiskError} also if the folder is not a data folder */
 export async function findDamage(search: Search): Promise<Damage[]> {
   await search.disk.stat(`${search.dataFolder}/__cluster`);
-  return [...await lostClusterId(search), ...await damagedJournals(search)];
+  return [
+    ...await lostClusterId(search),
+    ...await lostStateFiles(search),
+    ...await lostTopicConfigs(search),
+    ...await damagedJournals(search),
+  ];
 }
 
 async function lostClusterId({ disk, random, dataFolder, clusterId }: Search): Promise<Damage[]> {
@@ -49,13 +63,54 @@ async function lostClusterId({ disk, random, dataFolder, clusterId }: Search): P
   }];
 }
 
+async function lostStateFiles({ disk, dataFolder }: Search): Promise<Damage[]> {
+  const damages: Damage[] = [];
+  for (const { subject, path } of await Witness.all(disk, dataFolder)) {
+    if (!subject.endsWith(".json")) continue;
+    const options = { hasCopy: true, isPrivate: !subject.includes("/") };
+    const file = new JsonFile(disk, `${dataFolder}/__cluster/${subject}`, Object, options);
+    const { value: substitute } = await new JsonFile(disk, path, Object).read();
+    if (substitute !== undefined) damages.push(...await lostSettings(disk, file, substitute));
+  }
+  return damages;
+}
+
+async function lostTopicConfigs({ disk, dataFolder }: Search): Promise<Damage[]> {
+  const damages: Damage[] = [];
+  for (const { name } of (await disk.list(dataFolder)).filter(({ isFolder }) => isFolder)) {
+    const { value: id } = await idFile(disk, `${dataFolder}/${name}`).read();
+    const file = configFile(disk, `${dataFolder}/${name}`);
+    if (id === undefined || (!id.hasConfig && (await file.read()).kind === "missing")) continue;
+    damages.push(...await lostSettings(disk, file, overridesToJson(KEEP_RECORDS)));
+  }
+  return damages;
+}
+
+/** Returns the damage of a file that has existed, unless it can be read. */
+async function lostSettings<T>(disk: Disk, file: JsonFile<T>, substitute: T): Promise<Damage[]> {
+  const isLost = async () => (await file.read()).kind !== "present";
+  if (!await isLost()) return [];
+  return [{
+    files: file.paths,
+    effect: "They get values that delete no records and grant no rights; then set yours again. " +
+      "A broker that ran before the loss still has them, and any change through that broker writes them back instead.",
+    async repair() {
+      await makeDurableFolder(disk, folderOf(file.path));
+      if (await isLost()) await file.write(unfenced(disk), substitute);
+    },
+  }];
+}
+
 async function damagedJournals({ disk, dataFolder }: Search): Promise<Damage[]> {
   const damages: Damage[] = [];
-  for (const [kind, loss] of Object.entries(JOURNAL_LOSSES)) {
-    for (const { name } of (await listIfExists(disk, `${dataFolder}/${kind}`)).filter(({ isFolder }) => isFolder)) {
-      const folder = `${dataFolder}/${kind}/${name}`;
-      const state = await readState(disk, folder, (await findJournalFiles({ disk, folder, epoch: Infinity })).newest);
-      if (state?.consent?.isGiven !== false) continue;
+  for (const { name: kind, partitionCount } of coordinatorKinds) {
+    for (let shard = 0; shard < partitionCount; shard++) {
+      const [folder, loss] = [`${dataFolder}/${kind}/${shard}`, JOURNAL_LOSSES[kind]];
+      const hasExisted = await shardWitness(disk, dataFolder, kind, shard).exists();
+      const find = () => findJournalFiles({ disk, folder, epoch: Infinity }, hasExisted);
+      const found = await find();
+      const state = await readState(disk, folder, found);
+      if (state.consent?.isGiven !== false || (await find()).newest !== found.newest) continue;
       const { damaged, consent, live } = state;
       damages.push({
         files: damaged,
@@ -66,6 +121,7 @@ async function damagedJournals({ disk, dataFolder }: Search): Promise<Damage[]> 
             const bytes = await readIfExists(disk, path);
             if (bytes !== null) await replaceFile(disk, `${path}.damaged`, bytes);
           }
+          await makeDurableFolder(disk, folder);
           await replaceFile(disk, consent.path, new Uint8Array(0));
         },
       });

@@ -2,7 +2,7 @@
 import { Yielder } from "../base/async/yielding.ts";
 import type { Part } from "../base/lifecycle.ts";
 import { errorText } from "../base/observability/logger.ts";
-import { GROUP_SHARDS, TRANSACTION_SHARDS } from "../cluster/membership/shard_layout.ts";
+import { GROUP_SHARDS, shardWitness, TRANSACTION_SHARDS } from "../cluster/membership/shard_layout.ts";
 import { Topics } from "../cluster/topics/topic_registry.ts";
 import { FolderTopicStore } from "../cluster/topics/topic_store.ts";
 import { defaultLogConfig, type LogConfig } from "../storage/log/log_config.ts";
@@ -30,6 +30,8 @@ export interface Coordinators {
   readonly transactions: TransactionCoordinators;
   readonly producerIds: ProducerIds;
   readonly guards: TransactionGuards;
+  /** The journals and state files that need a repair. */
+  readonly lostFiles: Set<string>;
 }
 
 /** Leads nothing before the first assignment. `stop` throws if a partition cannot be closed cleanly. */
@@ -145,8 +147,10 @@ function createCoordinators(
   partitions: Partitions,
 ): Coordinators {
   const { nodeId } = session;
+  const lostFiles = new Set<string>();
   const shards = (kind: string) => ({
-    ...{ disk, guard, clock, logger, config, topics, session },
+    ...{ disk, guard, clock, logger, config, topics, session, lostFiles },
+    witnessOf: (shard: number) => shardWitness(disk, dataFolder, kind, shard),
     folderOf: (shard: number) => `${dataFolder}/${kind}/${shard}`,
     onStalled: (shard: number, epoch: number) =>
       void session.release([{ topic: kind, partition: shard, epoch }], "stalled"),
@@ -164,5 +168,5 @@ function createCoordinators(
         marker,
       ),
   });
-  return { groups, transactions, producerIds, guards };
+  return { groups, transactions, producerIds, guards, lostFiles };
 }

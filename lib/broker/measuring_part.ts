@@ -42,6 +42,8 @@ export function measuringPart(options: ClusterNodeOptions, node: ClusterNode, ex
     const maxTopics = config.get("metrics.max.topics");
     yield gauge("kaas_session_valid", "1 while this broker has a session.", Number(membership.isValid()));
     yield gauge("kaas_session_age_seconds", "Time since the session was renewed.", membership.sinceRenewalMs() / 1000);
+    const lostFiles = node.lostFiles.size + topics.lostConfigCount;
+    yield gauge("kaas_lost_files", "Settings files and journals that wait for `kaas admin repair`.", lostFiles);
     yield* controllerMetrics(node.controller.isActive, node.assignment.latest, node.brokers);
     yield* traffic.metrics(maxTopics);
     for (const source of [requests, led, lag, moves]) yield* source.metrics();

@@ -10,6 +10,7 @@ import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { JournalOptions } from "../../storage/journal/journal.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
+import { Witness } from "../../volume/state/witness.ts";
 
 /** The coordinator of one shard. It lists its contents as `Listing`s. */
 interface Coordinator<Listing> {
@@ -32,6 +33,9 @@ export interface OwnedShardsOptions {
   readonly guard?: { isHung(directory: string): boolean } | undefined;
   /** Returns the folder of a shard's journal. */
   folderOf(shard: number): string;
+  witnessOf?(shard: number): Witness;
+  /** Collects the folders of the owned journals that need a repair. */
+  readonly lostFiles?: Set<string>;
   /** Called when a shard cannot continue under its epoch. */
   onStalled?(shard: number, epoch: number): void;
 }
@@ -102,6 +106,9 @@ export class OwnedShards<C extends Coordinator<Listing>, Listing> {
       disk,
       epoch,
       folder,
+      clock: this.options.clock,
+      witness: this.options.witnessOf?.(shard),
+      onLost: () => this.#shards.has(shard) && this.options.lostFiles?.add(folder),
       mayAcknowledge: () => session.confirm(),
       onRepaired: (file) => this.options.logger.warn("replaced a damaged file", { file }),
       onFailure: () => this.#stalled(shard, epoch),
@@ -113,6 +120,7 @@ export class OwnedShards<C extends Coordinator<Listing>, Listing> {
   resign(shard: number): Promise<void> {
     const coordinator = this.#shards.get(shard);
     this.#shards.delete(shard);
+    this.options.lostFiles?.delete(this.options.folderOf(shard));
     const before = this.#ending.get(shard) ?? Promise.resolve();
     if (coordinator === undefined) return before;
     const stopped = coordinator.stop().catch((error) => {

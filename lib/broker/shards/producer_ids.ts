@@ -5,11 +5,12 @@
  * 2³⁹ to 2⁴⁰ and claim a range of them at a time, by exclusively creating the file `range-<n>`.
  *
  * Ids are reserved in blocks. `DATA/__cluster/producer_ids/kaas-<node id>.json` holds the start of the next block, and is
- * durable before the first id of a block is used. A crash wastes the rest of a block and never repeats an id. If the file is
- * damaged, it is unknown which of its own ids the broker has used, so it takes shared ones from then on.
+ * durable before the first id of a block is used. A crash wastes the rest of a block and never repeats an id.
  *
  * A paused process may still reserve ids after a successor has taken its node id. So a block is first claimed like the
  * epoch of a lease, by exclusively creating `kaas-<node id>.json.<end of the block>`.
+ *
+ * These claims, and a second file for each range, are in `producer_ids.claims/`. Either folder restores the other.
  */
 import * as z from "zod";
 import { assert } from "../../base/errors.ts";
@@ -19,13 +20,14 @@ import type { Disk } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
 import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
+import { settleAll } from "../../base/async/settle_all.ts";
 
 const BLOCK_IDS = 1000;
 const IDS_PER_NODE = 2 ** 40;
 const FIRST_SHARED_ID = 2 ** 39;
 const RANGE_IDS = 1000 * BLOCK_IDS;
 
-const fileSchema = z.looseObject({ nextBlock: z.int().nonnegative(), shared: z.boolean().optional() });
+const fileSchema = z.looseObject({ nextBlock: z.int().nonnegative() });
 
 /** Allocates producer ids for one broker. */
 export class ProducerIds {
@@ -52,21 +54,28 @@ export class ProducerIds {
     return this.#base + this.#next++;
   }
 
+  get #claimsFolder(): string {
+    return `${this.folder}.claims`;
+  }
+
   async #reserve(): Promise<void> {
     const path = `${this.folder}/${brokerName(this.nodeId)}.json`;
-    await makeDurableFolder(this.disk, this.folder);
+    await settleAll([this.folder, this.#claimsFolder].map((folder) => makeDurableFolder(this.disk, folder)));
     const file = new JsonFile(this.disk, path, fileSchema.parse);
     const content = await file.read();
-    const found = content.kind === "damaged" ? { nextBlock: 0, shared: true } : content.value;
-    if (found?.shared && this.#base !== 0) this.#base = this.#next = this.#blockEnd = 0;
-    const claims = new LeaseMarks(this.disk, path);
+    const found = content.value;
+    const claims = new LeaseMarks(this.disk, `${this.#claimsFolder}/${brokerName(this.nodeId)}.json`);
+    // Without any record of its own ids, a broker takes shared ones from then on.
+    const isUnknown = content.kind === "damaged" && this.#blockEnd === 0 && await claims.highestEpoch() === 0;
     let first: number;
     do {
       first = Math.max(found?.nextBlock ?? 0, this.#blockEnd, await claims.highestEpoch());
+      if (isUnknown || first > FIRST_SHARED_ID) this.#base = 0;
       const isInsideRange = first > FIRST_SHARED_ID && (first - FIRST_SHARED_ID) % RANGE_IDS !== 0;
       if (this.#base === 0 && !isInsideRange) first = await this.#claimRange();
     } while (!await claims.claim(first + BLOCK_IDS) || await claims.isChallenged(first + BLOCK_IDS));
     await file.write(unfenced(this.disk), { ...found, nextBlock: first + BLOCK_IDS });
+    await this.disk.syncFolder(this.#claimsFolder);
     await claims.removeBelow(first + BLOCK_IDS);
     this.#next = first;
     this.#blockEnd = first + BLOCK_IDS;
@@ -79,8 +88,9 @@ export class ProducerIds {
     for (let range = (await disk.list(folder)).filter(({ name }) => name.startsWith("range-")).length;; range++) {
       const first = FIRST_SHARED_ID + range * RANGE_IDS;
       assert(first + RANGE_IDS <= IDS_PER_NODE, "the shared producer ids are exhausted");
-      if (!await createMarker(disk, `${folder}/range-${range}`)) continue;
-      await disk.syncFolder(folder);
+      const claim = (at: string) => createMarker(disk, `${at}/range-${range}`);
+      if (!await claim(folder) || !await claim(this.#claimsFolder)) continue;
+      await settleAll([disk.syncFolder(folder), disk.syncFolder(this.#claimsFolder)]);
       return first;
     }
   }

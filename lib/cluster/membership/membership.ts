@@ -16,6 +16,7 @@ import { brokerName, type BrokerRecord, type BrokerRegistration, type PartitionA
 import { HeldLease, LeaseHeldError, type LeaseLoss, type LeaseRecord, parseLease } from "../lease/lease.ts";
 import type { Session } from "./session.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
+import { adviceIfFull } from "../../volume/isolation/ballast.ts";
 
 /** Maximum number of changed topics listed for the controller. Beyond that, it reloads all topics. */
 const NAMED_CHANGES = 1000;
@@ -367,7 +368,9 @@ export class Membership implements Session {
           return this.#superseded.resolve(`node id ${this.nodeId} was taken by ${error.lease.process.address}`);
         }
         if (!(error instanceof DiskError)) reportError(error);
-        else logger.error("cannot start a new session: volume error", { error: String(error) });
+        else {logger.error("cannot start a new session: volume error", {
+            error: error + adviceIfFull(error, this.options.dataFolder),
+          });}
         await sleep(clock, RETRY_MS);
       }
     }

@@ -3,6 +3,9 @@
  * format: with other counts, a group would map to a shard that does not hold its state.
  */
 
+import { Witness } from "../../volume/state/witness.ts";
+import type { Disk } from "../../volume/disk/disk.ts";
+
 /** The name of the group shards in the assignment. No topic can have this name. */
 export const GROUP_SHARDS = "__cluster/groups";
 
@@ -18,6 +21,11 @@ export const coordinatorKinds = [
   { name: GROUP_SHARDS, partitionCount: GROUP_SHARD_COUNT },
   { name: TRANSACTION_SHARDS, partitionCount: TRANSACTION_SHARD_COUNT },
 ] as const;
+
+/** Returns the witness of a shard's journal. */
+export function shardWitness(disk: Disk, dataFolder: string, kind: string, shard: number): Witness {
+  return new Witness(disk, dataFolder, `${kind.replace("__cluster/", "")}/${shard}`);
+}
 
 /** Returns a group's shard as a transaction participant. Transactions end there as they do in partitions. */
 export function groupParticipant(groupId: string): { readonly topic: string; readonly partition: number } {

@@ -71,6 +71,8 @@ export interface TopicListener {
   topicClosing?(topic: Topic): void | Promise<void>;
   /** The topic's deletion is final. */
   topicDeleted?(topic: Topic): void | Promise<void>;
+  /** The topic's folder is gone without a deletion, and may come back. */
+  topicVanished?(topic: Topic): void;
   /** A request to create the topic found that it exists. Another broker may have created it a moment ago. */
   topicFound?(topic: Topic): void | Promise<void>;
   /** The name is free on the volume, and may be reused when this resolves. */
@@ -100,6 +102,8 @@ export class Topics {
   readonly #byId = new Map<string, Topic>();
   readonly #namesByCollisionKey = new Map<string, Set<string>>();
   readonly #foreignConfig = new Map<string, Readonly<Record<string, unknown>>>();
+  /** The ids of the topics whose settings cannot be read. */
+  readonly #lostConfigs = new Set<string>();
   /** Orders the requests to this broker, by collision key. */
   readonly #requests = new KeyedMutex();
   /** Orders reads and writes of the volume, by collision key, so that a slow read cannot undo a change in memory. */
@@ -226,6 +230,7 @@ export class Topics {
     for (const stored of await this.#options.store.scan({ skipsHung: true })) {
       const present = this.#byName.get(stored.name);
       const isCurrent = present?.topicId === stored.topicId && stored.config !== null &&
+        !this.#lostConfigs.has(stored.topicId) &&
         stateOf(present) === stateOf({ ...this.#layoutOf(stored), ...overridesFromJson(stored.config ?? {}) });
       if (isCurrent) outdated.delete(stored.name);
       else outdated.add(stored.name);
@@ -256,7 +261,7 @@ export class Topics {
   /** Returns the settings that a topic had, if their files are gone. kaas never removes them. */
   #lostConfigOf({ topicId, config }: StoredTopic): StoredConfig | null {
     const overrides = this.#byId.get(topicId)?.overrides;
-    if (config !== undefined || !overrides?.size) return null;
+    if (config !== undefined || !overrides?.size || overrides === KEEP_RECORDS) return null;
     return { ...this.#foreignConfig.get(topicId), ...overridesToJson(overrides) };
   }
 
@@ -264,8 +269,9 @@ export class Topics {
   async #adopt(name: string, stored: StoredTopic | null): Promise<void> {
     const present = this.#byName.get(name);
     if (present !== undefined && present.topicId !== stored?.topicId) {
+      const end = await this.#options.store.wasDeleted(present) ? "topicDeleted" : "topicVanished";
       this.#unregister(present);
-      await Promise.all([this.#retire("topicClosing", present), this.#retire("topicDeleted", present)]);
+      await Promise.all([this.#retire("topicClosing", present), this.#retire(end, present)]);
     }
     if (stored !== null) this.#register(stored);
     this.#inDoubt.delete(name);
@@ -292,12 +298,16 @@ export class Topics {
     return layoutOf(stored, this.#byId.get(topicId)?.partitionCount ?? this.#countsAtStart.get(topicId) ?? 0);
   }
 
-  #overridesOf({ name, topicId, config }: StoredTopic): TopicOverrides {
+  #overridesOf({ name, topicId, config, hasConfig }: StoredTopic): TopicOverrides {
     const { logger } = this.#options;
-    if (config === null) {
-      logger.error("topic settings and their copy are damaged; alter the settings to rewrite them", { topic: name });
-      return this.#byId.get(topicId)?.overrides ?? KEEP_RECORDS;
+    if (config === null || (config === undefined && hasConfig)) {
+      const problem = `topic settings and their copy are ${config === null ? "damaged" : "missing"}`;
+      logger.error(`${problem}; alter the settings to rewrite them, or run kaas admin repair`, { topic: name });
+      this.#lostConfigs.add(topicId);
+      const known = this.#byId.get(topicId)?.overrides;
+      return known?.size ? known : KEEP_RECORDS;
     }
+    this.#lostConfigs.delete(topicId);
     const { overrides, foreign } = overridesFromJson(config ?? {});
     const unknown = Object.keys(foreign);
     if (unknown.length > 0 && !this.#foreignConfig.has(topicId)) {
@@ -340,6 +350,10 @@ export class Topics {
   /** Changes whenever a topic does. */
   get version(): number {
     return this.#version;
+  }
+
+  get lostConfigCount(): number {
+    return this.#lostConfigs.size;
   }
 
   get size(): number {
@@ -550,7 +564,7 @@ export class Topics {
     });
   }
 
-  async #retire(step: "topicClosing" | "topicDeleted", topic: Topic): Promise<void> {
+  async #retire(step: "topicClosing" | "topicDeleted" | "topicVanished", topic: Topic): Promise<void> {
     const closing = Promise.all(this.#listeners.map((listener) => listener[step]?.(topic)));
     await finishesWithin(this.#options.clock, CLOSE_TIMEOUT_MS, closing);
   }
@@ -587,6 +601,7 @@ export class Topics {
     this.#byName.delete(topic.name);
     this.#byId.delete(topic.topicId);
     this.#foreignConfig.delete(topic.topicId);
+    this.#lostConfigs.delete(topic.topicId);
     const key = collisionKey(topic.name);
     const names = this.#namesByCollisionKey.get(key);
     names?.delete(topic.name);

@@ -1,8 +1,8 @@
 /**
  * Stores topics as folders on the volume:
  *
- *     DATA/<topic>/.topic-id.json     {"topicId": "<uuid>"}, and "replicationFactor" if it is above 1
- *     DATA/<topic>/.config.json       the topic's overrides; may be missing
+ *     DATA/<topic>/.topic-id.json     {"topicId": "<uuid>"}, "replicationFactor" if it is above 1, and "hasConfig"
+ *     DATA/<topic>/.config.json       the topic's overrides; may be missing unless "hasConfig"
  *     DATA/<topic>/.*.json.copy       copies of those two
  *     DATA/<topic>/<n>/               partition n
  *     DATA/.deleted/<topic>-<uuid>/   a topic that is being removed
@@ -34,6 +34,7 @@ import { type DataFolders, LOCATION } from "./data_folders.ts";
 import { collisionKey, isInternalTopic } from "./topic_name.ts";
 import { DamagedFileError, JsonFile } from "../../volume/disk/json_file.ts";
 import { restoreCopies } from "../../volume/state/state_file.ts";
+import { Witness } from "../../volume/state/witness.ts";
 
 /** A topic's overrides in their JSON form. */
 export type StoredConfig = Readonly<Record<string, unknown>>;
@@ -47,6 +48,8 @@ export interface StoredTopic {
   readonly replicationFactor?: number | undefined;
   /** The content of its `.config.json`; null if that and its copy are damaged, and absent if they do not exist. */
   readonly config?: StoredConfig | null;
+  /** Whether its `.config.json` was ever written. */
+  readonly hasConfig?: boolean | undefined;
   /** Its partition indexes, ascending. */
   readonly partitions: readonly number[];
 }
@@ -73,18 +76,23 @@ export interface TopicStoreOptions {
 const ID_NAME = ".topic-id.json";
 const CONFIG_NAME = ".config.json";
 const CLUSTER_FOLDER = "__cluster";
+const TOMBSTONE_PREFIX = "deleted-topic-";
 const NEW_PREFIX = ".new-";
 /** Kafka's rule for topic names; a folder with another name is not ours. */
 const TOPIC_NAME = /^(?!\.{1,2}$)[a-zA-Z0-9._-]{1,249}$/;
 const PARTITION_NAME = /^(0|[1-9]\d{0,9})$/;
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 const UUID_LENGTH = 36;
-/** An unfinished topic counts as left by a crash after this long. Allows for clock skew. */
+/** An unfinished topic or a tombstone is removed after this long. Allows for clock skew. */
 const MAX_STAGING_MS = 60 * 60 * 1000;
 /** Number of folders that a scan reads concurrently. */
 const SCANNED_AT_ONCE = 64;
 
-const idSchema = z.object({ topicId: z.string().regex(UUID), replicationFactor: z.int().positive().optional() });
+const idSchema = z.object({
+  topicId: z.string().regex(UUID),
+  replicationFactor: z.int().positive().optional(),
+  hasConfig: z.boolean().optional(),
+});
 const assignedSchema = z.object({
   topics: z.array(idSchema.extend({ name: z.string() })),
   // The entries are not validated, because there may be very many.
@@ -220,7 +228,16 @@ export class FolderTopicStore {
 
   /** Replaces a topic's settings. @throws {DiskError} `"not-found"` if the topic no longer exists */
   async writeConfig(fence: Fence, topic: TopicIdentity, config: StoredConfig): Promise<void> {
-    await configFile(this.#options.disk, await this.#folderOf(topic)).write(fence, config);
+    const folder = await this.#folderOf(topic);
+    await configFile(this.#options.disk, folder).write(fence, config);
+    await this.#recordConfig(fence, folder);
+  }
+
+  /** Notes in the id file that the topic has settings, so that their loss cannot pass for a wish for the defaults. */
+  async #recordConfig(fence: Fence, folder: string): Promise<void> {
+    const file = idFile(this.#options.disk, folder);
+    const { value: id } = await file.read();
+    if (id !== undefined && !id.hasConfig) await file.write(fence, { ...id, hasConfig: true });
   }
 
   /** Restores a topic's files from their copies, and writes the copies that are missing. */
@@ -229,7 +246,13 @@ export class FolderTopicStore {
     const folder = `${dataFolder}/${name}`;
     const hasConfig = (await disk.list(folder)).some(isConfig);
     await restoreCopies(idFile(disk, folder), lockKey(name), this.#options);
-    if (hasConfig) await restoreCopies(configFile(disk, folder), lockKey(name), this.#options);
+    if (!hasConfig) return;
+    await restoreCopies(configFile(disk, folder), lockKey(name), this.#options);
+    // A crash, or the Rust system, may have left settings that the id file does not mention.
+    if ((await idFile(disk, folder).read()).value?.hasConfig) return;
+    await this.locked(name, async (fence) => {
+      if ((await this.readTopic(fence, name))?.config) await this.#recordConfig(fence, folder);
+    });
   }
 
   /**
@@ -251,6 +274,8 @@ export class FolderTopicStore {
     try {
       const folder = await this.#folderOf(topic);
       await disk.makeFolder(deleted);
+      // A deletion must also work on a full volume. Without a tombstone, offsets remain until they expire.
+      await this.#tombstoneOf(topic).record().catch(ignoreDiskError);
       await fence.rename(folder, aside, topic.topicId);
     } catch (error) {
       if (!(error instanceof DiskError) || error.kind !== "not-found") throw error;
@@ -261,10 +286,22 @@ export class FolderTopicStore {
     this.#removeInBackground(aside, isClosed());
   }
 
+  /** Returns whether a topic that is gone was recently deleted. Otherwise its folder may come back. */
+  wasDeleted(topic: TopicIdentity): Promise<boolean> {
+    return this.#tombstoneOf(topic).exists();
+  }
+
+  #tombstoneOf({ topicId }: TopicIdentity): Witness {
+    return new Witness(this.#options.disk, this.#options.dataFolder, `${TOMBSTONE_PREFIX}${topicId}`);
+  }
+
   /** Removes the leftovers of deleted and unfinished topics. Never throws: busy files are left for the next sweep. */
   async sweep(): Promise<void> {
     const { disk, dataFolder, logger } = this.#options;
     const deleted = `${dataFolder}/${DELETED_FOLDER}`;
+    for (const { subject, path } of await Witness.all(disk, dataFolder).catch(ignoreDiskError) ?? []) {
+      if (subject.startsWith(TOMBSTONE_PREFIX) && await this.#isAbandoned(path)) await this.#remove(path);
+    }
     let entries: Entry[];
     try {
       entries = await disk.list(deleted);
@@ -468,10 +505,11 @@ export async function writeTopicFiles(disk: Disk, folder: string, topic: TopicPr
 }
 
 function topicFiles(disk: Disk, folder: string, { topicId, replicationFactor = 1, config }: TopicProperties) {
-  const id = replicationFactor > 1 ? { topicId, replicationFactor } : { topicId };
+  const hasConfig = Object.keys(config ?? {}).length > 0;
+  const id = { topicId, ...replicationFactor > 1 && { replicationFactor }, ...hasConfig && { hasConfig } };
   return [
     ...idFile(disk, folder).replacements(id),
-    ...Object.keys(config ?? {}).length > 0 ? configFile(disk, folder).replacements(config!) : [],
+    ...hasConfig ? configFile(disk, folder).replacements(config!) : [],
   ];
 }
 
@@ -480,6 +518,7 @@ export function idFile(disk: Disk, folder: string): JsonFile<z.infer<typeof idSc
   return new JsonFile(disk, `${folder}/${ID_NAME}`, idSchema.parse, { hasCopy: true });
 }
 
-function configFile(disk: Disk, folder: string): JsonFile<StoredConfig> {
+/** Returns the file with the overrides of the topic in `folder`. */
+export function configFile(disk: Disk, folder: string): JsonFile<StoredConfig> {
   return new JsonFile(disk, `${folder}/${CONFIG_NAME}`, (json) => json, { hasCopy: true, hasInt64: true });
 }

@@ -57,7 +57,6 @@ export class ClusterSecret {
       name: "secret.json",
       isPrivate: true,
       initial: { secret: null },
-      fallback: { secret: null },
       parse: (json) => fileSchema.parse(json),
       apply: ({ secret }) => this.#secret = secret,
     });

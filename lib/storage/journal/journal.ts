@@ -14,7 +14,7 @@
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
 import { HEADER_BYTES, NO_TIMESTAMP } from "../../protocol/records/batch.ts";
 import { concatenate } from "../../protocol/records/concatenate.ts";
-import { DiskError, type FileHandle } from "../../volume/disk/disk.ts";
+import { type FileHandle, ignoreDiskError } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import type { ChangeFeed, JournalRecord } from "./change_feed.ts";
 import {
@@ -27,8 +27,14 @@ import {
   readState,
   removeOthers,
   snapshotOf,
+  syncedPath,
 } from "./journal_files.ts";
-import { type FeedFilter, type JournalState } from "./journal_state.ts";
+import type { FeedFilter, JournalState } from "./journal_state.ts";
+import type { Clock, Timer } from "../../base/clock.ts";
+import { Witness } from "../../volume/state/witness.ts";
+import { Mutex } from "../../base/async/mutex.ts";
+import { createMarker } from "../../volume/disk/marker_file.ts";
+import { stopOnFailure } from "../../base/lifecycle.ts";
 
 /** One change: the value under a key, or null to remove it. */
 export type JournalEntry = KeyValue;
@@ -38,12 +44,18 @@ export interface JournalOptions extends JournalLocation {
   readonly isInFeed?: FeedFilter;
   /** Returns the timestamp for new entries. */
   wallMs?(): number;
+  /** Without a clock, the log's synced size is never recorded. */
+  readonly clock?: Clock;
+  /** Tells a journal that is gone from a new one. */
+  readonly witness?: Witness | undefined;
   /** Minimum log size that triggers a snapshot, in bytes. */
   readonly minDeadBytes?: number;
   /** Whether this process still owns the journal. Checked before appends are acknowledged. */
   mayAcknowledge?(): boolean | Promise<boolean>;
   /** Called for each damaged file that a takeover has replaced. */
   onRepaired?(path: string): void;
+  /** Called when a takeover finds that entries are lost. */
+  onLost?(): unknown;
   /** Called when nothing more can be read or written under this epoch. */
   onFailure?(): void;
 }
@@ -54,6 +66,8 @@ const DEAD_PER_LIVE = 3;
 
 /** A longer append is written in several rounds, so that the event loop runs in between. */
 const ROUND_ENTRIES = 4096;
+/** The log's synced size is recorded this long after an append, so that no append waits for that. */
+const RECORD_SYNCED_MS = 1000;
 
 interface Queued {
   readonly entries: Iterator<JournalEntry>;
@@ -73,6 +87,8 @@ export class Journal {
   #loop: Promise<void> | null = null;
   #failure: KafkaError | null = null;
   #nextTryBytes = 0;
+  /** The name that should record the log's synced size, and the name that does. */
+  readonly #synced = { wanted: "", recorded: "", mutex: new Mutex(), timer: null as Timer | null };
   /** Called when entries have become durable, and when the journal fails or closes. */
   onChange: (() => void) | null = null;
 
@@ -92,22 +108,24 @@ export class Journal {
   static async open(options: JournalOptions): Promise<Journal> {
     const { disk, folder, epoch } = options;
     await makeDurableFolder(disk, folder);
-    let found = await findJournalFiles(options);
+    const hasExisted = await options.witness?.exists() ?? false;
+    let found = await findJournalFiles(options, hasExisted);
     for (;;) {
-      const state = await readState(disk, folder, found.newest, options.isInFeed);
-      const before = found.newest?.name;
-      found = await findJournalFiles(options);
+      const state = await readState(disk, folder, found, options.isInFeed);
+      const before = found.newest;
+      found = await findJournalFiles(options, hasExisted);
       // The previous owner may have switched to a new snapshot meanwhile and removed the files just read.
-      if (found.newest?.name !== before) continue;
-      if (state === null) throw new DiskError("not-found", "read file", `${folder}/${before}`);
+      if (found.newest !== before) continue;
       const { live, damaged, consent } = state;
       if (consent?.isGiven === false) {
+        options.onLost?.();
         throw new KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, `${damaged.at(-1)} is damaged: run kaas admin repair`);
       }
       const sequence = found.highest?.epoch === epoch ? found.highest.sequence + 1 : 1;
       const log = await begin(options, sequence, live);
       await removeOthers(options, sequence);
       for (const path of damaged) options.onRepaired?.(path);
+      if (!hasExisted) await stopOnFailure({ stop: () => log.close() }, async () => await options.witness?.record());
       return new Journal(options, live, sequence, log);
     }
   }
@@ -154,7 +172,7 @@ export class Journal {
   async close(): Promise<void> {
     while (this.#loop !== null) await this.#loop;
     this.#fail(new KafkaError(ErrorCode.NOT_COORDINATOR, "the journal is closed"));
-    await this.#log.close();
+    await Promise.all([this.#log.close(), this.#recordSynced()]);
   }
 
   async #run(): Promise<void> {
@@ -171,6 +189,7 @@ export class Journal {
         }
         if (await this.#options.mayAcknowledge?.() === false) throw new Error("journal ownership may have been lost");
         for (const entry of entries) this.#live.apply(entry);
+        if (entries.length > 0) this.#noteSynced();
         this.onChange?.();
         for (const { resolve } of this.#queue.splice(0, finished)) resolve();
         if (this.#isSnapshotDue()) await this.#compact();
@@ -182,6 +201,27 @@ export class Journal {
       }
     }
     this.#loop = null;
+  }
+
+  #noteSynced(): void {
+    const { clock } = this.#options;
+    if (clock === undefined) return;
+    this.#synced.wanted = syncedPath(this.#options, this.#sequence, this.#logBytes);
+    this.#synced.timer ??= clock.schedule(RECORD_SYNCED_MS, () => this.#recordSynced());
+  }
+
+  /** The name need not be durable, and may come late: any size that was once synced stays true. */
+  #recordSynced(): Promise<void> {
+    const [{ disk }, synced] = [this.#options, this.#synced];
+    synced.timer?.cancel();
+    synced.timer = null;
+    return synced.mutex.run(async () => {
+      const { wanted, recorded } = synced;
+      if (wanted === recorded || this.isDeposed) return;
+      const create = () => createMarker(disk, wanted);
+      await (recorded === "" ? create() : disk.rename(recorded, wanted).catch(create));
+      synced.recorded = wanted;
+    }).catch(ignoreDiskError);
   }
 
   /** Takes the entries of the next write, and counts the queued appends that end with it. */

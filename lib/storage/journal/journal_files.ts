@@ -4,13 +4,15 @@
  *     .snapshot   the change feed and all other live entries at its creation, and then an empty batch
  *     .copy       the same bytes, read if the snapshot is damaged
  *     .log        an empty batch, and then later changes
+ *     .<n>.synced an empty file: at least n bytes of the log were synced
  *     .salvage    an operator's consent to go on with what is readable
  *
  * They hold record batches, one record per entry; a null value is a tombstone. The empty batches show that a file has
  * not been cut or emptied.
  *
  * The first batch of each write to a log has the log's *mark* as its producer ID. A write begins when all earlier ones
- * are synced, so an invalid batch before a marked one is damage, and not an unfinished write.
+ * are synced, so an invalid batch before a marked one is damage, and not an unfinished write. So is an end of the
+ * valid batches below the synced size.
  */
 
 import { settleAll } from "../../base/async/settle_all.ts";
@@ -33,6 +35,7 @@ import { readIfExists, replaceFiles } from "../../volume/disk/atomic_replace.ts"
 import { type Disk, DiskError, type Entry, type FileHandle } from "../../volume/disk/disk.ts";
 import type { JournalRecord } from "./change_feed.ts";
 import { bytesOf, type FeedFilter, JournalState } from "./journal_state.ts";
+import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 
 /** A key and its value, or null for a tombstone. */
 export interface KeyValue {
@@ -57,7 +60,9 @@ interface FileName {
   readonly name: string;
   readonly epoch: number;
   readonly sequence: number;
-  readonly isSnapshot: boolean;
+  /** Whether the file shows that the snapshot of its stem was completed. */
+  readonly provesSnapshot: boolean;
+  readonly syncedBytes: number;
 }
 
 function stem(epoch: number, sequence: number): string {
@@ -65,20 +70,38 @@ function stem(epoch: number, sequence: number): string {
 }
 
 function parseName(name: string): FileName | null {
-  const parts = /^([0-9a-f]{8})-(\d{20})\.(snapshot|copy|log|salvage)$/.exec(name);
+  const parts = /^([0-9a-f]{8})-(\d{20})\.(snapshot|copy|log|salvage|(\d+)\.synced)$/.exec(name);
   if (parts === null) return null;
-  const isSnapshot = parts[3] === "snapshot" || parts[3] === "copy";
-  return { name, epoch: parseInt(parts[1], 16), sequence: Number(parts[2]), isSnapshot };
+  const provesSnapshot = parts[3] !== "log";
+  return {
+    name,
+    epoch: parseInt(parts[1], 16),
+    sequence: Number(parts[2]),
+    provesSnapshot,
+    syncedBytes: Number(parts[4] ?? 0),
+  };
 }
 
-/** Finds the newest snapshot and the last file. @throws {KafkaError} NOT_COORDINATOR if a later epoch owns them */
-export async function findJournalFiles({ disk, folder, epoch }: JournalLocation) {
-  const files = (await disk.list(folder)).flatMap(({ name }) => parseName(name) ?? []);
-  const newest = files.findLast(({ isSnapshot }) => isSnapshot);
+/**
+ * Finds the stem of the newest snapshot, and the last file.
+ * @param hasExisted whether there must be a snapshot. Without any, `newest` is the stem of what remains.
+ * @throws {KafkaError} NOT_COORDINATOR if a later epoch owns the files
+ */
+export async function findJournalFiles({ disk, folder, epoch }: JournalLocation, hasExisted: boolean) {
+  const files = (await listIfExists(disk, folder)).flatMap(({ name }) => parseName(name) ?? []);
+  const newest = files.findLast(({ provesSnapshot }) => provesSnapshot) ??
+    (hasExisted ? files[0] ?? parseName(`${stem(0, 0)}.log`) : undefined);
   if (newest !== undefined && newest.epoch > epoch) {
     throw new KafkaError(ErrorCode.NOT_COORDINATOR, `${folder} belongs to epoch ${newest.epoch}`);
   }
-  return { newest, highest: files.at(-1) };
+  const name = newest && stem(newest.epoch, newest.sequence);
+  const syncedBytes = Math.max(0, ...files.flatMap((file) => file.name.startsWith(`${name}.`) ? file.syncedBytes : []));
+  return { newest: name, syncedBytes, highest: files.at(-1) };
+}
+
+/** Returns the path of the file that records a log's synced size. */
+export function syncedPath({ folder, epoch }: JournalLocation, sequence: number, bytes: number): string {
+  return `${folder}/${stem(epoch, sequence)}.${bytes}.synced`;
 }
 
 /** Returns the mark of this process's logs. It is hard to guess for a client that plants a batch in a value. */
@@ -164,31 +187,29 @@ interface StoredState {
   readonly consent: { readonly path: string; readonly isGiven: boolean } | null;
 }
 
-/** Reads a snapshot and its log. Returns null if the snapshot was removed. @throws {DiskError} */
+/** Reads a snapshot and its log. They also seem damaged if their owner has just replaced them. @throws {DiskError} */
 export async function readState(
   disk: Disk,
   folder: string,
-  newest: FileName | undefined,
+  { newest, syncedBytes }: { readonly newest: string | undefined; readonly syncedBytes: number },
   isInFeed?: FeedFilter,
-): Promise<StoredState | null> {
+): Promise<StoredState> {
   if (newest === undefined) return { live: new JournalState(isInFeed), damaged: [], consent: null };
-  const path = `${folder}/${stem(newest.epoch, newest.sequence)}`;
+  const path = `${folder}/${newest}`;
   const read = (kind: string) => readIfExists(disk, `${path}.${kind}`);
   const damaged: string[] = [];
   let snapshot = decodeSnapshot(await read("snapshot"), isInFeed);
   if (!snapshot?.isWhole) {
     const copy = decodeSnapshot(await read("copy"), isInFeed);
-    if (snapshot !== null) damaged.push(`${path}.snapshot`);
+    if (snapshot !== null || copy === null) damaged.push(`${path}.snapshot`);
     if (copy?.isWhole === false) damaged.push(`${path}.copy`);
     if (copy !== null && copy.live.size >= (snapshot?.live.size ?? 0)) snapshot = copy;
   }
-  if (snapshot === null) return null;
-  const { live } = snapshot;
+  const live = snapshot?.live ?? new JournalState(isInFeed);
   const log = await read("log");
-  // After a newer snapshot, the owner removes the copy and then the log, perhaps during this read.
-  const isLogDamaged = log === null ? await read("copy") !== null : replayLog(log, live) === "damaged";
+  const isLogDamaged = log === null || replayLog(log, live, syncedBytes) === "damaged";
   if (isLogDamaged) damaged.push(`${path}.log`);
-  if (snapshot.isWhole && !isLogDamaged) return { live, damaged, consent: null };
+  if (snapshot?.isWhole && !isLogDamaged) return { live, damaged, consent: null };
   return { live, damaged, consent: { path: `${path}.salvage`, isGiven: await read("salvage") !== null } };
 }
 
@@ -200,11 +221,11 @@ function decodeSnapshot(bytes: Uint8Array | null, isInFeed?: FeedFilter) {
 }
 
 /** Applies what is readable of a log. An unfinished last write is not damage. */
-function replayLog(bytes: Uint8Array, live: JournalState): "whole" | "damaged" {
+function replayLog(bytes: Uint8Array, live: JournalState, syncedBytes: number): "whole" | "damaged" {
   const end = replay(bytes, live);
   if (end === 0) return "damaged";
   const mark = producerId(bytes);
-  let outcome: "whole" | "damaged" = "whole";
+  let outcome: "whole" | "damaged" = end < syncedBytes ? "damaged" : "whole";
   for (let at = end + 1; at + HEADER_BYTES <= bytes.length; at++) {
     if (producerId(bytes, at) !== mark || checkBatch(bytes, at) !== "whole") continue;
     outcome = "damaged";

@@ -2,7 +2,7 @@
  * A JSON file of cluster state in `DATA/__cluster/configs/` that any process may change and all processes follow.
  * Changes hold the {@link ChangeLock}, and the file has a copy.
  *
- * If both are damaged, a running process keeps its values, and a starting one uses the format's fallback. The next
+ * If both are damaged or gone, a running process keeps its values, and a starting one uses the format's fallback. The next
  * change rewrites the file.
  */
 
@@ -17,6 +17,8 @@ import { FileWatch, WATCH_INTERVAL_MS } from "./file_watch.ts";
 import { listIfExists } from "../disk/list_if_exists.ts";
 import { JsonFile } from "../disk/json_file.ts";
 import { Coalesced } from "../../base/async/coalesced.ts";
+import { folderOf } from "../disk/atomic_replace.ts";
+import { Witness } from "./witness.ts";
 
 const REPAIR_INTERVAL_MS = 5000;
 /** Clients must not grow a file until reading it stalls every broker. */
@@ -36,6 +38,8 @@ export interface StateOptions {
   readonly logger: Logger;
   readonly lock: ChangeLock;
   readonly news?: StateNews;
+  /** Collects the paths of the files that need a repair, for metrics. */
+  readonly lostFiles?: Set<string>;
   /** Its `__cluster` folder must exist and be durable. */
   readonly dataFolder: string;
 }
@@ -47,8 +51,8 @@ export interface StateFormat<T> {
   readonly isPrivate?: boolean;
   /** The content while there is no file. */
   readonly initial: T;
-  /** The content to assume if the file and its copy are damaged. Must be safe whatever they contained. */
-  readonly fallback: T;
+  /** The content to assume if the file and its copy are lost: safe whatever they held. Absent if no loss matters. */
+  readonly fallback?: T;
   /** Throws if the content is invalid. */
   parse(json: unknown): T;
   /** Puts new content into effect. */
@@ -59,6 +63,7 @@ export interface StateFormat<T> {
 export class StateFile<T extends object> {
   readonly #folder: string;
   readonly #file: JsonFile<T>;
+  readonly #witness: Witness;
   /** Keeps a slow read from undoing a later write in memory. */
   readonly #access = new Mutex();
   #current: { readonly value: T; readonly isStored: boolean } | null = null;
@@ -67,8 +72,10 @@ export class StateFile<T extends object> {
   #timers: Timer[] = [];
 
   constructor(private readonly options: StateOptions, private readonly format: StateFormat<T>) {
-    this.#folder = `${options.dataFolder}/__cluster${format.isPrivate ? "" : "/configs"}`;
-    const path = `${this.#folder}/${format.name}`;
+    const name = format.isPrivate ? format.name : `configs/${format.name}`;
+    const path = `${options.dataFolder}/__cluster/${name}`;
+    this.#folder = folderOf(path);
+    this.#witness = new Witness(options.disk, options.dataFolder, name);
     this.#file = new JsonFile(options.disk, path, format.parse, { hasCopy: true, isPrivate: format.isPrivate });
   }
 
@@ -133,26 +140,36 @@ export class StateFile<T extends object> {
           return refuse(ErrorCode.POLICY_VIOLATION, `${this.format.name} would be larger than ${MAX_BYTES >> 20} MiB`);
         }
         await this.#file.write(fence, value);
-        this.#isLost = false;
+        this.#setLost(false);
         this.#use(value, true);
         this.options.news?.announceStateChange();
+        const { fallback } = this.format;
+        if (fallback && !await this.#witness.exists()) {
+          await this.#witness.record(this.#file.replacements(fallback)[0].bytes);
+        }
         return null;
       })).catch(refusalOfChange);
   }
 
   async #read(): Promise<T> {
-    const content = await this.#file.read();
-    this.#isLost = content.kind === "damaged" || (content.kind === "missing" && this.#current?.isStored === true);
-    if (content.kind === "damaged") {
-      this.#report("state file and its copy are damaged; alter its settings to rewrite it");
-      return this.#current?.value ?? this.#use(this.format.fallback, false);
-    }
     // kaas never removes the file, so its disappearance does not mean that the defaults are wanted.
+    const hasExisted = this.#current?.isStored || await this.#witness.exists();
+    const { kind, value } = await this.#file.read();
+    this.#setLost(kind === "damaged" || (kind === "missing" && hasExisted));
     if (this.#isLost) {
-      this.#report("state file and its copy are gone; alter its settings to rewrite it before a broker starts");
+      this.#report(`state file and its copy are ${kind}; alter its settings to rewrite it, or run kaas admin repair`);
     } else this.#problem = "";
-    if (content.kind === "missing") return this.#current?.value ?? this.#use(this.format.initial, false);
-    return content.value === this.#current?.value ? content.value : this.#use(content.value, true);
+    if (kind === "present") return value === this.#current?.value ? value : this.#use(value, true);
+    const { initial, fallback = initial } = this.format;
+    const assumed = this.#isLost ? fallback : initial;
+    return this.#current?.isStored || this.#current?.value === assumed
+      ? this.#current.value
+      : this.#use(assumed, false);
+  }
+
+  #setLost(isLost: boolean): void {
+    this.#isLost = isLost;
+    this.options.lostFiles?.[isLost ? "add" : "delete"](this.#file.path);
   }
 
   #use(value: T, isStored: boolean): T {

@@ -141,3 +141,13 @@ for (const nodeId of [0, 10_001]) {
     }
   });
 }
+
+Deno.test("No producer id is repeated after either of their folders was removed", async () => {
+  for (const lost of [FOLDER, `${FOLDER}.claims`]) {
+    const disk = await newDisk(1);
+    const idsOf = (nodeIds: number[]) => Array.fromAsync(nodeIds, (id) => new ProducerIds(disk, FOLDER, id).next());
+    const before = await idsOf([0, 10_001]);
+    await disk.remove(lost, { recursive: true });
+    assert.equal(new Set([...before, ...await idsOf([10_002, 0, 10_001])]).size, 5);
+  }
+});

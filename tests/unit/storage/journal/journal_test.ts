@@ -7,6 +7,10 @@ import type { Disk } from "../../../../lib/volume/disk/disk.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
 import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
 import { SimulatedDisk } from "../../../simulation/machine/simulated_disk.ts";
+import { dirname } from "node:path";
+import { findDamage } from "../../../../lib/admin/repair.ts";
+import { Witness } from "../../../../lib/volume/state/witness.ts";
+import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
 
 const folder = "data/journal";
 const utf8 = new TextEncoder();
@@ -234,3 +238,35 @@ Deno.test("A write of several batches of which a crash kept only the later ones 
   await replaceFile(disk, path, (await disk.readFile(path)).fill(0, 4096, 8192));
   assert.deepEqual(stateOf(await open(disk, 2)), {});
 });
+
+const losses: Record<string, [lose: (disk: SimulatedDisk, stem: string) => Promise<unknown>, rest: object]> = {
+  "its folder": [(disk, stem) => disk.remove(dirname(stem), { recursive: true }), {}],
+  "its snapshot and copy": [
+    (disk, stem) => Promise.all(["snapshot", "copy"].map((kind) => disk.remove(`${stem}.${kind}`))),
+    { a: "1", b: "1" },
+  ],
+  "the end of its last write": [
+    async (disk, stem) => replaceFile(disk, `${stem}.log`, (await disk.readFile(`${stem}.log`)).slice(0, -1)),
+    { a: "1" },
+  ],
+};
+for (const [what, [lose, rest]] of Object.entries(losses)) {
+  Deno.test(`A journal that loses ${what} after its owner has died is loaded only after a repair`, async () => {
+    const [disk, clock, folder] = [await newDisk(), new SimulatedClock(), "/data/__cluster/groups/0"];
+    const open = (epoch: number) =>
+      Journal.open({ disk, clock, folder, epoch, witness: new Witness(disk, "/data", "groups/0") });
+    const journal = await open(1);
+    for (const key of ["a", "b"]) {
+      await journal.append([entry(key, "1")]);
+      clock.advance(1000);
+      await disk.settle();
+    }
+    await lose(disk, `${folder}/${(await disk.list(folder))[0].name.split(".")[0]}`);
+    await assert.rejects(open(2), /run kaas admin repair/);
+    for (const damage of await findDamage({ disk, random: new SeededRandom(1), dataFolder: "/data" })) {
+      await damage.repair();
+    }
+    assert.deepEqual(stateOf(await open(3)), rest);
+    assert.equal((await disk.list(folder)).filter(({ name }) => !name.endsWith(".damaged")).length, 3);
+  });
+}

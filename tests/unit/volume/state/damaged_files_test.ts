@@ -11,6 +11,7 @@ import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
 import { SimulatedDisk } from "../../../simulation/machine/simulated_disk.ts";
 import { type ClusterState, loadState } from "../../../support/brokers/cluster_state.ts";
 import { replaceJson } from "../../../support/volumes/json_files.ts";
+import { findDamage } from "../../../../lib/admin/repair.ts";
 
 const FILES = ["t/.config.json", "__cluster/configs/brokers.json", "__cluster/configs/quotas.json"];
 const withCopies = (files: readonly string[]) => files.flatMap((file) => [file, `${file}.copy`]);
@@ -173,4 +174,29 @@ Deno.test("A topic that has lost its id files is not taken for deleted if its re
   for (const file of withCopies(["t/.topic-id.json"])) await disk.remove(`data/${file}`);
   await topics.reloadAll();
   assert.equal(topics.get("t")?.topicId, before.topicId);
+});
+
+Deno.test("Settings that are gone with their copies delete no records, before and after a repair", async () => {
+  const { disk, start, errors } = await volume();
+  await disk.remove("data/__cluster/configs", { recursive: true });
+  for (const file of withCopies([FILES[0]])) await disk.remove(`data/${file}`);
+  const started = await start();
+  assert.deepEqual([valuesOf(started), started.topics.lostConfigCount], [[-1, -1, undefined], 1]);
+  assert.equal(started.topics.get("t")!.overrides.get("retention.ms"), -1);
+  assert.equal(errors.splice(0).filter((error) => /missing.*kaas admin repair/.test(error)).length, FILES.length);
+  for (const damage of await findDamage({ disk, random: new SeededRandom(1), dataFolder: "data" })) {
+    await damage.repair();
+  }
+  assert.deepEqual([valuesOf(await start()), errors], [[-1, -1, undefined], []]);
+});
+
+Deno.test("A topic whose folder is away for a while does not count as deleted", async () => {
+  const { disk, start, running: { topics } } = await volume();
+  const deleted: string[] = [];
+  topics.subscribe({ topicDeleted: ({ name }) => void deleted.push(name) });
+  await disk.rename("data/t", "away");
+  const other = (await start()).topics;
+  await other.delete(other.get("plain")!);
+  await topics.reloadAll();
+  assert.deepEqual([topics.size, deleted], [0, ["plain"]]);
 });

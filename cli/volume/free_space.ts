@@ -1,0 +1,48 @@
+/** `kaas admin free-space`: the way out of a data folder that is so full that no broker can start. */
+
+import { Command } from "@commander-js/extra-typings";
+import { systemRandom } from "../../lib/base/clock.ts";
+import { CommandFailure } from "../../lib/base/command_errors.ts";
+import type { CommandContext } from "../command_context.ts";
+import { sizeText } from "../text_table.ts";
+import { dataFolderOf } from "./data_folder.ts";
+
+const SHOWN_TOPICS = 10;
+
+/** Creates the command. */
+export function freeSpaceCommand(context: CommandContext) {
+  const { terminal, confirm } = context;
+  return new Command("free-space")
+    .description("Make room in a data folder that is too full for brokers to start.")
+    .option("--data <DIR>", "data folder (default: ./data; environment: KAAS_DATA)")
+    .option("--delete-topic <NAME>", "also delete this topic, with all its records")
+    .option("--yes", "do not ask for confirmation")
+    .action(async ({ deleteTopic, yes, ...options }) => {
+      const data = await dataFolderOf(context, options);
+      const { FullVolume } = await import("../../lib/admin/free_space.ts");
+      const { readVolume } = await import("../../lib/admin/operations/volume.ts");
+      const { withVolumeState } = await import("../admin/volume_state.ts");
+      if ((await readVolume(data, { watch: true })).brokers.some(({ state }) => state === "alive")) {
+        throw new CommandFailure("a broker is running: make room with kaas admin topics delete, or a lower retention");
+      }
+      await withVolumeState(context, data, async (state) => {
+        const volume = await FullVolume.open(state, systemRandom);
+        const topics = await volume.topics();
+        const doomed = topics.find(({ name }) => name === deleteTopic);
+        if (deleteTopic !== undefined) {
+          if (doomed === undefined) throw new CommandFailure(`there is no topic ${deleteTopic} in ${data}`);
+          if (!yes && !confirm(`Delete topic ${deleteTopic} and its ${sizeText(doomed.bytes)} of records?`)) {
+            throw new CommandFailure("nothing was changed: confirm at the prompt or use --yes");
+          }
+        }
+        await volume.freeSpare();
+        if (doomed !== undefined) await volume.deleteTopic(doomed);
+        terminal.out(`${sizeText((await state.disk.space(data)).freeBytes)} are free in ${data}.\n`);
+        const largest = topics.filter((topic) => topic !== doomed).slice(0, SHOWN_TOPICS);
+        if (largest.length > 0) {
+          terminal.out("For more, repeat this command with --delete-topic. The largest topics:\n");
+        }
+        for (const { name, bytes } of largest) terminal.out(`${sizeText(bytes).padStart(12)}  ${name}\n`);
+      });
+    });
+}

@@ -1,0 +1,55 @@
+/** Makes room in a first data folder that is too full for a session. Each step frees space before it needs any. */
+
+import type { Random } from "../base/clock.ts";
+import { DataFolders } from "../cluster/topics/data_folders.ts";
+import { FolderTopicStore, type StoredTopic } from "../cluster/topics/topic_store.ts";
+import { parseSegmentFileName } from "../partition_state.ts";
+import { Ballast } from "../volume/isolation/ballast.ts";
+import type { StateOptions } from "../volume/state/state_file.ts";
+
+/** A topic, and its segment files in the first data folder. */
+export interface TopicUsage extends StoredTopic {
+  readonly files: readonly string[];
+  readonly bytes: number;
+}
+
+/** Every method throws `DiskError`. */
+export class FullVolume {
+  private constructor(private readonly state: StateOptions, private readonly store: FolderTopicStore) {}
+
+  static async open(state: StateOptions, random: Random): Promise<FullVolume> {
+    const folders = await DataFolders.known(state.disk, state.dataFolder, state.logger);
+    return new FullVolume(state, new FolderTopicStore({ ...state, random, folders }));
+  }
+
+  /** Frees all ballasts, and the files of deleted topics. Loses nothing. */
+  async freeSpare(): Promise<void> {
+    const next = () => Ballast.any(this.state.disk, this.state.dataFolder);
+    for (let ballast = await next(); ballast !== undefined; ballast = await next()) await ballast.release();
+    await this.store.sweep();
+  }
+
+  /** Returns the topics, the largest first. */
+  async topics(): Promise<TopicUsage[]> {
+    const { disk, dataFolder } = this.state;
+    const usages = await Array.fromAsync(await this.store.scan(), async (topic) => {
+      const usage = { ...topic, files: [] as string[], bytes: 0 };
+      for (const folder of topic.partitions.map((index) => `${dataFolder}/${topic.name}/${index}`)) {
+        for (const { name } of await disk.list(folder)) {
+          if (parseSegmentFileName(name) === null) continue;
+          usage.files.push(`${folder}/${name}`);
+          usage.bytes += (await disk.stat(`${folder}/${name}`)).size;
+        }
+      }
+      return usage;
+    });
+    return usages.sort((a, b) => b.bytes - a.bytes);
+  }
+
+  /** Deletes a topic that no broker leads; durable when it resolves. An interrupted deletion can be repeated. */
+  async deleteTopic(topic: TopicUsage): Promise<void> {
+    for (const path of topic.files) await this.state.disk.remove(path);
+    await this.store.locked(topic.name, (fence) => this.store.deleteTopic(fence, topic));
+    await this.store.settled();
+  }
+}
