@@ -301,8 +301,9 @@ export class Topics {
   #overridesOf({ name, topicId, config, hasConfig }: StoredTopic): TopicOverrides {
     const { logger } = this.#options;
     if (config === null || (config === undefined && hasConfig)) {
-      const problem = `topic settings and their copy are ${config === null ? "damaged" : "missing"}`;
-      logger.error(`${problem}; alter the settings to rewrite them, or run kaas admin repair`, { topic: name });
+      logger.error("topic settings and their copy are damaged or missing; alter them, or run kaas admin repair", {
+        topic: name,
+      });
       this.#lostConfigs.add(topicId);
       const known = this.#byId.get(topicId)?.overrides;
       return known?.size ? known : KEEP_RECORDS;

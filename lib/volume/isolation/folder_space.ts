@@ -2,7 +2,7 @@
  * Keeps room in a data folder for everything but new records: sessions, offsets, transaction markers and takeovers.
  *
  * Producers are refused in two states:
- * - *Low*: the reported free space has shrunk to the reserve. It is measured every second, and sooner under load.
+ * - *Low*: the reported free space has shrunk to the reserve. It is measured every second, or sooner, while records arrive.
  * - *Exhausted*: an operation found no space, whatever was reported, as with NFS quotas. The ballast is then released.
  *   This state ends only when the ballast has been written again, with room to spare.
  *
@@ -19,6 +19,8 @@ import { Ballast } from "./ballast.ts";
 
 const MIB = 1024 * 1024;
 const CHECK_INTERVAL_MS = 1000;
+/** While no records arrive or are refused, only every so many checks measure. */
+const IDLE_CHECKS = 4;
 /** An attempt to write the ballast may fill the folder for a moment, so failed attempts back off up to this. */
 const MAX_FILL_PAUSE_MS = 16_000;
 /** Space is measured again when this part of the headroom is used, since other brokers use it too. */
@@ -89,7 +91,9 @@ export class FolderSpace {
     const ballast = Ballast.of(disk, folder, writer.nodeId);
     const resizeBallast = () => this.#ballastMutex.run(() => this.#resizeBallast(ballast)).catch(ignoreDiskError);
     this.#writer = writer;
-    this.#timer = onTicks(clock, CHECK_INTERVAL_MS, () => this.#measure().then(resizeBallast));
+    let checks = 0;
+    const isDue = () => ++checks % IDLE_CHECKS === 0 || this.#admittedBytes > 0 || this.refusal !== null;
+    this.#timer = onTicks(clock, CHECK_INTERVAL_MS, () => isDue() && this.#measure().then(resizeBallast));
     const first = this.#measure().then(async () => {
       const wasFull = await ballast.size().catch(ignoreDiskError) === 0;
       const resizing = resizeBallast();

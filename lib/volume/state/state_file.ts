@@ -157,7 +157,7 @@ export class StateFile<T extends object> {
     const { kind, value } = await this.#file.read();
     this.#setLost(kind === "damaged" || (kind === "missing" && hasExisted));
     if (this.#isLost) {
-      this.#report(`state file and its copy are ${kind}; alter its settings to rewrite it, or run kaas admin repair`);
+      this.#report("state file and its copy are damaged or missing; alter its settings, or run kaas admin repair");
     } else this.#problem = "";
     if (kind === "present") return value === this.#current?.value ? value : this.#use(value, true);
     const { initial, fallback = initial } = this.format;

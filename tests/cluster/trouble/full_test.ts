@@ -130,3 +130,24 @@ troubleTest("Brokers live on their ballast when another program takes the last b
     assertSessionsKept(cluster);
   });
 });
+
+troubleTest("A broker that finds no room for its session names a way out that works", canMount, async () => {
+  using volume = (await mountImage(48 * MIB))!;
+  const dataFolder = `${volume.folder}/data`;
+  await withCluster({ brokerCount: 1, dataFolder, settings }, async (cluster) => {
+    const [broker] = cluster.brokers;
+    const freeSpace = (...flags: string[]) => run(["admin", "free-space", "--data", dataFolder, ...flags]);
+    await cluster.createTopic("kept", 1);
+    await write(cluster, "kept", "before");
+    await fill(cluster, "large");
+    assert.match((await freeSpace()).err, /a broker is running/);
+    await broker.kill();
+    await Deno.truncate(`${dataFolder}/.ballast@0`);
+    fillByOthers(`${volume.folder}/other`);
+    await assert.rejects(broker.restart(), /no-space.*kaas admin free-space --data/);
+    assert.match((await freeSpace("--delete-topic", "large", "--yes")).out, /MiB are free.*kept/s);
+    await broker.restart();
+    await write(cluster, "kept", "after");
+    assert.deepEqual(await read(cluster, "kept", "group"), ["before", "after"]);
+  });
+});

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { silentLogger } from "../../../../lib/base/observability/logger.ts";
-import { type StoredTopic } from "../../../../lib/cluster/topics/topic_store.ts";
+import type { StoredTopic } from "../../../../lib/cluster/topics/topic_store.ts";
 import { LockingTopicStore } from "../../../support/brokers/cluster_state.ts";
 import { batchOf, Bench, failing, produce, storageTest } from "../../storage/support.ts";
 
@@ -25,8 +25,8 @@ function topic(name: string, changes: Partial<StoredTopic> = {}): StoredTopic {
 storageTest("A topic is found again with its id, settings and partitions", async (bench) => {
   const created = topic("orders", { config: { retentionMs: 1000, cleanupPolicy: "compact" }, partitions: [0, 1, 2] });
   await storeOn(bench).createTopic(created);
-  assert.deepEqual(await storeOn(bench).scan(), [created]);
-  assert.deepEqual(bench.json("orders/.topic-id.json"), { topicId: ids[0] });
+  assert.deepEqual(await storeOn(bench).scan(), [{ ...created, hasConfig: true }]);
+  assert.deepEqual(bench.json("orders/.topic-id.json"), { topicId: ids[0], hasConfig: true });
   assert.deepEqual(bench.json("orders/.config.json"), { retentionMs: 1000, cleanupPolicy: "compact" });
 });
 
@@ -59,7 +59,9 @@ storageTest("Partitions and settings are added to the topic that is meant, and t
   const isGone = (error: unknown) => error instanceof DiskError && error.kind === "not-found";
   await assert.rejects(store.addPartitions(other, [7]), isGone);
   await assert.rejects(store.configure(other, {}), isGone);
-  assert.deepEqual(await store.scan(), [topic("t", { config: { segmentBytes: 5 }, partitions: [0, 1, 2] })]);
+  assert.deepEqual(await store.scan(), [
+    topic("t", { config: { segmentBytes: 5 }, hasConfig: true, partitions: [0, 1, 2] }),
+  ]);
 });
 
 storageTest("A deleted topic frees its name at once; the new one has nothing of the old", async (bench) => {
