@@ -9,7 +9,6 @@ import type { Session } from "../../cluster/membership/session.ts";
 import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { JournalOptions } from "../../storage/journal/journal.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
-import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { Witness } from "../../volume/state/witness.ts";
 
 /** The coordinator of one shard. It lists its contents as `Listing`s. */
@@ -101,7 +100,7 @@ export class OwnedShards<C extends Coordinator<Listing>, Listing> {
     // A write that hangs beyond this session must not be acknowledged in the next one.
     const session = this.options.session.current?.() ?? this.options.session;
     const folder = this.options.folderOf(shard);
-    const ready = this.resign(shard).then(() => makeDurableFolder(disk, folder));
+    const ready = this.resign(shard);
     const coordinator = this.kind.create({
       disk,
       epoch,

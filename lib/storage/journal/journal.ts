@@ -107,8 +107,8 @@ export class Journal {
    */
   static async open(options: JournalOptions): Promise<Journal> {
     const { disk, folder, epoch } = options;
-    await makeDurableFolder(disk, folder);
     const hasExisted = await options.witness?.exists() ?? false;
+    if (!hasExisted) await makeDurableFolder(disk, folder);
     let found = await findJournalFiles(options, hasExisted);
     for (;;) {
       const state = await readState(disk, folder, found, options.isInFeed);

@@ -39,7 +39,7 @@ export class LogLine {
 /** The error of a call that its line shows, too. */
 export function fail(line: LogLine, kind: DiskError["kind"], why = `simulated ${kind}`): DiskError {
   line.outcome = ` => ${kind}`;
-  return new DiskError(kind, line.operation, line.path, { cause: new Error(why) });
+  return new DiskError(kind, line.operation, line.path, { cause: why });
 }
 
 /** What a handle needs of its disk. */

@@ -206,7 +206,7 @@ export class Volume {
     const names = namesIn(path);
     const name = names.at(-1);
     if (name === undefined) return null;
-    const folder = this.find(names.slice(0, -1).join("/"));
+    const folder = this.find(path.slice(0, path.lastIndexOf(name)));
     return folder?.kind === "folder" ? { folder, name } : null;
   }
 
