@@ -27,12 +27,10 @@ import { FetchSessionCache } from "./partitions/fetch_sessions.ts";
 import { FolderMoves } from "./partitions/folder_moves.ts";
 import { HandoverWaits } from "./partitions/handover_waits.ts";
 import type { SharedUsage } from "./workers/shared_usage.ts";
-import { isCutOff } from "./handlers/shared/routing.ts";
+import { closeIfVolumeHangs } from "./handlers/shared/routing.ts";
 
 /** How long requests in flight may take to finish when the broker stops. */
 const FINISH_MS = 5000;
-/** The same when the broker has lost its session. */
-const CUT_OFF_FINISH_MS = 250;
 /** How long a stopping broker waits for the others to take over. */
 const DRAIN_MS = 60_000;
 
@@ -120,10 +118,7 @@ export function servingPart(
   );
   exported.add(() => connectionMetrics(registry.connections, broker.listeners, counters));
   exported.add(() => [brokerInfo(node.membership.nodeId, broker.listeners)]);
-  session.listen({
-    // A request that waits for the volume holds up all later responses of its connection.
-    sessionLost: () => void (isCutOff(broker) && registry.finish(CUT_OFF_FINISH_MS)),
-  });
+  session.listen({ sessionLost: () => void (guard && closeIfVolumeHangs(broker, guard, registry)) });
   if (guard) guard.descriptors.clients = registry;
   instruments?.attach({ broker, connections: registry.connections, maintainLogs: node.maintainLogs });
   return {

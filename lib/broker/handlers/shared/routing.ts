@@ -6,9 +6,16 @@
 import { CloseConnection } from "../../../network/server/handler.ts";
 import type { GuardedHandler } from "./guard.ts";
 import type { Broker } from "./served_broker.ts";
+import { until } from "../../../base/clock.ts";
+import { GuardedDisk } from "../../../volume/isolation/guarded_disk.ts";
+import { ConnectionRegistry } from "../../../network/server/connection_registry.ts";
+
+const POLL_MS = 100;
+/** How long the requests in flight may take to fail by themselves. */
+const FINISH_MS = 250;
 
 /** Returns whether a broker has no session, and knows of others that may have one. */
-export function isCutOff({ nodeId, session, cluster }: Pick<Broker, "nodeId" | "session" | "cluster">): boolean {
+function isCutOff({ nodeId, session, cluster }: Pick<Broker, "nodeId" | "session" | "cluster">): boolean {
   return session.confirm() === false && cluster.nodeIds().some((id) => id !== nodeId);
 }
 
@@ -21,4 +28,15 @@ export function routing(broker: Broker, handler: GuardedHandler): GuardedHandler
       return handler.handle(request, context);
     },
   };
+}
+
+/** After the loss of a session: a request that waits for the volume would hold up its connection for as long. */
+export async function closeIfVolumeHangs(
+  broker: Broker,
+  disk: GuardedDisk,
+  clients: ConnectionRegistry,
+): Promise<void> {
+  const timeoutMs = 2 * broker.config.get("broker.session.timeout.ms");
+  await until(broker.clock, () => !isCutOff(broker) || disk.hang !== null, { intervalMs: POLL_MS, timeoutMs });
+  if (isCutOff(broker)) await clients.finish(FINISH_MS);
 }
