@@ -5,6 +5,7 @@
  *     <leader epoch, 8 hex>-<base offset, 20 decimal>.log   record batches; .index .timeindex .txnindex share the stem
  *     <stem>.log.cut-<leader epoch>                         a tail or a dead segment that a takeover set aside
  *     manifest.json  producer-state.snapshot  recovery-checkpoint.json  cleaner-checkpoint.json
+ *     .owner.leader.<topic id>.<epoch>.<writer>-<n>/        the leader's fence, a folder
  *     .<name>.<writer>-<n>.tmp                              temporary file of an atomic replace
  *
  * Names are parsed strictly. Any other name is reported as foreign.
@@ -74,7 +75,7 @@ export interface PartitionState {
   readonly sideFiles: readonly NamedFile[];
   /** Index files without a .log file. */
   readonly orphans: readonly NamedFile[];
-  /** Tails that takeovers truncated and saved. */
+  /** Tails that takeovers dropped and saved. */
   readonly cutAside: readonly NamedFile[];
   /** Temporary files, abandoned or still being written. */
   readonly temporaries: readonly NamedFile[];
@@ -102,7 +103,7 @@ export function isTemporaryName(name: string): boolean {
   return /^\..*\.[0-9a-zA-Z]+-[0-9a-z]+\.tmp$/.test(name);
 }
 
-/** Returns the name under which a takeover saves the truncated tail of a segment. */
+/** Returns the name under which a takeover saves the dropped tail of a segment. */
 export function cutAsideName(logFileName: string, leaderEpoch: number): string {
   return `${logFileName}.cut-${leaderEpoch}`;
 }

@@ -29,7 +29,9 @@ import {
   type Entry,
   type FileHandle,
   ignoreDiskError,
+  ignoreGone,
   ignoreNotFound,
+  isGone,
   type ReadOnlyDisk,
 } from "./disk/disk.ts";
 
@@ -40,6 +42,7 @@ const TEMPORARY_NAME = /^\..*\.([\w-]+)\.\w+-\w+\.tmp$/;
 
 /** Bounds the removal of names that keep appearing, as they do in a listing that is wrongly cached. */
 const MAX_ROUNDS = 100;
+const COPY_BYTES = 1 << 20;
 
 /** Another owner has taken over, or the folder is gone. Every later change through the same fence fails too. */
 export class FencedError extends DiskError {
@@ -155,8 +158,37 @@ export class Fence implements AsyncDisposable {
   /** Replaces or creates files; durable when it resolves. After a failure or crash, each is either old or new. */
   async replace(files: readonly Replacement[]): Promise<void> {
     if (files.length === 0) return;
-    await this.write(files.map(({ path }) => path), (temporary, at) => writeSynced(this.#disk, temporary, files[at]));
+    await this.put(files);
     await this.sync();
+  }
+
+  /** Like {@link replace}, but durable only after {@link sync}. */
+  put(files: readonly Replacement[]): Promise<void> {
+    return this.write(files.map(({ path }) => path), (temporary, at) => writeSynced(this.#disk, temporary, files[at]));
+  }
+
+  /** Replaces `path` by the bytes `[start, end)` of `source`. `onPiece` may throttle. Durable after {@link sync}. */
+  copy(
+    source: Pick<FileHandle, "read">,
+    path: string,
+    { start = 0, end = Infinity, onPiece }: { start?: number; end?: number; onPiece?(bytes: number): Promise<void> },
+  ): Promise<void> {
+    return this.write([path], async (temporary) => {
+      const piece = new Uint8Array(Math.min(COPY_BYTES, end - start));
+      const target = await this.#disk.open(temporary, "create");
+      try {
+        for (let at = start; at < end;) {
+          const length = await source.read(at, piece.subarray(0, end - at));
+          if (length === 0) break;
+          await target.write(at - start, piece.subarray(0, length));
+          at += length;
+          await onPiece?.(length);
+        }
+        await target.sync();
+      } finally {
+        await target.close();
+      }
+    });
   }
 
   /** Has `fill` create a temporary for each path, concurrently, and renames them in order. Durable after {@link sync}. */
@@ -286,12 +318,4 @@ async function depose(disk: Disk, folder: string, role: string, select: (all: En
 
 function uniqueSuffix(disk: Disk): string {
   return `${disk.writerId}-${(++names).toString(36)}`;
-}
-
-function isGone(error: unknown): boolean {
-  return error instanceof DiskError && (error.kind === "not-found" || error.kind === "stale");
-}
-
-function ignoreGone(error: unknown): void {
-  if (!isGone(error)) throw error;
 }

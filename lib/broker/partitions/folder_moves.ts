@@ -147,8 +147,8 @@ export class FolderMoves {
     try {
       // Check again: the request may have been queued for days.
       if (isCordoned(config, target)) throw new MoveAbandoned("the folder is cordoned");
-      // Locate the partition first, so that `isHung` checks the right directory.
-      await partition.located();
+      // Only an open partition can serve while it is copied.
+      await partition.opened();
       const moving = moveToFolder({
         ...{ disk, folders, homeDirectory: folder, topicId, leaderEpoch, target },
         isOpen: partition.openLog !== null,

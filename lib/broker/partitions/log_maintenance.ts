@@ -18,11 +18,11 @@ import type { CleaningExecutor } from "../../storage/compaction/cleaning_task.ts
 import type { LogConfig } from "../../storage/log/log_config.ts";
 import type { PartitionLog } from "../../storage/partition_log.ts";
 import { mayBeDirty, mayBeOverdue } from "../../storage/unopened_log.ts";
-import { type Disk, DiskError } from "../../volume/disk/disk.ts";
+import { DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import type { Partition, Partitions } from "./partitions.ts";
 
 export interface LogMaintenanceOptions {
-  readonly disk: Disk;
+  readonly disk: ReadOnlyDisk;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly config: BrokerConfig;

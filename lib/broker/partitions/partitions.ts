@@ -15,21 +15,21 @@
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { unlessHung } from "../../base/async/unless_hung.ts";
 import { type Clock, finishesWithin } from "../../base/clock.ts";
-import { ErrorCode, KafkaError } from "../../base/errors.ts";
+import { ErrorCode } from "../../base/errors.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import type { NamedTimings } from "../../base/observability/timings.ts";
 import type { DataFolders } from "../../cluster/topics/data_folders.ts";
 import type { LogConfig } from "../../storage/log/log_config.ts";
 import type { FolderResources } from "../../storage/log/resources.ts";
 import { PartitionLog } from "../../storage/partition_log.ts";
-import type { Handover } from "../../storage/takeover/takeover.ts";
+import { type Handover, LEADER_ROLE } from "../../storage/takeover/takeover.ts";
 import { closedSize } from "../../storage/unopened_log.ts";
-import { type Disk, DiskError } from "../../volume/disk/disk.ts";
+import { type Disk, DiskError, isGone } from "../../volume/disk/disk.ts";
 import type { FolderSpace } from "../../volume/isolation/folder_space.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import type { PartitionStates, PartitionStatus } from "./partition_states.ts";
 import type { LogPhase, PartitionWatcher, ReadablePartition } from "./readable_partition.ts";
-import { TopicDisk } from "./topic_disk.ts";
+import { Fence, FencedError } from "../../volume/fence.ts";
 
 /** How long a request waits for a partition to open before it gets a retriable error. */
 const OPEN_TIMEOUT_MS = 400;
@@ -136,18 +136,32 @@ export class Partition implements ReadablePartition {
 
   /** Returns the path of its files; cached, since only the leader moves them. @throws {DiskError} if unavailable */
   async located(): Promise<string> {
-    const directory = this.#directory ?? await this.#locate("cached");
-    return this.#directory ??= directory;
+    if (this.#directory !== null || this.topicId === null) return this.#directory ?? this.folder;
+    const location = await this.options.folders?.locate(this.folder, this.topicId);
+    return this.#directory ??= location?.directory ?? this.folder;
   }
 
-  async #locate(freshness: "cached" | "current"): Promise<string> {
-    if (this.topicId === null) return this.folder;
-    return (await this.options.folders?.locate(this.folder, this.topicId, freshness))?.directory ?? this.folder;
-  }
-
-  async #assertLocated(names: ReadonlySet<string>): Promise<void> {
-    if (this.topicId === null || this.#directory !== this.folder) return;
-    await this.options.folders?.assertAtHome(this.folder, this.topicId, names);
+  /** Fences the partition's directory. Returns null if the partition was closed or released, or its topic is gone. */
+  async #acquire(): Promise<Fence | null> {
+    const { options: { disk, folders }, folder, topicId } = this;
+    if (this.#closed || this.isReleased) return null;
+    const leader = {
+      role: LEADER_ROLE,
+      epoch: this.leaderEpoch,
+      topicId: topicId ?? "",
+      verify: () => this.#isWanted(),
+    };
+    const acquire = () =>
+      folders === undefined || topicId === null
+        ? Fence.acquire(disk, folder, leader)
+        : folders.acquire(folder, leader, (directory) => this.#directory = directory);
+    try {
+      return await acquire();
+    } catch (error) {
+      if (!isGone(error)) throw error;
+      // A cached name may have led into the folder of a deleted topic. Checking the topic id has refreshed the cache.
+      return await this.#isWanted() ? await acquire() : null;
+    }
   }
 
   get state(): LogPhase {
@@ -311,30 +325,26 @@ export class Partition implements ReadablePartition {
       const { handover } = this;
       this.handover = undefined;
       await this.isFree;
-      const disk = new TopicDisk(this.options.disk, clock, () => this.#isPresent(), clock.monotonicMs());
-      if (!await this.#isWanted()) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
-      const directory = this.#directory = await this.#locate("current");
       this.#stepStartMs = clock.monotonicMs();
-      const log = await PartitionLog.takeOver(disk, directory, {
+      const fence = await this.#acquire();
+      if (fence === null) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
+      const directory = this.#directory = fence.folder;
+      const log = await PartitionLog.open(fence, {
         leaderEpoch: this.leaderEpoch,
         config: this.options.logConfigOf(this.topic),
         clock,
         logger,
         resources: this.options.resources?.at(directory),
         handover,
-        checkFolder: (names) => this.#assertLocated(names),
         mayLead: this.options.mayLead,
         onStep: (step) => this.#stepStartMs = this.options.steps?.of(step).recordSince(this.#stepStartMs) ?? 0,
         onRecovering: () =>
           this.#recordUnlessStalled("recovering", "scanning the log from the previous leader's last checkpoint"),
       });
-      let isWanted = false;
-      try {
-        isWanted = await this.#isWanted();
-      } finally {
-        if (!isWanted) await log.abandon();
+      if (this.#closed || this.isReleased) {
+        await log.abandon();
+        return ErrorCode.NOT_LEADER_OR_FOLLOWER;
       }
-      if (!isWanted) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
       log.onHighWatermark(() => {
         this.readableBytes = log.highWatermark === log.logEndOffset ? this.appendedBytes : this.#appendedAtMove;
         this.#appendedAtMove = this.appendedBytes;
@@ -352,7 +362,9 @@ export class Partition implements ReadablePartition {
       return log;
     } catch (error) {
       // Never rethrow: a rejected open would fail every later attempt to close the partition.
-      if (!(error instanceof DiskError || error instanceof KafkaError)) reportError(error);
+      if (!(error instanceof DiskError)) reportError(error);
+      const isDeleted = error instanceof FencedError && !await this.#isPresent().catch(() => true);
+      if (isDeleted) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
       logger.error("cannot open partition", { topic: this.topic, partition: this.index, error: String(error) });
       this.failedToOpen = true;
       this.#record("stalled", `cannot be opened: ${(error as Error).message}`);

@@ -2,17 +2,16 @@
  * The data folders of a cluster, and the location of each partition.
  *
  *     HOME/__cluster/folders.json           all additional folders ever used: {"folders": [{id, path}]}
- *     HOME/<topic>/<n>/.location.json       location record of a partition stored elsewhere: {"folder": id};
- *                                           just after a move, also the leader epoch and the previous folder
+ *     HOME/<topic>/<n>/.location.json       location record, if there are several folders: {"folder": id or null};
+ *                                           just after a move, also the previous folder
  *     OTHER/.kaas-folder.json               identity file: {"folderId": id, "clusterId": …}
  *     OTHER/<topic id>/<n>/                 a partition
  *
  * The first folder is the home folder. It holds everything except the partitions located elsewhere. Invariants:
  * - One record decides a partition's location, so there are never two live copies. Only the leader changes it
  *   (`folder_move.ts`).
- * - A new leader fences a record that a deposed leader is still writing. A leader that knows of only one folder does
- *   not, so a record is also ignored if the previous folder has a segment or manifest with a higher leader epoch. That
- *   folder is needed until a current leader confirms the record by dropping the epoch.
+ * - A new leader fences the partition's home directory before it reads the record.
+ * - A lost or damaged record is rebuilt if exactly one folder has segments.
  * - The home folder stays the first. Otherwise a second cluster would start on the partitions of this one.
  * - A process that started before a folder was added does not serve the partitions in it.
  * - A known folder without its identity file (e.g. not mounted) is neither used nor recreated.
@@ -22,19 +21,17 @@
 import * as z from "zod";
 import { parseSegmentFileName } from "../../partition_state.ts";
 import type { StorageLogger } from "../../storage/log/log_state.ts";
-import { readManifest } from "../../storage/side_files/manifest.ts";
-import { replaceFiles } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError, ignoreDiskError, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
-import { fenceTemporaries } from "../../volume/disk/fence.ts";
-import { DamagedFileError, JsonFile, unfenced } from "../../volume/disk/json_file.ts";
+import { DamagedFileError, JsonFile, type Replacer, unfenced } from "../../volume/disk/json_file.ts";
+import { type Candidate, Fence } from "../../volume/fence.ts";
+import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 
 const knownSchema = z.looseObject({ folders: z.array(z.looseObject({ id: z.string(), path: z.string() })) });
 const clusterSchema = z.looseObject({ clusterId: z.string() });
 const identitySchema = z.looseObject({ folderId: z.string(), clusterId: z.string() });
 const locationSchema = z.looseObject({
   folder: z.string().nullable(),
-  epoch: z.int().optional(),
   from: z.string().nullable().optional(),
 });
 
@@ -47,6 +44,16 @@ export class ForeignFolderError extends Error {
 
   constructor(readonly path: string, clusterId: string) {
     super(`${path} belongs to another cluster, ${clusterId}`);
+  }
+}
+
+/** A partition's location record is lost, and the segments do not tell where the partition is. */
+export class UnknownLocationError extends DiskError {
+  /** @param holders the folders with segments */
+  constructor(path: string, readonly holders: readonly (string | null)[]) {
+    super("io", "locate partition", path);
+    this.message =
+      `${path} is lost or damaged, and ${holders.length} data folders have segments: run kaas admin repair`;
   }
 }
 
@@ -126,7 +133,7 @@ export class DataFolders {
     const folders = new DataFolders(options);
     const path = `${folders.home}/${LIST}`;
     try {
-      folders.#known = await readKnown(options.disk, folders.home) ?? [];
+      folders.#known = (await knownFile(options.disk, folders.home).readOrThrow())?.folders ?? [];
     } catch (error) {
       if (!(error instanceof DamagedFileError)) throw error;
       options.logger.warn("list of data folders is damaged; using the configured folders", { file: path });
@@ -157,7 +164,7 @@ export class DataFolders {
    */
   static async known(disk: Disk, home: string, logger: StorageLogger): Promise<DataFolders> {
     const cluster = await new JsonFile(disk, `${home}/__cluster/cluster.json`, clusterSchema.parse).readOrThrow();
-    const known = await readKnown(disk, home) ?? [];
+    const known = (await knownFile(disk, home).readOrThrow())?.folders ?? [];
     const paths = [home, ...known.map(({ path }) => path)];
     const folders = new DataFolders({ disk, logger, paths, clusterId: cluster?.clusterId ?? "" }, false);
     folders.#known = known;
@@ -211,83 +218,79 @@ export class DataFolders {
   }
 
   /**
-   * Returns a partition's path and the id of its data folder.
+   * Returns a partition's location and path.
    * @param homeDirectory `HOME/<topic>/<n>`
-   * @param freshness `"current"` for a new leader, before it changes any file. That may create an empty file.
-   * @throws {DiskError} `"not-found"` if that folder is unavailable
+   * @throws {DiskError} `"not-found"` if its folder is unavailable @throws {UnknownLocationError}
    */
-  async locate(
+  async locate(homeDirectory: string, topicId: string): Promise<Location & { readonly directory: string }> {
+    const { location } = await this.#find(homeDirectory, topicId);
+    return { ...location, directory: await this.directoryIn(location.folder, homeDirectory, topicId) };
+  }
+
+  /**
+   * Locates a partition for a new leader, and returns the fence of its directory. Restores a lost record.
+   * @param onLocated called before another data folder is touched, which may hang
+   * @throws {FencedError} and the errors of {@link locate}
+   */
+  async acquire(
     homeDirectory: string,
-    topicId: string,
-    freshness: "cached" | "current" = "cached",
-  ): Promise<{ readonly directory: string; readonly folder: string | null }> {
-    if (!this.areSeveral) return { directory: homeDirectory, folder: null };
-    const { disk } = this.options;
-    if (freshness === "current") {
-      // The uncached listing also clears a cached "not found" for the record.
-      const entries = await disk.list(homeDirectory);
-      await fenceTemporaries(disk, homeDirectory, entries.filter(({ name }) => name.includes(LOCATION)));
-    }
-    const record = await this.recordOf(homeDirectory, topicId);
-    if (record === null) return { directory: homeDirectory, folder: null };
-    if (record.from !== undefined && record.epoch !== undefined) {
-      const former = await this.directoryIn(record.from, homeDirectory, topicId);
-      if (await this.#wasTakenOver(former, record.epoch)) return { directory: former, folder: record.from };
-      // The record's writer may have crashed before syncing it.
-      if (freshness === "current") await disk.syncFolder(homeDirectory);
-    }
-    return { directory: await this.directoryIn(record.folder, homeDirectory, topicId), folder: record.folder };
-  }
-
-  /**
-   * Checks that a partition that is being taken over in the home folder is located there. With one data folder,
-   * {@link locate} reads nothing, but other brokers may have been restarted with more.
-   * @param names the current listing of `homeDirectory`
-   * @throws {DiskError}
-   */
-  async assertAtHome(homeDirectory: string, topicId: string, names: ReadonlySet<string>): Promise<void> {
-    if (!names.has(LOCATION)) return;
-    this.#mayLackFolders = true;
-    if ((await this.locate(homeDirectory, topicId)).folder !== null) {
-      throw new DiskError("stale", "take over", homeDirectory);
-    }
-  }
-
-  /**
-   * Reads a partition's location record. Null means the home folder. If it is damaged, the only folder with segments is
-   * the location.
-   * @throws {DiskError}
-   */
-  async recordOf(homeDirectory: string, topicId: string): Promise<Location | null> {
-    const path = `${homeDirectory}/${LOCATION}`;
+    leader: Candidate & { readonly topicId: string },
+    onLocated: (directory: string) => void = () => {},
+  ): Promise<Fence> {
+    const { disk, logger } = this.options;
+    const home = await Fence.acquire(disk, homeDirectory, leader);
+    let isAtHome = false;
     try {
-      return await new JsonFile(this.options.disk, path, locationSchema.parse).readOrThrow();
-    } catch (error) {
-      if (!(error instanceof DamagedFileError)) throw error;
-      const holders: (string | null)[] = await this.#highestEpoch(homeDirectory) >= 0 ? [null] : [];
-      // Folders may have been added since this process started.
-      const listed = await readKnown(this.options.disk, this.home).catch((error) => {
-        if (!(error instanceof DamagedFileError)) throw error;
-      });
-      for (const { id, path } of listed ?? this.#known) {
-        // An unmounted folder must not be mistaken for a folder without segments.
-        await this.isUsable(path);
-        if (await this.#highestEpoch(await this.directoryIn(id, homeDirectory, topicId)) >= 0) holders.push(id);
+      // Other brokers may have been restarted with more folders.
+      this.#mayLackFolders ||= home.entries.some(({ name }) => name === LOCATION);
+      const { location, isRebuilt } = await this.#find(homeDirectory, leader.topicId);
+      if (isRebuilt) {
+        logger.warn("restoring the location record of a partition", { folder: homeDirectory });
+        await this.record(home, homeDirectory, location);
       }
-      // Two copies mean an unfinished move. With none, the partition may be in a folder unknown to this process.
-      if (holders.length !== 1) throw new DiskError("io", "locate partition", path, { cause: error });
-      return { folder: holders[0] };
+      // The record's writer may have crashed before syncing it.
+      if (location.from !== undefined) await home.sync();
+      isAtHome = location.folder === null;
+      if (isAtHome) return home;
+      const directory = await this.directoryIn(location.folder, homeDirectory, leader.topicId);
+      onLocated(directory);
+      return await Fence.acquire(disk, directory, { ...leader, verify: () => home.check().then(() => true) });
+    } finally {
+      if (!isAtHome) await home.release();
     }
   }
 
-  /** Writes a partition's location record durably. `renamer` puts it into place. @throws {DiskError} */
-  async record(homeDirectory: string, location: Location, renamer?: Pick<Disk, "rename">): Promise<void> {
-    await replaceFiles(
-      this.options.disk,
-      new JsonFile(this.options.disk, `${homeDirectory}/${LOCATION}`, locationSchema.parse).replacements(location),
-      undefined,
-      renamer,
-    );
+  /** Writes a partition's location record durably. @throws {DiskError} */
+  record(fence: Replacer, homeDirectory: string, location: Location): Promise<void> {
+    return this.#recordFile(homeDirectory).write(fence, location);
+  }
+
+  #recordFile(homeDirectory: string): JsonFile<Location> {
+    return new JsonFile(this.options.disk, `${homeDirectory}/${LOCATION}`, (json) => locationSchema.parse(json));
+  }
+
+  /** Reads a partition's location record, or else looks for its segments. */
+  async #find(homeDirectory: string, topicId: string): Promise<{ location: Location; isRebuilt: boolean }> {
+    const atHome = { location: { folder: null }, isRebuilt: false };
+    if (!this.areSeveral) return atHome;
+    const file = this.#recordFile(homeDirectory);
+    const record = await file.read();
+    if (record.kind === "present") return { location: record.value, isRebuilt: false };
+    // A partition from before the second folder has no record, and must not depend on folders that were given up.
+    const isMissing = record.kind === "missing";
+    const holders: (string | null)[] = await this.#hasSegments(homeDirectory) ? [null] : [];
+    if (isMissing && holders.length > 0) return atHome;
+    // Folders may have been added since this process started.
+    const known = (await knownFile(this.options.disk, this.home).read()).value?.folders ?? this.#known;
+    for (const { id, path } of known.filter(({ path }) => !isMissing || this.paths.includes(path))) {
+      // An unmounted folder must not be mistaken for a folder without segments.
+      await this.isUsable(path);
+      if (await this.#hasSegments(await this.directoryIn(id, homeDirectory, topicId))) holders.push(id);
+    }
+    if (isMissing && holders.length === 0) return atHome;
+    // Two copies mean an unfinished move. With none, the partition may be in a folder unknown to this process.
+    if (holders.length !== 1) throw new UnknownLocationError(file.path, holders);
+    return { location: { folder: holders[0] }, isRebuilt: true };
   }
 
   /** Chooses folders for `count` new partitions: by most free space, then by fewest partitions placed. */
@@ -323,7 +326,8 @@ export class DataFolders {
     if (!this.areSeveral && !await exists(disk, `${this.home}/${LIST}`)) return;
     const folders = new Set<string>();
     for (const directory of directories) {
-      const record = await this.recordOf(directory, topicId);
+      const { kind, value: record } = await this.#recordFile(directory).read();
+      if (kind === "damaged") { for (const { id } of this.#known) folders.add(id); }
       for (const id of [record?.folder, record?.from]) if (typeof id === "string") folders.add(id);
     }
     const remove = (path: string) => disk.remove(`${path}/${topicId}`, { recursive: true });
@@ -394,30 +398,14 @@ export class DataFolders {
     }
   }
 
-  /** Returns whether a leader after `epoch` has used `directory`. A cached listing may lack its segment, but not its manifest. */
-  async #wasTakenOver(directory: string, epoch: number): Promise<boolean> {
-    if (await this.#highestEpoch(directory) > epoch) return true;
-    const manifest = await readManifest(this.options.disk, directory);
-    return manifest.kind === "present" && manifest.value.epoch > epoch;
-  }
-
-  /** Returns the highest epoch among the segments in `directory`; -1 for none. */
-  async #highestEpoch(directory: string): Promise<number> {
-    try {
-      const names = (await this.options.disk.list(directory)).map(({ name }) =>
-        parseSegmentFileName(name)?.epoch ?? -1
-      );
-      return names.reduce((highest, epoch) => Math.max(highest, epoch), -1);
-    } catch (error) {
-      if (error instanceof DiskError && error.kind === "not-found") return -1;
-      throw error;
-    }
+  async #hasSegments(directory: string): Promise<boolean> {
+    return (await listIfExists(this.options.disk, directory)).some(({ name }) => parseSegmentFileName(name) !== null);
   }
 }
 
-/** Reads the additional folders that were ever used; undefined without the file. @throws {DiskError} @throws {DamagedFileError} */
-async function readKnown(disk: Disk, home: string) {
-  return (await new JsonFile(disk, `${home}/${LIST}`, knownSchema.parse).readOrThrow())?.folders;
+/** The additional folders that were ever used. */
+function knownFile(disk: Disk, home: string) {
+  return new JsonFile(disk, `${home}/${LIST}`, knownSchema.parse);
 }
 
 /** Derives the id of a folder that is used for the first time. */

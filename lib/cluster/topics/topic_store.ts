@@ -27,14 +27,16 @@ import { KEEP_RECORDS, overridesToJson } from "../../config/topic_config.ts";
 import { parseSegmentFileName } from "../../partition_state.ts";
 import type { StorageLogger } from "../../storage/log/log_state.ts";
 import { MAX_NAME_BYTES, replaceFiles, writeSynced } from "../../volume/disk/atomic_replace.ts";
-import { type Disk, DiskError, type Entry, ignoreDiskError, isHung } from "../../volume/disk/disk.ts";
+import { type Disk, DiskError, type Entry, ignoreDiskError, ignoreGone, isHung } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
 import { type ChangeLock, DELETED_FOLDER, type Fence } from "../../volume/state/change_lock.ts";
 import { type DataFolders, LOCATION } from "./data_folders.ts";
 import { collisionKey, isInternalTopic } from "./topic_name.ts";
-import { DamagedFileError, JsonFile } from "../../volume/disk/json_file.ts";
+import { DamagedFileError, JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 import { restoreCopies } from "../../volume/state/state_file.ts";
 import { Witness } from "../../volume/state/witness.ts";
+import { LEADER_ROLE } from "../../storage/takeover/takeover.ts";
+import { Fence as FolderFence } from "../../volume/fence.ts";
 
 /** A topic's overrides in their JSON form. */
 export type StoredConfig = Readonly<Record<string, unknown>>;
@@ -154,11 +156,33 @@ export class FolderTopicStore {
         await disk.syncFolder(staging);
       });
       return await commit(async (fence) => {
+        await this.#deposeFormerLeaders(name);
         await fence.rename(staging, `${dataFolder}/${name}`, topicId);
         onMoved();
         await this.#syncs.run(dataFolder);
       });
     });
+  }
+
+  /**
+   * Revokes the fences in deleted topics of this name. A rename looks up its two paths one after the other, so a leader
+   * that hangs in between could otherwise move a file into the next topic.
+   */
+  async #deposeFormerLeaders(name: string): Promise<void> {
+    const { disk, dataFolder } = this.#options;
+    const deleted = `${dataFolder}/${DELETED_FOLDER}`;
+    for (const { name: aside } of await this.#listings.run(deleted)) {
+      if (aside.toLowerCase() !== asideName({ name, topicId: aside.slice(-UUID_LENGTH) }).toLowerCase()) continue;
+      const folder = `${deleted}/${aside}`;
+      // Without the id, a broker whose cached name still leads here cannot acquire another fence.
+      for (const path of idFile(disk, folder).paths) await disk.remove(path).catch(ignoreGone);
+      const partitions = partitionsOf(await disk.list(folder).catch(ignoreGone) ?? []);
+      await mapLimited(
+        partitions,
+        SCANNED_AT_ONCE,
+        (index) => FolderFence.revoke(disk, `${folder}/${index}`, LEADER_ROLE),
+      );
+    }
   }
 
   /**
@@ -207,7 +231,14 @@ export class FolderTopicStore {
   }
 
   /** Returns whether the topic of this name still has this id. */
-  async isPresent({ name, topicId }: TopicIdentity): Promise<boolean> {
+  async isPresent(topic: TopicIdentity): Promise<boolean> {
+    if (await this.#hasId(topic).catch(ignoreGone)) return true;
+    // A cached name may still lead into the folder of a deleted topic. A listing drops that name.
+    await this.#listings.run(this.#options.dataFolder).catch(ignoreGone);
+    return await this.#hasId(topic);
+  }
+
+  async #hasId({ name, topicId }: TopicIdentity): Promise<boolean> {
     const id = await this.#ids.run(`${this.#options.dataFolder}/${name}`);
     if (id.kind === "missing") return false;
     return (id.kind === "damaged" ? await this.#assignedId(name) : id.value.topicId) === topicId;
@@ -220,9 +251,9 @@ export class FolderTopicStore {
       const path = `${staging}/${partition}`;
       // No parents: a sweep whose clock is ahead may have removed the staging folder, which must not return empty.
       await disk.makeFolder(path, { parents: false });
-      if (directories[at] == null) continue;
-      await folders!.makeDirectory(directories[at], path, topicId);
-      await folders!.record(path, { folder: directories[at] });
+      if (!folders?.areSeveral) continue;
+      if (directories[at] !== null) await folders.makeDirectory(directories[at], path, topicId);
+      await folders.record(unfenced(disk), path, { folder: directories[at] });
     }
   }
 
@@ -276,7 +307,7 @@ export class FolderTopicStore {
       await disk.makeFolder(deleted);
       // A deletion must also work on a full volume. Without a tombstone, offsets remain until they expire.
       await this.#tombstoneOf(topic).record().catch(ignoreDiskError);
-      await fence.rename(folder, aside, topic.topicId);
+      await fence.rename(folder, aside, asideName(topic));
     } catch (error) {
       if (!(error instanceof DiskError) || error.kind !== "not-found") throw error;
       return;
@@ -478,7 +509,8 @@ function isTopicFolderName(name: string): boolean {
 
 /** Returns a topic's folder name in `.deleted`: as much of its name as fits, plus its id. */
 function asideName({ name, topicId }: TopicIdentity): string {
-  return `${name.slice(0, MAX_NAME_BYTES - 1 - topicId.length)}-${topicId}`;
+  // A leading dot could make the name look like that of a staging folder.
+  return `${name.replace(/^\./, "_").slice(0, MAX_NAME_BYTES - 1 - topicId.length)}-${topicId}`;
 }
 
 function lockKey(name: string): string {

@@ -6,7 +6,7 @@
  * Segments are not removed while they are being read.
  */
 
-import type { Disk, FileHandle } from "../../volume/disk/disk.ts";
+import type { FileHandle } from "../../volume/disk/disk.ts";
 import type { AbortedTransaction } from "../segment/aborted_transactions.ts";
 import { BufferPool } from "../segment/buffer_pool.ts";
 import { BatchCleaner, type LastOfProducer } from "./batch_cleaner.ts";
@@ -17,6 +17,7 @@ import { readBatches } from "./cleaner_reader.ts";
 import { CleanedTransactions } from "./cleaner_transactions.ts";
 import { KeyOffsets } from "./key_offsets.ts";
 import { LastRecords } from "./last_records.ts";
+import type { TemporaryPath, UnfencedDisk } from "../../volume/fence.ts";
 
 /** Parameters of a pass. */
 export interface CleaningPlan {
@@ -59,15 +60,15 @@ export interface CleaningTask {
    * Writes the retained records of `group` to a new file at `path`. On failure, or if nothing changed, the caller must
    * remove the file. Otherwise it must call {@link finish}.
    */
-  write(group: readonly SealedSegment[], path: string): Promise<CleanedGroup>;
+  write(group: readonly SealedSegment[], path: TemporaryPath): Promise<CleanedGroup>;
   /** Syncs and closes a written file. May run concurrently with the next {@link write}. */
-  finish(path: string): Promise<void>;
+  finish(path: TemporaryPath): Promise<void>;
   findings(): Promise<CleaningFindings>;
 }
 
 /** Dependencies of a task. */
 export interface CleaningParts {
-  readonly disk: Disk;
+  readonly disk: UnfencedDisk;
   /** Called after each wait. Throws to abort the pass. */
   throwIfAborted(): void;
 }
@@ -129,7 +130,7 @@ export class InlineCleaningTask implements CleaningTask {
     return this.#collector.fullAt;
   }
 
-  async write(group: readonly SealedSegment[], path: string): Promise<CleanedGroup> {
+  async write(group: readonly SealedSegment[], path: TemporaryPath): Promise<CleanedGroup> {
     const { indexIntervalBytes } = this.#plan;
     const cleaner = this.#cleaner ??= this.#createCleaner();
     const options = { ...this.#reading(), disk: this.#parts.disk, cleaner, indexIntervalBytes };
@@ -138,7 +139,7 @@ export class InlineCleaningTask implements CleaningTask {
     return cleaned;
   }
 
-  async finish(path: string): Promise<void> {
+  async finish(path: TemporaryPath): Promise<void> {
     const file = this.#unfinished.get(path);
     // The thread that wrote the file has ended, so a sync can no longer prove that its writes succeeded.
     if (file === undefined) throw new CleaningInterrupted("the cleaned file is no longer open");

@@ -1,16 +1,16 @@
-/** Loads the aborted transactions of a segment, from its `.txnindex` or, if that is damaged, from the log. */
+/** Loads the aborted transactions of a segment, from its `.txnindex` or, if that is damaged or lost, from the log. */
 
 import { baseOffset, isControl, isTransactional, producerId, sizeInBytes } from "../../protocol/records/batch.ts";
 import { readEndTransactionMarker } from "../../protocol/records/control.ts";
 import { readIfExists } from "../../volume/disk/atomic_replace.ts";
-import { type Disk, DiskError } from "../../volume/disk/disk.ts";
+import { DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { AbortedTransactions } from "./aborted_transactions.ts";
 import { scanPastDamage } from "./batch_scan.ts";
 import type { Segment } from "./segment.ts";
 
 /** The log that a segment is part of. */
 export interface AbortedSource {
-  readonly disk: Disk;
+  readonly disk: ReadOnlyDisk;
   readonly segments: readonly Segment[];
   /** The caller finds the markers from this offset on itself. */
   readonly replayedFrom?: number;
@@ -25,7 +25,7 @@ export interface AbortedSource {
 export async function loadAborted(source: AbortedSource, segment: Segment): Promise<boolean> {
   const segments = source.segments.filter((one) => one.baseOffset < segment.baseOffset).concat(segment);
   const bytes = await readIfExists(source.disk, segment.abortedPath);
-  // The file existed at the takeover, so a missing file is damage unless the segment is being removed.
+  // The takeover has seen the file, or the snapshot lists it, so only a segment being removed may lack it.
   const isRemoved = bytes === null && segment.isEnding;
   const saved = isRemoved ? new AbortedTransactions() : bytes && AbortedTransactions.decode(bytes);
   const aborted = saved ?? await findAborted(source, segments);

@@ -132,3 +132,13 @@ export function ignoreNotFound(error: unknown): void {
 export function isHung(error: unknown): boolean {
   return error instanceof DiskError && error.kind === "hung";
 }
+
+/** Returns whether a file or folder is missing. NFS calls one `"stale"` that another machine has removed. */
+export function isGone(error: unknown): boolean {
+  return error instanceof DiskError && (error.kind === "not-found" || error.kind === "stale");
+}
+
+/** A `catch` handler for a file or folder that another machine may have removed. Rethrows every other error. */
+export function ignoreGone(error: unknown): void {
+  if (!isGone(error)) throw error;
+}

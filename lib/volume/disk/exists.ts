@@ -1,9 +1,9 @@
 /** Tests for a file or folder without opening it. */
 
-import { type Disk, DiskError } from "./disk.ts";
+import { DiskError, type ReadOnlyDisk } from "./disk.ts";
 
 /** Returns whether anything is at `path`. @throws {DiskError} */
-export async function exists(disk: Disk, path: string): Promise<boolean> {
+export async function exists(disk: ReadOnlyDisk, path: string): Promise<boolean> {
   try {
     await disk.stat(path);
     return true;

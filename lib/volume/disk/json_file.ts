@@ -29,6 +29,11 @@ export function unfenced(disk: Disk): Replacer {
   return { replace: (files) => replaceFiles(disk, files) };
 }
 
+/** Returns the bytes of a compact file, for a value that is captured now and written later. */
+export function compactJson(value: object): Uint8Array {
+  return withChecksum([encoder.encode(JSON.stringify(value).slice(0, -1))]);
+}
+
 /** A file exists, but its content is invalid. */
 export class DamagedFileError extends Error {
   override readonly name = "DamagedFileError";

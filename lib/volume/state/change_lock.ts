@@ -13,7 +13,7 @@ import { KeyedMutex } from "../../base/async/mutex.ts";
 import { type Clock, finishesWithin, type Random, sleep, type Timer } from "../../base/clock.ts";
 import { ErrorCode, type Refusal, refuse } from "../../base/errors.ts";
 import type { Logger } from "../../base/observability/logger.ts";
-import { type Disk, DiskError, type Entry, ignoreDiskError } from "../disk/disk.ts";
+import { type Disk, DiskError, type Entry, ignoreDiskError, isGone } from "../disk/disk.ts";
 import { OwnerFolder } from "../fence.ts";
 import type { Replacer } from "../disk/json_file.ts";
 import { replaceFiles } from "../disk/atomic_replace.ts";
@@ -46,10 +46,10 @@ export function refusalOfChange(error: unknown): Refusal {
 export interface Fence extends Replacer {
   /**
    * Like {@link Disk.rename}, but only while the lock is held. If it is interrupted, `from` may end up in
-   * {@link DELETED_FOLDER}, under a name that ends with `label`.
+   * {@link DELETED_FOLDER}, under the unique name `transitName`.
    * @throws {ChangeTimeoutError} @throws {DiskError}
    */
-  rename(from: string, to: string, label?: string): Promise<void>;
+  rename(from: string, to: string, transitName?: string): Promise<void>;
   /** Lists the data folder, with all changes made before the lock was acquired. @throws {DiskError} */
   listDataFolder(): Promise<readonly Entry[]>;
 }
@@ -231,13 +231,13 @@ export class ChangeLock {
         return replaceFiles(disk, files, undefined, this);
       },
       listDataFolder: () => claim.listing ??= disk.list(dataFolder),
-      async rename(from, to, label = "") {
+      async rename(from, to, transitName = random.uuid()) {
         if (clock.monotonicMs() > deadlineMs) throw new ChangeTimeoutError(claim.path);
         deadlineMs = Infinity;
         try {
-          await new OwnerFolder(disk, claim.path).move(from, to, `${random.uuid()}${label}`);
+          await new OwnerFolder(disk, claim.path).move(from, to, transitName);
         } catch (error) {
-          throw isMissing(error) ? new ChangeTimeoutError(claim.path) : error;
+          throw isGone(error) ? new ChangeTimeoutError(claim.path) : error;
         }
         claim.renames++;
       },
@@ -252,8 +252,4 @@ export class ChangeLock {
 
 function claimsOf(entries: readonly Entry[]): string[] {
   return entries.filter(({ isFolder }) => isFolder).map(({ name }) => name);
-}
-
-function isMissing(error: unknown): boolean {
-  return error instanceof DiskError && (error.kind === "not-found" || error.kind === "stale");
 }

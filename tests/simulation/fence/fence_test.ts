@@ -7,7 +7,8 @@ import { exists } from "../../../lib/volume/disk/exists.ts";
 import { Fence, FencedError } from "../../../lib/volume/fence.ts";
 import { SeededRandom } from "../machine/seeded_random.ts";
 import { SimulatedDisk } from "../machine/simulated_disk.ts";
-import { assertFenced, isOwnerName } from "./late_owner.ts";
+import { assertFenced } from "./late_owner.ts";
+import { isOwnerName } from "../../support/volumes/fenced_names.ts";
 
 const files = (...names: string[]) => names.map((name) => ({ path: `/t/${name}`, bytes: Uint8Array.of(1) }));
 

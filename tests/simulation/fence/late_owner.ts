@@ -13,6 +13,7 @@ import { SimulatedClock } from "../machine/simulated_clock.ts";
 import { SimulatedDisk } from "../machine/simulated_disk.ts";
 import { type FolderNode, Volume } from "../machine/simulated_volume.ts";
 import { whenSettled } from "../../../lib/base/clock.ts";
+import { isOwnerName } from "../../support/volumes/fenced_names.ts";
 
 /** Two machines on one empty volume. Time passes only while a part of the race waits for it. */
 export interface Machines {
@@ -92,8 +93,4 @@ function* visibleFiles(folder: FolderNode, race: Race, prefix = ""): Iterable<[s
     if (node.kind === "folder") yield* visibleFiles(node, race, path);
     else yield [path, `${node.identity} ${Buffer.from(node.bytes).toString("latin1")}`];
   }
-}
-
-export function isOwnerName(name: string): boolean {
-  return name.startsWith(".owner.");
 }

@@ -1,7 +1,8 @@
 /** Disks that keep a promise less than they should: for proving that the simulation notices. */
 
 import type { Disk, Entry, FileHandle, FileStat, OpenMode } from "../../../lib/volume/disk/disk.ts";
-import { parseSegmentFileName, segmentStem } from "../../../lib/partition_state.ts";
+import { isTemporaryName } from "../../../lib/partition_state.ts";
+import { isOwnerName } from "../../support/volumes/fenced_names.ts";
 
 /** Passes everything on; the base of the others. */
 export class DiskWrapper implements Disk {
@@ -66,43 +67,6 @@ function withoutSync(handle: FileHandle): FileHandle {
   };
 }
 
-/** Storage that does not look at the epochs in segment names: all of them seem to be of epoch 0. */
-export class WithoutEpochs extends DiskWrapper {
-  /** Names as they are shown, and as they are. */
-  readonly #stored = new Map<string, string>();
-
-  override async list(path: string): Promise<Entry[]> {
-    const shown = new Map<string, Entry>();
-    for (const entry of await super.list(path)) {
-      const segment = parseSegmentFileName(entry.name);
-      const name = segment === null ? entry.name : `${segmentStem(0, segment.baseOffset)}.${segment.suffix}`;
-      this.#stored.set(`${path}/${name}`, `${path}/${entry.name}`);
-      shown.set(name, { ...entry, name });
-    }
-    return [...shown.values()];
-  }
-
-  override open(path: string, mode: OpenMode): Promise<FileHandle> {
-    return super.open(this.#real(path, mode), mode);
-  }
-  override stat(path: string): Promise<FileStat> {
-    return super.stat(this.#real(path));
-  }
-  override readFile(path: string): Promise<Uint8Array> {
-    return super.readFile(this.#real(path));
-  }
-  override rename(from: string, to: string): Promise<void> {
-    return super.rename(this.#real(from), to);
-  }
-  override remove(path: string, options?: { recursive?: boolean }): Promise<void> {
-    return super.remove(this.#real(path), options);
-  }
-
-  #real(path: string, mode: OpenMode = "read"): string {
-    return mode.startsWith("create") ? path : this.#stored.get(path) ?? path;
-  }
-}
-
 /** Waits before each asynchronous call for what the test wants: a process that is held up anywhere. */
 export class HeldUpDisk extends DiskWrapper {
   #calls = 0;
@@ -138,5 +102,20 @@ export class HeldUpDisk extends DiskWrapper {
   override async syncFolder(path: string): Promise<void> {
     await this.before(++this.#calls);
     await super.syncFolder(path);
+  }
+}
+
+/** Storage that deposes nobody: it sees no owner folder but its own, and no temporary file. */
+export class WithoutFence extends DiskWrapper {
+  #own = "";
+
+  override makeFolder(path: string, options?: { parents?: boolean }): Promise<void> {
+    return super.makeFolder(this.#own = path, options);
+  }
+
+  override async list(path: string): Promise<Entry[]> {
+    return (await super.list(path)).filter(({ name }) =>
+      this.#own.endsWith(name) || !(isOwnerName(name) || isTemporaryName(name))
+    );
   }
 }

@@ -9,6 +9,7 @@
 import type { Clock, Timer } from "../../../lib/base/clock.ts";
 import type { Disk, Entry, FileHandle, FileStat, OpenMode } from "../../../lib/volume/disk/disk.ts";
 import { CachingDisk } from "./caching_disk.ts";
+import { isFencedRemoval } from "../../support/volumes/fenced_names.ts";
 
 export interface GateOptions {
   /** How long names and attributes are cached, in ms; see {@link CachingDisk}. */
@@ -171,7 +172,10 @@ class GatedDisk implements Disk {
     return this.gate.through(() => this.disk.makeFolder(path, options));
   }
   rename(from: string, to: string): Promise<void> {
-    return this.gate.through(() => this.disk.rename(from, to));
+    return this.gate.through(async () => {
+      if (isFencedRemoval(to)) await this.gate.removing(from);
+      await this.disk.rename(from, to);
+    });
   }
   remove(path: string, options?: { recursive?: boolean }): Promise<void> {
     return this.gate.through(async () => {

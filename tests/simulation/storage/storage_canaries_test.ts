@@ -1,7 +1,7 @@
 /** The schedules of `storage_schedule.ts` can be replayed, and they catch brokers that are broken on purpose. */
 
 import assert from "node:assert/strict";
-import { WithoutEpochs, WithoutFileSync, WithoutFolderSync } from "../machine/flawed_disk.ts";
+import { WithoutFence, WithoutFileSync, WithoutFolderSync } from "../machine/flawed_disk.ts";
 import { runSchedule } from "./storage_schedule.ts";
 import type { Flaws } from "./storage_world.ts";
 
@@ -17,7 +17,7 @@ const flawed: Readonly<Record<string, Flaws>> = {
   "that does not sync files": { wrapDisk: (disk) => new WithoutFileSync(disk) },
   "that acknowledges before the sync": { acknowledgesBeforeSync: true },
   "that acknowledges after its session": { acknowledgesAfterSession: true },
-  "that does not look at epochs": { wrapDisk: (disk) => new WithoutEpochs(disk) },
+  "that does not fence": { wrapDisk: (disk) => new WithoutFence(disk) },
 };
 
 for (const [flaw, flaws] of Object.entries(flawed)) {

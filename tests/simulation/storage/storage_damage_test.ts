@@ -153,8 +153,7 @@ seeded("A flipped bit anywhere in a segment costs at most its batch, and never s
   await world.fill({ killed: 0 });
   const { first, end } = await world.flip(world.random.pick([27, Infinity]));
   const log = await world.takeOver();
-  const isCut = end === world.model.length && log.report.damages.length > 0;
-  assert.equal(log.logEndOffset, isCut ? first : world.model.length);
+  assert.equal(log.logEndOffset, world.model.length);
   assert.deepEqual((await world.unreadable(log)).filter((offset) => offset < first || offset >= end), []);
   await log.relinquish();
 });

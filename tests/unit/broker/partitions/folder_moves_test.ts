@@ -151,18 +151,6 @@ for (const use of ["opens", "moves"]) {
   });
 }
 
-Deno.test("A late location record is ignored, though the cached listing lacks the next leader's segment", async () => {
-  await world(async ({ root, partitions, folders, lead }, remote) => {
-    const home = `${root}/base/t/0`;
-    await appendTo(lead(1));
-    await remote.disk.list(home);
-    await partitions.relinquishAll();
-    await appendTo(lead(2));
-    await folders.record(home, { folder: await folders.idOf(`${root}/other`), epoch: 1, from: null });
-    assert.equal(await remote.leadershipOf(0), home);
-  });
-});
-
 Deno.test("A broker that lacks a data folder starts no second log for a partition in it", async () => {
   await world(async ({ root, partitions, lead, moveTo }, _, early) => {
     await appendTo(lead(1));
@@ -183,7 +171,7 @@ Deno.test("A broker that lacks a data folder starts no second log for a partitio
 Deno.test("A broker that lacks a data folder does not take a leftover for a partition with a damaged record", async () => {
   await world(async ({ root, disk, partitions, lead, moveTo }, _, early) => {
     await appendTo(lead(1));
-    disk.hook = failing("makeFolder", /base.*\.move\./);
+    disk.hook = failing("remove", /base.*\.log$/);
     await appendTo(await moveTo("other"));
     await partitions.relinquishAll();
     await Deno.writeTextFile(`${root}/base/t/0/${LOCATION}`, "");
@@ -191,13 +179,15 @@ Deno.test("A broker that lacks a data folder does not take a leftover for a part
   });
 });
 
-Deno.test("A move frees a folder that has no room left at all", async () => {
+Deno.test("An old copy that cannot be fenced stays until the next move", async () => {
   await world(async ({ root, disk, lead, moveTo }) => {
     await appendTo(lead(1));
     await moveTo("other");
     disk.hook = failing("makeFolder", /other/, "no-space");
-    await moveTo("base");
-    assert.deepEqual(await disk.list(`${root}/other/${ID}/0`), []);
+    await appendTo(await moveTo("base"));
+    assert.ok(await exists(disk, `${root}/other/${ID}/0/${segmentStem(1, 0)}.log`));
+    disk.hook = () => {};
+    assert.equal((await logOf(await moveTo("other"))).logEndOffset, 2);
   });
 });
 
@@ -289,27 +279,27 @@ Deno.test("A partition that is being written to is closed only for the copy of i
     const partition = lead(1);
     for (let count = 0; count < 10; count++) await appendTo(partition, new Uint8Array(500_000));
     const copiedBytes = () =>
-      [...disk.bytesWritten].reduce((sum, [path, bytes]) => path.includes("/.move.") ? sum + bytes : sum, 0);
+      [...disk.bytesWritten].reduce((sum, [path, bytes]) => path.includes("/other/") ? sum + bytes : sum, 0);
     disk.hook = async (operation, path) => {
-      if (operation === "sync" && path.includes("/.move.") && partition.state === "leading") await appendTo(partition);
+      if (operation === "sync" && path.includes("/other/") && partition.state === "leading") await appendTo(partition);
     };
     await moveTo("other");
     assert.ok(copiedBytes() < 6_000_000, `${copiedBytes()} bytes were copied`);
   });
 });
 
-for (const [operation, outcome] of [["makeFolder", "is"], ["syncFolder", "is not"]]) {
-  Deno.test(`After a move whose ${operation} failed, a partition ${outcome} served without its former folder`, async () => {
+for (const operation of ["remove", "syncFolder"]) {
+  Deno.test(`After a move whose ${operation} failed, a partition is served without its former folder`, async () => {
     await world(async ({ root, disk, partitions, lead, moveTo }, _, early) => {
       await appendTo(lead(1));
       await moveTo("other");
-      disk.hook = operation === "makeFolder"
-        ? failing(operation, /other.*\.move\./)
+      disk.hook = operation === "remove"
+        ? failing(operation, /other.*\.log$/)
         : once("rename", /location/, () => Promise.resolve(disk.hook = failing(operation, /t\/0$/)));
       await moveTo("base");
       await partitions.relinquishAll();
       assert.ok(await exists(disk, `${root}/other/${ID}/0`));
-      assert.equal((await logOf(early.lead(2)))?.logEndOffset, outcome === "is" ? 1 : undefined);
+      assert.equal((await logOf(early.lead(2)))?.logEndOffset, 1);
     });
   });
 }
@@ -351,7 +341,7 @@ Deno.test("A move stops at the reserve or the quota of its target, and takes its
     }
     for (const isQuota of [false, true]) {
       space.roomBytes = isQuota ? Infinity : 25_000;
-      if (isQuota) disk.hook = failing("write", /other\/.*2\.log$/, "no-space");
+      if (isQuota) disk.hook = failing("write", /other\/.*2\.log\./, "no-space");
       await tryMove("other");
       assert.equal(await leadershipOf(0), `${root}/base/t/0`);
       assert.deepEqual([...Deno.readDirSync(`${root}/other/${ID}/0`)], []);
@@ -380,10 +370,12 @@ for (
   Deno.test(`A move that hangs in ${step} lets the partition go on, and does no harm when it wakes up`, async () => {
     await world(async ({ root, disk, hung, lead, moveTo, leadershipOf, partitions }) => {
       await appendTo(lead(1));
-      if (target === "base") await moveTo("other");
+      if (target === "base") await logOf(await moveTo("other"));
       const [sick, wakes] = [`${root}/other/${ID}/0`, Promise.withResolvers<void>()];
       disk.hook = (name, path) =>
-        name === operation && path.startsWith(sick) ? (hung.add(sick), wakes.promise) : undefined;
+        name === operation && path.startsWith(sick) && partitions.get("t", 0)?.state === "closed"
+          ? (hung.add(sick), wakes.promise)
+          : undefined;
       try {
         await appendTo(await moveTo(target));
       } finally {
@@ -407,7 +399,9 @@ for (const flaw of ["an empty listing", "coarse times"]) {
       let [isCopied, wasEmpty] = [false, flaw === "coarse times"];
       disk.stat = async (path) => ({ ...await stat(path), modifiedMs: 0 });
       disk.list = (path) =>
-        isCopied && !wasEmpty && path === `${root}/base/t/0` ? (wasEmpty = true, Promise.resolve([])) : list(path);
+        partitions.get("t", 0)?.state === "closed" && !wasEmpty && path === `${root}/base/t/0`
+          ? (wasEmpty = true, Promise.resolve([]))
+          : list(path);
       disk.hook = async (operation, path) => {
         if (operation !== "rename" || path !== `${root}/other/${ID}/0/manifest.json` || isCopied) return;
         isCopied = true;

@@ -55,6 +55,7 @@ Deno.test("What a crashed leader left is read as recovering; a volume that refus
   const log = await partitions.lead("a", 0, "/data/a/0", 1).log();
   assert.ok(typeof log === "object");
   log.append(buildBatch({ timestamp: 1, records: [{ value: "x" }] }), clock.wallMs());
+  await log.flush();
   const noted: string[] = [];
   const record = states.record.bind(states);
   states.record = (topic, index, state, why) => {

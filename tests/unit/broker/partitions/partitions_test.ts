@@ -96,7 +96,7 @@ Deno.test("Who asks for a partition that takes long to open is told to come back
 Deno.test("A failed takeover is reported, refused for a while without touching the volume, and tried again", async () => {
   await withPartitions(async (world) => {
     const partition = world.lead(0);
-    world.hooked.hook = failing("open-create", /\.log$/);
+    world.hooked.hook = failing("open-create", /\.log\./);
     assert.equal(await partition.log(), ErrorCode.KAFKA_STORAGE_ERROR);
     assert.equal(partition.state, "unopened");
     assert.deepEqual(world.stalled, [partition]);
@@ -113,7 +113,7 @@ Deno.test("A failed takeover is reported, refused for a while without touching t
 Deno.test("A partition that has given its epoch back is not opened under it, since another broker may lead it", async () => {
   await withPartitions(async (world) => {
     const partition = world.lead(0);
-    world.hooked.hook = failing("open-create", /\.log$/);
+    world.hooked.hook = failing("open-create", /\.log\./);
     await partition.log();
     new StallBackoff(world.clock, { release: () => Promise.resolve() }).stalled(partition, () => true);
     world.hooked.hook = () => {};
@@ -212,9 +212,9 @@ Deno.test("Nothing is opened while this broker may not lead, or where the topic 
     assert.deepEqual(world.hooked.operations, []);
     mayLead = true;
     present = false;
-    const other = world.partitions.lead("t", 1, `${world.folder}/1`, 1, "some-id");
+    const other = world.partitions.lead("t", 1, world.lead(1).folder, 1, "some-id");
     assert.equal(await other.log(), ErrorCode.NOT_LEADER_OR_FOLLOWER);
-    assert.deepEqual(world.hooked.operations, []);
+    assert.deepEqual([...Deno.readDirSync(other.folder)], []);
     present = true;
     await opened(partition);
     mayLead = false;
@@ -223,18 +223,13 @@ Deno.test("Nothing is opened while this broker may not lead, or where the topic 
 });
 
 Deno.test("A partition that is closed at the very end of its takeover hands out no log", async () => {
-  let checks = 0;
-  let close = () => {};
-  const isPresent = () => {
-    if (++checks === 2) close();
-    return Promise.resolve(true);
-  };
   await withPartitions(async (world) => {
-    const partition = world.partitions.lead("t", 0, world.lead(0).folder, 1, "some-id");
-    close = () => void partition.abandon();
+    const partition = world.lead(0);
+    world.hooked.hook = (operation) => {
+      if (operation === "syncFolder") void partition.abandon();
+    };
     assert.equal(await partition.log(), ErrorCode.NOT_LEADER_OR_FOLLOWER);
-    assert.equal(checks, 2);
-  }, { isPresent });
+  });
 });
 
 Deno.test("Who watches is told when records become readable and when the partition closes", async () => {
@@ -403,8 +398,7 @@ async function hangsHarmlessly(epoch: number, hungAt: number, isIdLost: boolean)
     await Deno.mkdir(folder);
     hooked.hook = (operation, path) => {
       clock.advance(300);
-      // A removal cannot be fenced; see docs/limits.md.
-      if (isIdLost ? operation === "open-create" : operation !== "remove") return pass(`${operation} ${path}`);
+      if (!isIdLost || operation === "open-create") return pass(`${operation} ${path}`);
     };
     const life = lifeOf(partitions.lead("t", 0, folder, epoch, topicId));
     const operation = await Promise.race([hung.promise, life]);
@@ -417,7 +411,8 @@ async function hangsHarmlessly(epoch: number, hungAt: number, isIdLost: boolean)
     const next = new World(root, {}).partitions;
     await produce(await opened(next.lead("t", 0, folder, 0)), batchOf(10));
     await next.abandonAll();
-    const files = () => [...Deno.readDirSync(folder)].map(({ name }) => [name, Deno.readFileSync(`${folder}/${name}`)]);
+    const files = () =>
+      [...Deno.readDirSync(folder)].map(({ name, isFile }) => [name, isFile && Deno.readFileSync(`${folder}/${name}`)]);
     const before = files();
     resumed.resolve();
     await life;
@@ -460,7 +455,7 @@ Deno.test("A leader that has not heard of its topic's successor stops acknowledg
     await next.abandonAll();
     clock.advance(1000);
     await assert.rejects(produce(log, batchOf(1)));
-    assert.equal(log.stalled?.kind, "gone");
+    assert.equal(log.stalled?.kind, "superseded");
   }, { isPresent: (_, id) => Promise.resolve(id === topicId) });
 });
 
@@ -483,6 +478,6 @@ Deno.test("A leader that has not heard of its topic's successor does not serve t
     await next.abandonAll();
     clock.advance(1000);
     const outcome = await log.read({ offset: 0, maxBytes: 1000, minOneBatch: true, limit: "highWatermark" });
-    assert.deepEqual(outcome, { kind: "refused", errorCode: ErrorCode.KAFKA_STORAGE_ERROR });
+    assert.deepEqual(outcome, { kind: "refused", errorCode: ErrorCode.NOT_LEADER_OR_FOLLOWER });
   }, { isPresent: (_, id) => Promise.resolve(id === topicId) });
 });

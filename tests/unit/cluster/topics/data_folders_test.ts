@@ -101,7 +101,7 @@ Deno.test("A folder that does not show who it is takes its partitions down, and 
   await world(async ({ root, open, store }) => {
     const first = await open(["base", "x"]);
     await store(first).createTopic({ name: "t", topicId: ID, config: {}, partitions: [0, 1] });
-    const elsewhere = [0, 1].find((index) => existsSync(`${root}/base/t/${index}/${LOCATION}`))!;
+    const elsewhere = [0, 1].find((index) => existsSync(`${root}/x/${ID}/${index}`))!;
     await Deno.rename(`${root}/x`, `${root}/unmounted`);
     await Deno.mkdir(`${root}/x`);
     for (const names of [["base", "x"], ["base"]]) {

@@ -104,6 +104,8 @@ storageTest("An aborted record that its index has lost does not replace the comm
   await first.roll();
   await first.relinquish();
   for (const name of bench.names()) if (name.endsWith(".txnindex")) Deno.removeSync(bench.path(name));
+  // Without this list, the takeover cannot notice the loss.
+  bench.writeJson("producer-state.snapshot", { ...bench.json("producer-state.snapshot"), abortedIn: [] });
   const log = await bench.takeOver(2, compacting);
   assert.equal((await log.clean(options)).kind, "failed");
   await log.clean(options);
@@ -118,7 +120,7 @@ storageTest("An aborted record that its index has lost does not replace the comm
   await repaired.relinquish();
 });
 
-storageTest("A takeover does not cut a segment that a late swap has made longer", async (bench) => {
+storageTest("A late swap cannot make a segment longer while a takeover reads it", async (bench) => {
   const config = { ...compacting, segmentBytes: 2000 };
   const first = await bench.takeOver(1, config);
   for (const key of "abc") await produce(first, batchOf(key, { value: null }));
@@ -140,7 +142,8 @@ storageTest("A takeover does not cut a segment that a late swap has made longer"
     maySwap.resolve();
     await cleaning;
   };
-  await assert.rejects(bench.takeOver(3, config), { kind: "stale" });
+  await (await bench.takeOver(3, config)).relinquish();
+  assert.equal((await cleaning).kind, "interrupted");
   await deposed.abandon();
   const next = await bench.takeOver(4, config);
   assert.deepEqual(await offsetsOf(next), [0, 1, 2]);

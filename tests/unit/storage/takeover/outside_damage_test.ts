@@ -34,23 +34,27 @@ storageTest("A changed producer snapshot opens no transaction", async (bench) =>
   await next.relinquish();
 });
 
-storageTest("A lost last segment is reported, and is not removed if it is put back too late", async (bench) => {
-  const log = await bench.takeOver(1);
-  await produce(log, batchOf(3));
-  await log.roll();
-  await produce(log, batchOf(2));
-  await log.roll();
-  await produce(log, batchOf(1));
-  await log.relinquish();
-  const lost = bench.names().filter((name) => name.endsWith(".log")).slice(1).map((name) => bench.path(name));
-  const content = Deno.readFileSync(lost[0]);
-  for (const path of lost) Deno.removeSync(path);
-  await (await bench.takeOver(2)).relinquish();
-  assert.match(bench.messages.join(), /synced records are missing .*"firstOffset":3,"endOffset":6/);
-  Deno.writeFileSync(lost[0], content);
-  await (await bench.takeOver(3)).relinquish();
-  assert.deepEqual(Deno.readFileSync(`${lost[0]}.cut-3`), content);
-});
+storageTest(
+  "A lost last segment is reported, keeps its offsets, and is served again if it is put back",
+  async (bench) => {
+    const log = await bench.takeOver(1);
+    await produce(log, batchOf(3));
+    await log.roll();
+    await produce(log, batchOf(2));
+    await log.roll();
+    await produce(log, batchOf(1));
+    await log.relinquish();
+    const lost = bench.names().filter((name) => name.endsWith(".log")).slice(1).map((name) => bench.path(name));
+    const contents = lost.map((path) => Deno.readFileSync(path));
+    for (const path of lost) Deno.removeSync(path);
+    await (await bench.takeOver(2)).relinquish();
+    assert.match(bench.messages.join(), /synced records are missing .*"firstOffset":3,"endOffset":6/);
+    lost.forEach((path, at) => Deno.writeFileSync(path, contents[at]));
+    const restored = await bench.takeOver(3);
+    assert.deepEqual(await offsetsOf(restored), [0, 1, 2, 3, 4, 5]);
+    await restored.relinquish();
+  },
+);
 
 for (const [ending, endOffset] of [["a clean stop", 6], ["a crash", 5]] as const) {
   storageTest(`The loss of all segments after ${ending} is reported`, async (bench) => {

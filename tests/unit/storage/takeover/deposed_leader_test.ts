@@ -11,7 +11,7 @@ import { batchOf, batchOfBytes, Bench, offsetsOf, produce, storageTest } from ".
 storageTest("A takeover that is paused at any call hides no record that its successor has found", async (bench) => {
   const segment = bench.path(`${segmentStem(1, 0)}.log`);
   for (let call = 0, isPaused = true; isPaused; call++) {
-    for (const name of bench.names()) Deno.removeSync(bench.path(name));
+    bench.clear();
     const first = await bench.takeOver(1);
     for (let count = 0; count < 2; count++) await produce(first, batchOf(1));
     await bench.kill(first);
@@ -57,7 +57,7 @@ storageTest("A snapshot from before the first segment does not reopen a transact
   await next.relinquish();
 });
 
-storageTest("A listing that lacks even the claim is an error, not an empty log", async (bench) => {
+storageTest("A listing that lacks even the owner folder is an error, not an empty log", async (bench) => {
   const log = await bench.takeOver(1);
   await produce(log, batchOf(2));
   await log.relinquish();
@@ -116,7 +116,7 @@ const manifestWriters: Record<string, (bench: Bench, begin: () => void) => Promi
 for (const [what, write] of Object.entries(manifestWriters)) {
   storageTest(`Records that a successor has deleted stay so, wherever ${what} was paused`, async (bench) => {
     for (let call = 0, isPaused = true; isPaused; call++) {
-      for (const name of bench.names()) Deno.removeSync(bench.path(name));
+      bench.clear();
       const first = await bench.takeOver(1);
       await produce(first, batchOf(5));
       await first.relinquish();

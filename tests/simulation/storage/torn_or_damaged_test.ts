@@ -1,0 +1,83 @@
+/** After a crash without a checkpoint, recovery tells damage to synced records from an unfinished write. */
+
+import assert from "node:assert/strict";
+import { append, batchOf, batchOfBytes, numbers, offsetsOf, read } from "../../unit/storage/support.ts";
+import { buildBatch } from "../../../lib/protocol/records/record.ts";
+import { segmentStem } from "../../../lib/partition_state.ts";
+import { PartitionLog } from "../../../lib/storage/partition_log.ts";
+import { SimulatedDisk } from "../machine/simulated_disk.ts";
+import { SeededRandom } from "../machine/seeded_random.ts";
+import { defaultLogConfig } from "../../../lib/storage/log/log_config.ts";
+import { SimulatedClock } from "../machine/simulated_clock.ts";
+import { replaceFiles } from "../../../lib/volume/disk/atomic_replace.ts";
+import { leaderEpoch, setBaseOffset, setLeaderEpoch } from "../../../lib/protocol/records/batch.ts";
+
+const PATH = `/p/${segmentStem(1, 0)}.log`;
+const SECTOR_BYTES = 512;
+
+/** Writes each list of batches in one commit, crashes, changes the file, and takes the log over twice. */
+async function recovered(
+  commits: readonly Uint8Array[][],
+  change: (file: Uint8Array) => Uint8Array,
+): Promise<PartitionLog> {
+  const disk = new SimulatedDisk({ random: new SeededRandom(1), syncTurns: 1 });
+  const takeOver = (leaderEpoch: number) =>
+    PartitionLog.takeOver(disk, "/p", { leaderEpoch, config: defaultLogConfig, clock: new SimulatedClock() });
+  await disk.makeFolder("/p");
+  const log = await takeOver(1);
+  for (const batches of commits) {
+    for (const batch of batches) append(log, batch);
+    await log.flush();
+  }
+  await log.abandon();
+  const bytes = change(await disk.readFile(PATH));
+  await replaceFiles(disk, [{ path: PATH, bytes }]);
+  await (await takeOver(2)).abandon();
+  assert.deepEqual(await disk.readFile(PATH), bytes, "written bytes never change");
+  return await takeOver(3);
+}
+
+Deno.test("Whichever byte of a synced batch changes, the records behind keep their offsets", async () => {
+  const { length } = batchOf(1);
+  for (const perCommit of [1, 4]) {
+    const commits = numbers(0, 12 / perCommit).map(() => numbers(0, perCommit).map(() => batchOf(1)));
+    for (const at of numbers(5 * length, length)) {
+      const log = await recovered(commits, (file) => file.with(at, file[at] ^ 0x10));
+      assert.deepEqual([log.logEndOffset, await offsetsOf(log, 6)], [12, numbers(6, 6)], `byte ${at % length}`);
+    }
+  }
+});
+
+Deno.test("A zeroed sector in front of a later commit is damage", async () => {
+  const commits = numbers(0, 4).map(() => [batchOfBytes(600)]);
+  const log = await recovered(commits, (file) => file.fill(0, SECTOR_BYTES, 2 * SECTOR_BYTES));
+  assert.deepEqual(await offsetsOf(log, 2), [2, 3]);
+});
+
+Deno.test("Whichever sectors of the last write are missing, the log ends before the first and has no hole", async () => {
+  const commits = [[batchOfBytes(200)], numbers(0, 10).map(() => batchOfBytes(200))];
+  const { length } = commits[0][0];
+  for (const subset of numbers(1, 63)) {
+    const lost = numbers(0, 6).filter((sector) => subset & 1 << sector).map((sector) => sector * SECTOR_BYTES);
+    const log = await recovered(
+      commits,
+      (file) => lost.reduce((bytes, at) => bytes.fill(0, Math.max(at, length), at + SECTOR_BYTES), file),
+    );
+    const whole = Math.max(1, Math.floor(lost[0] / length));
+    assert.deepEqual([log.logEndOffset, await offsetsOf(log)], [whole, numbers(0, whole)], `${lost}`);
+  }
+});
+
+Deno.test("A batch inside a record of a torn write proves nothing", async () => {
+  const forged = batchOf(1);
+  setBaseOffset(forged, 0, 2);
+  setLeaderEpoch(forged, 0, 1);
+  const carrier = buildBatch({ timestamp: 1, records: [{ value: forged }, { value: "the end" }] });
+  const log = await recovered([[batchOf(1)], [carrier]], (file) => file.slice(0, -3));
+  assert.equal(log.logEndOffset, 1);
+});
+
+Deno.test("Consumers get the leader epoch without the continuation bit", async () => {
+  const { bytes } = await read(await recovered([[batchOf(1), batchOf(1)]], (file) => file));
+  assert.deepEqual([leaderEpoch(bytes), leaderEpoch(bytes, bytes.length / 2)], [1, 1]);
+});
