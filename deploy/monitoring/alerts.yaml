@@ -43,6 +43,12 @@ spec:
           labels: { severity: critical }
           annotations:
             summary: "{{ $labels.instance }} misses settings or a journal. Run kaas admin repair."
+        - alert: KaasSegmentsDamaged
+          expr: sum by (namespace, strimzi_io_cluster) (kaas_damaged_segments) > 0
+          for: 1m
+          labels: { severity: critical }
+          annotations:
+            summary: "{{ $value }} segments are damaged. The brokers' logs name them."
         - alert: KaasSessionLost
           expr: kaas_session_valid == 0
           for: 1m

@@ -10,12 +10,15 @@ import {
 } from "../cluster/membership/shard_layout.ts";
 import { findJournalFiles, readState } from "../storage/journal/journal_files.ts";
 import { folderOf, readIfExists, replaceFile } from "../volume/disk/atomic_replace.ts";
-import type { Disk } from "../volume/disk/disk.ts";
+import { type Disk, ignoreDiskError } from "../volume/disk/disk.ts";
 import { makeDurableFolder } from "../volume/disk/durable_folder.ts";
 import { Witness } from "../volume/state/witness.ts";
-import { JsonFile, unfenced } from "../volume/disk/json_file.ts";
+import { DamagedFileError, JsonFile, unfenced } from "../volume/disk/json_file.ts";
 import { configFile, idFile } from "../cluster/topics/topic_store.ts";
 import { KEEP_RECORDS, overridesToJson } from "../config/topic_config.ts";
+import { DataFolders, UnknownLocationError } from "../cluster/topics/data_folders.ts";
+import { silentLogger } from "../base/observability/logger.ts";
+import { type PartitionFolder, readPartitionFolder } from "../storage/takeover/partition_folder.ts";
 
 /** Damaged files, and how to repair them. */
 interface Damage {
@@ -47,6 +50,7 @@ export async function findDamage(search: Search): Promise<Damage[]> {
     ...await lostStateFiles(search),
     ...await lostTopicConfigs(search),
     ...await damagedJournals(search),
+    ...await lostLocations(search),
   ];
 }
 
@@ -128,4 +132,52 @@ async function damagedJournals({ disk, dataFolder }: Search): Promise<Damage[]> 
     }
   }
   return damages;
+}
+
+/** Finds the partitions whose location record is lost, and whose segments do not tell where they are. */
+async function lostLocations({ disk, dataFolder: home }: Search): Promise<Damage[]> {
+  const folders = await DataFolders.known(disk, home, silentLogger).catch((error) => {
+    // A broker restores these files when it starts.
+    if (!(error instanceof DamagedFileError)) throw error;
+  });
+  if (!folders?.areSeveral) return [];
+  const damages: Damage[] = [];
+  for (const { name: topic, isFolder } of await disk.list(home)) {
+    const topicId = isFolder ? (await idFile(disk, `${home}/${topic}`).read()).value?.topicId : undefined;
+    if (topicId === undefined) continue;
+    for (const { name } of (await disk.list(`${home}/${topic}`)).filter(({ isFolder }) => isFolder)) {
+      const homeDirectory = `${home}/${topic}/${name}`;
+      const findError = () =>
+        folders.locate(homeDirectory, topicId).then(
+          () => {},
+          (error) => error instanceof UnknownLocationError ? error : ignoreDiskError(error),
+        );
+      const error = await findError();
+      if (error === undefined) continue;
+      const copies = await Promise.all(error.holders.map(async (folder) => {
+        const directory = await folders.directoryIn(folder, homeDirectory, topicId);
+        return { folder, directory, ...await readPartitionFolder(disk, directory) };
+      }));
+      const best = copies.sort(byCompleteness).at(-1);
+      damages.push({
+        files: [error.path],
+        effect: best === undefined
+          ? "No data folder has segments of this partition. It starts empty, in the first folder."
+          : `A move left several copies. The most complete is used, ${best.directory}. The others are kept.`,
+        async repair() {
+          if (await findError() !== undefined) {
+            await folders.record(unfenced(disk), homeDirectory, { folder: best?.folder ?? null });
+          }
+        },
+      });
+    }
+  }
+  return damages;
+}
+
+/** Orders copies by where their logs end, and then by their number of files: an old copy is removed from its start. */
+function byCompleteness(a: PartitionFolder, b: PartitionFolder): number {
+  const [first, second] = [a, b].map(({ state }) => state.live.at(-1) ?? { epoch: -1, baseOffset: 0, logBytes: 0 });
+  return first.epoch - second.epoch || first.baseOffset - second.baseOffset || first.logBytes - second.logBytes ||
+    a.names.size - b.names.size;
 }

@@ -1,4 +1,4 @@
-/** The periodic work of a broker: retention, compaction, load reports, cleanup and external addresses. */
+/** The periodic work of a broker: retention, compaction, verification, load reports, cleanup and external addresses. */
 import { repeat, type Timer } from "../base/clock.ts";
 import { inOrder, type Part, polling } from "../base/lifecycle.ts";
 import { removeAbandonedTemporaries } from "../cluster/membership/abandoned_temporaries.ts";
@@ -11,6 +11,7 @@ import { LogMaintenance } from "./partitions/log_maintenance.ts";
 import { PartitionLoad } from "./partitions/partition_load.ts";
 import type { SessionPart } from "./session_part.ts";
 import { FileWatch, WATCH_INTERVAL_MS } from "../volume/state/file_watch.ts";
+import { fromRandomStart } from "./partitions/log_verification.ts";
 
 /** Interval between sweeps for the files of deleted topics, abandoned temporary files and damaged topic files. */
 const SWEEP_INTERVAL_MS = 300_000;
@@ -33,9 +34,7 @@ export function backgroundPart(
         hasSwept = true;
         await store.sweep();
         await removeAbandonedTemporaries(disk, clock, `${dataFolder}/__cluster`);
-        const all = [...topics.all()];
-        const first = Math.floor(random.next() * all.length);
-        for (const { name } of [...all.slice(first), ...all.slice(0, first)].slice(0, TOPICS_PER_SWEEP)) {
+        for (const { name } of fromRandomStart([...topics.all()], random).slice(0, TOPICS_PER_SWEEP)) {
           if (!stopping.signal.aborted) await store.repair(name).catch(ignoreDiskError);
         }
       });
@@ -52,6 +51,7 @@ export function backgroundPart(
     if (kind !== "damaged") cluster.setExternalAddresses(value?.addresses ?? []);
   };
   const maintenance = new LogMaintenance({
+    random,
     disk,
     clock,
     logger,

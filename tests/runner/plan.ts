@@ -20,6 +20,7 @@ const FURTHER_ROUNDS = [
   jobOf("tests/simulation/storage/storage_damage_test.ts", rounds(1, 2)),
   jobOf("tests/simulation/storage/compaction_crash_test.ts", rounds(1, 2)),
   jobOf("tests/simulation/storage/compaction_test.ts", rounds(1, 2)),
+  jobOf("tests/simulation/storage/folder_move_crash_test.ts", rounds(1, 1)),
   jobOf("tests/simulation/transactions/transactions_cluster_test.ts", rounds(1, 2)),
 ];
 

@@ -429,6 +429,14 @@ log.segment.delete.delay.ms:
   type: "long"
   wanted: "at least 0"
   least: 0
+log.verification.backoff.ms:
+  type: "long"
+  wanted: "at least 1"
+  least: 1
+log.verification.io.max.bytes.per.second:
+  type: "long"
+  wanted: "at least 0"
+  least: 0
 max.connection.creation.rate:
   type: "int"
   wanted: "at least 0"

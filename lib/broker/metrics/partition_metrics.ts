@@ -1,7 +1,7 @@
 /** The metrics of the partitions that this broker leads. Replicas are as in Metadata: the live ones are in sync. */
 
 import type { Clock } from "../../base/clock.ts";
-import { gauge, Labels, type Metric, metricsBy, metricsOver } from "../../base/observability/metric.ts";
+import { counter, gauge, Labels, type Metric, metricsBy, metricsOver } from "../../base/observability/metric.ts";
 import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { ClosedExtent } from "../../storage/unopened_log.ts";
@@ -59,6 +59,13 @@ export class PartitionMetrics {
     for (const one of all) states[one.isHung ? "hung" : one.failedToOpen ? "stalled" : one.state]++;
     yield metricsBy("state", Object.entries(states))
       .gauge("kaas_partitions", "Partitions assigned to this broker.", ([, count]) => count);
+    const damaged = all.reduce((sum, { damagedSegments }) => sum + damagedSegments.size, 0);
+    yield gauge("kaas_damaged_segments", "Segments in which synced records were found damaged or missing.", damaged);
+    yield counter(
+      "kaas_verified_bytes_total",
+      "Bytes of sealed segments read in search of damage.",
+      partitions.verifiedBytes,
+    );
     const led = all.filter(({ state }) => state !== "closed");
     yield gauge("kafka_server_replicamanager_leadercount", "Partitions that this broker leads.", led.length);
     yield gauge("kafka_server_replicamanager_partitioncount", "The same: only leaders hold data.", led.length);

@@ -1,7 +1,9 @@
 /**
- * Background retention and compaction. Retention checks every led partition each `log.retention.check.interval.ms`.
+ * Background retention, compaction and verification.
+ *
+ * Retention checks every led partition each `log.retention.check.interval.ms`.
  * Compaction cleans the partitions of compacted topics, dirtiest first, and waits `log.cleaner.backoff.ms` between
- * rounds.
+ * rounds. Verification reads all sealed segments, and waits `log.verification.backoff.ms` between rounds.
  *
  * Invariants:
  * - Partitions are handled one at a time, so that checking thousands of them blocks nothing else.
@@ -9,7 +11,7 @@
  * - A failure is logged once and retried in the next round. Other partitions are not affected.
  */
 
-import { type Clock, finishesWithin, sleep, whenSettled, yieldToEventLoop } from "../../base/clock.ts";
+import { type Clock, finishesWithin, type Random, sleep, whenSettled, yieldToEventLoop } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
 import type { Session } from "../../cluster/membership/session.ts";
@@ -17,13 +19,15 @@ import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { CleaningExecutor } from "../../storage/compaction/cleaning_task.ts";
 import type { LogConfig } from "../../storage/log/log_config.ts";
 import type { PartitionLog } from "../../storage/partition_log.ts";
-import { mayBeDirty, mayBeOverdue } from "../../storage/unopened_log.ts";
 import { DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import type { Partition, Partitions } from "./partitions.ts";
+import { DueTimes } from "../../storage/due_times.ts";
+import { fromRandomStart, verifyLog } from "./log_verification.ts";
 
 export interface LogMaintenanceOptions {
   readonly disk: ReadOnlyDisk;
   readonly clock: Clock;
+  readonly random: Random;
   readonly logger: Logger;
   readonly config: BrokerConfig;
   readonly partitions: Partitions;
@@ -54,33 +58,42 @@ const SHARED_READ_MS = 500;
 const RELOAD_TIMEOUT_MS = 5000;
 /** Longest single sleep, so that a lowered interval setting takes effect within this time. */
 const PAUSE_STEP_MS = 15_000;
+/** Each listing or read counts as at least this much, so that the rate also bounds the operations on small files. */
+const MIN_VERIFIED_BYTES = 4 << 20;
+
 /** The result of a task that neither failed nor shows that an earlier problem is resolved. */
 const KEEP_PROBLEM = "";
 
-/** Runs the retention and compaction loops. */
+/** Runs the loops. */
 export class LogMaintenance {
   readonly #options: LogMaintenanceOptions;
   readonly #stopping = new AbortController();
   readonly #reported = new WeakMap<Partition, ReportedProblems>();
   readonly #retaining = new Set<Partition>();
   #lastRead: { readonly topic: string; readonly isDone: Promise<boolean>; readonly untilMs: number } | null = null;
+  readonly #dueTimes: DueTimes;
   #checks = 0;
   #loops: Promise<unknown> = Promise.resolve();
 
   constructor(options: LogMaintenanceOptions) {
     this.#options = options;
+    this.#dueTimes = new DueTimes(options.disk, options.clock);
   }
 
   /** Starts the loops. The first check runs after one interval. */
   start(): void {
     const { config } = this.#options;
     this.#loops = Promise.all([
-      this.#repeat(() => config.get("log.retention.check.interval.ms"), () => this.enforceRetention()),
+      this.#repeat(
+        () => config.get("log.retention.check.interval.ms"),
+        () => this.enforceRetention({ isUrgent: false }),
+      ),
+      this.#repeat(() => config.get("log.verification.backoff.ms"), () => this.verify()),
       this.#repeat(() => WHEN_FULL_INTERVAL_MS, async () => {
         if (this.#options.isFull?.()) await this.enforceRetention();
       }),
       ...config.get("log.cleaner.enable")
-        ? [this.#repeat(() => config.get("log.cleaner.backoff.ms"), () => this.compact())]
+        ? [this.#repeat(() => config.get("log.cleaner.backoff.ms"), () => this.compact({ isUrgent: false }))]
         : [],
     ]);
   }
@@ -92,14 +105,14 @@ export class LogMaintenance {
     this.#options.cleaning.close();
   }
 
-  /** Applies retention to all partitions once. */
-  async enforceRetention(): Promise<void> {
+  /** Applies retention to all partitions once. Unless urgent, unopened ones may have to wait; see {@link DueTimes}. */
+  async enforceRetention({ isUrgent = true } = {}): Promise<void> {
     const { clock, config, partitions } = this.#options;
     for (const partition of [...partitions.all()]) {
       if (!this.#mayWork()) return;
       if (this.#retaining.has(partition)) continue;
       this.#retaining.add(partition);
-      const retaining = this.#guarded("retention", partition, () => this.#retain(partition))
+      const retaining = this.#guarded("retention", partition, () => this.#retain(partition, isUrgent))
         .finally(() => this.#retaining.delete(partition));
       // Bound the wait: retention may wait for a read on the cleaner thread, where `GuardedDisk` sees no hang.
       await finishesWithin(clock, config.get("broker.session.timeout.ms"), retaining);
@@ -107,14 +120,14 @@ export class LogMaintenance {
   }
 
   /** Compacts the partitions that are due, dirtiest first, each at most once. */
-  async compact(): Promise<void> {
+  async compact({ isUrgent = true } = {}): Promise<void> {
     const due: { partition: Partition; ratio: number }[] = [];
     const { partitions, logConfigOf } = this.#options;
     const compacted = partitions.topics().filter((topic) => logConfigOf(topic).compacts);
     for (const partition of compacted.flatMap((topic) => [...partitions.ofTopic(topic)])) {
       if (!this.#mayWork()) return;
       await this.#guarded("compaction", partition, async () => {
-        const ratio = await this.#ratioIfDue(partition);
+        const ratio = await this.#ratioIfDue(partition, isUrgent);
         if (ratio !== null) due.push({ partition, ratio });
         return KEEP_PROBLEM;
       });
@@ -127,12 +140,33 @@ export class LogMaintenance {
     }
   }
 
+  /** Verifies the sealed segments of all partitions once. */
+  async verify(): Promise<void> {
+    const { config, partitions, random } = this.#options;
+    const bytesPerSecond = () => config.shareOf("log.verification.io.max.bytes.per.second");
+    const paced = async (bytes: number) => {
+      partitions.verifiedBytes += bytes;
+      // A rate of 0 pauses the round until the setting is raised.
+      if (!await this.#pause(() => Math.max(bytes, MIN_VERIFIED_BYTES) / bytesPerSecond() * 1000)) {
+        throw new Error("stopped");
+      }
+    };
+    for (const partition of fromRandomStart([...partitions.all()], random)) {
+      if (!this.#mayWork() || bytesPerSecond() === 0) return;
+      if (partition.state === "closed") continue;
+      await this.#guarded(
+        "verification",
+        partition,
+        () => verifyLog(partition, { ...this.#options, paced }).then(() => null),
+      );
+    }
+  }
+
   /** Returns a partition's dirty ratio; null if it is not due for compaction. */
-  async #ratioIfDue(partition: Partition): Promise<number | null> {
-    const { disk, clock } = this.#options;
+  async #ratioIfDue(partition: Partition, isUrgent: boolean): Promise<number | null> {
     const config = this.#options.logConfigOf(partition.topic);
     if (!config.compacts) return null;
-    if (partition.openLog === null && !await mayBeDirty(disk, await partition.located(), config, clock.wallMs())) {
+    if (partition.openLog === null && !await this.#dueTimes.isDue("compaction", partition, config, isUrgent)) {
       return null;
     }
     const log = await this.#openLog(partition);
@@ -163,11 +197,11 @@ export class LogMaintenance {
     return null;
   }
 
-  async #retain(partition: Partition): Promise<string | null> {
-    const { disk, clock, logger } = this.#options;
+  async #retain(partition: Partition, isUrgent: boolean): Promise<string | null> {
+    const { logger } = this.#options;
     const { topic, index } = partition;
     const config = this.#options.logConfigOf(topic);
-    if (partition.openLog === null && !await mayBeOverdue(disk, await partition.located(), config, clock.wallMs())) {
+    if (partition.openLog === null && !await this.#dueTimes.isDue("retention", partition, config, isUrgent)) {
       return null;
     }
     const log = await this.#openLog(partition);
@@ -234,7 +268,7 @@ export class LogMaintenance {
     } catch (error) {
       // A topic that was deleted meanwhile has no folder any more.
       const isGone = error instanceof DiskError && error.kind === "not-found";
-      problem = isGone || partition.state === "closed" ? null : errorText(error);
+      problem = isGone || partition.state === "closed" || this.#stopping.signal.aborted ? null : errorText(error);
     }
     if (problem === KEEP_PROBLEM) return;
     if (problem === null) return void this.#reported.get(partition)?.problems.delete(task);
@@ -269,17 +303,20 @@ export class LogMaintenance {
   }
 
   async #repeat(pauseMs: () => number, run: () => Promise<void>): Promise<void> {
-    const { clock, logger } = this.#options;
-    const { signal } = this.#stopping;
-    while (!signal.aborted) {
-      const sinceMs = clock.monotonicMs();
-      const leftMs = () => sinceMs + pauseMs() - clock.monotonicMs();
-      try {
-        do await sleep(clock, Math.min(leftMs(), PAUSE_STEP_MS), signal); while (leftMs() > 0);
-      } catch {
-        return; // stopped
-      }
-      await run().catch((error) => logger.error("log maintenance failed", { error: errorText(error) }));
+    while (await this.#pause(pauseMs)) {
+      await run().catch((error) => this.#options.logger.error("log maintenance failed", { error: errorText(error) }));
     }
+  }
+
+  /** Waits for a time that may change meanwhile. Resolves to false when stopping. */
+  async #pause(pauseMs: () => number): Promise<boolean> {
+    const { clock } = this.#options;
+    const { signal } = this.#stopping;
+    const sinceMs = clock.monotonicMs();
+    const leftMs = () => sinceMs + pauseMs() - clock.monotonicMs();
+    do await sleep(clock, Math.min(leftMs(), PAUSE_STEP_MS), signal).catch(() => {}); while (
+      !signal.aborted && leftMs() > 0
+    );
+    return !signal.aborted;
   }
 }

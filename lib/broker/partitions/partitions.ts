@@ -88,6 +88,8 @@ export class Partition implements ReadablePartition {
   onOpen: (() => void) | null = null;
   /** Set if the partition was handed over to this broker. Only the first attempt to open the log uses it. */
   handover: Handover | undefined;
+  /** The paths of the segments in which a takeover or the background verification has found damage. */
+  readonly damagedSegments = new Set<string>();
   #stepStartMs = 0;
   #log: PartitionLog | null = null;
   /** The log once it is being closed. */
@@ -354,7 +356,8 @@ export class Partition implements ReadablePartition {
       // The settings may have changed during the takeover.
       log.applyConfig(this.options.logConfigOf(this.topic));
       this.space = this.options.guard?.spaceAt(directory) ?? null;
-      const { scannedBytes } = log.report;
+      const { scannedBytes, damages } = log.report;
+      for (const { durable, segment } of damages) if (durable) this.damagedSegments.add(`${directory}/${segment}.log`);
       this.#record("leading", `open under epoch ${this.leaderEpoch}; ${scannedBytes} bytes were read to recover it`);
       this.failedToOpen = false;
       this.onOpen?.();
@@ -394,6 +397,8 @@ export class Partition implements ReadablePartition {
 
 /** All partitions that this broker leads, by topic and index. */
 export class Partitions {
+  /** Bytes that the background verification has read. */
+  verifiedBytes = 0;
   readonly #topics = new Map<string, Map<number, Partition>>();
   /** Partitions being closed, by topic and index. */
   readonly #closing = new Map<string, Promise<void>>();

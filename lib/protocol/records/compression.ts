@@ -133,10 +133,26 @@ function gzipDecompress(bytes: Uint8Array, maxBytes: number, options: Compressio
   const limits = { maxOutputLength: maxBytes };
   const unpacked = catching("gzip", maxBytes, () => decodeAll(createGunzip, bytes, limits, options.scratch));
   if (unpacked instanceof RecordsFault) return unpacked;
-  // A member ends with its size (RFC 1952). librdkafka reads only the first member, and skips the records of others.
-  const lastSize = bytes.subarray(-4).reduceRight((size, byte) => 256 * size + byte, 0);
-  if (lastSize !== unpacked.length) options.onUnportable?.();
+  if (!isOneGzipMember(bytes, unpacked.length)) options.onUnportable?.();
   return unpacked;
+}
+
+/** ID1, ID2 and CM of RFC 1952. */
+const GZIP_MAGIC = Uint8Array.of(0x1f, 0x8b, 8);
+const MIN_GZIP_MEMBER_BYTES = 20;
+
+/**
+ * librdkafka reads only the first member, and skips the records of others. A member ends with its size, so a second one
+ * shows as the magic bytes after a possible size. A chance match only costs a recompression.
+ */
+function isOneGzipMember(bytes: Uint8Array, unpackedBytes: number): boolean {
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  if (buffer.length < MIN_GZIP_MEMBER_BYTES || buffer.readUInt32LE(buffer.length - 4) !== unpackedBytes) return false;
+  for (let at = MIN_GZIP_MEMBER_BYTES; (at = bytes.indexOf(GZIP_MAGIC[0], at)) >= 0; at++) {
+    const isMagic = bytes[at + 1] === GZIP_MAGIC[1] && bytes[at + 2] === GZIP_MAGIC[2];
+    if (isMagic && buffer.readUInt32LE(at - 4) <= unpackedBytes) return false;
+  }
+  return true;
 }
 
 function zstdDecompress(bytes: Uint8Array, maxBytes: number, scratch?: Scratch): Uint8Array | RecordsFault {

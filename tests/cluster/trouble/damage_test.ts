@@ -1,6 +1,6 @@
 /** Control files that were emptied come back: by themselves, or by `kaas admin repair`. */
 
-import { readdirSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import assert from "node:assert/strict";
 import { lastAssignment } from "../../../lib/cluster/membership/assignment_file.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
@@ -8,7 +8,11 @@ import { withCluster } from "../../support/brokers/cluster_case.ts";
 import type { TestCluster } from "../../support/brokers/cluster_load.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { run } from "../../unit/cli/support.ts";
-import { read, settings, troubleTest, write } from "./support.ts";
+import { onWire, read, settings, troubleTest, write } from "./support.ts";
+import { ask, healthPortOf } from "../../support/processes/health_checks.ts";
+import { ErrorCode } from "../../../lib/base/errors.ts";
+import { fetchedValues } from "../../support/brokers/wire_broker.ts";
+import { damage } from "../../unit/storage/support.ts";
 
 /** Empties the matching files below `__cluster`. */
 function empty({ dataFolder }: TestCluster, pattern: RegExp): void {
@@ -66,5 +70,27 @@ troubleTest("Emptied control files are restored, and a person decides where some
     assert.equal((await repair("--yes")).code, 0);
     assert.deepEqual(await read(cluster, "orders", "group"), ["second"], "the offset of the snapshot");
     assert.equal((await cluster.metadata()).clusterId, before.clusterId);
+  });
+});
+
+troubleTest("After a kill, a changed byte in the sixth of 20 records costs no other record", true, async () => {
+  await withCluster({ brokerCount: 1, settings }, async (cluster) => {
+    const [broker] = cluster.brokers;
+    const values = Array.from({ length: 21 }, (_, offset) => `record ${offset}`);
+    const append = (value: string) => onWire(broker, (wire) => wire.append("orders", { records: [{ value }] }));
+    await cluster.createTopic("orders", 1);
+    for (const value of values.slice(0, 20)) await append(value);
+    await broker.kill();
+    const folder = `${cluster.dataFolder}/orders/0`;
+    const path = `${folder}/${readdirSync(folder).find((name) => name.endsWith(".log"))}`;
+    damage(path, readFileSync(path).indexOf(values[5]));
+    await broker.restart();
+    assert.equal(await append(values[20]), 20);
+    await onWire(broker, async (wire) => {
+      assert.equal((await wire.fetch("orders", 5)).errorCode, ErrorCode.CORRUPT_MESSAGE);
+      assert.deepEqual(fetchedValues((await wire.fetch("orders", 6)).records), values.slice(6, 20));
+    });
+    assert.match(broker.logs(), /synced records are damaged/);
+    assert.match((await ask(healthPortOf(broker), "/metrics"))!.text, /^kaas_damaged_segments\S* 1$/m);
   });
 });

@@ -17,6 +17,8 @@ import { CachingDisk } from "../../../simulation/machine/caching_disk.ts";
 import { batchOfBytes, failing, HookedDisk, produce } from "../../storage/support.ts";
 import { until } from "../../../support/processes/broker_process.ts";
 import { steadyClock } from "../../../support/brokers/steady_clock.ts";
+import { findDamage } from "../../../../lib/admin/repair.ts";
+import { systemRandom } from "../../../../lib/base/clock.ts";
 
 const ID = "00000000-0000-4000-8000-000000000001";
 
@@ -412,3 +414,22 @@ for (const flaw of ["an empty listing", "coarse times"]) {
     });
   });
 }
+
+Deno.test("Of two copies without a record, neither is served until a repair chooses the later one", async () => {
+  await world(async ({ root, disk, partitions, lead, moveTo }) => {
+    await Deno.writeTextFile(`${root}/base/t/.topic-id.json`, JSON.stringify({ topicId: ID }));
+    await Deno.writeTextFile(
+      `${root}/base/__cluster/cluster.json`,
+      JSON.stringify({ clusterId: "c", formatVersion: 1 }),
+    );
+    await appendTo(lead(1));
+    disk.hook = failing("remove", /base.*\.log$/);
+    await appendTo(await moveTo("other"));
+    await partitions.relinquishAll();
+    await Deno.truncate(`${root}/base/t/0/${LOCATION}`);
+    assert.equal(await logOf(lead(2)), null);
+    const damages = await findDamage({ disk, random: systemRandom, dataFolder: `${root}/base` });
+    await damages.find(({ files }) => files[0].endsWith(LOCATION))!.repair();
+    assert.equal((await logOf(lead(3))).logEndOffset, 2);
+  });
+});

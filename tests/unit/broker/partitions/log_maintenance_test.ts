@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { yieldToEventLoop } from "../../../../lib/base/clock.ts";
+import { systemRandom, yieldToEventLoop } from "../../../../lib/base/clock.ts";
 import type { BrokerSettingName } from "../../../../lib/config/settings.ts";
 import { CleanerPace } from "../../../../lib/storage/compaction/cleaner_thread_pace.ts";
 import { LogMaintenance } from "../../../../lib/broker/partitions/log_maintenance.ts";
@@ -10,7 +10,8 @@ import type { LogFields, Logger } from "../../../../lib/base/observability/logge
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
 import { type AdminBroker, withAdminBroker } from "../../../support/brokers/admin_broker.ts";
 import { until } from "../../../support/processes/broker_process.ts";
-import { failing, HookedDisk, ManualClock } from "../../storage/support.ts";
+import { damage, failing, HookedDisk, ManualClock } from "../../storage/support.ts";
+import { segmentStem } from "../../../../lib/partition_state.ts";
 
 const DAY = 86_400_000;
 
@@ -40,6 +41,7 @@ async function withMaintenance(
           ...broker,
           logger: loggerInto(lines),
           session,
+          random: systemRandom,
           reloadSettings: (name) => broker.topics.reload(name),
           cleaning: inlineCleaner(new CleanerPace({ clock, bytesPerSecond: () => Infinity })),
           logConfigOf: (name) => logConfigOf(broker.topics.get(name)!.settings, broker.config),
@@ -329,3 +331,50 @@ Deno.test("Retention goes on past a partition whose hang no guard sees", async (
     await until(() => given.lines.length === 2, "both removals");
   });
 });
+
+Deno.test("Unopened partitions are read at a limited rate, and only once while their settings stay", async () => {
+  await withMaintenance(async ({ broker, disk, clock, maintenance }) => {
+    await createTopic(broker, { name: "t", numPartitions: 210, replicationFactor: 1, assignments: [], configs: [] });
+    await disk.settled();
+    const reads = async (afterMs: number) => {
+      clock.advance(afterMs);
+      disk.operations.length = 0;
+      await maintenance.enforceRetention({ isUrgent: false });
+      return disk.operations.filter((operation) => /^list \d+$/.test(operation)).length;
+    };
+    assert.deepEqual([await reads(0), await reads(20_000), await reads(300_000), await reads(300_000)], [200, 4, 6, 0]);
+    await broker.topics.configure(broker.topics.get("t")!, () => new Map([["retention.ms", 1]]));
+    assert.equal(await reads(0), 210);
+  });
+});
+
+for (const isOpen of [true, false]) {
+  Deno.test(`Verification finds rot in an ${isOpen ? "open" : "unopened"} partition, at the set rate`, async () => {
+    await withMaintenance(async (first) => {
+      await topic(first, "t", { "segment.bytes": "600" });
+      await put(first, "t", [..."abcdefg"], first.clock.nowMs);
+      const { leaderEpoch } = await logOf(first.broker, "t");
+      const { broker, maintenance, clock, lines } = isOpen ? first : await first.restart();
+      const partition = broker.partitions.get("t", 0)!;
+      const pathOf = (offset: number) => `${partition.folder}/${segmentStem(leaderEpoch, offset)}.log`;
+      const schedule = clock.schedule.bind(clock);
+      let pauses = 0;
+      clock.schedule = (delayMs, fire) => {
+        if (delayMs === 4000) queueMicrotask(() => (pauses++, clock.advance(delayMs)));
+        return schedule(delayMs, fire);
+      };
+      await maintenance.verify();
+      assert.deepEqual([lines, pauses], [[], isOpen ? 3 : 4], "each file and listing counts as 4 MiB");
+
+      damage(pathOf(0), 100);
+      Deno.truncateSync(pathOf(4), Deno.statSync(pathOf(4)).size / 2);
+      for (let round = 0; round < 2; round++) await maintenance.verify();
+      assert.deepEqual(lines.map(({ fields }) => [fields.firstOffset, fields.endOffset]).sort(), [[0, 1], [5, 6]]);
+      assert.deepEqual([partition.damagedSegments.size, partition.openLog !== null], [2, isOpen]);
+
+      await (await logOf(broker, "t")).deleteRecords(1);
+      await maintenance.verify();
+      assert.deepEqual([...partition.damagedSegments], [pathOf(4)]);
+    });
+  });
+}

@@ -55,6 +55,8 @@ const unportable: Record<string, [Compression, Uint8Array]> = {
   "too few last literals in lz4": [lz4, lz4Frame(0x60, 0x40, lz4Block(records.length - 12, 4))],
   "a late last match in lz4": [lz4, lz4Frame(0x60, 0x40, lz4Block(records.length - 11, 5))],
   "two gzip members": [gzip, inTwo(gzip)],
+  "two gzip members and a forged size": [gzip, joined(inTwo(gzip), [0, records.length, 0, 0, 0])],
+  "an empty first gzip member": [gzip, joined(compress(gzip, new Uint8Array(0)), compress(gzip, records))],
   "two snappy headers": [snappy, inTwo(snappy)],
   "snappy framing of version 0": [snappy, compress(snappy, records).with(11, 0)],
 };

@@ -1,0 +1,67 @@
+/**
+ * Remembers when unopened partitions become due for retention or compaction. Their files do not change, so thousands of
+ * them cost the volume nothing until that time, or until their settings change.
+ */
+
+import { compactionDueMs, retentionDueMs } from "./unopened_log.ts";
+import type { LogConfig } from "./log/log_config.ts";
+import type { ReadOnlyDisk } from "../volume/disk/disk.ts";
+import type { Clock } from "../base/clock.ts";
+
+/** Routine reads, such as the first after a start, are limited to this burst and then one per interval. */
+const BURST_READS = 200;
+const READ_INTERVAL_MS = 5000;
+/** A time is read again after this long: it may rest on cached attributes, or someone may have restored files. */
+const VALID_MS = 7 * 24 * 3_600_000;
+
+const READERS = { retention: retentionDueMs, compaction: compactionDueMs };
+
+/** A partition under one leader epoch. */
+interface Unopened {
+  located(): Promise<string>;
+}
+
+interface DueTime {
+  readonly config: LogConfig;
+  /** Wall-clock ms. */
+  readonly dueMs: number;
+  /** When the files were read, in monotonic ms. */
+  readonly readMs: number;
+}
+
+export class DueTimes {
+  readonly #known = { retention: new WeakMap<Unopened, DueTime>(), compaction: new WeakMap<Unopened, DueTime>() };
+  /** The monotonic time up to which the allowance of routine reads is spent. */
+  #spentMs = -Infinity;
+
+  constructor(private readonly disk: ReadOnlyDisk, private readonly clock: Clock) {}
+
+  /**
+   * Returns whether the partition should be opened for `task`.
+   * @param isUrgent whether to ignore the limit on routine reads
+   * @throws {DiskError}
+   */
+  async isDue(
+    task: keyof typeof READERS,
+    partition: Unopened,
+    config: LogConfig,
+    isUrgent: boolean,
+  ): Promise<boolean> {
+    const { disk, clock } = this;
+    const nowMs = clock.monotonicMs();
+    let known = this.#known[task].get(partition) ?? { config, dueMs: Infinity, readMs: -Infinity };
+    const isChanged = (Object.keys(config) as (keyof LogConfig)[]).some((key) => config[key] !== known.config[key]);
+    if (isChanged || (nowMs - known.readMs > VALID_MS && (isUrgent || this.#mayRead(nowMs)))) {
+      const dueMs = await READERS[task](disk, await partition.located(), config, clock.wallMs());
+      known = { config, dueMs, readMs: nowMs };
+    }
+    this.#known[task].set(partition, known);
+    return known.dueMs <= clock.wallMs();
+  }
+
+  #mayRead(nowMs: number): boolean {
+    const spentMs = Math.max(this.#spentMs, nowMs - BURST_READS * READ_INTERVAL_MS) + READ_INTERVAL_MS;
+    if (spentMs <= nowMs) this.#spentMs = spentMs;
+    return spentMs <= nowMs;
+  }
+}

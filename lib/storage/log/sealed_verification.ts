@@ -1,0 +1,85 @@
+/** Checks the CRCs of a sealed segment in the background. The file is open only while a piece is read. */
+
+import { Segment } from "../segment/segment.ts";
+import type { ReadOnlyDisk } from "../../volume/disk/disk.ts";
+import { scanPastDamage, type ScanSource } from "../segment/batch_scan.ts";
+import { baseOffset, nextOffset, sizeInBytes } from "../../protocol/records/batch.ts";
+import { yieldToEventLoop } from "../../base/clock.ts";
+
+/** Large, because opening a file costs a network volume several operations. */
+const PIECE_BYTES = 8 << 20;
+
+/** A sealed segment. `lend` fails with `"closed"` once the file may be replaced or removed. */
+export type VerifiableSegment = Pick<Segment, "logPath" | "baseOffset" | "endOffset" | "lend">;
+
+/** Offsets `[firstOffset, endOffset)` whose bytes are damaged or missing. */
+export interface DamagedOffsets {
+  readonly firstOffset: number;
+  readonly endOffset: number;
+}
+
+/**
+ * Returns the range from a segment's first damage to its last, or null if the segment is intact.
+ * @param paced called with the size of each piece; resolves when the next may be read
+ * @throws {DiskError}
+ */
+export async function verifySealed(
+  disk: ReadOnlyDisk,
+  segment: VerifiableSegment,
+  paced: (bytes: number) => Promise<void>,
+): Promise<DamagedOffsets | null> {
+  const source = new PieceReader(disk, segment, paced);
+  await source.load(0);
+  let damage: DamagedOffsets | null = null;
+  let [expectedPosition, expectedOffset] = [0, segment.baseOffset];
+  const damagedUpTo = (endOffset: number) => damage = { firstOffset: damage?.firstOffset ?? expectedOffset, endOffset };
+  const { stop } = await scanPastDamage(source, {
+    position: 0,
+    endPosition: source.sizeBytes,
+    minOffset: segment.baseOffset,
+    endOffset: segment.endOffset,
+    verify: "checksums",
+    onCorrected: (_, offset) => damagedUpTo(offset + 1),
+  }, (bytes, start, position) => {
+    if (position !== expectedPosition) damagedUpTo(baseOffset(bytes, start));
+    expectedPosition = position + sizeInBytes(bytes, start);
+    expectedOffset = nextOffset(bytes, start);
+  });
+  if (stop !== "past-end-offset" && expectedOffset < segment.endOffset) damagedUpTo(segment.endOffset);
+  return damage;
+}
+
+class PieceReader implements ScanSource {
+  sizeBytes = 0;
+  #piece = new Uint8Array(0);
+  #position = 0;
+
+  constructor(
+    private readonly disk: ReadOnlyDisk,
+    private readonly segment: VerifiableSegment,
+    private readonly paced: (bytes: number) => Promise<void>,
+  ) {}
+
+  async read(position: number, into: Uint8Array): Promise<number> {
+    const isLoaded = position >= this.#position && position + into.length <= this.#position + this.#piece.length;
+    // Yield, or checksumming a whole piece would hold up requests.
+    await (isLoaded ? yieldToEventLoop() : this.load(position, into.length));
+    const bytes = this.#piece.subarray(position - this.#position).subarray(0, into.length);
+    into.set(bytes);
+    return bytes.length;
+  }
+
+  async load(position: number, minBytes = 0): Promise<void> {
+    await this.segment.lend(async () => {
+      const file = await this.disk.open(this.segment.logPath, "read");
+      try {
+        this.sizeBytes = await file.size();
+        const piece = new Uint8Array(Math.max(minBytes, Math.min(PIECE_BYTES, this.sizeBytes - position)));
+        [this.#piece, this.#position] = [piece.subarray(0, await file.read(position, piece)), position];
+      } finally {
+        await file.close();
+      }
+    });
+    await this.paced(this.#piece.length);
+  }
+}
