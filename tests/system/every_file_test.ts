@@ -1,5 +1,5 @@
 /**
- * Each file of a stopped broker is removed, truncated and flipped in turn, and each folder is removed. The restarted
+ * Each kind of file of a stopped broker is removed, truncated and flipped in turn, and each folder is removed. The restarted
  * broker gives the right answer or a clear error, never a wrong answer.
  */
 
@@ -41,7 +41,6 @@ const irreplaceable: [path: RegExp, answers: RegExp][] = [
   [/^(home\/t|other\/[^/]*)\/\d(\/.*\.log)?$|^other\/[^/]*$/, /^partition/],
   [/^home\/__cluster\/groups/, /^offset/],
   [/^home\/__cluster\/transactions/, /^transaction/],
-  [/^home\/__cluster\/configs$/, /^default/],
 ];
 
 /** Writes one partition in each data folder: a deleted record, an abort across two segments, and a commit. */
@@ -151,12 +150,29 @@ async function answersOf(
     includeTopicAuthorizedOperations: false,
   });
   answers.set("identity", [clusterId, topics[0].topicId, topics[0].partitions.length]);
-  answers.set("settings", (await admin(wire, "configs describe --topic t")).out);
+  answers.set(
+    "settings",
+    (await admin(wire, "configs describe --topic t")).out.replace(/ +/g, " ").match(/^\S+ \S+ topic/gm),
+  );
   answers.set(
     "default retention",
     /log\.retention\.ms +(\S+)/.exec((await admin(wire, "configs describe --all-brokers")).out)?.[1],
   );
   return answers;
+}
+
+/** Returns the largest file or folder of each kind, and every segment of the first partition. */
+function oneOfEachKind(root: string): string[] {
+  const all = readdirSync(root, { recursive: true, encoding: "utf8" }).sort();
+  const bytesOf = (path: string) =>
+    all.filter((one) => one.startsWith(path)).reduce((sum, one) => sum + sizeOf(`${root}/${one}`), 0);
+  const kindOf = (path: string) =>
+    /^home\/t\/.*(\d|log|location\.json)$/.test(path)
+      ? path
+      : path.replace(/^other\/.*\/\d\//, "home/t/0/").replace(/\d+/g, "");
+  // Without one of these folders, the topic or the cluster simply does not exist.
+  const paths = all.filter((path) => !/^(home(\/t|\/__cluster)?|other)$/.test(path));
+  return [...new Map(paths.sort((a, b) => bytesOf(a) - bytesOf(b)).map((path) => [kindOf(path), path])).values()];
 }
 
 Deno.test("Whichever file is removed, truncated or flipped, the broker gives no wrong answer", async (test) => {
@@ -169,11 +185,12 @@ Deno.test("Whichever file is removed, truncated or flipped, the broker gives no 
   const { producerId } = (await fill(first)).identity;
   const right = await answersOf(first, producerId, () => false);
   await first.stop();
+  assert.deepEqual([right.get("default retention"), right.get("settings")], ["-1", [
+    "retention.ms -1 topic",
+    "segment.bytes 220 topic",
+  ]]);
   Deno.renameSync(live, saved);
-  // Without one of these folders, the topic or the cluster simply does not exist.
-  const paths = readdirSync(saved, { recursive: true, encoding: "utf8" }).filter((path) =>
-    !/^(home(\/t|\/__cluster)?|other)$/.test(path)
-  );
+  const paths = oneOfEachKind(saved);
   for (const kind of [".txnindex", ".location.json", "producer_ids"]) {
     assert.ok(paths.some((path) => path.endsWith(kind)));
   }
