@@ -87,7 +87,9 @@ Deno.test({
       for (const broker of cluster.brokers) await broker.restart();
       const inOther = (await Promise.all([0, 1, 2, 3].map(async (partition) => ({
         partition,
-        isThere: await Deno.stat(`${home}/orders/${partition}/.location.json`).then(() => true, () => false),
+        isThere: await Deno.readTextFile(`${home}/orders/${partition}/.location.json`).then((text) =>
+          JSON.parse(text).folder !== null
+        ),
       })))).filter(({ isThere }) => isThere).map(({ partition }) => partition);
       assert.ok(inOther.includes(0) && inOther.length < 4, String(inOther));
       for (const load of loads) if (!inOther.includes(load.partition)) await load.progress(10);

@@ -10,6 +10,7 @@ import assert from "node:assert/strict";
 import { readSource } from "../support/source/source_files.ts";
 import { fillLong, output, stem, withPartition } from "../support/volumes/inspected_partition.ts";
 import { isAvailable, succeeds } from "../support/processes/programs.ts";
+import { until } from "../support/processes/broker_process.ts";
 
 const hasStrace = isAvailable("strace", succeeds("strace", "-qq", "-o", "/dev/null", "true"));
 const names = [".log", ".index", ".timeindex"].map((suffix) => `${stem}${suffix}`);
@@ -49,7 +50,8 @@ Deno.test("While it runs, /proc shows no segment and no index among the files th
     const plain = await opensSeenInProc(data);
     assert.match(plain, /^pipe:/m);
     assert.doesNotMatch(plain, /\.(log|index|timeindex)$/m);
-    assert.match(await opensSeenInProc(data, "--verify"), new RegExp(`${stem}\\.log$`, "m"));
+    // Sampling can miss the segment on a busy machine.
+    await until(async () => (await opensSeenInProc(data, "--verify")).includes(`${stem}.log`), "an open segment");
   });
 });
 

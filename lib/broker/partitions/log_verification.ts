@@ -7,6 +7,7 @@ import type { Random } from "../../base/clock.ts";
 import { type DamagedOffsets, type VerifiableSegment, verifySealed } from "../../storage/log/sealed_verification.ts";
 import { partitionStateOf } from "../../partition_state.ts";
 import { readManifest } from "../../storage/side_files/manifest.ts";
+import { exists } from "../../volume/disk/exists.ts";
 
 export interface VerificationOptions {
   readonly disk: ReadOnlyDisk;
@@ -32,8 +33,9 @@ export async function verifyLog(partition: Partition, options: VerificationOptio
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
       if (error.kind === "closed") continue;
-      // A file system with checksums reports rot as an I/O error.
-      if (error.kind !== "io") throw error;
+      // A file system with checksums reports rot as an I/O error. Without its folder, the topic has been deleted.
+      const isLost = error.kind === "not-found" && await exists(disk, partition.folder);
+      if (error.kind !== "io" && !isLost) throw error;
       damage = { firstOffset: segment.baseOffset, endOffset: segment.endOffset, error: error.message };
     }
     if (damage === null || damage.endOffset <= await logStartOf(partition, disk)) damagedSegments.delete(file);

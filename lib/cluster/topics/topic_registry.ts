@@ -28,9 +28,9 @@ import {
 import { brokerSynonyms, type TopicSettingName, type TopicSettingValues } from "../../config/topic_settings.ts";
 import { DiskError, ignoreDiskError, isHung } from "../../volume/disk/disk.ts";
 import {
+  type ChangeFence,
   ChangeTimeoutError,
   DEFAULT_CHANGE_TIMEOUT_MS,
-  type Fence,
   refusalOfChange,
 } from "../../volume/state/change_lock.ts";
 import { GROUP_SHARD_COUNT } from "../membership/shard_layout.ts";
@@ -239,7 +239,7 @@ export class Topics {
   }
 
   /** Rereads a topic under the lock, creates the partitions that a crash left out, and restores lost settings. */
-  async #reloadLocked(fence: Fence, name: string): Promise<void> {
+  async #reloadLocked(fence: ChangeFence, name: string): Promise<void> {
     const { store, logger } = this.#options;
     const stored = await store.readTopic(fence, name);
     const missing = stored === null ? [] : this.#layoutOf(stored).missing;
@@ -411,7 +411,7 @@ export class Topics {
     if (noRoom !== null) return noRoom;
     const [config, partitions] = [overridesToJson(overrides), range(0, partitionCount)];
     const stored = { name, topicId: this.newId(), replicationFactor, config, partitions };
-    const commit = (publish: (fence: Fence) => Promise<void>) =>
+    const commit = (publish: (fence: ChangeFence) => Promise<void>) =>
       this.#exclusively(name, leftMs(), async (fence) => {
         const taken = await this.#refusalIfTaken(fence, name);
         if (taken !== null) return taken;
@@ -426,7 +426,7 @@ export class Topics {
   }
 
   /** Checks a new topic's name against the volume, and rereads the topics with colliding names. */
-  async #refusalIfTaken(fence: Fence, name: string): Promise<Refusal | null> {
+  async #refusalIfTaken(fence: ChangeFence, name: string): Promise<Refusal | null> {
     const key = collisionKey(name);
     const entries = await fence.listDataFolder();
     const isTaken = await this.#options.store.isTaken(name);
@@ -533,7 +533,7 @@ export class Topics {
   }
 
   /** Runs `change` under the lock, after rereading the topic. */
-  #locked<T>(name: string, timeoutMs: number, change: (fence: Fence) => Promise<T>): Promise<T> {
+  #locked<T>(name: string, timeoutMs: number, change: (fence: ChangeFence) => Promise<T>): Promise<T> {
     return this.#exclusively(name, timeoutMs, async (fence) => {
       await this.#reloadLocked(fence, name);
       return await change(fence);
@@ -541,7 +541,7 @@ export class Topics {
   }
 
   /** Runs `change` under the lock, while this process does not read the topic. */
-  #exclusively<T>(name: string, timeoutMs: number, change: (fence: Fence) => Promise<T>): Promise<T> {
+  #exclusively<T>(name: string, timeoutMs: number, change: (fence: ChangeFence) => Promise<T>): Promise<T> {
     return this.#options.store.locked(name, (fence) =>
       this.#access.run(collisionKey(name), async () => {
         this.#changing.add(collisionKey(name));
@@ -557,7 +557,7 @@ export class Topics {
   #change<T>(
     topic: Topic,
     timeoutMs: number,
-    change: (fence: Fence, present: Topic) => Promise<T>,
+    change: (fence: ChangeFence, present: Topic) => Promise<T>,
   ): Promise<T | Refusal> {
     return this.#locked(topic.name, timeoutMs, async (fence) => {
       const present = this.#byId.get(topic.topicId);

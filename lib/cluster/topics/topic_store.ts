@@ -29,14 +29,14 @@ import type { StorageLogger } from "../../storage/log/log_state.ts";
 import { MAX_NAME_BYTES, replaceFiles, writeSynced } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError, type Entry, ignoreDiskError, ignoreGone, isHung } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
-import { type ChangeLock, DELETED_FOLDER, type Fence } from "../../volume/state/change_lock.ts";
+import { type ChangeFence, type ChangeLock, DELETED_FOLDER } from "../../volume/state/change_lock.ts";
 import { type DataFolders, LOCATION } from "./data_folders.ts";
 import { collisionKey, isInternalTopic } from "./topic_name.ts";
 import { DamagedFileError, JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 import { restoreCopies } from "../../volume/state/state_file.ts";
 import { Witness } from "../../volume/state/witness.ts";
 import { LEADER_ROLE } from "../../storage/takeover/takeover.ts";
-import { Fence as FolderFence } from "../../volume/fence.ts";
+import { Fence } from "../../volume/fence.ts";
 
 /** A topic's overrides in their JSON form. */
 export type StoredConfig = Readonly<Record<string, unknown>>;
@@ -135,7 +135,7 @@ export class FolderTopicStore {
   }
 
   /** Runs a change of the named topic; see {@link ChangeLock.run}. */
-  locked<T>(name: string, change: (fence: Fence) => Promise<T>, timeoutMs?: number): Promise<T> {
+  locked<T>(name: string, change: (fence: ChangeFence) => Promise<T>, timeoutMs?: number): Promise<T> {
     return this.#options.lock.run(lockKey(name), change, timeoutMs);
   }
 
@@ -145,7 +145,7 @@ export class FolderTopicStore {
    */
   stageTopic<T>(
     topic: StoredTopic,
-    commit: (publish: (fence: Fence) => Promise<void>) => Promise<T>,
+    commit: (publish: (fence: ChangeFence) => Promise<void>) => Promise<T>,
   ): Promise<T> {
     const { disk, dataFolder } = this.#options;
     const { name, topicId, partitions } = topic;
@@ -180,7 +180,7 @@ export class FolderTopicStore {
       await mapLimited(
         partitions,
         SCANNED_AT_ONCE,
-        (index) => FolderFence.revoke(disk, `${folder}/${index}`, LEADER_ROLE),
+        (index) => Fence.revoke(disk, `${folder}/${index}`, LEADER_ROLE),
       );
     }
   }
@@ -192,7 +192,7 @@ export class FolderTopicStore {
   stagePartitions<T>(
     topic: TopicIdentity,
     partitions: readonly number[],
-    commit: (publish: (fence: Fence, first?: number) => Promise<void>) => Promise<T>,
+    commit: (publish: (fence: ChangeFence, first?: number) => Promise<void>) => Promise<T>,
   ): Promise<T> {
     const { disk, random } = this.#options;
     // Not named after the topic id: removing such a folder removes the topic from the other data folders.
@@ -258,14 +258,14 @@ export class FolderTopicStore {
   }
 
   /** Replaces a topic's settings. @throws {DiskError} `"not-found"` if the topic no longer exists */
-  async writeConfig(fence: Fence, topic: TopicIdentity, config: StoredConfig): Promise<void> {
+  async writeConfig(fence: ChangeFence, topic: TopicIdentity, config: StoredConfig): Promise<void> {
     const folder = await this.#folderOf(topic);
     await configFile(this.#options.disk, folder).write(fence, config);
     await this.#recordConfig(fence, folder);
   }
 
   /** Notes in the id file that the topic has settings, so that their loss cannot pass for a wish for the defaults. */
-  async #recordConfig(fence: Fence, folder: string): Promise<void> {
+  async #recordConfig(fence: ChangeFence, folder: string): Promise<void> {
     const file = idFile(this.#options.disk, folder);
     const { value: id } = await file.read();
     if (id !== undefined && !id.hasConfig) await file.write(fence, { ...id, hasConfig: true });
@@ -295,7 +295,7 @@ export class FolderTopicStore {
    * 3. Remove the files. {@link sweep} retries after a failure.
    */
   async deleteTopic(
-    fence: Fence,
+    fence: ChangeFence,
     topic: TopicIdentity,
     isClosed: () => Promise<void> = () => Promise.resolve(),
   ): Promise<void> {
@@ -387,7 +387,7 @@ export class FolderTopicStore {
   }
 
   /** Reads a topic, or returns null. A missing or damaged id is restored from the assignment, or else generated. */
-  async readTopic(fence: Fence, name: string): Promise<StoredTopic | null> {
+  async readTopic(fence: ChangeFence, name: string): Promise<StoredTopic | null> {
     const { disk, dataFolder, random, logger } = this.#options;
     const folder = `${dataFolder}/${name}`;
     const topic = await this.peekTopic(name, "current");

@@ -4,7 +4,7 @@
  * A process creates a *claim*, an {@link OwnerFolder} in `DATA/__cluster/changes/`, and then lists the claims. It
  * holds the lock if its own is the only one. Of two processes, the later one always sees the claim of the earlier.
  *
- * A change reads the current state, and commits with a rename that passes through the claim ({@link Fence}). Once the
+ * A change reads the current state, and commits with a rename that passes through the claim ({@link ChangeFence}). Once the
  * claim is removed, the volume itself refuses that rename, however late it arrives. So removing a claim is always safe,
  * and clocks affect only how long a change waits. Claims have no content that could be damaged, and need not be durable.
  */
@@ -43,7 +43,7 @@ export function refusalOfChange(error: unknown): Refusal {
 }
 
 /** The only way in which a change may modify shared state. */
-export interface Fence extends Replacer {
+export interface ChangeFence extends Replacer {
   /**
    * Like {@link Disk.rename}, but only while the lock is held. If it is interrupted, `from` may end up in
    * {@link DELETED_FOLDER}, under the unique name `transitName`.
@@ -103,7 +103,7 @@ export class ChangeLock {
    * @param timeoutMs a change that has not begun to commit by then never does
    * @throws {ChangeTimeoutError} @throws {DiskError}
    */
-  run<T>(key: string, change: (fence: Fence) => Promise<T>, timeoutMs = DEFAULT_CHANGE_TIMEOUT_MS): Promise<T> {
+  run<T>(key: string, change: (fence: ChangeFence) => Promise<T>, timeoutMs = DEFAULT_CHANGE_TIMEOUT_MS): Promise<T> {
     const { clock } = this.options;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     return new Promise((resolve, reject) => {
@@ -224,7 +224,7 @@ export class ChangeLock {
     this.#fail(changes);
   }
 
-  #fence(claim: LockClaim, deadlineMs: number): Fence {
+  #fence(claim: LockClaim, deadlineMs: number): ChangeFence {
     const { disk, clock, random, dataFolder } = this.options;
     return {
       replace(files) {

@@ -7,7 +7,7 @@ import { ConfigStore } from "../../../lib/cluster/broker_config_store.ts";
 import type { Disk } from "../../../lib/volume/disk/disk.ts";
 import { type Logger, silentLogger } from "../../../lib/base/observability/logger.ts";
 import { QuotaStore } from "../../../lib/security/quotas/quota_store.ts";
-import { ChangeLock, type Fence } from "../../../lib/volume/state/change_lock.ts";
+import { type ChangeFence, ChangeLock } from "../../../lib/volume/state/change_lock.ts";
 import type { DataFolders } from "../../../lib/cluster/topics/data_folders.ts";
 import { Topics } from "../../../lib/cluster/topics/topic_registry.ts";
 import {
@@ -67,7 +67,7 @@ export class LockingTopicStore extends FolderTopicStore {
     this.#lock = options.lock;
   }
 
-  override locked<T>(name: string, change: (fence: Fence) => Promise<T>): Promise<T> {
+  override locked<T>(name: string, change: (fence: ChangeFence) => Promise<T>): Promise<T> {
     return super.locked(name, change).finally(() => this.#lock.stop());
   }
 
