@@ -7,10 +7,10 @@
  */
 
 import { parseArgs } from "node:util";
-import { type Guest, Lab } from "../../tests/nfs/lab/lab.ts";
+import { type Guest, Lab, MOUNT, outputOf } from "../../tests/nfs/lab/lab.ts";
 import { type LabBroker, LabCluster, PATIENCE_MS } from "../../tests/nfs/lab/lab_cluster.ts";
 import { Load } from "../../tests/support/brokers/cluster_load.ts";
-import { pause } from "../support/tools.ts";
+import { findTools, output, pause, type Tools } from "../support/tools.ts";
 
 const IDLE_MS = 20_000;
 /** For the work that follows a change. */
@@ -48,7 +48,7 @@ const rows: Record<string, (cluster: LabCluster) => Promise<string>> = {
   },
 
   async "takeover: operations per partition"(cluster) {
-    const victim = await plainBroker(cluster);
+    const victim = await cluster.plainBroker();
     const produce = async () => {
       for (let i = 0; i < LOST_PARTITIONS; i++) await cluster.produce("lost", i);
     };
@@ -57,10 +57,73 @@ const rows: Record<string, (cluster: LabCluster) => Promise<string>> = {
     return await costOf(cluster, LOST_PARTITIONS, () => victim.stop("KILL").then(produce));
   },
 
-  "power cut of a leader: outage": async (cluster) => outageOf(cluster, await plainBroker(cluster), "off"),
+  "power cut of a leader: outage": async (cluster) => outageOf(cluster, await cluster.plainBroker(), "off"),
   "power cut of the controller: outage": async (cluster) => outageOf(cluster, await cluster.controller(), "off"),
-  "cut link of a leader: outage": async (cluster) => outageOf(cluster, await plainBroker(cluster), "cut"),
+  "cut link of a leader: outage": async (cluster) => outageOf(cluster, await cluster.plainBroker(), "cut"),
   "cut link of the controller: outage": async (cluster) => outageOf(cluster, await cluster.controller(), "cut"),
+
+  async "transactions, with the controller cut off: longest"(cluster) {
+    const [{ guest }, tools] = [await cluster.controller(), await findTools()];
+    const running = kload(
+      tools,
+      cluster.bootstrap,
+      "txn --producers 6 --partitions 6 --records-per-txn 6 --duration 20s",
+    );
+    await pause(10_000);
+    await guest.turn("cut");
+    const { txn_ms, error = "" } = await running;
+    await guest.turn("heal");
+    return `${seconds(txn_ms?.max)} ${error}`;
+  },
+
+  async "rejoining broker: outage of a moved partition"(cluster) {
+    const [other, victim] = [await cluster.controller(), await cluster.plainBroker()];
+    await cluster.createTopic("back", 1, {}, other.nodeId);
+    const load = new Load(cluster, "back", 0);
+    const gapOf = async (change: () => Promise<void>) => {
+      await load.progress(20, PATIENCE_MS);
+      load.longestGapMs = 0;
+      await change();
+      await load.progress(20, PATIENCE_MS);
+      return seconds(load.longestGapMs);
+    };
+    const plain = await gapOf(() => cluster.move("back", 0, victim));
+    await victim.stop("KILL");
+    const rejoined = await gapOf(() => cluster.start().then(() => cluster.move("back", 0, victim)));
+    await load.verify();
+    return `${rejoined}; any other move ${plain}`;
+  },
+
+  // One broker at a time has the machine, so this row comes last.
+  async "latency: ack p50 at 300 records/s, +4 ms"({ lab, brokers: [broker, ...others] }) {
+    const tools = await findTools();
+    const medians = async (port: number) => {
+      const results: number[] = [];
+      await lab.delay(4);
+      // The first run is the warm-up.
+      for (const partitions of [32, 1, 32]) {
+        const scenario = `latency --partitions ${partitions} --rate 300 --duration 10s`;
+        results.push((await kload(tools, `${broker.host}:${port}`, scenario)).ack_ms?.p50);
+      }
+      await lab.delay(0);
+      return { one: results[1], many: results[2] };
+    };
+    for (const other of others) await other.stop("TERM");
+    const kaas = await medians(broker.port);
+    await broker.stop("TERM");
+    const libs = (await output(tools.kafka, ["fetch"])).trim();
+    await outputOf(broker.guest.spawn(
+      ...["env", `PATH=${Deno.env.get("PATH")}`, `KAFKA_LIBS=${libs}`, "HEAP=512m"],
+      ...[tools.kafka, "start", "9000", `${MOUNT}/kafka`, "fsync"],
+      "listeners=PLAINTEXT://0.0.0.0:9000,CONTROLLER://127.0.0.1:19000",
+      `advertised.listeners=PLAINTEXT://${broker.host}:9000`,
+    ));
+    const kafka = await medians(9000);
+    return `32 partitions: ${kaas.many} ms, **${
+      (kaas.many / kafka.many).toFixed(3)
+    }×** Kafka with fsync (${kafka.many} ms), ` +
+      `**${(kaas.many / kaas.one).toFixed(1)}×** one partition (${kaas.one} ms; Kafka ${kafka.one} ms)`;
+  },
 };
 
 /** Prints the table, row by row. */
@@ -75,7 +138,7 @@ export async function measureNfs(args: string[]): Promise<void> {
       logs: { type: "boolean", default: false },
     },
   });
-  await using lab = await Lab.up({ clients: Number(values.brokers), mount: values.mount });
+  await using lab = await Lab.up({ clients: Number(values.brokers), mount: values.mount, memory: "2G" });
   const cluster = new LabCluster(lab);
   try {
     await cluster.start();
@@ -91,12 +154,6 @@ export async function measureNfs(args: string[]): Promise<void> {
   } finally {
     if (values.logs) cluster.printLogs();
   }
-}
-
-/** Returns a broker that is not the controller. */
-async function plainBroker(cluster: LabCluster): Promise<LabBroker> {
-  const controller = await cluster.controller();
-  return cluster.brokers.findLast((broker) => broker !== controller)!;
 }
 
 /** Describes the longest waits for an acknowledgement, with a producer on each broker, when a machine fails. */
@@ -115,6 +172,12 @@ async function outageOf(cluster: LabCluster, victim: LabBroker, fault: "off" | "
   await Promise.all(loads.map((load) => load.verify()));
   await victim.guest.turn(fault === "off" ? "on" : "heal");
   return `its partitions ${seconds(own)}; others ${seconds(Math.max(...others))}`;
+}
+
+/** Runs a scenario of the load generator, and returns its JSON line. */
+async function kload(tools: Tools, brokers: string, scenario: string) {
+  const args = [...scenario.split(" "), "--brokers", brokers, "--timeout", "170s", "--keep"];
+  return JSON.parse(await output(tools.kload, args, { mayFail: true }));
 }
 
 let idle: Map<Guest, Counts> | undefined;

@@ -123,7 +123,7 @@ function positiveNumber(text: string): number {
   throw new InvalidArgumentError("Expected a number of seconds, such as 30.");
 }
 
-function hostAndPort(text: string, source: string): HostAndPort {
+export function hostAndPort(text: string, source: string): HostAndPort {
   const match = /^(?:\[([0-9A-Fa-f:.%]+)\]|([^[\]:\s]+))(?::(\d{1,5}))?$/.exec(text);
   const port = Number(match?.[3] ?? 9092);
   if (match === null || port > 65535) {

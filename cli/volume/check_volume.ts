@@ -5,43 +5,62 @@
 
 import { Command } from "@commander-js/extra-typings";
 import type { VolumeReport } from "../../lib/admin/check_volume/run.ts";
-import { systemClock } from "../../lib/base/clock.ts";
-import { CommandFailure } from "../../lib/base/command_errors.ts";
+import { keepAlive, systemClock, within } from "../../lib/base/clock.ts";
+import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { probeLocks } from "../../lib/volume/disk/machine.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
-import { integerFrom } from "../admin/connected.ts";
+import { hostAndPort, integerFrom } from "../admin/connected.ts";
 import type { CommandContext, EndWith } from "../command_context.ts";
 import { exitCode } from "../exit.ts";
 import type { Terminal } from "../terminal.ts";
 import { type Column, textTable } from "../text_table.ts";
 import { checkFormat } from "./data_folder.ts";
+import type { View } from "../../lib/admin/check_volume/check.ts";
+import { fileSystemOf } from "../../lib/volume/disk/file_system.ts";
 
 const DEFAULT_SECONDS = 10;
+/** The command stops waiting for the volume after this time. A longer run time extends it in proportion. */
+const GIVE_UP_SECONDS = 58;
 
 export function checkVolumeCommand(context: CommandContext, endWith: EndWith) {
   return new Command("check-volume")
     .description("Test whether a volume meets kaas's requirements, and measure its latency.")
     .argument("<DIR>", "an existing folder on the volume, such as the data folder")
     .option("--second-mount <DIR2>", "the same folder through another mount of the volume, with a cache of its own")
+    .option("--peer <HOST:PORT>", "test against another machine, which runs this command with --serve")
+    .option("--serve <HOST:PORT>", "be the peer of one check from another machine")
     .option("--seconds <N>", "approximate run time", integerFrom(1), DEFAULT_SECONDS)
     .option("--json", "print one JSON object instead of tables")
     .addHelpText(
       "after",
       `
-Without --second-mount visibility from other machines is not tested. Linux gives several mounts of one NFS
-export a single cache unless they are mounted with nosharecache.
+Without --peer or --second-mount, visibility from other machines is not tested. Linux gives several mounts of
+one NFS export a single cache unless they are mounted with nosharecache.
 Works in a temporary folder in DIR and removes it. Exits with 1 when the volume must not be used.`,
     )
     .action(async (folder, options) => {
       const { terminal, giveUp } = context;
-      await giveUp("env", "net");
-      const report = await check(
-        context,
-        plain(folder),
-        options.secondMount && plain(options.secondMount),
-        options.seconds,
+      const { secondMount } = options;
+      const [peer, serve] = (["peer", "serve"] as const).map((flag) =>
+        options[flag] === undefined ? undefined : hostAndPort(options[flag], `--${flag}`)
       );
+      if ([peer, serve, secondMount].filter(Boolean).length > 1) {
+        throw new UsageError(["--peer, --serve and --second-mount exclude each other"]);
+      }
+      await giveUp("env", ...peer || serve ? [] : ["net"] as const);
+      const { connectToPeer, serveAsPeer } = await import("./check_peer.ts");
+      if (serve) {
+        await deviceOf(folder);
+        return await serveAsPeer(plain(folder), serve, () => terminal.err("waiting for check-volume --peer\n"));
+      }
+      await using view = peer && await connectToPeer(peer);
+      const limit = Math.round(GIVE_UP_SECONDS * Math.max(1, options.seconds / DEFAULT_SECONDS));
+      const checking = check(context, plain(folder), view ?? (secondMount && plain(secondMount)), options.seconds);
+      const report = await keepAlive(within(systemClock, limit * 1000, checking, null));
+      if (report === null) {
+        throw new CommandFailure(`the volume hangs: no result after ${limit} s; test files may be left in ${folder}`);
+      }
       if (options.json === true) {
         terminal.out(`${JSON.stringify(report, null, terminal.outIsTerminal ? 2 : 0)}\n`);
       } else {
@@ -52,17 +71,20 @@ Works in a temporary folder in DIR and removes it. Exits with 1 when the volume 
     });
 }
 
+/** @param other a peer's view, or the path of a second mount */
 async function check(
   { terminal, nextStopSignal }: CommandContext,
   folder: string,
-  secondFolder: string | undefined,
+  other: View | string | undefined,
   seconds: number,
 ): Promise<VolumeReport> {
   const device = await deviceOf(folder);
   await checkFormat(folder);
-  const second = secondFolder === undefined
-    ? null
-    : { disk: realDisk, folder: secondFolder, sharesCache: await deviceOf(secondFolder) === device };
+  const second = typeof other === "string"
+    ? { disk: realDisk, folder: other, sharesCache: await deviceOf(other) === device }
+    : other
+    ? { ...other, sharesCache: false }
+    : null;
   const { checkVolume, DEFAULT_BOUND_MS, OtherVolumeError } = await import("../../lib/admin/check_volume/run.ts");
   const stop = new AbortController();
   void nextStopSignal().then((signal) => {
@@ -75,11 +97,13 @@ async function check(
       disk: realDisk,
       folder,
       second,
+      fileSystem: await fileSystemOf(folder),
       clock: systemClock,
       budgetMs: seconds * 1000,
       boundMs: DEFAULT_BOUND_MS,
       signal: stop.signal,
-      probeLocks,
+      // kaas uses locks only between the processes of one machine.
+      probeLocks: typeof other === "object" ? (path) => probeLocks(path, path) : probeLocks,
       onBegin: (name) => progress(`${name} …`),
     });
   } catch (error) {
@@ -139,6 +163,7 @@ function sayText(terminal: Terminal, report: VolumeReport): void {
   if (failed.length > 0) {
     terminal.out(`\nconsequences\n${failed.map((one) => `  ${one.name}: ${one.meaning}\n`).join("")}`);
   }
+  if (report.advice.length > 0) terminal.out(`\nadvice\n${report.advice.map((text) => `  ${text}\n`).join("")}`);
   terminal.out(`\n${report.verdict}\n`);
 }
 

@@ -28,6 +28,7 @@ const FURTHER_ROUNDS = [
 export const LONGEST = [
   CLUSTER_SWARM,
   "tests/simulation/storage",
+  "tests/nfs",
   "tests/clients/transactions_test.ts",
   "tests/kubernetes/operator_test.ts",
   "tests/oracle",
@@ -73,7 +74,12 @@ function jobsOf(tier: Tier, files: readonly string[]): Job[] {
       return [...FURTHER_ROUNDS, ...jobsOf("quick", files)];
     case "soak": {
       const first = Math.floor(Math.random() * 1e6);
-      const longer = { ...rounds(first, 10), KAAS_TEST_FUZZ_SECONDS: "120", KAAS_TEST_VERSIONS: "all" };
+      const longer = {
+        ...rounds(first, 10),
+        KAAS_TEST_FUZZ_SECONDS: "120",
+        KAAS_TEST_VERSIONS: "all",
+        KAAS_TEST_NFS: "all",
+      };
       return [jobOf(CLUSTER_SWARM, rounds(first + 10, 40)), ...files.map((file) => jobOf(file, longer))];
     }
   }

@@ -107,7 +107,7 @@ volume:
     path: ""
     # Name of the PersistentVolume. By default that of an existing claim, or CLUSTER-data.NAMESPACE.
     volumeName: ""
-    mountOptions: [hard, nfsvers=4.1, proto=tcp, timeo=600, retrans=2, actimeo=0, lookupcache=positive, noatime]
+    mountOptions: [hard, nfsvers=4.1]
 
 networkPolicy:
   enabled: true

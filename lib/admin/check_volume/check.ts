@@ -1,7 +1,7 @@
 /**
  * Types and helpers for volume checks. Each check runs in its own folder and returns a verdict and a finding.
  *
- * A check uses two views of one folder. With two mounts the views are independent. With one mount they are the same
+ * A check uses two views of one folder. With two mounts or machines the views are independent. With one mount they are the same
  * path: their system calls still race, since each asynchronous call runs on its own thread, but cache effects between
  * machines go undetected. The finding notes this.
  *
@@ -47,7 +47,7 @@ export interface CheckContext {
   /** How long to wait for a change to become visible through the other view, in ms. */
   readonly boundMs: number;
   /**
-   * Reports whether to run another round: always while `done < least`, then until the check's time is up.
+   * Reports whether to run another round: until the check's time is up, and a little longer while `done < least`.
    * @throws the abort signal's reason
    */
   hasRound(done: number, least: number): boolean;

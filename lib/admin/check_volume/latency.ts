@@ -88,7 +88,7 @@ export const measurements: readonly Measurement[] = [
   },
   {
     name: "list",
-    what: "listing of a folder with 1,000 names",
+    what: "listing of a folder with up to 1,000 names",
     share: 0.08,
     acceptableMs: 200,
     whenSlow: "slow, but works: folders are listed at startup and on takeover",
@@ -96,14 +96,13 @@ export const measurements: readonly Measurement[] = [
       const { disk, folder } = context.own;
       let made = 0;
       const maker = async () => {
-        while (made < LISTED_NAMES && !context.signal.aborted) {
+        while (made < LISTED_NAMES && context.hasRound(made, LISTED_NAMES)) {
           await writeNew(disk, `${folder}/name-${made++}`, new Uint8Array());
         }
       };
       // Wait for all before rethrowing, so that nothing is in flight when the folder is removed.
       const ends = await Promise.allSettled(Array.from({ length: NAMES_AT_ONCE }, maker));
       for (const end of ends) if (end.status === "rejected") throw end.reason;
-      context.signal.throwIfAborted();
       return { once: async () => void await disk.list(folder) };
     },
   },

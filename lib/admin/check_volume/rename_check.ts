@@ -21,9 +21,8 @@ import {
 } from "./check.ts";
 import { contentOf, versionOf } from "./content.ts";
 
-const LEAST_RENAMES = 100;
-/** Per reader. */
-const LEAST_READS = 100;
+/** Renames, and reads of each reader. */
+const LEAST_ROUNDS = 100;
 const READERS = 2;
 
 /** One reader's results so far. */
@@ -37,7 +36,7 @@ interface Watch {
 export const renameCheck: Check = {
   name: "atomic-rename",
   meaning: "A broker that starts or takes over could read half a state file, or find none, and lose that state.",
-  share: 0.2,
+  share: 0.1,
   async run(context) {
     const { own, other } = context;
     const target = (view: View) => `${view.folder}/state`;
@@ -54,7 +53,7 @@ export const renameCheck: Check = {
     const fault = () => watches.find((one) => one.fault !== null)?.fault ?? null;
     let renames = 0;
     try {
-      while (fault() === null && (context.hasRound(renames, LEAST_RENAMES) || seen() < LEAST_READS)) {
+      while (fault() === null && context.hasRound(Math.min(renames, seen()), LEAST_ROUNDS)) {
         const temporary = `${own.folder}/next-${renames}`;
         await writeNew(own.disk, temporary, contentOf(++renames));
         await own.disk.rename(temporary, target(own));

@@ -20,18 +20,36 @@ import { appendCheck, namesCheck, syncCheck } from "./file_checks.ts";
 import { failedLatency, type Latency, measure, type Measurement, measurements } from "./latency.ts";
 import { deletionCheck, lockCheck, replacementCheck, roomCheck } from "./machine_checks.ts";
 import { renameCheck } from "./rename_check.ts";
-import { closeToOpenCheck, listingCheck, renamedCheck } from "./visibility_checks.ts";
+import {
+  closeToOpenCheck,
+  listingCheck,
+  removedFolderCheck,
+  renamedCheck,
+  renamedFolderCheck,
+  topListingCheck,
+} from "./visibility_checks.ts";
+import type { FileSystem } from "../../volume/disk/file_system.ts";
+import { adviceFor } from "./advice.ts";
+import { waitsCheck } from "./waits_check.ts";
 
 /** Half the default session timeout. kaas does not tolerate longer visibility delays. */
 export const DEFAULT_BOUND_MS = 5000;
+/** A check may take this long for its least amount of work, whatever its share of the budget. */
+const LEAST_WORK_MS = 1500;
+/** No check begins after this many times the budget, or after {@link MIN_DEADLINE_MS} if that is later. */
+const DEADLINE_BUDGETS = 4;
+const MIN_DEADLINE_MS = 40_000;
+/** The folder of the checks is named with this prefix and the writer ID of the checking process. */
+export const FOLDER_PREFIX = ".kaas-check-volume~";
 
 export interface VolumeCheckOptions {
   readonly disk: Disk;
   readonly folder: string;
   /** The same folder through another mount. `sharesCache` is true if the mounts are not independent. */
   readonly second: { readonly disk: Disk; readonly folder: string; readonly sharesCache: boolean } | null;
+  readonly fileSystem: FileSystem;
   readonly clock: Clock;
-  /** Approximate total run time, in ms. Each check does a minimum amount of work regardless. */
+  /** Approximate total run time, in ms. A slow volume takes longer; see {@link DEADLINE_BUDGETS}. */
   readonly budgetMs: number;
   /** How long to wait for a change to become visible, in ms. */
   readonly boundMs: number;
@@ -53,6 +71,8 @@ export interface VolumeReport {
   readonly latencies: readonly Latency[];
   /** The folder of the checks, when it could not be removed. */
   readonly leftover: string | null;
+  readonly fileSystem: FileSystem;
+  readonly advice: readonly string[];
 }
 
 /** A folder created through the first mount is not visible through the second. */
@@ -71,12 +91,14 @@ const writable = {
  * @throws the abort signal's reason, after cleaning up
  */
 export async function checkVolume(options: VolumeCheckOptions): Promise<VolumeReport> {
-  const { disk, folder, second, signal } = options;
-  const base = `.kaas-check-volume~${disk.writerId}`;
+  const { disk, folder, second, signal, clock } = options;
+  const deadlineMs = clock.monotonicMs() + Math.max(MIN_DEADLINE_MS, DEADLINE_BUDGETS * options.budgetMs);
+  const base = FOLDER_PREFIX + disk.writerId;
   const own: View = { disk, folder: `${folder}/${base}` };
   const other: View = second === null ? own : { disk: second.disk, folder: `${second.folder}/${base}` };
   const checks = [
-    ...[renameCheck, exclusiveCheck, syncCheck, closeToOpenCheck, renamedCheck, listingCheck],
+    ...[waitsCheck, renameCheck, exclusiveCheck, syncCheck, closeToOpenCheck, renamedCheck, listingCheck],
+    ...[topListingCheck(options, second ?? options, base), renamedFolderCheck, removedFolderCheck],
     ...[appendCheck, deletionCheck, replacementCheck, namesCheck, lockCheck(options.probeLocks), roomCheck],
   ];
   signal.throwIfAborted();
@@ -93,8 +115,13 @@ export async function checkVolume(options: VolumeCheckOptions): Promise<VolumeRe
   let leftover: string | null = own.folder;
   try {
     if (second !== null) await meet(options, own, other);
-    for (const check of checks) results.push(await runOne(options, own, other, check));
-    for (const measurement of measurements) latencies.push(await measureOne(options, own, other, measurement));
+    for (const check of checks) {
+      const hasTime = clock.monotonicMs() < deadlineMs;
+      results.push(hasTime ? await runOne(options, own, other, check) : leftOut(check));
+    }
+    for (const measurement of measurements) {
+      if (clock.monotonicMs() < deadlineMs) latencies.push(await measureOne(options, own, other, measurement));
+    }
   } finally {
     leftover = await removeFolder(options, own.folder);
   }
@@ -112,6 +139,17 @@ async function runOne(options: VolumeCheckOptions, own: View, other: View, check
     if (!(error instanceof DiskError)) throw error;
     return { name: check.name, meaning: check.meaning, ...outcomeOf(error), counts: {} };
   }
+}
+
+/** A volume that is too slow for a check is not known to be safe. */
+function leftOut({ name, meaning }: Check): CheckResult {
+  return {
+    name,
+    meaning,
+    verdict: "fail",
+    finding: "the volume is too slow to test this in time; raise --seconds",
+    counts: {},
+  };
 }
 
 async function measureOne(options: VolumeCheckOptions, own: View, other: View, which: Measurement): Promise<Latency> {
@@ -138,7 +176,7 @@ async function contextOf(
   const views = { own: at(own), other: at(other) };
   await own.disk.makeFolder(views.own.folder);
   await delayUntil({ clock, signal, boundMs }, () => isFolder(views.other));
-  const endMs = clock.monotonicMs() + budgetMs * share;
+  const startMs = clock.monotonicMs();
   return {
     ...views,
     areTwoMounts: second !== null && !second.sharesCache,
@@ -147,7 +185,9 @@ async function contextOf(
     boundMs,
     hasRound(done, least) {
       signal.throwIfAborted();
-      return done < least || clock.monotonicMs() < endMs;
+      const elapsedMs = clock.monotonicMs() - startMs;
+      // Some checks alternate between two cases.
+      return done < 2 || elapsedMs < budgetMs * share || (done < least && elapsedMs < LEAST_WORK_MS);
     },
   };
 }
@@ -197,7 +237,7 @@ function unwritable(error: DiskError, checks: readonly Check[]): CheckResult[] {
 }
 
 function report(
-  { folder, second }: VolumeCheckOptions,
+  { folder, second, fileSystem }: VolumeCheckOptions,
   checks: readonly CheckResult[],
   latencies: readonly Latency[],
   leftover: string | null,
@@ -210,9 +250,10 @@ function report(
   else {
     if (warned.length > 0) verdict += `; see the warnings for ${warned.join(", ")}`;
     if (!twoMounts) {
-      verdict += "; sharing it between machines was not tested (--second-mount)";
+      verdict += "; sharing it between machines was not tested (--peer or --second-mount)";
     }
   }
   const usable = failed.length === 0;
-  return { folder, secondMount: second?.folder ?? null, twoMounts, usable, verdict, checks, latencies, leftover };
+  const [secondMount, advice] = [second?.folder ?? null, adviceFor(fileSystem, checks)];
+  return { folder, secondMount, twoMounts, usable, verdict, checks, latencies, leftover, fileSystem, advice };
 }

@@ -2,8 +2,8 @@
  * Checks that changes through one view are visible through the other: file contents after close and reopen, renamed
  * files, and folder listings. Before each change, the other view reads the old state to fill its cache.
  *
- * Contents must be visible immediately (close-to-open consistency), because recovery depends on it. Names may be
- * delayed, since network file systems cache them. A delay up to `boundMs` is a warning; a longer one is a failure.
+ * kaas relies on two rules, so any delay is a failure. Opening a file shows its current content (close-to-open
+ * consistency). Listing a folder shows its current names, and ends any caching of what those names lead to.
  */
 
 import { counted } from "../../base/counted.ts";
@@ -19,6 +19,7 @@ import {
   writeNew,
 } from "./check.ts";
 import { contentOf, versionOf } from "./content.ts";
+import { createMarker } from "../../volume/disk/marker_file.ts";
 
 const LEAST_ROUNDS = 20;
 
@@ -26,7 +27,7 @@ export const closeToOpenCheck: Check = {
   name: "close-to-open",
   meaning:
     "A broker that takes a partition over could miss the last acknowledged records, and hand out their offsets again.",
-  share: 0.1,
+  share: 0.05,
   async run(context) {
     await writeNew(context.own.disk, `${context.own.folder}/content`, contentOf(0));
     if (await delayUntil(context, () => sees(context.other, "content", 0)) === null) {
@@ -52,17 +53,17 @@ export const closeToOpenCheck: Check = {
 export const renamedCheck: Check = {
   name: "rename-visible",
   meaning: "Brokers would keep using old assignments and leases after they were replaced.",
-  share: 0.1,
+  share: 0.05,
   run: (context) =>
     names(context, "a file that was renamed into place", async ({ own, other }, round) => {
       const fresh = `fresh-${round}`;
       await sees(other, "state", round - 1);
       await sees(other, fresh, round);
       await replaceFile(own.disk, `${own.folder}/state`, contentOf(round));
-      const replaced = await delayUntil(context, () => sees(other, "state", round));
+      const replaced = await delayUntil(context, () => seesAfterListing(other, "state", round));
       if (replaced === null) return null;
       await replaceFile(own.disk, `${own.folder}/${fresh}`, contentOf(round));
-      const appeared = await delayUntil(context, () => sees(other, fresh, round));
+      const appeared = await delayUntil(context, () => seesAfterListing(other, fresh, round));
       await own.disk.remove(`${own.folder}/${fresh}`);
       return appeared === null ? null : Math.max(replaced, appeared);
     }),
@@ -70,20 +71,76 @@ export const renamedCheck: Check = {
 
 export const listingCheck: Check = {
   name: "listing-visible",
-  meaning: "Other brokers would not notice when brokers and topics are added or removed.",
-  share: 0.1,
+  meaning: "A broker that takes a partition over could miss its newest segment, or its previous leader.",
+  share: 0.05,
+  run: (context) => listings(context, "listed"),
+};
+
+/**
+ * Returns the listing check for the folder that the user named. That may be the root of a mount, which clients cache
+ * by other rules. The names of the check's files start with `prefix`.
+ */
+export function topListingCheck(own: View, other: View, prefix: string): Check {
+  return {
+    name: "top-listing-visible",
+    meaning: "Other brokers would not notice when topics are added or removed.",
+    share: 0,
+    run: (context) => listings({ ...context, own, other }, prefix),
+  };
+}
+
+export const renamedFolderCheck: Check = {
+  name: "folder-renamed",
+  meaning: "After a topic was deleted and created again, a broker could write to the deleted topic.",
+  share: 0.05,
   run: (context) =>
-    names(context, "a file that was created or removed", async ({ own, other }, round) => {
-      const name = `listed-${round}`;
-      const isListed = async () => (await other.disk.list(other.folder)).some((entry) => entry.name === name);
-      await isListed();
-      await writeNew(own.disk, `${own.folder}/${name}`, new Uint8Array(1));
-      const appeared = await delayUntil(context, isListed);
-      await own.disk.remove(`${own.folder}/${name}`);
-      const gone = appeared === null ? null : await delayUntil(context, async () => !await isListed());
-      return appeared === null || gone === null ? null : Math.max(appeared, gone);
+    names(context, "a folder that took the name of another", async ({ own: { disk, folder }, other }, round) => {
+      await disk.makeFolder(`${folder}/next`);
+      await writeNew(disk, `${folder}/next/id`, contentOf(round));
+      if (round > 1) await disk.rename(`${folder}/topic`, `${folder}/deleted-${round}`);
+      await disk.rename(`${folder}/next`, `${folder}/topic`);
+      return await delayUntil(context, () => seesAfterListing(other, "topic/id", round));
     }),
 };
+
+/** Checks what `lib/volume/fence.ts` assumes. */
+export const removedFolderCheck: Check = {
+  name: "folder-removed",
+  meaning: "A deposed leader could still change or remove the files of its successor.",
+  share: 0.05,
+  async run(context) {
+    const { own, other: { disk, folder } } = context;
+    await writeNew(disk, `${folder}/file`, contentOf(0));
+    let rounds = 0;
+    for (; context.hasRound(rounds, LEAST_ROUNDS); rounds++) {
+      const owner = `${folder}/owner-${rounds}`;
+      await disk.makeFolder(owner, { parents: false });
+      await disk.list(owner);
+      await own.disk.remove(`${own.folder}/owner-${rounds}`);
+      // One use for each folder, since a failed use may correct the cache.
+      const lists = rounds % 2 === 0;
+      try {
+        await (lists ? disk.list(owner) : disk.rename(`${folder}/file`, `${owner}/file`));
+        return { verdict: "fail", finding: `a removed folder could still be ${lists ? "listed" : "renamed into"}` };
+      } catch (error) {
+        if (!isKind(error, "not-found", "stale")) throw error;
+      }
+    }
+    const finding = `${counted(rounds, "removed folder")} could neither be listed nor renamed into`;
+    return { verdict: "pass", finding: finding + throughWhat(context), counts: { rounds } };
+  },
+};
+
+function listings(context: CheckContext, prefix: string): Promise<CheckOutcome> {
+  return names(context, "a file that was created or removed", async ({ own, other }, round) => {
+    const name = `${prefix}-${round}`;
+    const isListed = async () => (await other.disk.list(other.folder)).some((entry) => entry.name === name);
+    await isListed();
+    await createMarker(own.disk, `${own.folder}/${name}`);
+    const appeared = await delayUntil(context, isListed).finally(() => own.disk.remove(`${own.folder}/${name}`));
+    return appeared === 0 ? await delayUntil(context, async () => !await isListed()) : appeared;
+  });
+}
 
 /** Runs rounds of a name change. `change` returns the visibility delay in ms, or null on timeout. */
 async function names(
@@ -91,24 +148,16 @@ async function names(
   what: string,
   change: (context: CheckContext, round: number) => Promise<number | null>,
 ): Promise<CheckOutcome> {
-  let [rounds, late, maxDelayMs] = [0, 0, 0];
+  let rounds = 0;
   while (context.hasRound(rounds, LEAST_ROUNDS)) {
     const delayMs = await change(context, ++rounds);
-    if (delayMs === null) return { ...neverFound(context, what), counts: { rounds, late, maxDelayMs } };
-    if (delayMs > 0) late++;
-    maxDelayMs = Math.max(maxDelayMs, delayMs);
-    // Delayed rounds are slow, and a few are enough.
-    if (late >= 5) break;
+    if (delayMs === null) return { ...neverFound(context, what), counts: { rounds } };
+    if (delayMs > 0) {
+      return { verdict: "fail", finding: `${what} was seen ${delayMs} ms late`, counts: { rounds, delayMs } };
+    }
   }
-  const counts = { rounds, late, maxDelayMs };
-  if (late === 0) {
-    const finding = `${counted(rounds, "change")} visible immediately${throughWhat(context)}`;
-    return { verdict: "pass", finding, counts };
-  }
-  const finding = `${what} was seen late ${late} of ${counted(rounds, "time")}, up to ${maxDelayMs} ms: ` +
-    "partition moves and leader changes take that much longer; mount it without a lookup cache (NFS: " +
-    "lookupcache=none, or a small acdirmax)";
-  return { verdict: "warn", finding, counts };
+  const finding = `${counted(rounds, "change")} visible immediately${throughWhat(context)}`;
+  return { verdict: "pass", finding, counts: { rounds } };
 }
 
 function neverFound({ boundMs }: CheckContext, what: string): CheckOutcome {
@@ -123,6 +172,11 @@ async function overwrite(view: View, name: string, bytes: Uint8Array): Promise<v
   } finally {
     await handle.close();
   }
+}
+
+async function seesAfterListing(view: View, name: string, version: number): Promise<boolean> {
+  await view.disk.list(view.folder);
+  return await sees(view, name, version);
 }
 
 /** Reports whether a fresh open finds the file with exactly this version. */

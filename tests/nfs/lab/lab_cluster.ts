@@ -103,6 +103,12 @@ export class LabCluster extends Cluster<LabBroker> {
     return this.brokers[(await this.metadata()).controllerId - 1];
   }
 
+  /** Returns a broker that is not the controller. */
+  async plainBroker(): Promise<LabBroker> {
+    const controller = await this.controller();
+    return this.brokers.findLast((broker) => broker !== controller)!;
+  }
+
   /** Moves a partition, and waits until the metadata names the new leader. */
   async move(name: string, partitionIndex: number, to: LabBroker): Promise<void> {
     const { responses } = await askAny(
@@ -121,7 +127,7 @@ export class LabCluster extends Cluster<LabBroker> {
 
   /** Writes one record to a partition, and retries until it is acknowledged. */
   async produce(name: string, index: number, value = "x"): Promise<void> {
-    const records = buildBatch({ timestamp: Date.now(), records: [{ value }] });
+    const records = buildBatch({ timestamp: Date.now(), records: [{ key: "key", value }] });
     const isAcknowledged = async () => {
       const leader = await this.leaderOf(name, index);
       if (!this.reachable.includes(leader)) return false;

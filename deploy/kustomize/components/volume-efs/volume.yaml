@@ -22,9 +22,6 @@ spec:
     volumeHandle: fs-00000000000000000::fsap-00000000000000000
     volumeAttributes:
       encryptInTransit: "true"
-  # The driver mounts with NFS 4.1 and `hard` by itself. The rest is as with any NFS: see ../volume-nfs/volume.yaml.
+  # The driver mounts with NFS 4.1 and `hard` by itself.
   mountOptions:
     - noresvport
-    - actimeo=0
-    - lookupcache=positive
-    - noatime

@@ -23,15 +23,5 @@ spec:
     # Wait for a server that is away. With `soft`, a write that had no answer in time fails, though it may have happened.
     - hard
     # Sessions: a rename or an exclusive create that is sent again is not carried out again. Before 4.1 the second answer
-    # to an exclusive create can be "exists", and nobody has won.
+    # to an exclusive create can be "exists", and nobody has won. Only from 4.1 on can kaas decline delegations.
     - nfsvers=4.1
-    - proto=tcp
-    - timeo=600
-    - retrans=2
-    # Ask the server each time how a file or folder is. What is cached otherwise for up to a minute are the names in a
-    # folder and the sizes of files, which is what a broker takes a partition over by. Not `noac`: that makes each write
-    # wait for the server, too, where kaas syncs once for many.
-    - actimeo=0
-    # Never remember that a name is missing: a server whose time stamps are coarse can change a folder twice in one tick.
-    - lookupcache=positive
-    - noatime

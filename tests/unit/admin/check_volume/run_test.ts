@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import { OtherVolumeError } from "../../../../lib/admin/check_volume/run.ts";
-import { checkAll, diskWithHandles, faultyDisk, folderTest } from "./support.ts";
+import { checkAll, diskWithHandles, faultyDisk, folderTest, HastyClock } from "./support.ts";
 
 const namesIn = (folder: string) => [...Deno.readDirSync(folder)].map((entry) => entry.name);
 
@@ -94,3 +94,16 @@ folderTest("What cannot be removed is named", async (folder) => {
   const { leftover, usable } = await checkAll(folder, { disk });
   assert.deepEqual([leftover, usable], [`${folder}/${namesIn(folder)[0]}`, true]);
 });
+
+folderTest(
+  "Clients that wait for each other fail within a minute, with advice for their file system",
+  async (folder) => {
+    const clock = new HastyClock();
+    const disk = faultyDisk({ list: (path) => (clock.schedule(5000, () => {}), realDisk.list(path)) });
+    const report = await checkAll(folder, { clock, fileSystem: "ceph", second: { disk, folder, sharesCache: false } });
+    assert.match(report.verdict, /must not be used: client-waits/);
+    assert.ok(clock.monotonicMs() < 60_000);
+    assert.match(report.advice.join(), /mds_early_reply/);
+    assert.doesNotMatch(report.advice.join(), /NFS/);
+  },
+);

@@ -90,6 +90,7 @@ export function checkAll(folder: string, options: Partial<VolumeCheckOptions> = 
     disk: realDisk,
     folder,
     second: null,
+    fileSystem: "local",
     clock: new HastyClock(),
     budgetMs: 0,
     boundMs: 5000,

@@ -1,10 +1,16 @@
 import assert from "node:assert/strict";
 import { type Disk, DiskError, type Entry } from "../../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
-import { closeToOpenCheck, listingCheck, renamedCheck } from "../../../../lib/admin/check_volume/visibility_checks.ts";
+import {
+  closeToOpenCheck,
+  listingCheck,
+  removedFolderCheck,
+  renamedCheck,
+  renamedFolderCheck,
+} from "../../../../lib/admin/check_volume/visibility_checks.ts";
 import { faultyDisk, folderTest, runOne } from "./support.ts";
 
-const checks = [closeToOpenCheck, renamedCheck, listingCheck];
+const checks = [closeToOpenCheck, renamedCheck, listingCheck, renamedFolderCheck, removedFolderCheck];
 
 folderTest("On a real folder everything is seen at once", async (folder) => {
   for (const check of checks) {
@@ -48,15 +54,16 @@ folderTest("Old content at the next open is a failure, however short it lasts", 
   assert.match(never.meaning, /could miss the last acknowledged records/);
 });
 
-folderTest("Names that come late are a warning, and a failure beyond the bound", async (folder) => {
-  for (const check of [renamedCheck, listingCheck]) {
+folderTest("Names that come late are a failure", async (folder) => {
+  for (const check of [renamedCheck, listingCheck, renamedFolderCheck]) {
     const own = `${folder}/${check.name}`;
     await Deno.mkdir(own);
     const late = await runOne(check, own, realDisk, forgetful(3));
-    assert.equal(late.verdict, "warn", late.finding);
-    assert.match(late.finding, /was seen late 5 of \d+ times, up to \d+ ms: partition moves/);
-    assert.ok(late.counts.maxDelayMs > 0);
-    const never = await runOne(check, own, realDisk, forgetful(Infinity));
+    assert.equal(late.verdict, "fail", late.finding);
+    assert.match(late.finding, /was seen \d+ ms late$/);
+    assert.ok(late.counts.delayMs > 0);
+    await Deno.mkdir(`${own}/again`);
+    const never = await runOne(check, `${own}/again`, realDisk, forgetful(Infinity));
     assert.equal(never.verdict, "fail");
     assert.match(never.finding, /was not seen through the other view within 5000 ms$/);
   }
@@ -71,7 +78,7 @@ folderTest("A stale handle counts as not seen yet", async (folder) => {
       return realDisk.readFile(path);
     },
   });
-  assert.equal((await runOne(renamedCheck, folder, realDisk, other)).verdict, "warn");
+  assert.equal((await runOne(renamedCheck, folder, realDisk, other)).verdict, "fail");
 });
 
 folderTest("A removed name that stays in listings is caught", async (folder) => {
@@ -83,4 +90,13 @@ folderTest("A removed name that stays in listings is caught", async (folder) => 
     },
   });
   assert.equal((await runOne(listingCheck, folder, realDisk, other)).verdict, "fail");
+});
+
+folderTest("A removed folder that can still be listed, or renamed into, is caught", async (folder) => {
+  const disks = { "listed": forgetful(1), "renamed into": faultyDisk({ rename: () => Promise.resolve() }) };
+  for (const [use, other] of Object.entries(disks)) {
+    const { verdict, finding } = await runOne(removedFolderCheck, folder, realDisk, other);
+    assert.deepEqual([verdict, finding], ["fail", `a removed folder could still be ${use}`]);
+    await Deno.remove(`${folder}/file`);
+  }
 });

@@ -1,0 +1,149 @@
+/** What must hold on NFS while all machines work. */
+
+import assert from "node:assert/strict";
+import { until } from "../support/processes/broker_process.ts";
+import { type Lab, MOUNT, outputOf } from "./lab/lab.ts";
+import { DATA, kaasInGuest, type LabBroker, type LabCluster, PATIENCE_MS } from "./lab/lab_cluster.ts";
+import { run } from "../unit/cli/support.ts";
+import { isDeepStrictEqual } from "node:util";
+import { alterConfigs, describeConfigs, ResourceType } from "../../lib/admin/operations/configs.ts";
+import { ZERO_UUID } from "../../lib/protocol/schema.ts";
+import { askAny } from "../support/brokers/cluster_load.ts";
+import { deleteTopicsRequest, deleteTopicsResponse } from "../../lib/protocol/messages/delete_topics.ts";
+import type { VolumeReport } from "../../lib/admin/check_volume/run.ts";
+import { createTopicsRequest, createTopicsResponse } from "../../lib/protocol/messages/create_topics.ts";
+import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
+import { servedUsers, storePassword } from "../../lib/admin/operations/users.ts";
+import { servedAcls } from "../../lib/admin/operations/acls.ts";
+
+const RECREATIONS = 30;
+
+/** Runs `kaas admin` on this machine, with `broker` as its first contact. */
+async function admin({ host, port }: LabBroker, command: string): Promise<string> {
+  const { code, out, err } = await run(["admin", ...command.split(" "), `--bootstrap=${host}:${port}`]);
+  assert.equal(code, 0, err);
+  return out;
+}
+
+export async function deleteTopic(broker: LabBroker, name: string): Promise<void> {
+  const request = { topics: [{ name, topicId: ZERO_UUID }], topicNames: [], timeoutMs: PATIENCE_MS };
+  const { responses } = await askAny([broker], deleteTopicsRequest, deleteTopicsResponse, 6, request);
+  assert.equal(responses[0].errorCode, 0);
+}
+
+/** Waits until `read` returns `expected`, and shows the difference if it never does. */
+async function becomes<T>(read: () => Promise<T>, expected: T): Promise<void> {
+  let actual: T | undefined;
+  await until(async () => isDeepStrictEqual(actual = await read(), expected), "a value")
+    .finally(() => assert.deepEqual(actual, expected));
+}
+
+/** Runs `check-volume` on two machines. Its checks include the assumptions of the fence. */
+export async function checkAsPair({ clients: [first, second] }: Lab): Promise<VolumeReport> {
+  const command = [...kaasInGuest(), "admin", "check-volume", MOUNT];
+  const serving = outputOf(second.spawn(...command, `--serve=${second.host}:7000`));
+  const { stdout, stderr } = await first.spawn(...command, `--peer=${second.host}:7000`, "--seconds=20", "--json")
+    .output();
+  assert.ok(stdout.length > 0, new TextDecoder().decode(stderr));
+  await serving;
+  return JSON.parse(new TextDecoder().decode(stdout));
+}
+
+export async function onlyLeadersHoldFiles(cluster: LabCluster): Promise<void> {
+  const { brokers, lab: { server } } = cluster;
+  const holders = async (topic: string) => {
+    const open = await Promise.all(brokers.map(({ guest }) => guest.sh("ls -l /proc/$(cat /run/kaas.pid)/fd || true")));
+    return brokers.filter((_, i) => open[i].includes(`/${topic}/`)).map(({ nodeId }) => nodeId);
+  };
+  const policies = {
+    retained: { "retention.bytes": "30000" },
+    compacted: { "cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0.01" },
+  };
+  for (const [topic, policy] of Object.entries(policies)) {
+    await cluster.createTopic(topic, 1, { "segment.bytes": "20000", ...policy }, 1);
+    for (const leader of brokers) {
+      await cluster.move(topic, 0, leader);
+      for (let i = 0; i < 3; i++) await cluster.produce(topic, 0, "x".repeat(15_000));
+      await becomes(() => holders(topic), [leader.nodeId]);
+    }
+    const bytes = async () => Number(await server.sh(`cat ${DATA}/${topic}/0/*.log | wc -c`));
+    await until(async () => await bytes() < 70_000, `${topic} to shrink`, PATIENCE_MS);
+  }
+  const hiddenFiles = () => server.sh(`find ${DATA} -name '.nfs*' || true`);
+  await becomes(hiddenFiles, "");
+  for (const topic of Object.keys(policies)) await deleteTopic(brokers[0], topic);
+  await becomes(() => server.sh(`ls -A ${DATA}/.deleted`), "");
+  await becomes(hiddenFiles, "");
+}
+
+export async function noDelegationIsKept(cluster: LabCluster): Promise<void> {
+  const { brokers, lab: { server, clients: [client] } } = cluster;
+  const delegations = async () =>
+    (await server.sh("cat /proc/fs/nfsd/clients/*/states")).match(/.*type: deleg.*/g) ?? [];
+  await cluster.createTopic("read", 1, {}, 1);
+  for (const leader of brokers) {
+    await cluster.move("read", 0, leader);
+    await cluster.produce("read", 0);
+    await cluster.readAll("read", 0);
+  }
+  await outputOf(client.spawn(...kaasInGuest(), "admin", "inspect-partition", `${DATA}/read/0`, "--verify"));
+  // A broker has a delegation for a moment when it opens a segment. No delegation may be in two listings.
+  const first: string[] = await delegations();
+  await cluster.produce("read", 0);
+  assert.deepEqual((await delegations()).filter((line) => first.includes(line)), []);
+  await server.sh(`echo >${MOUNT}/canary`);
+  await client.sh(`cat ${MOUNT}/canary`);
+  assert.match((await delegations()).join(), /canary/, "the server delegates to other programs");
+}
+
+export async function recreatedTopicsAgree(cluster: LabCluster): Promise<void> {
+  const { brokers } = cluster;
+  for (let round = 0; round < RECREATIONS; round++) {
+    const numPartitions = 2 + round % 2;
+    // A topic is created through another broker than the one that has just deleted it.
+    const [creator, deleter] = [round, round + 2].map((i) => brokers[i % brokers.length]);
+    const { topics: [{ errorCode, topicId }] } = await askAny([creator], createTopicsRequest, createTopicsResponse, 7, {
+      topics: [{ name: "again", numPartitions, replicationFactor: -1, assignments: [], configs: [] }],
+    });
+    assert.equal(errorCode, 0, `round ${round}`);
+    for (const broker of brokers) {
+      await becomes(async () => {
+        const [topic] = (await cluster.metadata(["again"], broker)).topics;
+        return [topic.topicId, topic.partitions.length];
+      }, [topicId, numPartitions]);
+    }
+    await Promise.all(Array.from({ length: numPartitions }, async (_, partition) => {
+      await cluster.produce("again", partition, `round ${round}`);
+      const values = (await cluster.readAll("again", partition)).map(([, value]) => value);
+      assert.deepEqual(new Set(values), new Set([`round ${round}`]));
+    }));
+    await deleteTopic(deleter, "again");
+  }
+}
+
+export async function changesReachAllBrokers(cluster: LabCluster): Promise<void> {
+  const clients = cluster.brokers.map((broker) => new ClusterClient({ bootstrap: [broker], timeoutMs: PATIENCE_MS }));
+  await cluster.createTopic("set", 1);
+  const settings = [
+    [{ type: ResourceType.topic, name: "set" }, "retention.ms"],
+    [{ type: ResourceType.broker, name: "" }, "log.retention.ms"],
+  ] as const;
+  const stateOf = async (client: ClusterClient) => [
+    ...(await describeConfigs(client, settings.map(([resource]) => resource)))
+      .map(({ configs }, i) => Number(configs.find(({ name }) => name === settings[i][1])?.value) / 1e9),
+    (await servedUsers(client)).mechanisms.size,
+    (await servedAcls(client).list()).length,
+  ];
+  try {
+    for (const [i, client] of clients.entries()) {
+      for (const [resource, name] of settings) {
+        await alterConfigs(client, resource, new Map([[name, String((i + 1) * 1e9)]]), false);
+      }
+      await storePassword(await servedUsers(client), `user${i}`, "secret");
+      await admin(cluster.brokers[i], `acls allow user${i} --topic other --describe`);
+      for (const other of clients) await becomes(() => stateOf(other), Array(4).fill(i + 1));
+    }
+  } finally {
+    for (const client of clients) client.close();
+  }
+}

@@ -1,0 +1,44 @@
+/** Follows and checks the `write` command of a real client. */
+
+import assert from "node:assert/strict";
+import { type ClientEvent, ClientProcess, type Running } from "../processes/client_process.ts";
+import { allEnded, committed } from "./read_committed.ts";
+
+/** Waits for something new of each command; one that has ended meanwhile says why. */
+export async function goesOn(commands: readonly Running<unknown>[], name: ClientEvent["event"]): Promise<void> {
+  await Promise.all(commands.map(({ events, until }) => {
+    const seen = events.length;
+    return until((event) => event.event === name && events.indexOf(event, seen) >= 0);
+  }));
+}
+
+/**
+ * Each record of a partition is there once, and where it was acknowledged (null: it does not matter where). Only a producer
+ * that is not idempotent may find its records in another order: it has several requests on their way.
+ */
+export async function verifyLog(
+  client: ClientProcess,
+  topic: string,
+  offsets: readonly (readonly (number | null)[])[],
+): Promise<void> {
+  for (const [partition, acknowledged] of offsets.entries()) {
+    await allEnded(client, topic, partition);
+    const { offset: end } = await client.start<{ offset: number }>("offset", {
+      topic,
+      partition,
+      at: "latest",
+      config: committed,
+    })
+      .result;
+    const { records } = await client.start<{ records: [offset: number, key: string][] }>("consume", {
+      ...{ topic, partition, from: 0, keysOnly: true, config: committed, untilPosition: end },
+    }).result;
+    const keys = records.map(([, key]) => Number(key));
+    const inOrder = topic === "plain" ? keys.toSorted((a, b) => a - b) : keys;
+    assert.deepEqual(inOrder, acknowledged.map((_, i) => i), `${topic}/${partition}`);
+    for (const [offset, key] of records) {
+      const expected = acknowledged[Number(key)];
+      if (expected !== null) assert.equal(offset, expected, `record ${key} of ${topic}/${partition}`);
+    }
+  }
+}
