@@ -68,6 +68,7 @@ async function answer(folder: string, files: FileHandle[], { writerId, method, p
     case "rename":
       return await realDisk.rename(inside(path), inside(args[0] as string));
     case "readFile":
+    case "refresh":
     case "remove":
     case "syncFolder":
     case "space":
@@ -122,6 +123,7 @@ export async function connectToPeer(address: HostAndPort): Promise<{ disk: Disk;
       open: async (path, mode) => fileOf(path, await call("open", path, [mode])),
       rename: (from, to) => call("rename", from, [to.slice(folder.length)]),
       list: (path) => call("list", path),
+      refresh: (path) => call("refresh", path),
       stat: (path) => call("stat", path),
       readFile: (path) => call("readFile", path),
       makeFolder: (path) => call("makeFolder", path),

@@ -99,7 +99,10 @@ export const renamedFolderCheck: Check = {
       await writeNew(disk, `${folder}/next/id`, contentOf(round));
       if (round > 1) await disk.rename(`${folder}/topic`, `${folder}/deleted-${round}`);
       await disk.rename(`${folder}/next`, `${folder}/topic`);
-      return await delayUntil(context, () => seesAfterListing(other, "topic/id", round));
+      return await delayUntil(
+        context,
+        () => other.disk.refresh(other.folder).then(() => sees(other, "topic/id", round)),
+      );
     }),
 };
 

@@ -107,6 +107,7 @@ export class FolderTopicStore {
   /** Coalesced, because many topics may be created or deleted at once, and many partitions of one topic opened. */
   readonly #syncs = new Coalesced((folder) => this.#options.disk.syncFolder(folder));
   readonly #listings = new Coalesced((folder) => this.#options.disk.list(folder));
+  readonly #refreshes = new Coalesced((folder) => this.#options.disk.refresh(folder));
   readonly #stats = new Coalesced((folder) => this.#options.disk.stat(folder));
   readonly #ids = new Coalesced((folder) => idFile(this.#options.disk, folder).read());
   /** Topics that are prepared together take the lock together. */
@@ -234,7 +235,7 @@ export class FolderTopicStore {
   async isPresent(topic: TopicIdentity): Promise<boolean> {
     if (await this.#hasId(topic).catch(ignoreGone)) return true;
     // A cached name may still lead into the folder of a deleted topic. A listing drops that name.
-    await this.#listings.run(this.#options.dataFolder).catch(ignoreGone);
+    await this.#refreshes.run(this.#options.dataFolder).catch(ignoreGone);
     return await this.#hasId(topic);
   }
 
@@ -363,7 +364,7 @@ export class FolderTopicStore {
     const folder = `${dataFolder}/${name}`;
     try {
       if (listing === "current") {
-        await this.#listings.run(dataFolder);
+        await this.#refreshes.run(dataFolder);
         // Fail early if the topic does not exist, instead of looking up each of its files.
         await disk.stat(folder);
         if (await this.#isOtherCase(name)) return null;

@@ -94,6 +94,8 @@ export interface Disk {
    * @throws {DiskError}
    */
   list(path: string): Promise<Entry[]>;
+  /** Ends the caching of the names in a folder, as `list` does, without reading them. @throws {DiskError} */
+  refresh(path: string): Promise<void>;
   /** @throws {DiskError} `"not-found"` among others */
   stat(path: string): Promise<FileStat>;
   /** Reads a whole (small) file. @throws {DiskError} */

@@ -186,6 +186,7 @@ export function threadDisk(thread: DiskThread, logThread = thread): DiskPool {
     },
     open: (path, mode) => path.endsWith(".log") ? logThread.open(path, mode, true) : thread.open(path, mode, false),
     list: (path) => thread.call("list", path),
+    refresh: (path) => thread.call("refresh", path),
     stat: (path) => thread.call("stat", path),
     readFile: (path) => thread.call("readFile", path),
     makeFolder: (path, options) => thread.call("makeFolder", path, [path, options]),

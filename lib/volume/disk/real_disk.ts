@@ -175,6 +175,15 @@ export const realDisk: Disk = {
     return entries.sort((a, b) => a.name < b.name ? -1 : 1);
   },
 
+  async refresh(path: string): Promise<void> {
+    try {
+      // Linux's NFS client asks the server about a folder whenever the folder is opened.
+      if ((await lookUp(path)).isOnNfs) (await Deno.open(path)).close();
+    } catch (error) {
+      throw asDiskError("refresh", path, error);
+    }
+  },
+
   async stat(path: string): Promise<FileStat> {
     try {
       const { size, mtime, isDirectory } = await Deno.stat(path);

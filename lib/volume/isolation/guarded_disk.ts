@@ -144,6 +144,10 @@ export class GuardedDisk implements Disk {
     return this.#call("list", path, "abandon", (pool) => pool.list(path));
   }
 
+  refresh(path: string): Promise<void> {
+    return this.#call("list", path, "abandon", (pool) => pool.refresh(path));
+  }
+
   stat(path: string): Promise<FileStat> {
     return this.#call("stat", path, "abandon", (pool) => pool.stat(path));
   }

@@ -17,6 +17,10 @@ export class DiskWrapper implements Disk {
   list(path: string): Promise<Entry[]> {
     return this.disk.list(path);
   }
+
+  async refresh(path: string): Promise<void> {
+    await this.list(path);
+  }
   stat(path: string): Promise<FileStat> {
     return this.disk.stat(path);
   }

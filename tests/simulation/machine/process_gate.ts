@@ -162,6 +162,10 @@ class GatedDisk implements Disk {
   list(path: string): Promise<Entry[]> {
     return this.gate.through(() => this.disk.list(path));
   }
+
+  async refresh(path: string): Promise<void> {
+    await this.list(path);
+  }
   stat(path: string): Promise<FileStat> {
     return this.gate.through(() => this.disk.stat(path));
   }

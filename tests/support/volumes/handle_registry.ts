@@ -87,6 +87,10 @@ export class HandleRegistry implements Disk {
     return this.disk.list(path);
   }
 
+  async refresh(path: string): Promise<void> {
+    await this.list(path);
+  }
+
   stat(path: string): Promise<FileStat> {
     return this.disk.stat(path);
   }
