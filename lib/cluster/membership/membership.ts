@@ -355,6 +355,7 @@ export class Membership implements Session {
       return this.#superseded.resolve(`node id ${this.nodeId} was taken by a broker on ${loss.by.process.host}`);
     }
     if (loss.kind === "removed") return this.#superseded.resolve(FOLDER_GONE);
+    let reported: string | undefined;
     while (!this.#stopped) {
       try {
         if (!await exists(this.options.disk, this.#path)) return this.#superseded.resolve(FOLDER_GONE);
@@ -368,9 +369,11 @@ export class Membership implements Session {
           return this.#superseded.resolve(`node id ${this.nodeId} was taken by ${error.lease.process.address}`);
         }
         if (!(error instanceof DiskError)) reportError(error);
-        else {logger.error("cannot start a new session: volume error", {
-            error: error + adviceIfFull(error, this.options.dataFolder),
-          });}
+        else if (error.kind !== reported) {
+          reported = error.kind;
+          const advice = adviceIfFull(error, this.options.dataFolder);
+          logger.error("cannot start a new session: volume error", { error: error + advice });
+        }
         await sleep(clock, RETRY_MS);
       }
     }
