@@ -71,9 +71,9 @@ const rows: Record<string, (cluster: LabCluster) => Promise<string>> = {
     );
     await pause(10_000);
     await guest.turn("cut");
-    const { txn_ms, error = "" } = await running;
+    const { txn_ms } = await running;
     await guest.turn("heal");
-    return `${seconds(txn_ms?.max)} ${error}`;
+    return seconds(txn_ms.max);
   },
 
   async "rejoining broker: outage of a moved partition"(cluster) {
@@ -102,8 +102,8 @@ const rows: Record<string, (cluster: LabCluster) => Promise<string>> = {
       await lab.delay(4);
       // The first run is the warm-up.
       for (const partitions of [32, 1, 32]) {
-        const scenario = `latency --partitions ${partitions} --rate 300 --duration 10s`;
-        results.push((await kload(tools, `${broker.host}:${port}`, scenario)).ack_ms?.p50);
+        const scenario = `latency --topic latency-${partitions} --partitions ${partitions} --rate 300 --duration 10s`;
+        results.push((await kload(tools, `${broker.host}:${port}`, scenario)).ack_ms.p50);
       }
       await lab.delay(0);
       return { one: results[1], many: results[2] };
@@ -174,10 +174,13 @@ async function outageOf(cluster: LabCluster, victim: LabBroker, fault: "off" | "
   return `its partitions ${seconds(own)}; others ${seconds(Math.max(...others))}`;
 }
 
-/** Runs a scenario of the load generator, and returns its JSON line. */
+/** Runs a scenario of the load generator, and returns its JSON line. @throws if a client saw an error */
 async function kload(tools: Tools, brokers: string, scenario: string) {
   const args = [...scenario.split(" "), "--brokers", brokers, "--timeout", "170s", "--keep"];
-  return JSON.parse(await output(tools.kload, args, { mayFail: true }));
+  const line = await output(tools.kload, args, { mayFail: true });
+  const result = JSON.parse(line);
+  if (!result.ok) throw new Error(`kload failed: ${line}`);
+  return result;
 }
 
 let idle: Map<Guest, Counts> | undefined;

@@ -9,6 +9,8 @@ import { MOUNT } from "./lab/lab.ts";
 import { HEALTH_PORT, type LabBroker, type LabCluster, PATIENCE_MS } from "./lab/lab_cluster.ts";
 import { ClientProcess } from "../support/processes/client_process.ts";
 import { apiVersionsRequest, apiVersionsResponse } from "../../lib/protocol/messages/api_versions.ts";
+import { RawClient } from "../support/clients/raw_client.ts";
+import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
 
 /** Resolves when both producers have had further records acknowledged in every partition. */
 type Progress = () => Promise<void>;
@@ -113,4 +115,10 @@ async function assertAnswers(broker: LabBroker): Promise<void> {
     fetch(`http://${broker.host}:${HEALTH_PORT}${path}`, { signal: AbortSignal.timeout(PATIENCE_MS) });
   assert.equal((await ask("/livez")).status, 200);
   await until(async () => /volume does not respond/.test(await (await ask("/healthz")).text()), "a reason");
+  // Some clients give up if their first request is not answered. A client that asks again is sent away.
+  const request = { topics: [], allowAutoTopicCreation: false, includeTopicAuthorizedOperations: false };
+  await askAny([broker], metadataRequest, metadataResponse, 12, request);
+  using client = await RawClient.connect(broker.port, { hostname: broker.host });
+  const askMetadata = () => client.call(metadataRequest, metadataResponse, 12, request);
+  await assert.rejects(askMetadata().then(askMetadata));
 }

@@ -3,7 +3,7 @@
  * then go on naming itself as leader and coordinator. A closed connection makes every client ask another broker.
  */
 
-import { CloseConnection } from "../../../network/server/handler.ts";
+import { CloseConnection, type ConnectionState } from "../../../network/server/handler.ts";
 import type { GuardedHandler } from "./guard.ts";
 import type { Broker } from "./served_broker.ts";
 import { until } from "../../../base/clock.ts";
@@ -13,6 +13,9 @@ import { ConnectionRegistry } from "../../../network/server/connection_registry.
 const POLL_MS = 100;
 /** How long the requests in flight may take to fail by themselves. */
 const FINISH_MS = 250;
+
+/** The connections that have been told where to send their requests. */
+const answered = new WeakSet<ConnectionState>();
 
 /** Returns whether a broker has no session, and knows of others that may have one. */
 function isCutOff({ nodeId, session, cluster }: Pick<Broker, "nodeId" | "session" | "cluster">): boolean {
@@ -24,7 +27,11 @@ export function routing(broker: Broker, handler: GuardedHandler): GuardedHandler
   return {
     ...handler,
     handle(request, context) {
-      if (isCutOff(broker)) throw new CloseConnection("this broker has no session");
+      // franz-go takes a close before the first response for a missing SASL log-in, and fails its records.
+      if (answered.has(context.connectionState) && isCutOff(broker)) {
+        throw new CloseConnection("this broker has no session");
+      }
+      answered.add(context.connectionState);
       return handler.handle(request, context);
     },
   };
