@@ -98,15 +98,17 @@ const rows: Record<string, (cluster: LabCluster) => Promise<string>> = {
   async "latency: ack p50 at 300 records/s, +4 ms"({ lab, brokers: [broker, ...others] }) {
     const tools = await findTools();
     const medians = async (port: number) => {
-      const results: number[] = [];
+      const median = async (partitions: number, duration: string): Promise<number> => {
+        const scenario =
+          `latency --topic latency-${partitions} --partitions ${partitions} --rate 300 --duration ${duration}`;
+        return (await kload(tools, `${broker.host}:${port}`, scenario)).ack_ms.p50;
+      };
+      // The warm-up also creates the topics.
+      for (const partitions of [1, 32]) await median(partitions, "5s");
       await lab.delay(4);
-      // The first run is the warm-up.
-      for (const partitions of [32, 1, 32]) {
-        const scenario = `latency --topic latency-${partitions} --partitions ${partitions} --rate 300 --duration 10s`;
-        results.push((await kload(tools, `${broker.host}:${port}`, scenario)).ack_ms.p50);
-      }
+      const results = { one: await median(1, "12s"), many: await median(32, "12s") };
       await lab.delay(0);
-      return { one: results[1], many: results[2] };
+      return results;
     };
     for (const other of others) await other.stop("TERM");
     const kaas = await medians(broker.port);
