@@ -57,6 +57,13 @@ Deno.test("When all threads of a folder hang, spare ones too, sessions and contr
   for (const file of ["brokers/0.json", "assignment.json"]) await replaceJson(disk, `/data/__cluster/${file}`, {});
 });
 
+Deno.test("Leases do not queue behind partitions or the other control files", async () => {
+  const { disk, hang } = await world();
+  void hang(100);
+  void hang(100, (index) => `/data/__cluster/sick/${index}`);
+  for (const file of ["brokers/0.json", "controller.lease"]) await replaceJson(disk, `/data/__cluster/${file}`, {});
+});
+
 Deno.test("A file moves to a spare pool, and keeps its first descriptor until its writes are synced", async () => {
   const { disk, volume, pools, pass, hang } = await world();
   const file = await disk.open("/data/t/0/a.log", "create");
