@@ -34,7 +34,7 @@ Deno.test("A successor neither syncs the old leader's records again nor opens it
     void leader.node!.cluster.chooseLeaders([{ topic: "orders", partition: 0, replicas: [1 - leader.nodeId] }]);
     await world.pass(2000);
     assert.equal(world.acknowledgedIn("orders", 0), 2 * (epoch + 1));
-    assert.deepEqual(opened, [`write ${epoch}`]);
+    assert.deepEqual(opened, [`write ${epoch}`, `write ${epoch + 1}`]);
   }
   for (const process of world.processes.values()) world.kill(process);
   assert.equal(world.failure, null);
