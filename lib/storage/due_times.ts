@@ -8,11 +8,8 @@ import type { LogConfig } from "./log/log_config.ts";
 import type { ReadOnlyDisk } from "../volume/disk/disk.ts";
 import type { Clock } from "../base/clock.ts";
 
-/** Routine reads, such as the first after a start, are limited to this burst and then one per interval. */
-const BURST_READS = 200;
-const READ_INTERVAL_MS = 5000;
 /** A time is read again after this long: it may rest on cached attributes, or someone may have restored files. */
-const VALID_MS = 7 * 24 * 3_600_000;
+const VALID_MS = 24 * 3_600_000;
 
 const READERS = { retention: retentionDueMs, compaction: compactionDueMs };
 
@@ -31,37 +28,20 @@ interface DueTime {
 
 export class DueTimes {
   readonly #known = { retention: new WeakMap<Unopened, DueTime>(), compaction: new WeakMap<Unopened, DueTime>() };
-  /** The monotonic time up to which the allowance of routine reads is spent. */
-  #spentMs = -Infinity;
 
   constructor(private readonly disk: ReadOnlyDisk, private readonly clock: Clock) {}
 
-  /**
-   * Returns whether the partition should be opened for `task`.
-   * @param isUrgent whether to ignore the limit on routine reads
-   * @throws {DiskError}
-   */
-  async isDue(
-    task: keyof typeof READERS,
-    partition: Unopened,
-    config: LogConfig,
-    isUrgent: boolean,
-  ): Promise<boolean> {
+  /** Returns whether the partition should be opened for `task`. @throws {DiskError} */
+  async isDue(task: keyof typeof READERS, partition: Unopened, config: LogConfig): Promise<boolean> {
     const { disk, clock } = this;
     const nowMs = clock.monotonicMs();
     let known = this.#known[task].get(partition) ?? { config, dueMs: Infinity, readMs: -Infinity };
     const isChanged = (Object.keys(config) as (keyof LogConfig)[]).some((key) => config[key] !== known.config[key]);
-    if (isChanged || (nowMs - known.readMs > VALID_MS && (isUrgent || this.#mayRead(nowMs)))) {
+    if (isChanged || nowMs - known.readMs > VALID_MS) {
       const dueMs = await READERS[task](disk, await partition.located(), config, clock.wallMs());
       known = { config, dueMs, readMs: nowMs };
     }
     this.#known[task].set(partition, known);
     return known.dueMs <= clock.wallMs();
-  }
-
-  #mayRead(nowMs: number): boolean {
-    const spentMs = Math.max(this.#spentMs, nowMs - BURST_READS * READ_INTERVAL_MS) + READ_INTERVAL_MS;
-    if (spentMs <= nowMs) this.#spentMs = spentMs;
-    return spentMs <= nowMs;
   }
 }

@@ -84,16 +84,13 @@ export class LogMaintenance {
   start(): void {
     const { config } = this.#options;
     this.#loops = Promise.all([
-      this.#repeat(
-        () => config.get("log.retention.check.interval.ms"),
-        () => this.enforceRetention({ isUrgent: false }),
-      ),
+      this.#repeat(() => config.get("log.retention.check.interval.ms"), () => this.enforceRetention()),
       this.#repeat(() => config.get("log.verification.backoff.ms"), () => this.verify()),
       this.#repeat(() => WHEN_FULL_INTERVAL_MS, async () => {
         if (this.#options.isFull?.()) await this.enforceRetention();
       }),
       ...config.get("log.cleaner.enable")
-        ? [this.#repeat(() => config.get("log.cleaner.backoff.ms"), () => this.compact({ isUrgent: false }))]
+        ? [this.#repeat(() => config.get("log.cleaner.backoff.ms"), () => this.compact())]
         : [],
     ]);
   }
@@ -105,14 +102,14 @@ export class LogMaintenance {
     this.#options.cleaning.close();
   }
 
-  /** Applies retention to all partitions once. Unless urgent, unopened ones may have to wait; see {@link DueTimes}. */
-  async enforceRetention({ isUrgent = true } = {}): Promise<void> {
+  /** Applies retention to all partitions once. */
+  async enforceRetention(): Promise<void> {
     const { clock, config, partitions } = this.#options;
     for (const partition of [...partitions.all()]) {
       if (!this.#mayWork()) return;
       if (this.#retaining.has(partition)) continue;
       this.#retaining.add(partition);
-      const retaining = this.#guarded("retention", partition, () => this.#retain(partition, isUrgent))
+      const retaining = this.#guarded("retention", partition, () => this.#retain(partition))
         .finally(() => this.#retaining.delete(partition));
       // Bound the wait: retention may wait for a read on the cleaner thread, where `GuardedDisk` sees no hang.
       await finishesWithin(clock, config.get("broker.session.timeout.ms"), retaining);
@@ -120,14 +117,14 @@ export class LogMaintenance {
   }
 
   /** Compacts the partitions that are due, dirtiest first, each at most once. */
-  async compact({ isUrgent = true } = {}): Promise<void> {
+  async compact(): Promise<void> {
     const due: { partition: Partition; ratio: number }[] = [];
     const { partitions, logConfigOf } = this.#options;
     const compacted = partitions.topics().filter((topic) => logConfigOf(topic).compacts);
     for (const partition of compacted.flatMap((topic) => [...partitions.ofTopic(topic)])) {
       if (!this.#mayWork()) return;
       await this.#guarded("compaction", partition, async () => {
-        const ratio = await this.#ratioIfDue(partition, isUrgent);
+        const ratio = await this.#ratioIfDue(partition);
         if (ratio !== null) due.push({ partition, ratio });
         return KEEP_PROBLEM;
       });
@@ -163,10 +160,10 @@ export class LogMaintenance {
   }
 
   /** Returns a partition's dirty ratio; null if it is not due for compaction. */
-  async #ratioIfDue(partition: Partition, isUrgent: boolean): Promise<number | null> {
+  async #ratioIfDue(partition: Partition): Promise<number | null> {
     const config = this.#options.logConfigOf(partition.topic);
     if (!config.compacts) return null;
-    if (partition.openLog === null && !await this.#dueTimes.isDue("compaction", partition, config, isUrgent)) {
+    if (partition.openLog === null && !await this.#dueTimes.isDue("compaction", partition, config)) {
       return null;
     }
     const log = await this.#openLog(partition);
@@ -197,11 +194,11 @@ export class LogMaintenance {
     return null;
   }
 
-  async #retain(partition: Partition, isUrgent: boolean): Promise<string | null> {
+  async #retain(partition: Partition): Promise<string | null> {
     const { logger } = this.#options;
     const { topic, index } = partition;
     const config = this.#options.logConfigOf(topic);
-    if (partition.openLog === null && !await this.#dueTimes.isDue("retention", partition, config, isUrgent)) {
+    if (partition.openLog === null && !await this.#dueTimes.isDue("retention", partition, config)) {
       return null;
     }
     const log = await this.#openLog(partition);

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 
 const program = `
-  import { Thread } from "${import.meta.resolve("../../../../lib/base/async/thread.ts")}";
-  import { requireDescriptors } from "${import.meta.resolve("../../../../lib/volume/disk/machine.ts")}";
+  import { systemClock } from "${import.meta.resolve("../../../../lib/base/clock.ts")}";
+  import { DiskThread } from "${import.meta.resolve("../../../../lib/volume/disk/disk_thread.ts")}";
   const module = "${import.meta.resolve("../../../support/processes/thread.ts")}";
-  const thread = new Thread({ name: "disk", module, requireDescriptors, errorOf: ({ kind }) => new Error(kind) });
-  const stat = () => thread.call((id) => ({ id, method: "stat", args: ["/"] })).then(() => "ok", ({ kind }) => kind);
+  const thread = new DiskThread(module, systemClock);
+  const stat = () => thread.call("stat", "/").then(() => "ok", ({ kind }) => kind);
   const files = [];
   try {
     for (;;) files.push(Deno.openSync("/dev/null"));
@@ -14,7 +14,7 @@ const program = `
   }
   for (const file of files) file.close();
   console.log(await stat());
-  thread.end();`;
+  Deno.exit();`;
 
 Deno.test(
   "Without free descriptors a call fails, and the thread starts later",

@@ -332,19 +332,19 @@ Deno.test("Retention goes on past a partition whose hang no guard sees", async (
   });
 });
 
-Deno.test("Unopened partitions are read at a limited rate, and only once while their settings stay", async () => {
+Deno.test("Unopened partitions are read only once while their settings stay", async () => {
   await withMaintenance(async ({ broker, disk, clock, maintenance }) => {
-    await createTopic(broker, { name: "t", numPartitions: 210, replicationFactor: 1, assignments: [], configs: [] });
+    await createTopic(broker, { name: "t", numPartitions: 10, replicationFactor: 1, assignments: [], configs: [] });
     await disk.settled();
     const reads = async (afterMs: number) => {
       clock.advance(afterMs);
       disk.operations.length = 0;
-      await maintenance.enforceRetention({ isUrgent: false });
+      await maintenance.enforceRetention();
       return disk.operations.filter((operation) => /^list \d+$/.test(operation)).length;
     };
-    assert.deepEqual([await reads(0), await reads(20_000), await reads(300_000), await reads(300_000)], [200, 4, 6, 0]);
+    assert.deepEqual([await reads(0), await reads(300_000)], [10, 0]);
     await broker.topics.configure(broker.topics.get("t")!, () => new Map([["retention.ms", 1]]));
-    assert.equal(await reads(0), 210);
+    assert.equal(await reads(0), 10);
   });
 });
 
