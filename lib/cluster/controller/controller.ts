@@ -227,7 +227,7 @@ export class Controller {
         const refreshesAll = this.#refreshWanted === "all";
         await this.#refreshTopics();
         if (refreshesAll) {
-          // A full reload uses a listing, which may be cached and lack a topic.
+          // A full reload can miss a topic that is being created or deleted.
           this.#wantRefresh(this.#mismatched(current));
           await this.#refreshTopics();
           const intervalMs = Math.max(REFRESH_INTERVAL_MS, REFRESH_MS_PER_TOPIC * (current?.topics?.length ?? 0));

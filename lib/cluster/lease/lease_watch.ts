@@ -94,7 +94,7 @@ export class LeaseWatch<Record extends LeaseRecord> {
         await new LeaseMarks(disk, seen.path).durationMs(this.options.durationMs);
       if (gapMs > durationMs / 2) seen.changedAtMs = Math.max(seen.changedAtMs, nowMs);
       const silentMs = nowMs - seen.changedAtMs;
-      // Opening a lock file blocks the event loop while the volume hangs, so the lease must just have been read.
+      // Opening a lock file blocks a thread while the volume hangs, so the lease must just have been read.
       const record = records.get(seen.path)?.record;
       if (silentMs > durationMs / 3 && record && await this.options.isGone?.(record)) {
         seen.gone = true;

@@ -197,7 +197,7 @@ export class Topics {
     const before = this.#fingerprintOf(name);
     const reloading = this.reload(name);
     try {
-      // Bound the wait: a hung read fails, but the write of a change or of a listing's probe file may never return.
+      // Bound the wait: a hung read fails, but the write of a change may never return.
       const limitMs = this.#changing.has(collisionKey(name)) ? POSTPONE_MS : config.get("broker.session.timeout.ms");
       if (await finishesWithin(clock, limitMs, reloading)) return;
     } catch (error) {

@@ -25,13 +25,8 @@ export interface Replacement {
 }
 
 /** Replaces or creates a file durably. See {@link replaceFiles}. @throws {DiskError} */
-export function replaceFile(
-  disk: Disk,
-  path: string,
-  bytes: Uint8Array,
-  renamer?: Pick<Disk, "rename">,
-): Promise<void> {
-  return replaceFiles(disk, [{ path, bytes }], undefined, renamer);
+export function replaceFile(disk: Disk, path: string, bytes: Uint8Array): Promise<void> {
+  return replaceFiles(disk, [{ path, bytes }]);
 }
 
 /**
@@ -41,14 +36,14 @@ export function replaceFile(
  * 2. Rename them over the targets, in order. A crash leaves each file with either its old or its new content.
  * 3. Sync the folder. The new contents are now durable.
  *
- * `meanwhile` runs concurrently with step 1. If it fails, nothing is replaced. `renamer` performs step 2.
+ * `meanwhile` runs concurrently with step 1. If it fails, nothing is replaced. The change lock passes its `fence` for step 2.
  * @throws {DiskError} after a failure in step 2 or 3, a crash may leave each file with either content
  */
 export async function replaceFiles(
   disk: Disk,
   files: readonly Replacement[],
   meanwhile: () => Promise<void> = () => Promise.resolve(),
-  renamer: Pick<Disk, "rename"> = disk,
+  fence: Pick<Disk, "rename"> = disk,
 ): Promise<void> {
   if (files.length === 0) return await meanwhile();
   const folder = folderOf(files[0].path);
@@ -56,7 +51,7 @@ export async function replaceFiles(
   const replacements = files.map((file) => ({ ...file, temporary: temporaryPath(disk, file.path) }));
   try {
     await settleAll([meanwhile(), ...replacements.map((file) => writeSynced(disk, file.temporary, file))]);
-    for (const { temporary, path } of replacements) await renamer.rename(temporary, path);
+    for (const { temporary, path } of replacements) await fence.rename(temporary, path);
   } catch (error) {
     for (const { temporary } of replacements) await disk.remove(temporary).catch(() => {});
     throw error;
