@@ -6,6 +6,9 @@ import { buildBatch } from "../../../../lib/protocol/records/record.ts";
 import type { PartitionLog } from "../../../../lib/storage/partition_log.ts";
 import { Bench, failing, offsetsOf, produce, rangesOf, read, storageTest } from "../support.ts";
 import { batchOf, clean, compacting, options, put, value } from "./support.ts";
+import { Fence } from "../../../../lib/volume/fence.ts";
+import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
+import { LEADER_ROLE } from "../../../../lib/storage/takeover/takeover.ts";
 
 storageTest("After a swap with an unknown outcome, a consumer skips nothing", async (bench) => {
   const log = await bench.takeOver(1, { ...compacting, segmentBytes: 2000 });
@@ -148,4 +151,19 @@ storageTest("A late swap cannot make a segment longer while a takeover reads it"
   const next = await bench.takeOver(4, config);
   assert.deepEqual(await offsetsOf(next), [0, 1, 2]);
   await next.relinquish();
+});
+
+storageTest("A leader that is deposed during a swap sends consumers to the next leader", async (bench) => {
+  const log = await bench.takeOver(1, { ...compacting, segmentBytes: 2000 });
+  await put(log, "a", "b", "a");
+  await log.roll();
+  bench.hooked.hook = async (operation, path) => {
+    if (operation === "rename" && path.endsWith(".log")) await Fence.revoke(realDisk, bench.folder, LEADER_ROLE);
+  };
+  await log.clean(options);
+  assert.deepEqual(
+    await log.read({ offset: 0, maxBytes: 10_000, minOneBatch: true, limit: "highWatermark" }),
+    { kind: "refused", errorCode: ErrorCode.NOT_LEADER_OR_FOLLOWER },
+  );
+  await log.abandon();
 });
