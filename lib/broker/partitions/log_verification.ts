@@ -41,6 +41,7 @@ export async function verifyLog(partition: Partition, options: VerificationOptio
     if (damage === null || damage.endOffset <= await logStartOf(partition, disk)) damagedSegments.delete(file);
     else if (!damagedSegments.has(file)) {
       damagedSegments.add(file);
+      partition.openLog?.markDamaged(damagedSegments);
       logger.error("synced records are damaged", { topic, partition: index, file, ...damage });
     }
   }

@@ -356,6 +356,7 @@ export class Partition implements ReadablePartition {
       // The settings may have changed during the takeover.
       log.applyConfig(this.options.logConfigOf(this.topic));
       this.space = this.options.guard?.spaceAt(directory) ?? null;
+      log.markDamaged(this.damagedSegments);
       const { scannedBytes, damages } = log.report;
       for (const { durable, segment } of damages) if (durable) this.damagedSegments.add(`${directory}/${segment}.log`);
       this.#record("leading", `open under epoch ${this.leaderEpoch}; ${scannedBytes} bytes were read to recover it`);

@@ -4,6 +4,7 @@
  *     HOME/__cluster/folders.json           all additional folders ever used: {"folders": [{id, path}]}
  *     HOME/<topic>/<n>/.location.json       location record, if there are several folders: {"folder": id or null};
  *                                           just after a move, also the previous folder
+ *     HOME/<topic>/<n>/.moving              an unfinished move may have left an unused copy here
  *     OTHER/.kaas-folder.json               identity file: {"folderId": id, "clusterId": …}
  *     OTHER/<topic id>/<n>/                 a partition
  *
@@ -82,6 +83,8 @@ const LIST = "__cluster/folders.json";
 const IDENTITY = ".kaas-folder.json";
 /** File name of the location record. It cannot collide with a segment. */
 export const LOCATION = ".location.json";
+/** File name of the sign that segments in the home directory do not prove the partition to be there. */
+export const MOVING = ".moving";
 /** Free space that differs by less than this fraction counts as equal. */
 const ROOM_TOLERANCE = 0.01;
 
@@ -277,17 +280,17 @@ export class DataFolders {
     const record = await file.read();
     if (record.kind === "present") return { location: record.value, isRebuilt: false };
     // A partition from before the second folder has no record, and must not depend on folders that were given up.
-    const isMissing = record.kind === "missing";
+    const mayPredate = record.kind === "missing" && !await exists(this.options.disk, `${homeDirectory}/${MOVING}`);
     const holders: (string | null)[] = await this.#hasSegments(homeDirectory) ? [null] : [];
-    if (isMissing && holders.length > 0) return atHome;
+    if (mayPredate && holders.length > 0) return atHome;
     // Folders may have been added since this process started.
     const known = (await knownFile(this.options.disk, this.home).read()).value?.folders ?? this.#known;
-    for (const { id, path } of known.filter(({ path }) => !isMissing || this.paths.includes(path))) {
+    for (const { id, path } of known.filter(({ path }) => !mayPredate || this.paths.includes(path))) {
       // An unmounted folder must not be mistaken for a folder without segments.
       await this.isUsable(path);
       if (await this.#hasSegments(await this.directoryIn(id, homeDirectory, topicId))) holders.push(id);
     }
-    if (isMissing && holders.length === 0) return atHome;
+    if (mayPredate && holders.length === 0) return atHome;
     // Two copies mean an unfinished move. With none, the partition may be in a folder unknown to this process.
     if (holders.length !== 1) throw new UnknownLocationError(file.path, holders);
     return { location: { folder: holders[0] }, isRebuilt: true };

@@ -223,9 +223,10 @@ function decodeSnapshot(bytes: Uint8Array | null, isInFeed?: FeedFilter) {
 /** Applies what is readable of a log. An unfinished last write is not damage. */
 function replayLog(bytes: Uint8Array, live: JournalState, syncedBytes: number): "whole" | "damaged" {
   const end = replay(bytes, live);
-  if (end === 0) return "damaged";
-  const mark = producerId(bytes);
-  let outcome: "whole" | "damaged" = end < syncedBytes ? "damaged" : "whole";
+  // If the empty batch is damaged, the first write behind that batch shows the mark.
+  if (end === 0 && bytes.length < 2 * HEADER_BYTES) return "damaged";
+  const mark = producerId(bytes, end === 0 ? HEADER_BYTES : 0);
+  let outcome: "whole" | "damaged" = end < Math.max(syncedBytes, HEADER_BYTES) ? "damaged" : "whole";
   for (let at = end + 1; at + HEADER_BYTES <= bytes.length; at++) {
     if (producerId(bytes, at) !== mark || checkBatch(bytes, at) !== "whole") continue;
     outcome = "damaged";

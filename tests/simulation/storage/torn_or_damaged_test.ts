@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { append, batchOf, batchOfBytes, numbers, offsetsOf, read } from "../../unit/storage/support.ts";
+import { ErrorCode } from "../../../lib/base/errors.ts";
 import { buildBatch } from "../../../lib/protocol/records/record.ts";
 import { segmentStem } from "../../../lib/partition_state.ts";
 import { PartitionLog } from "../../../lib/storage/partition_log.ts";
@@ -46,6 +47,17 @@ Deno.test("Whichever byte of a synced batch changes, the records behind keep the
       assert.deepEqual([log.logEndOffset, await offsetsOf(log, 6)], [12, numbers(6, 6)], `byte ${at % length}`);
     }
   }
+});
+
+Deno.test("A batch that recovery has found damaged is not served, nor by a later leader", async () => {
+  const { length } = batchOf(1);
+  const at = 3 * length - 2;
+  const log = await recovered(numbers(0, 5).map(() => [batchOf(1)]), (file) => file.with(at, file[at] ^ 0x10));
+  assert.equal((await read(log)).bytes.length, 2 * length);
+  assert.deepEqual(
+    await log.read({ offset: 2, maxBytes: 1 << 20, minOneBatch: true, limit: "highWatermark" }),
+    { kind: "refused", errorCode: ErrorCode.CORRUPT_MESSAGE },
+  );
 });
 
 Deno.test("A zeroed sector in front of a later commit is damage", async () => {

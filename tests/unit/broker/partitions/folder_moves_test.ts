@@ -415,6 +415,24 @@ for (const flaw of ["an empty listing", "coarse times"]) {
   });
 }
 
+for (const direction of ["out of", "into"]) {
+  Deno.test(`What a move ${direction} the first folder leaves there is not served when the record is removed`, async () => {
+    await world(async ({ root, disk, partitions, lead, moveTo, tryMove }) => {
+      await appendTo(lead(1));
+      if (direction === "out of") disk.hook = failing("remove", /base.*\.log$/);
+      await appendTo(await moveTo("other"));
+      if (direction === "into") {
+        disk.hook = failing("rename", /base.*manifest/);
+        await tryMove("base");
+      }
+      disk.hook = () => {};
+      await partitions.relinquishAll();
+      await Deno.remove(`${root}/base/t/0/${LOCATION}`);
+      assert.ok(await logOf(lead(2)) === null);
+    });
+  });
+}
+
 Deno.test("Of two copies without a record, neither is served until a repair chooses the later one", async () => {
   await world(async ({ root, disk, partitions, lead, moveTo }) => {
     await Deno.writeTextFile(`${root}/base/t/.topic-id.json`, JSON.stringify({ topicId: ID }));

@@ -371,6 +371,9 @@ for (const isOpen of [true, false]) {
       for (let round = 0; round < 2; round++) await maintenance.verify();
       assert.deepEqual(lines.map(({ fields }) => [fields.firstOffset, fields.endOffset]).sort(), [[0, 1], [5, 6]]);
       assert.deepEqual([partition.damagedSegments.size, partition.openLog !== null], [2, isOpen]);
+      const request = { offset: 0, maxBytes: 1 << 20, minOneBatch: true, limit: "highWatermark" } as const;
+      // The log that stayed open still has the intact batch in memory.
+      assert.equal((await (await logOf(broker, "t")).read(request)).kind, isOpen ? "batches" : "refused");
 
       await (await logOf(broker, "t")).deleteRecords(1);
       await maintenance.verify();

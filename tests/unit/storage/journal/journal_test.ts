@@ -222,6 +222,14 @@ Deno.test("Damage anywhere in a write that was synced needs consent, and the lat
   }
 });
 
+Deno.test("A repair keeps all writes behind a damaged first batch", async () => {
+  const { disk, path, bytes } = await logOf(["a", "b"].map((value) => utf8.encode(value)));
+  await replaceFile(disk, path, bytes.with(50, bytes[50] ^ 0x10));
+  await assert.rejects(open(disk, 2), /\.log is damaged/);
+  await createMarker(disk, path.replace(".log", ".salvage"));
+  assert.deepEqual(stateOf(await open(disk, 3)), { 0: "a", 1: "b" });
+});
+
 Deno.test("An unfinished write is no damage, though a value in it looks like a later write", async () => {
   const planted = buildBatch({ records: [{ key: "x", value: "y" }], baseOffset: 2, leaderEpoch: 1, producerId: 0 });
   const { disk, path, bytes } = await logOf([utf8.encode("a"), planted]);
