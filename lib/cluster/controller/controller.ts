@@ -19,7 +19,7 @@ import { type Assignment, isLater } from "../membership/assignment.ts";
 import { AssignmentFile } from "../membership/assignment_file.ts";
 import type { PartitionLoads } from "../membership/broker_load.ts";
 import { brokerName, type BrokerRecord, isOfOtherTopic, nodeIdOf } from "../membership/broker_record.ts";
-import { HeldLease, LeaseHeldError, type LeaseOptions } from "../lease/lease.ts";
+import { HeldLease, LeaseHeldError, type LeaseOptions, type Sighting, sightLease } from "../lease/lease.ts";
 import { LEASE_POLL_MS, type LeaseWatch } from "../lease/lease_watch.ts";
 import { indexOf } from "../membership/partition_index.ts";
 import { PartitionMap } from "../membership/partition_map.ts";
@@ -101,6 +101,7 @@ const LISTED_AT_ONCE = 64;
 /** Campaigns for the controller lease, and maintains the assignment while it holds it. */
 export class Controller {
   #lease: HeldLease | null = null;
+  #sighting: Sighting | undefined;
   #stopped = false;
   #running: Promise<void> | null = null;
   #woken = Promise.withResolvers<void>();
@@ -162,6 +163,8 @@ export class Controller {
     while (!this.#stopped) {
       if (shouldYield?.() === true || shouldCampaign?.() === false) {
         this.#woken = Promise.withResolvers();
+        // A silent preferred controller may be dead. Its presence and its lease then expire in the same timeout.
+        if (shouldCampaign?.()) this.#sighting = await sightLease(this.#leaseFile).catch(ignoreDiskError);
         await this.#sleepUntilWoken(Math.min(pauseMs, LEASE_POLL_MS));
         continue;
       }
@@ -183,11 +186,15 @@ export class Controller {
     }
   }
 
+  get #leaseFile() {
+    const { disk, clock, folder } = this.options;
+    return { disk, clock, path: `${folder}/controller.lease`, sighting: this.#sighting };
+  }
+
   async #acquire(): Promise<HeldLease | "held" | null> {
-    const { disk, clock, folder, lease } = this.options;
     const incarnation = this.options.newIncarnation();
     try {
-      return await HeldLease.acquire({ ...lease, incarnation, disk, clock, path: `${folder}/controller.lease` });
+      return await HeldLease.acquire({ ...this.options.lease, ...this.#leaseFile, incarnation });
     } catch (error) {
       if (error instanceof LeaseHeldError) return "held";
       this.#report("cannot campaign for controller", error);

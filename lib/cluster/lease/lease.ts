@@ -92,8 +92,29 @@ export interface LeaseOptions {
   extraFields?(): Readonly<Record<string, unknown>>;
   /** Returns whether the holder of an unreleased lease is known to have died (same machine, lock free). */
   holderIsGone(lease: LeaseRecord): boolean | Promise<boolean>;
+  /** An earlier look at the lease. If the lease is unchanged since, the wait for its expiry counts from then. */
+  readonly sighting?: Sighting | undefined;
   /** Called once if the lease is lost. Not called on release. */
   onLost?(loss: LeaseLoss): void;
+}
+
+/** A lease, and when this process first saw its latest renewal, in monotonic ms. */
+export interface Sighting {
+  readonly lease: LeaseRecord;
+  readonly sinceMs: number;
+}
+
+/** Reads a lease without competing for it. Returns undefined if the file is missing or damaged. @throws {DiskError} */
+export async function sightLease(
+  options: Pick<LeaseOptions, "disk" | "clock" | "path" | "sighting">,
+): Promise<Sighting | undefined> {
+  const { value: lease } = await fileOf(options).read();
+  return lease && { lease, sinceMs: unchangedSinceMs(options, lease) };
+}
+
+function unchangedSinceMs({ clock, sighting }: Pick<LeaseOptions, "clock" | "sighting">, now: LeaseRecord): number {
+  const isSame = sighting?.lease.incarnation === now.incarnation && sighting.lease.renewals === now.renewals;
+  return isSame ? sighting.sinceMs : clock.monotonicMs();
 }
 
 /** A held lease, renewed in the background until `release`. */
@@ -331,7 +352,7 @@ export function leaseRole(path: string): string {
   return path.slice(path.lastIndexOf("/") + 1, path.lastIndexOf(".")).replace(/[^\w-]/g, "_");
 }
 
-function fileOf({ disk, path }: LeaseOptions): JsonFile<LeaseRecord> {
+function fileOf({ disk, path }: Pick<LeaseOptions, "disk" | "path">): JsonFile<LeaseRecord> {
   return new JsonFile(disk, path, parseLease);
 }
 
@@ -371,13 +392,14 @@ async function succeedUnknown(options: LeaseOptions, found: "missing" | "damaged
 
 /** Waits until `seen` has been unchanged for its duration, or is released. @throws {LeaseHeldError} if it is renewed */
 async function waitUntilExpired(options: LeaseOptions, seen: LeaseRecord): Promise<void> {
+  const timeoutMs = unchangedSinceMs(options, seen) + seen.durationMs - options.clock.monotonicMs();
   await until(options.clock, async () => {
     const now = await readLease(options);
     if (!isRecord(now)) return false;
     if (now.released && now.epoch === seen.epoch) return true;
     if (now.epoch !== seen.epoch || now.renewals !== seen.renewals) throw new LeaseHeldError(now, options.path);
     return false;
-  }, { intervalMs: Math.min(250, seen.durationMs / 8), timeoutMs: seen.durationMs });
+  }, { intervalMs: Math.min(250, seen.durationMs / 8), timeoutMs });
 }
 
 /**

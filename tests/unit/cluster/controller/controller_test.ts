@@ -50,7 +50,10 @@ class World {
     return world;
   }
 
-  controller(name: string, at: Pick<ControllerOptions, "disk" | "clock" | "operatorRequests"> = this): Controller {
+  controller(
+    name: string,
+    at: Pick<ControllerOptions, "disk" | "clock" | "operatorRequests" | "shouldYield"> = this,
+  ): Controller {
     let incarnations = 0;
     return new Controller({
       ...{
@@ -59,6 +62,7 @@ class World {
         folder: FOLDER,
         coordinators: [],
         ...at.operatorRequests && { operatorRequests: at.operatorRequests },
+        ...at.shouldYield && { shouldYield: at.shouldYield, shouldCampaign: () => true },
       },
       lease: {
         ...{ holder: name, durationMs: DURATION_MS, holderIsGone: () => false },
@@ -142,6 +146,24 @@ Deno.test("Partitions of a broker that is silent are given away after its whole 
   world.alive.delete(0);
   await world.pass(3 * DURATION_MS);
   assert.deepEqual(await world.assignment(), before, "without any broker nothing changes");
+});
+
+Deno.test("The time in which a candidate yields to a dead controller counts towards the expiry of its lease", async () => {
+  const world = await World.make([0]);
+  const { disk, clock } = world;
+  const gate = new ProcessGate(clock, disk, 0);
+  const holder = async () => (await readJson(disk, `${FOLDER}/controller.lease`, parseLease))?.holder;
+  let yields = true;
+  world.controller("dedicated", gate).start();
+  world.controller("broker", { disk, clock, shouldYield: () => yields }).start();
+  await world.pass(2200);
+  gate.pause();
+  await world.pass(DURATION_MS / 2);
+  yields = false;
+  await world.pass(DURATION_MS / 4);
+  assert.equal(await holder(), "dedicated");
+  await world.pass(DURATION_MS / 2);
+  assert.equal(await holder(), "broker");
 });
 
 Deno.test("While the brokers cannot be looked at nothing changes, and afterwards each has its whole session again", async () => {
