@@ -81,6 +81,7 @@ export class Fence implements AsyncDisposable {
   readonly #own: OwnerFolder;
   readonly #role: string;
   #entries: readonly Entry[] = [];
+  #hasDeposed = false;
 
   private constructor(disk: Disk, readonly folder: string, { role, topicId = "", epoch }: Candidate) {
     const name = `.owner.${role}.${topicId}.${epoch}.${uniqueSuffix(disk)}`;
@@ -106,9 +107,9 @@ export class Fence implements AsyncDisposable {
         if (others.length === entries.length) throw new FencedError(folder);
         for (const { name } of others) {
           const [, role, topicId, epoch] = OWNER_NAME.exec(name) ?? [];
-          if (role === candidate.role && topicId === (candidate.topicId ?? "") && Number(epoch) > candidate.epoch) {
-            throw new FencedError(folder, `the volume already has epoch ${epoch}`);
-          }
+          if (role !== candidate.role || topicId !== (candidate.topicId ?? "")) continue;
+          if (Number(epoch) > candidate.epoch) throw new FencedError(folder, `the volume already has epoch ${epoch}`);
+          fence.#hasDeposed = true;
         }
         return others;
       });
@@ -131,6 +132,11 @@ export class Fence implements AsyncDisposable {
   /** The folder's listing just after the earlier owners were deposed, without the owner folder. */
   get entries(): readonly Entry[] {
     return this.#entries;
+  }
+
+  /** Whether an earlier owner had not released its fence. */
+  get hasDeposed(): boolean {
+    return this.#hasDeposed;
   }
 
   /** Throws if this owner has been deposed. Proves that earlier reads saw its own files, but permits no change. */

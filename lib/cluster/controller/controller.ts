@@ -164,7 +164,7 @@ export class Controller {
       if (shouldYield?.() === true || shouldCampaign?.() === false) {
         this.#woken = Promise.withResolvers();
         // A silent preferred controller may be dead. Its presence and its lease then expire in the same timeout.
-        if (shouldCampaign?.()) this.#sighting = await sightLease(this.#leaseFile).catch(ignoreDiskError);
+        if (shouldCampaign?.()) this.#sighting = await sightLease(this.#leaseFile).catch(ignoreDiskError) ?? undefined;
         await this.#sleepUntilWoken(Math.min(pauseMs, LEASE_POLL_MS));
         continue;
       }

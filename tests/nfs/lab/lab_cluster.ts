@@ -26,7 +26,13 @@ export function kaasInGuest(): string[] {
   if (denoFolder === undefined) {
     const deno = (...args: string[]) => new Deno.Command(Deno.execPath(), { args }).outputSync().stdout;
     deno("cache", "main.ts");
-    denoFolder = JSON.parse(new TextDecoder().decode(deno("info", "--json"))).denoDir;
+    const shared = JSON.parse(new TextDecoder().decode(deno("info", "--json"))).denoDir;
+    // Guests share no locks with this machine, so they get Deno databases that no other test writes.
+    const own = denoFolder = Deno.makeTempDirSync({ prefix: "kaas-guest-deno-" });
+    for (const name of ["npm", "gen"]) Deno.symlinkSync(`${shared}/${name}`, `${own}/${name}`);
+    const [program, ...args] = kaasCommand();
+    new Deno.Command(program, { args: [...args, "--help"], env: { DENO_DIR: own } }).outputSync();
+    addEventListener("unload", () => Deno.removeSync(own, { recursive: true }));
   }
   return ["env", `DENO_DIR=${denoFolder}`, "DENO_NO_UPDATE_CHECK=1", ...kaasCommand().slice(0, -1)];
 }

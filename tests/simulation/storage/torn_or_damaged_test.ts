@@ -1,7 +1,16 @@
 /** After a crash without a checkpoint, recovery tells damage to synced records from an unfinished write. */
 
 import assert from "node:assert/strict";
-import { append, batchOf, batchOfBytes, numbers, offsetsOf, read } from "../../unit/storage/support.ts";
+import {
+  append,
+  batchOf,
+  batchOfBytes,
+  numbers,
+  offsetsOf,
+  produce,
+  rangesOf,
+  read,
+} from "../../unit/storage/support.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
 import { buildBatch } from "../../../lib/protocol/records/record.ts";
 import { segmentStem } from "../../../lib/partition_state.ts";
@@ -12,6 +21,8 @@ import { defaultLogConfig } from "../../../lib/storage/log/log_config.ts";
 import { SimulatedClock } from "../machine/simulated_clock.ts";
 import { replaceFiles } from "../../../lib/volume/disk/atomic_replace.ts";
 import { leaderEpoch, setBaseOffset, setLeaderEpoch } from "../../../lib/protocol/records/batch.ts";
+import { buildEndTransactionMarker } from "../../../lib/protocol/records/control.ts";
+import { silentLogger } from "../../../lib/base/observability/logger.ts";
 
 const PATH = `/p/${segmentStem(1, 0)}.log`;
 const SECTOR_BYTES = 512;
@@ -92,4 +103,38 @@ Deno.test("A batch inside a record of a torn write proves nothing", async () => 
 Deno.test("Consumers get the leader epoch without the continuation bit", async () => {
   const { bytes } = await read(await recovered([[batchOf(1), batchOf(1)]], (file) => file));
   assert.deepEqual([leaderEpoch(bytes), leaderEpoch(bytes, bytes.length / 2)], [1, 1]);
+});
+
+Deno.test("A transaction whose marker is damaged does not end as its producer's next one", async () => {
+  const producer = { producerId: 7, producerEpoch: 0, coordinatorEpoch: 0 };
+  const transaction = (baseSequence: number, result: "abort" | "commit") => [
+    buildBatch({ ...producer, baseSequence, isTransactional: true, records: [{ value: result }] }),
+    buildEndTransactionMarker({ ...producer, result }, 0),
+  ];
+  const batches = [batchOf(1), ...transaction(0, "abort"), ...transaction(1, "commit")];
+  const at = batches[0].length + batches[1].length + 75;
+  const log = await recovered(batches.map((batch) => [batch]), (file) => file.with(at, file[at] ^ 0x10));
+  const committed = async (offset: number) => {
+    const outcome = await log.read({ offset, maxBytes: 1 << 20, minOneBatch: true, limit: "lastStableOffset" });
+    return outcome.kind === "refused" ? outcome.errorCode : rangesOf(outcome.bytes);
+  };
+  assert.deepEqual(await Array.fromAsync([0, 1, 3], committed), [[[0, 0]], ErrorCode.CORRUPT_MESSAGE, [[3, 3], [
+    4,
+    4,
+  ]]]);
+});
+
+Deno.test("The loss of a dead leader's segment is reported, although no checkpoint covers its records", async () => {
+  for (const leaders of [1, 2]) {
+    const disk = new SimulatedDisk({ random: new SeededRandom(1), syncTurns: 1 });
+    const warnings: string[] = [];
+    const logger = { ...silentLogger, warn: (message: string) => void warnings.push(message) };
+    const takeOver = (leaderEpoch: number) =>
+      PartitionLog.takeOver(disk, "/p", { leaderEpoch, logger, config: defaultLogConfig, clock: new SimulatedClock() });
+    await disk.makeFolder("/p");
+    for (const epoch of numbers(0, leaders)) await produce(await takeOver(epoch), batchOf(1));
+    await disk.remove(`/p/${segmentStem(leaders - 1, leaders - 1)}.log`);
+    await takeOver(leaders);
+    assert.match(warnings.join("\n"), /^the previous leader's segment is missing.*$/);
+  }
 });
