@@ -7,6 +7,7 @@ import { RawClient } from "../support/clients/raw_client.ts";
 import { TransactionalClient } from "../support/clients/transactional_client.ts";
 import { until } from "../support/processes/broker_process.ts";
 import { freePort } from "../support/processes/ports.ts";
+import { run } from "../unit/cli/support.ts";
 import { browserTest } from "./browser.ts";
 import { type Served, startServed } from "./served.ts";
 
@@ -30,6 +31,7 @@ browserTest("The console of a single broker", async (tab, t) => {
     await broker.terminate();
     await tab.sees("does not respond");
     await Deno.remove(`${broker.dataFolder}/__cluster/transactions`, { recursive: true });
+    assert.equal((await run(["admin", "repair", "--data", broker.dataFolder, "--yes"])).code, 0);
     await broker.restart();
     await beginTransaction(broker, "checkout", 1);
     await tab.go("Transactions");
