@@ -3,6 +3,8 @@
  * is ready. The thread runs `thread_entry.ts`.
  */
 
+import { nextTurn } from "../clock.ts";
+
 /** Deno aborts the process if a thread that starts gets no descriptor. This allows for the opens in flight. */
 const START_DESCRIPTORS = 48;
 
@@ -20,6 +22,14 @@ export function textOfFailure(error: unknown): string {
   return error instanceof Error ? error.stack ?? error.message : String(error);
 }
 
+/** Returns a function that collects messages, and posts those of one event loop turn together. Each post wakes a thread. */
+export function batching<T>(post: (messages: T[]) => void): (message: T) => void {
+  const waiting: T[] = [];
+  return (message) => {
+    if (waiting.push(message) === 1) void nextTurn().then(() => post(waiting.splice(0)));
+  };
+}
+
 interface Call {
   resolve(value: unknown): void;
   reject(error: Error): void;
@@ -30,6 +40,8 @@ export interface ThreadOptions<Failure> {
   readonly name: ThreadName | "console" | "worker";
   /** The program's main module. When evaluated in a thread, it runs that thread. */
   readonly module: string;
+  /** Whether messages travel in arrays; see {@link batching}. */
+  readonly isBatched?: boolean;
   /** Rebuilds an error, since error classes are lost between threads. */
   errorOf(failure: Failure): Error;
   /** Throws unless `count` file descriptors are free. */
@@ -44,6 +56,7 @@ export class Thread<Message, Failure> {
   #queued: Message[] | null = null;
   readonly #calls = new Map<number, Call>();
   #lastId = 0;
+  #post: (message: Message) => void = () => {};
 
   constructor(options: ThreadOptions<Failure>) {
     this.#options = options;
@@ -56,7 +69,7 @@ export class Thread<Message, Failure> {
   /** Sends a message that has no response. @throws {DiskError} if too few descriptors are free to start the thread */
   send(message: Message): void {
     this.#worker ??= this.#start();
-    if (this.#queued === null) this.#worker.postMessage(message);
+    if (this.#queued === null) this.#post(message);
     else this.#queued.push(message);
   }
 
@@ -90,11 +103,13 @@ export class Thread<Message, Failure> {
     const { name, module, errorOf } = this.#options;
     this.#options.requireDescriptors(START_DESCRIPTORS);
     const worker = new Worker(module, { type: "module", name });
+    const post = (data: unknown) => worker.postMessage(data);
+    this.#post = this.#options.isBatched ? batching(post) : post;
     this.#queued = [];
-    worker.onmessage = ({ data }: MessageEvent<FromThread<Failure>>) => {
+    const receive = (data: FromThread<Failure>) => {
       if (worker !== this.#worker) return;
       if (data === "ready") {
-        for (const message of this.#queued ?? []) worker.postMessage(message);
+        for (const message of this.#queued ?? []) this.#post(message);
         this.#queued = null;
         return;
       }
@@ -103,6 +118,7 @@ export class Thread<Message, Failure> {
       if ("failure" in data) call?.reject(errorOf(data.failure));
       else call?.resolve(data.value);
     };
+    worker.onmessage = ({ data }) => Array.isArray(data) ? data.forEach(receive) : receive(data);
     worker.onerror = (event) => {
       event.preventDefault();
       if (worker === this.#worker) this.end(`the ${name} thread failed: ${event.message}`);

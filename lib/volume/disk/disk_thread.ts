@@ -66,6 +66,7 @@ export class DiskThread {
   constructor(module: string, private readonly clock: Clock, private readonly idleMs?: number) {
     this.#thread = new Thread({
       name: "disk",
+      isBatched: true,
       module,
       requireDescriptors,
       errorOf: ({ kind, operation, path, cause }) => new DiskError(kind, operation, path, { cause: new Error(cause) }),

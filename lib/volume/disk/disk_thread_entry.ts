@@ -1,6 +1,6 @@
 /** The thread of `disk_thread.ts`. */
 
-import type { FromThread } from "../../base/async/thread.ts";
+import { batching, type FromThread } from "../../base/async/thread.ts";
 import { DiskError, type FileHandle, type OpenMode } from "./disk.ts";
 import type { DiskCall, DiskFailure } from "./disk_thread.ts";
 import { openFile, realDisk } from "./real_disk.ts";
@@ -10,8 +10,8 @@ import { fileSystemOf } from "./file_system.ts";
 
 /** The thread's global scope. */
 declare const self: {
-  onmessage: (event: MessageEvent<DiskCall>) => void;
-  postMessage(message: FromThread<DiskFailure>): void;
+  onmessage: (event: MessageEvent<DiskCall[]>) => void;
+  postMessage(messages: FromThread<DiskFailure>[]): void;
 };
 
 const volume = { ...realDisk, ...machineLocks };
@@ -23,18 +23,20 @@ let taken: BigInt64Array;
 
 /** Serves calls from the main thread until this thread is terminated. */
 export function serveDisk(): void {
-  self.onmessage = async ({ data }) => {
+  const reply = batching<FromThread<DiskFailure>>((messages) => self.postMessage(messages));
+  const serve = async (data: DiskCall) => {
     const id = BigInt(data.id);
     if (data.method === "start") Atomics.store(taken = data.args[0] as BigInt64Array, 0, id);
     else if (Atomics.compareExchange(taken, 0, id - 1n, id) !== id - 1n) return;
     try {
-      self.postMessage({ id: data.id, value: await answer(data) });
+      reply({ id: data.id, value: await answer(data) });
     } catch (error) {
       const { kind, operation, path, cause } = asDiskError(data.method, "", error);
-      self.postMessage({ id: data.id, failure: { kind, operation, path, cause: String(cause) } });
+      reply({ id: data.id, failure: { kind, operation, path, cause: String(cause) } });
     }
   };
-  self.postMessage("ready");
+  self.onmessage = ({ data }) => data.forEach(serve);
+  reply("ready");
 }
 
 async function answer({ id, handle, method, args }: DiskCall): Promise<unknown> {
