@@ -13,13 +13,13 @@ import {
   type CheckContext,
   type CheckOutcome,
   delayUntil,
-  isKind,
   throughWhat,
   type View,
   writeNew,
 } from "./check.ts";
 import { contentOf, versionOf } from "./content.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
+import { isGone } from "../../volume/disk/disk.ts";
 
 const LEAST_ROUNDS = 20;
 
@@ -126,7 +126,7 @@ export const removedFolderCheck: Check = {
         await (lists ? disk.list(owner) : disk.rename(`${folder}/file`, `${owner}/file`));
         return { verdict: "fail", finding: `a removed folder could still be ${lists ? "listed" : "renamed into"}` };
       } catch (error) {
-        if (!isKind(error, "not-found", "stale")) throw error;
+        if (!isGone(error)) throw error;
       }
     }
     const finding = `${counted(rounds, "removed folder")} could neither be listed nor renamed into`;
@@ -187,7 +187,7 @@ async function sees(view: View, name: string, version: number): Promise<boolean>
   try {
     return versionOf(await view.disk.readFile(`${view.folder}/${name}`)) === version;
   } catch (error) {
-    if (isKind(error, "not-found", "stale")) return false;
+    if (isGone(error)) return false;
     throw error;
   }
 }

@@ -3,9 +3,10 @@
  * leases. A server may hold one client up until the other has returned a delegation or a lock.
  */
 
-import { type Check, isKind, throughWhat, type View, writeNew } from "./check.ts";
+import { type Check, throughWhat, type View, writeNew } from "./check.ts";
 import { contentOf } from "./content.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
+import { ignoreGone } from "../../volume/disk/disk.ts";
 
 const LEAST_ROUNDS = 20;
 /** One such wait is a warning: the machine may have paused. */
@@ -28,7 +29,7 @@ export const waitsCheck: Check = {
     const hasFailed = () => slowRounds.size >= FAILING_ROUNDS || longestMs >= boundMs;
     const timed = async (operation: () => Promise<unknown>) => {
       const startMs = clock.monotonicMs();
-      await operation().catch((error) => isKind(error, "not-found", "stale") || Promise.reject(error));
+      await operation().catch(ignoreGone);
       const tookMs = Math.round(clock.monotonicMs() - startMs);
       longestMs = Math.max(longestMs, tookMs);
       if (tookMs >= LONG_WAIT_MS) slowRounds.add(rounds);
