@@ -154,7 +154,7 @@ export class DataFolders {
         !named.some(({ id, path }) => id === known.id || path === known.path)
       );
       folders.#known = [...kept, ...named];
-      await new JsonFile(options.disk, path, knownSchema.parse).write(unfenced(options.disk), {
+      await knownFile(options.disk, folders.home).write(unfenced(options.disk), {
         folders: [...folders.#known],
       });
     }
