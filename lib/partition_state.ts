@@ -26,6 +26,9 @@ export type SegmentSuffix = (typeof SEGMENT_SUFFIXES)[number];
 /** The side file of compaction. While it is missing, no sealed segment has been replaced. */
 export const CLEANER_CHECKPOINT_NAME = "cleaner-checkpoint.json";
 
+/** An empty file that tells a log whose segments are lost from a log that never had any. */
+export const BEGUN_NAME = ".begun";
+
 /** Names of the small state files beside the segments. */
 export const SIDE_FILES = [
   "manifest.json",
@@ -123,7 +126,7 @@ export function partitionStateOf(files: Iterable<NamedFile>): PartitionState {
     } else if ((SIDE_FILES as readonly string[]).includes(file.name)) kept.sideFiles.push(file);
     else if (isCutAside(file.name)) kept.cutAside.push(file);
     else if (isTemporaryName(file.name)) kept.temporaries.push(file);
-    else foreign.push(file.name);
+    else if (file.name !== BEGUN_NAME) foreign.push(file.name);
   }
   const all = [...bySegment.values()];
   const segments = classify(all.filter((segment) => segment.files.has("log")));

@@ -14,11 +14,12 @@ import { type Disk, ignoreDiskError } from "../volume/disk/disk.ts";
 import { makeDurableFolder } from "../volume/disk/durable_folder.ts";
 import { Witness } from "../volume/state/witness.ts";
 import { DamagedFileError, JsonFile, unfenced } from "../volume/disk/json_file.ts";
-import { configFile, idFile } from "../cluster/topics/topic_store.ts";
+import { assignedCounts, configFile, idFile } from "../cluster/topics/topic_store.ts";
 import { KEEP_RECORDS, overridesToJson } from "../config/topic_config.ts";
 import { DataFolders, UnknownLocationError } from "../cluster/topics/data_folders.ts";
 import { silentLogger } from "../base/observability/logger.ts";
 import { type PartitionFolder, readPartitionFolder } from "../storage/takeover/partition_folder.ts";
+import { exists } from "../volume/disk/exists.ts";
 
 /** Damaged files, and how to repair them. */
 interface Damage {
@@ -37,6 +38,8 @@ interface Search {
   readonly clusterId?: string;
 }
 
+const STARTS_EMPTY = "The partition starts empty, and may use offsets again: reset the offsets of its groups.";
+
 const JOURNAL_LOSSES = {
   [GROUP_SHARDS]: "Groups of this shard may go back to older offsets, or to auto.offset.reset.",
   [TRANSACTION_SHARDS]: "Restart the transactional producers, and run kaas admin transactions find-hanging.",
@@ -50,7 +53,7 @@ export async function findDamage(search: Search): Promise<Damage[]> {
     ...await lostStateFiles(search),
     ...await lostTopicConfigs(search),
     ...await damagedJournals(search),
-    ...await lostLocations(search),
+    ...await lostPartitions(search),
   ];
 }
 
@@ -134,45 +137,61 @@ async function damagedJournals({ disk, dataFolder }: Search): Promise<Damage[]> 
   return damages;
 }
 
-/** Finds the partitions whose location record is lost, and whose segments do not tell where they are. */
-async function lostLocations({ disk, dataFolder: home }: Search): Promise<Damage[]> {
+/** Finds the partitions whose folder is lost, or whose location is. */
+async function lostPartitions({ disk, dataFolder: home }: Search): Promise<Damage[]> {
   const folders = await DataFolders.known(disk, home, silentLogger).catch((error) => {
     // A broker restores these files when it starts.
     if (!(error instanceof DamagedFileError)) throw error;
   });
-  if (!folders?.areSeveral) return [];
+  if (!folders) return [];
+  const counts = await assignedCounts(disk, home);
   const damages: Damage[] = [];
   for (const { name: topic, isFolder } of await disk.list(home)) {
     const topicId = isFolder ? (await idFile(disk, `${home}/${topic}`).read()).value?.topicId : undefined;
     if (topicId === undefined) continue;
-    for (const { name } of (await disk.list(`${home}/${topic}`)).filter(({ isFolder }) => isFolder)) {
-      const homeDirectory = `${home}/${topic}/${name}`;
-      const findError = () =>
-        folders.locate(homeDirectory, topicId).then(
-          () => {},
-          (error) => error instanceof UnknownLocationError ? error : ignoreDiskError(error),
-        );
-      const error = await findError();
-      if (error === undefined) continue;
-      const copies = await Promise.all(error.holders.map(async (folder) => {
-        const directory = await folders.directoryIn(folder, homeDirectory, topicId);
-        return { folder, directory, ...await readPartitionFolder(disk, directory) };
-      }));
-      const best = copies.sort(byCompleteness).at(-1);
-      damages.push({
-        files: [error.path],
-        effect: best === undefined
-          ? "No data folder has segments of this partition. It starts empty, in the first folder."
-          : `A move left several copies. The most complete is used, ${best.directory}. The others are kept.`,
-        async repair() {
-          if (await findError() !== undefined) {
-            await folders.record(unfenced(disk), homeDirectory, { folder: best?.folder ?? null });
-          }
-        },
-      });
+    const listed = (await disk.list(`${home}/${topic}`)).filter(({ isFolder }) => isFolder).map(({ name }) => name);
+    const assigned = Array.from({ length: counts.get(topicId) ?? 0 }, (_, index) => String(index));
+    for (const name of new Set([...assigned, ...listed])) {
+      damages.push(...await lostPartition(disk, folders, `${home}/${topic}/${name}`, topicId));
     }
   }
   return damages;
+}
+
+async function lostPartition(disk: Disk, folders: DataFolders, home: string, topicId: string): Promise<Damage[]> {
+  const locate = () =>
+    folders.locate(home, topicId).catch((error) =>
+      error instanceof UnknownLocationError ? error : ignoreDiskError(error)
+    );
+  const found = await locate();
+  if (!found) return [];
+  if (!(found instanceof UnknownLocationError)) {
+    const missing: string[] = [];
+    for (const path of new Set([home, found.directory])) if (!await exists(disk, path)) missing.push(path);
+    return missing.map((path) => ({
+      files: [path],
+      effect: path === found.directory ? STARTS_EMPTY : `Nothing is lost: the records are in ${found.directory}.`,
+      async repair() {
+        for (const folder of [folderOf(path), path]) await makeDurableFolder(disk, folder);
+      },
+    }));
+  }
+  const copies = await Promise.all(found.holders.map(async (folder) => {
+    const directory = await folders.directoryIn(folder, home, topicId);
+    return { folder, directory, ...await readPartitionFolder(disk, directory) };
+  }));
+  const best = copies.sort(byCompleteness).at(-1);
+  return [{
+    files: [found.path],
+    effect: best === undefined
+      ? `No data folder has segments. ${STARTS_EMPTY}`
+      : `A move left several copies. The most complete is used, ${best.directory}. The others are kept.`,
+    async repair() {
+      if (!(await locate() instanceof UnknownLocationError)) return;
+      await makeDurableFolder(disk, home);
+      await folders.record(unfenced(disk), home, { folder: best?.folder ?? null });
+    },
+  }];
 }
 
 /** Orders copies by where their logs end, and then by their number of files: an old copy is removed from its start. */

@@ -168,9 +168,17 @@ export class Fence implements AsyncDisposable {
     await this.sync();
   }
 
-  /** Like {@link replace}, but durable only after {@link sync}. */
-  put(files: readonly Replacement[]): Promise<void> {
-    return this.write(files.map(({ path }) => path), (temporary, at) => writeSynced(this.#disk, temporary, files[at]));
+  /**
+   * Like {@link replace}, but durable only after {@link sync}.
+   * @param followsNames whether no crash may keep these files and lose a name that was created before
+   */
+  put(files: readonly Replacement[], { followsNames = false } = {}): Promise<void> {
+    return this.write(files.map(({ path }) => path), async (temporary, at) => {
+      await settleAll([
+        writeSynced(this.#disk, temporary, files[at]),
+        ...followsNames && at === 0 ? [this.sync()] : [],
+      ]);
+    });
   }
 
   /** Replaces `path` by the bytes `[start, end)` of `source`. `onPiece` may throttle. Durable after {@link sync}. */

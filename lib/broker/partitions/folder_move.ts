@@ -11,7 +11,7 @@
  * Each directory is changed through its fence. Every leader fences the home directory before it reads the record. The
  * emptied directory stays until the topic is deleted, since its removal could not be fenced.
  */
-import { type DataFolders, MOVING } from "../../cluster/topics/data_folders.ts";
+import type { DataFolders } from "../../cluster/topics/data_folders.ts";
 import { SIDE_FILES } from "../../partition_state.ts";
 import { type Disk, DiskError, type Entry, ignoreDiskError, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { Fence } from "../../volume/fence.ts";
@@ -86,8 +86,8 @@ export async function moveToFolder(options: FolderMoveOptions): Promise<void> {
   if (source.folder === folder) return;
 
   // If the record is lost later, an unused copy in the home directory must not pass for the partition.
-  const marker = { path: `${homeDirectory}/${MOVING}`, bytes: new Uint8Array(0) };
-  if (folder === null) await (await fences.of(homeDirectory)).replace([marker]);
+  const witness = async () => await folders.witness(await fences.of(homeDirectory), { folder: source.folder });
+  if (folder === null) await witness();
   else await folders.makeDirectory(folder, homeDirectory, topicId);
   const directory = await folders.directoryIn(folder, homeDirectory, topicId);
   try {
@@ -100,11 +100,10 @@ export async function moveToFolder(options: FolderMoveOptions): Promise<void> {
   }
 
   const home = await fences.of(homeDirectory);
+  if (folder !== null) await witness();
   await folders.record(home, homeDirectory, { folder, from: source.folder });
   try {
-    if (source.folder === null) await home.replace([marker]).catch(ignoreDiskError);
     await clear(source.directory);
-    if (folder === null || source.folder === null) await home.remove([marker.path]);
     await folders.record(home, homeDirectory, { folder });
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;

@@ -30,6 +30,7 @@ import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import type { PartitionStates, PartitionStatus } from "./partition_states.ts";
 import type { LogPhase, PartitionWatcher, ReadablePartition } from "./readable_partition.ts";
 import { Fence, FencedError } from "../../volume/fence.ts";
+import { folderOf } from "../../volume/disk/atomic_replace.ts";
 
 /** How long a request waits for a partition to open before it gets a retriable error. */
 const OPEN_TIMEOUT_MS = 400;
@@ -162,7 +163,13 @@ export class Partition implements ReadablePartition {
     } catch (error) {
       if (!isGone(error)) throw error;
       // A cached name may have led into the folder of a deleted topic. Checking the topic id has refreshed the cache.
-      return await this.#isWanted() ? await acquire() : null;
+      if (!await this.#isWanted()) return null;
+      return await acquire().catch((error) => {
+        const lacksFolder = error instanceof DiskError && error.kind === "not-found" &&
+          error.operation === "make folder";
+        if (lacksFolder) error.message = `${folderOf(error.path)} is missing: put it back, or run kaas admin repair`;
+        throw error;
+      });
     }
   }
 

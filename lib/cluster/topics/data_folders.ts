@@ -4,7 +4,7 @@
  *     HOME/__cluster/folders.json           all additional folders ever used: {"folders": [{id, path}]}
  *     HOME/<topic>/<n>/.location.json       location record, if there are several folders: {"folder": id or null};
  *                                           just after a move, also the previous folder
- *     HOME/<topic>/<n>/.moving              an unfinished move may have left an unused copy here
+ *     HOME/<topic>/<n>/.located             witness of that record
  *     OTHER/.kaas-folder.json               identity file: {"folderId": id, "clusterId": …}
  *     OTHER/<topic id>/<n>/                 a partition
  *
@@ -27,6 +27,7 @@ import { exists } from "../../volume/disk/exists.ts";
 import { DamagedFileError, JsonFile, type Replacer, unfenced } from "../../volume/disk/json_file.ts";
 import { type Candidate, Fence } from "../../volume/fence.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
+import { createMarker } from "../../volume/disk/marker_file.ts";
 
 const knownSchema = z.looseObject({ folders: z.array(z.looseObject({ id: z.string(), path: z.string() })) });
 const clusterSchema = z.looseObject({ clusterId: z.string() });
@@ -83,8 +84,8 @@ const LIST = "__cluster/folders.json";
 const IDENTITY = ".kaas-folder.json";
 /** File name of the location record. It cannot collide with a segment. */
 export const LOCATION = ".location.json";
-/** File name of the sign that segments in the home directory do not prove the partition to be there. */
-export const MOVING = ".moving";
+/** File name of the record's witness. A partition from before the second folder has neither. */
+const LOCATED = ".located";
 /** Free space that differs by less than this fraction counts as equal. */
 const ROOM_TOLERANCE = 0.01;
 
@@ -268,6 +269,23 @@ export class DataFolders {
     return this.#recordFile(homeDirectory).write(fence, location);
   }
 
+  /** Records a partition's present location and then its witness, unless that exists. Durable. @throws {DiskError} */
+  async witness(home: Fence, location: Location): Promise<void> {
+    if (home.entries.some(({ name }) => name === LOCATED)) return;
+    await this.record(home, home.folder, location);
+    await home.create(`${home.folder}/${LOCATED}`);
+    await home.sync();
+  }
+
+  /** Durably places a partition that no broker serves yet, whose home directory exists. @throws {DiskError} */
+  async place(homeDirectory: string, topicId: string, folder: string | null): Promise<void> {
+    if (!this.areSeveral) return;
+    const { disk } = this.options;
+    if (folder !== null) await this.makeDirectory(folder, homeDirectory, topicId);
+    await createMarker(disk, `${homeDirectory}/${LOCATED}`);
+    await this.record(unfenced(disk), homeDirectory, { folder });
+  }
+
   #recordFile(homeDirectory: string): JsonFile<Location> {
     return new JsonFile(this.options.disk, `${homeDirectory}/${LOCATION}`, (json) => locationSchema.parse(json));
   }
@@ -280,7 +298,7 @@ export class DataFolders {
     const record = await file.read();
     if (record.kind === "present") return { location: record.value, isRebuilt: false };
     // A partition from before the second folder has no record, and must not depend on folders that were given up.
-    const mayPredate = record.kind === "missing" && !await exists(this.options.disk, `${homeDirectory}/${MOVING}`);
+    const mayPredate = record.kind === "missing" && !await exists(this.options.disk, `${homeDirectory}/${LOCATED}`);
     const holders: (string | null)[] = await this.#hasSegments(homeDirectory) ? [null] : [];
     if (mayPredate && holders.length > 0) return atHome;
     // Folders may have been added since this process started.

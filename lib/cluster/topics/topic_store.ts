@@ -32,7 +32,7 @@ import { exists } from "../../volume/disk/exists.ts";
 import { type ChangeFence, type ChangeLock, DELETED_FOLDER } from "../../volume/state/change_lock.ts";
 import { type DataFolders, LOCATION } from "./data_folders.ts";
 import { collisionKey, isInternalTopic } from "./topic_name.ts";
-import { DamagedFileError, JsonFile, unfenced } from "../../volume/disk/json_file.ts";
+import { DamagedFileError, JsonFile } from "../../volume/disk/json_file.ts";
 import { restoreCopies } from "../../volume/state/state_file.ts";
 import { Witness } from "../../volume/state/witness.ts";
 import { LEADER_ROLE } from "../../storage/takeover/takeover.ts";
@@ -252,9 +252,7 @@ export class FolderTopicStore {
       const path = `${staging}/${partition}`;
       // No parents: a sweep whose clock is ahead may have removed the staging folder, which must not return empty.
       await disk.makeFolder(path, { parents: false });
-      if (!folders?.areSeveral) continue;
-      if (directories[at] !== null) await folders.makeDirectory(directories[at], path, topicId);
-      await folders.record(unfenced(disk), path, { folder: directories[at] });
+      await folders?.place(path, topicId, directories[at]);
     }
   }
 
@@ -420,25 +418,14 @@ export class FolderTopicStore {
     return this.#ignoresCase && !(await disk.list(dataFolder)).some((entry) => entry.name === name);
   }
 
-  /**
-   * Returns how many partitions each topic has in the assignment, by topic id. Their folders have all existed. Empty if
-   * the assignment cannot be read, as on NFS just when it is replaced.
-   */
+  /** See {@link assignedCounts}. */
   async assignedCounts(): Promise<Map<string, number>> {
-    const { topics = [], partitions = [] } = await this.#assignment().catch(ignoreDiskError) ?? {};
-    const counts = new Map<string, number>();
-    for (const entry of partitions) counts.set(entry?.topic, (counts.get(entry?.topic) ?? 0) + 1);
-    return new Map(topics.map(({ name, topicId }) => [topicId, counts.get(name) ?? 0]));
+    return await assignedCounts(this.#options.disk, this.#options.dataFolder);
   }
 
   async #assignedId(name: string): Promise<string | null> {
-    return (await this.#assignment())?.topics.find((topic) => topic.name === name)?.topicId ?? null;
-  }
-
-  async #assignment() {
-    const { disk, dataFolder } = this.#options;
-    const path = `${dataFolder}/${CLUSTER_FOLDER}/assignment.json`;
-    return (await new JsonFile(disk, path, assignedSchema.parse).read()).value;
+    const assignment = await readAssigned(this.#options.disk, this.#options.dataFolder);
+    return assignment?.topics.find((topic) => topic.name === name)?.topicId ?? null;
   }
 
   async #partitionsHave(folder: string, matches: (entry: Entry) => boolean): Promise<boolean> {
@@ -502,6 +489,22 @@ export class FolderTopicStore {
       this.#options.logger.warn("folder could not be removed yet", { folder: path, error: String(error) });
     }
   }
+}
+
+/**
+ * Returns how many partitions each topic has in the assignment, by topic id. Their folders have all existed. Empty if
+ * the assignment cannot be read, as on NFS just when it is replaced.
+ */
+export async function assignedCounts(disk: Disk, dataFolder: string): Promise<Map<string, number>> {
+  const { topics = [], partitions = [] } = await readAssigned(disk, dataFolder).catch(ignoreDiskError) ?? {};
+  const counts = new Map<string, number>();
+  for (const entry of partitions) counts.set(entry?.topic, (counts.get(entry?.topic) ?? 0) + 1);
+  return new Map(topics.map(({ name, topicId }) => [topicId, counts.get(name) ?? 0]));
+}
+
+async function readAssigned(disk: Disk, dataFolder: string) {
+  const path = `${dataFolder}/${CLUSTER_FOLDER}/assignment.json`;
+  return (await new JsonFile(disk, path, assignedSchema.parse).read()).value;
 }
 
 function isTopicFolderName(name: string): boolean {

@@ -124,17 +124,26 @@ Deno.test("A transaction whose marker is damaged does not end as its producer's 
   ]]]);
 });
 
-Deno.test("The loss of a dead leader's segment is reported, although no checkpoint covers its records", async () => {
+Deno.test("The loss of a dead leader's segment is reported, and its offsets are not used again", async () => {
   for (const leaders of [1, 2]) {
     const disk = new SimulatedDisk({ random: new SeededRandom(1), syncTurns: 1 });
-    const warnings: string[] = [];
-    const logger = { ...silentLogger, warn: (message: string) => void warnings.push(message) };
+    const errors: string[] = [];
+    const logger = { ...silentLogger, error: (message: string) => void errors.push(message) };
     const takeOver = (leaderEpoch: number) =>
       PartitionLog.takeOver(disk, "/p", { leaderEpoch, logger, config: defaultLogConfig, clock: new SimulatedClock() });
     await disk.makeFolder("/p");
-    for (const epoch of numbers(0, leaders)) await produce(await takeOver(epoch), batchOf(1));
-    await disk.remove(`/p/${segmentStem(leaders - 1, leaders - 1)}.log`);
-    await takeOver(leaders);
-    assert.match(warnings.join("\n"), /^the previous leader's segment is missing.*$/);
+    for (const epoch of numbers(0, leaders)) {
+      const log = await takeOver(epoch);
+      for (const _ of numbers(0, 20)) await produce(log, batchOf(1));
+      await log.abandon();
+    }
+    const path = `/p/${segmentStem(leaders - 1, (leaders - 1) * 20)}.log`;
+    await disk.remove(path);
+    const log = await takeOver(leaders);
+    const { logEndOffset } = log;
+    assert.deepEqual([errors.at(-1), logEndOffset >= leaders * 20], ["synced records are missing", true]);
+    await produce(log, batchOf(1));
+    await log.relinquish();
+    assert.deepEqual(await offsetsOf(await takeOver(leaders + 1), logEndOffset), [logEndOffset]);
   }
 });

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
 import { FolderMoves } from "../../../../lib/broker/partitions/folder_moves.ts";
 import { type Partition, Partitions } from "../../../../lib/broker/partitions/partitions.ts";
-import type { Disk } from "../../../../lib/volume/disk/disk.ts";
+import { type Disk, DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { exists } from "../../../../lib/volume/disk/exists.ts";
 import { segmentStem } from "../../../../lib/partition_state.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
@@ -161,7 +161,10 @@ Deno.test("A broker that lacks a data folder starts no second log for a partitio
     const partition = early.lead(2);
     await partition.opened();
     assert.equal(await partition.log(), ErrorCode.KAFKA_STORAGE_ERROR);
-    assert.deepEqual((await realDisk.list(`${root}/base/t/0`)).map(({ name }) => name), [LOCATION]);
+    assert.deepEqual(
+      (await realDisk.list(`${root}/base/t/0`)).map(({ name }) => name).filter((name) => name[0] !== "."),
+      [],
+    );
 
     lead(3);
     await moveTo("base");
@@ -429,6 +432,45 @@ for (const direction of ["out of", "into"]) {
       await partitions.relinquishAll();
       await Deno.remove(`${root}/base/t/0/${LOCATION}`);
       assert.ok(await logOf(lead(2)) === null);
+    });
+  });
+}
+
+Deno.test("The old copy in a full first folder is not served when the record is removed", async () => {
+  await world(async ({ root, disk, partitions, lead, moveTo }) => {
+    await appendTo(lead(1));
+    const record = `${root}/base/t/0/${LOCATION}`;
+    disk.hook = async (operation, path) => {
+      const hasMoved = (await Deno.readTextFile(record).catch(() => "")).includes('"from"');
+      if (hasMoved && operation !== "rename" && /base.*\.(log|tmp)$/.test(path) && !path.includes("index")) {
+        throw new DiskError("no-space", operation, path);
+      }
+    };
+    await appendTo(await moveTo("other"));
+    disk.hook = () => {};
+    await partitions.relinquishAll();
+    await Deno.remove(record);
+    assert.ok(await logOf(lead(2)) === null);
+  });
+});
+
+for (const lost of [[`other/${ID}`, `base/t/0/${LOCATION}`], [`other/${ID}`], ["base/t/0"]]) {
+  Deno.test(`Without ${lost.join(" and ")}, a partition is offline until it is repaired`, async () => {
+    await world(async ({ root, disk, partitions, lead, moveTo }) => {
+      const write = (path: string, json: object) => Deno.writeTextFile(`${root}/base/${path}`, JSON.stringify(json));
+      await write("t/.topic-id.json", { topicId: ID });
+      await write("__cluster/cluster.json", { clusterId: "c", formatVersion: 1 });
+      await write("__cluster/assignment.json", { topics: [{ name: "t", topicId: ID }], partitions: [{ topic: "t" }] });
+      await appendTo(lead(1));
+      await moveTo("other");
+      await partitions.relinquishAll();
+      for (const path of lost) await Deno.remove(`${root}/${path}`, { recursive: true });
+      assert.ok(await logOf(lead(2)) === null);
+      for (const { repair } of await findDamage({ disk, random: systemRandom, dataFolder: `${root}/base` })) {
+        await repair();
+      }
+      const log = await logOf(lead(3));
+      assert.equal(log.logEndOffset - log.logStartOffset, lost[0] === "base/t/0" ? 1 : 0);
     });
   });
 }
