@@ -21,6 +21,7 @@ import { importKafkaCommand } from "./volume/import_kafka.ts";
 import { inspectPartitionCommand } from "./volume/inspect_partition.ts";
 import { repairCommand } from "./volume/repair.ts";
 import { freeSpaceCommand } from "./volume/free_space.ts";
+import { snapshotsCommand } from "./admin/snapshots.ts";
 
 export function adminCommand(context: CommandContext, endWith: EndWith) {
   return new Command("admin")
@@ -31,6 +32,7 @@ export function adminCommand(context: CommandContext, endWith: EndWith) {
     .addCommand(configsCommand(context))
     .addCommand(aclsCommand(context, endWith))
     .addCommand(deleteRecordsCommand(context))
+    .addCommand(snapshotsCommand(context))
     .addCommand(clusterCommand(context))
     .addCommand(brokersCommand(context))
     .addCommand(partitionsCommand(context))

@@ -3,11 +3,17 @@
  * appears in files or results.
  */
 
-import type { Clock } from "../lib/base/clock.ts";
+import { type Clock, systemClock } from "../lib/base/clock.ts";
 import type { Terminal } from "./terminal.ts";
 
 const BAR_CELLS = 30;
 const REDRAW_MS = 100;
+
+/** Runs work of unknown length, and shows what it reports. */
+export function withProgress<T>(terminal: Terminal, run: (report: (text: string) => void) => Promise<T>): Promise<T> {
+  const bar = new ProgressBar(terminal, systemClock, Infinity);
+  return run((text) => bar.advance(0, text)).finally(() => bar.end());
+}
 
 export class ProgressBar {
   readonly #terminal: Terminal;

@@ -29,3 +29,8 @@ export function sizeText(bytes: number): string {
   }
   return `${unit === 0 || value >= 100 ? Math.round(value) : Number(value.toFixed(1))} ${units[unit]}`;
 }
+
+/** Formats ms since 1970 in UTC, to the second: `2026-01-31T12:00:00Z`. */
+export function timeText(ms: number): string {
+  return new Date(ms).toISOString().replace(/\.\d+/, "");
+}

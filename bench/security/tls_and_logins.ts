@@ -111,7 +111,7 @@ async function main(): Promise<void> {
           ...await logins(broker, bystander, "SASL_SSL", ca),
         },
       });
-      await run(["admin", "topics", "delete", topic, "--yes", "--bootstrap", `127.0.0.1:${broker.port}`]);
+      await run(["admin", "topics", "delete", topic, "--yes", "--purge", "--bootstrap", `127.0.0.1:${broker.port}`]);
     }
   }
   console.log(`| Median of ${values.rounds} rounds | ${names.join(" | ")} |\n|---|${"---:|".repeat(names.length)}`);

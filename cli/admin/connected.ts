@@ -108,6 +108,11 @@ export function collect(value: string, previous: string[] | undefined): string[]
   return [...previous ?? [], value];
 }
 
+/** Like {@link collect}, for values that may also be separated by commas. */
+export function commaSeparated(text: string, previous: string[] | undefined): string[] {
+  return [...previous ?? [], ...text.split(",").map((one) => one.trim()).filter((one) => one !== "")];
+}
+
 /** Returns an option parser for integers of at least `min`. */
 export function integerFrom(min: number): (text: string) => number {
   return (text) => {

@@ -1,12 +1,12 @@
-/** `kaas admin topics`: list, describe, create, alter and delete topics. */
+/** `kaas admin topics`: list, describe, create, alter, delete, undelete, clone and restore topics. */
 
 import { Command } from "@commander-js/extra-typings";
 import type { CommandContext } from "../command_context.ts";
-import { collect, connected, integerFrom } from "./connected.ts";
+import { collect, commaSeparated, connected, integerFrom } from "./connected.ts";
 
 export function topicsCommand(context: CommandContext) {
-  return new Command("topics")
-    .description("List, describe, create, alter and delete topics.")
+  const command = new Command("topics")
+    .description("List, describe, create, alter, delete, undelete, clone and restore topics.")
     .addCommand(
       connected(new Command("list").description("List topics."))
         .option("--internal", "include internal topics")
@@ -49,13 +49,45 @@ export function topicsCommand(context: CommandContext) {
         }),
     )
     .addCommand(
-      connected(new Command("delete").description("Delete topics and all their records."))
+      connected(new Command("delete").description("Delete topics. They can be undeleted for a while."))
         .argument("<TOPIC...>", "names of topics")
         .option("--if-exists", "do nothing if the topic does not exist")
+        .option("--purge", "free the space now, also that of topics of this name that were deleted earlier")
         .option("--yes", "do not ask for confirmation")
         .action(async (topics, options) => {
           const { deleteTopics } = await import("./actions/topics_actions.ts");
           await deleteTopics(context, topics, options);
         }),
     );
+  for (const subcommand of recoveryCommands(context)) command.addCommand(subcommand);
+  return command;
+}
+
+function recoveryCommands(context: CommandContext) {
+  const actions = () => import("./actions/recovery_actions.ts");
+  const fromThePast = (name: string, description: string) =>
+    connected(new Command(name).description(description))
+      .option("--to-datetime <TIME>", 'only the records up to 2026-01-31T12:00:00Z, or "10m ago"')
+      .option("--snapshot <SNAPSHOT>", "take the records from the snapshot with this ID or name");
+  return [
+    connected(new Command("deleted").description("List the deleted topics that can be undeleted."))
+      .action(async (options) => await (await actions()).deleted(context, options)),
+    connected(
+      new Command("undelete").description("Bring a deleted topic back, with its settings and its groups' offsets."),
+    )
+      .argument("<NAME>", "name of the deleted topic")
+      .option("--id <ID>", "which one, if several had that name")
+      .option("--as <NAME>", "give it another name")
+      .option("--replace", "delete the topic that has taken the name, in the same step")
+      .action(async (topic, options) => await (await actions()).undelete(context, topic, options)),
+    fromThePast("clone", "Make a new topic that shares the files of another.")
+      .argument("<TOPIC>", "the source")
+      .argument("<NEW>", "name of the clone")
+      .option("--groups <GROUPS>", "copy the offsets of these comma-separated groups", commaSeparated)
+      .action(async (topic, newName, options) => await (await actions()).clone(context, topic, newName, options)),
+    fromThePast("restore", "Take a topic back to a point in time, or to a snapshot.")
+      .argument("<TOPIC>", "name of the topic")
+      .option("--execute", "restore it (default: show what would happen)")
+      .action(async (topic, options) => await (await actions()).restore(context, topic, options)),
+  ];
 }

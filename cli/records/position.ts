@@ -25,6 +25,24 @@ export function parsePosition(flag: string, given: string, nowMs: number): Posit
   ]);
 }
 
+/** Parses a time, such as `2026-01-31T12:00Z` or `2h ago`, into ms since 1970. @throws {UsageError} */
+export function parsePastTime(flag: string, given: string, nowMs: number): number {
+  const timeMs = timeOf(given.trim().toLowerCase(), nowMs);
+  if (timeMs >= 0 && timeMs <= nowMs) return timeMs;
+  throw new UsageError([
+    `${flag}: ${JSON.stringify(given)} is not accepted, expected a past time, such as 2026-01-31T12:00:00Z or "2h ago"`,
+  ]);
+}
+
+/** Parses a duration, such as `1h30m`, into ms. @throws {UsageError} */
+export function parseInterval(flag: string, given: string): number {
+  const ms = /^(\d+ ?[a-z]+ ?)+$/.test(given) ? -timeOf(given, 0) : NaN;
+  if (Number.isSafeInteger(ms) && ms > 0) return ms;
+  throw new UsageError([
+    `${flag}: ${JSON.stringify(given)} is not accepted, expected a duration, such as 15m, 1h or 1d`,
+  ]);
+}
+
 /** Returns ms since 1970, or NaN. */
 function timeOf(text: string, nowMs: number): number {
   if (text === "now") return nowMs;

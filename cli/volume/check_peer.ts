@@ -122,6 +122,7 @@ export async function connectToPeer(address: HostAndPort): Promise<{ disk: Disk;
       writerId,
       open: async (path, mode) => fileOf(path, await call("open", path, [mode])),
       rename: (from, to) => call("rename", from, [to.slice(folder.length)]),
+      link: () => Promise.reject(new DiskError("permission", "link", folder)),
       list: (path) => call("list", path),
       refresh: (path) => call("refresh", path),
       stat: (path) => call("stat", path),

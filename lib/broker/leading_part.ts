@@ -58,7 +58,8 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
   const stalls = new StallBackoff(clock, membership);
   const expiryMs = config.get("broker.session.timeout.ms");
   const lock = new ChangeLock({ disk, clock, random, logger, dataFolder, holder: membership.name, expiryMs });
-  const store = new FolderTopicStore({ disk, clock, dataFolder, random, logger, folders, lock });
+  const retentionMs = () => config.get("delete.topic.retention.ms");
+  const store = new FolderTopicStore({ disk, clock, dataFolder, random, logger, folders, lock, retentionMs });
   const topics = await Topics.load({
     store,
     clock,
@@ -95,7 +96,11 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
       ),
   });
   const coordinatorClock = options.instruments?.coordinatorClock ?? clock;
-  const coordinators = createCoordinators({ ...options, clock: coordinatorClock }, session, topics, partitions);
+  const coordinators = createCoordinators({ ...options, clock: coordinatorClock }, session, {
+    store,
+    topics,
+    partitions,
+  });
   const shardsOf = (kind: string) => kind === TRANSACTION_SHARDS ? coordinators.transactions : coordinators.groups;
   const leadership = new Leadership({
     ...{ clock, logger, membership, assignment, propagation, topics, partitions, states, moves },
@@ -143,8 +148,7 @@ function storageResources({ batchThread, clock }: ClusterNodeOptions): FolderRes
 function createCoordinators(
   { disk, guard, clock, random, logger, config, dataFolder, authorizer }: ClusterNodeOptions,
   { membership: session, cluster, links }: SessionPart,
-  topics: Topics,
-  partitions: Partitions,
+  { store: { deleted }, topics, partitions }: Pick<LeadingPart, "store" | "topics" | "partitions">,
 ): Coordinators {
   const { nodeId } = session;
   const lostFiles = new Set<string>();
@@ -155,7 +159,7 @@ function createCoordinators(
     onStalled: (shard: number, epoch: number) =>
       void session.release([{ topic: kind, partition: shard, epoch }], "stalled"),
   });
-  const groups = new GroupCoordinators({ ...shards(GROUP_SHARDS), random, authorizer });
+  const groups = new GroupCoordinators({ ...shards(GROUP_SHARDS), deleted, random, authorizer });
   const producerIds = new ProducerIds(disk, `${dataFolder}/__cluster/producer_ids`, nodeId);
   const guards = new TransactionGuards();
   const transactions = new TransactionCoordinators({

@@ -28,6 +28,7 @@ import { FolderMoves } from "./partitions/folder_moves.ts";
 import { HandoverWaits } from "./partitions/handover_waits.ts";
 import type { SharedUsage } from "./workers/shared_usage.ts";
 import { closeIfVolumeHangs } from "./handlers/shared/routing.ts";
+import { snapshotPart } from "./snapshot_part.ts";
 
 /** How long requests in flight may take to finish when the broker stops. */
 const FINISH_MS = 5000;
@@ -66,7 +67,9 @@ export function servingPart(
     onResumed: (topic, index) => node.leadership.resumed(topic, index),
   });
   const measuring = measuringPart(options, node, exported);
+  const snapshots = snapshotPart(options, node, exported);
   const broker: Broker = {
+    ...snapshots.forHandlers,
     ...measuring.forHandlers,
     nodeId,
     clusterId,
@@ -124,9 +127,11 @@ export function servingPart(
   return {
     async start() {
       await measuring.start?.();
+      await snapshots.start?.();
       for (const listener of listeners) void listener.serve(registry, { clock, logger });
     },
     async stop() {
+      await snapshots.stop();
       await folderMoves.stop();
       if (config.get("controlled.shutdown.enable")) await node.handOver(DRAIN_MS);
       for (const listener of listeners) listener.close();

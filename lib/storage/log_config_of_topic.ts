@@ -6,6 +6,8 @@ import { defaultLogConfig, type LogConfig } from "./log/log_config.ts";
 
 /** Returns the log configuration for a topic's effective settings on this broker. */
 export function logConfigOf(settings: TopicSettingValues, broker: BrokerConfig): LogConfig {
+  // Each record reaches a scheduled snapshot before compaction can remove it, so any moment can be restored.
+  const snapshotLagMs = Math.min(2 * broker.get("snapshot.interval.ms"), settings["max.compaction.lag.ms"]);
   return {
     segmentBytes: settings["segment.bytes"],
     segmentMs: settings["segment.ms"],
@@ -22,7 +24,7 @@ export function logConfigOf(settings: TopicSettingValues, broker: BrokerConfig):
     retentionMs: settings["retention.ms"],
     retentionBytes: settings["retention.bytes"],
     deleteRetentionMs: settings["delete.retention.ms"],
-    minCompactionLagMs: settings["min.compaction.lag.ms"],
+    minCompactionLagMs: Math.max(settings["min.compaction.lag.ms"], snapshotLagMs),
     maxCompactionLagMs: settings["max.compaction.lag.ms"],
     minCleanableDirtyRatio: settings["min.cleanable.dirty.ratio"],
     checkpointIntervalBytes: defaultLogConfig.checkpointIntervalBytes,

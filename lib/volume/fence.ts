@@ -34,6 +34,7 @@ import {
   isGone,
   type ReadOnlyDisk,
 } from "./disk/disk.ts";
+import { type CopiedRange, copyInto } from "./disk/copy_file.ts";
 
 /** `.owner.<role>.<topic id>.<epoch>.<writer>-<n>` */
 const OWNER_NAME = /^\.owner\.([\w-]+)\.([^.]*)\.(\d+)\.\w+-\w+$/;
@@ -42,7 +43,6 @@ const TEMPORARY_NAME = /^\..*\.([\w-]+)\.\w+-\w+\.tmp$/;
 
 /** Bounds the removal of names that keep appearing, as they do in a listing that is wrongly cached. */
 const MAX_ROUNDS = 100;
-const COPY_BYTES = 1 << 20;
 
 /** Another owner has taken over, or the folder is gone. Every later change through the same fence fails too. */
 export class FencedError extends DiskError {
@@ -181,28 +181,9 @@ export class Fence implements AsyncDisposable {
     });
   }
 
-  /** Replaces `path` by the bytes `[start, end)` of `source`. `onPiece` may throttle. Durable after {@link sync}. */
-  copy(
-    source: Pick<FileHandle, "read">,
-    path: string,
-    { start = 0, end = Infinity, onPiece }: { start?: number; end?: number; onPiece?(bytes: number): Promise<void> },
-  ): Promise<void> {
-    return this.write([path], async (temporary) => {
-      const piece = new Uint8Array(Math.min(COPY_BYTES, end - start));
-      const target = await this.#disk.open(temporary, "create");
-      try {
-        for (let at = start; at < end;) {
-          const length = await source.read(at, piece.subarray(0, end - at));
-          if (length === 0) break;
-          await target.write(at - start, piece.subarray(0, length));
-          at += length;
-          await onPiece?.(length);
-        }
-        await target.sync();
-      } finally {
-        await target.close();
-      }
-    });
+  /** Replaces `path` by a part of `source`. Durable after {@link sync}. */
+  copy(source: Pick<FileHandle, "read">, path: string, range: CopiedRange): Promise<void> {
+    return this.write([path], (temporary) => copyInto(this.#disk, source, temporary, range));
   }
 
   /** Has `fill` create a temporary for each path, concurrently, and renames them in order. Durable after {@link sync}. */

@@ -12,6 +12,7 @@ import { deleteRecordsRequest, deleteRecordsResponse } from "../../../lib/protoc
 import type { CommandContext } from "../../command_context.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
+import { nameSnapshotsWith } from "./snapshots_actions.ts";
 
 type Cut = TopicPartition & { offset: number };
 
@@ -75,6 +76,7 @@ export async function deleteRecords(context: CommandContext, options: DeleteReco
         done.map((one) => [one.topic, one.partition, one.logStartOffset]),
       ));
     if (endFailure || failure) throw endFailure || failure;
+    await nameSnapshotsWith(context, client, done.map(({ topic }) => topic));
     const failed = [...codes].filter(([, code]) => code !== ErrorCode.NONE)
       .map(([{ topic, partition }, code]) => new Refused(`${topic}/${partition}`, code).message);
     if (failed.length > 0) throw new CommandFailure(failed.join("; "));

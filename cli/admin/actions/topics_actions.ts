@@ -14,6 +14,10 @@ import { deleteTopicsRequest, deleteTopicsResponse } from "../../../lib/protocol
 import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
+import { listDeletedTopics, purgeTopic } from "../../../lib/admin/operations/snapshots.ts";
+import { listDeletedTopicsRequest } from "../../../lib/protocol/messages/snapshots.ts";
+import { timeText } from "../../text_table.ts";
+import { nameSnapshotsWith } from "./snapshots_actions.ts";
 
 /** A partition's leader and offset range. The range includes offsets removed by compaction. */
 interface DescribedPartition {
@@ -170,9 +174,16 @@ export async function alter(
 export async function deleteTopics(
   context: CommandContext,
   names: string[],
-  options: ConnectedOptions & { readonly ifExists?: true | undefined; readonly yes?: true | undefined },
+  options: ConnectedOptions & {
+    readonly ifExists?: true | undefined;
+    readonly purge?: true | undefined;
+    readonly yes?: true | undefined;
+  },
 ): Promise<void> {
-  if (options.yes !== true && !context.confirm(`Delete ${names.join(", ")} and all records in it?`)) {
+  if (
+    options.yes !== true &&
+    !context.confirm(`Delete ${names.join(", ")} and all records in it${options.purge ? ", for good" : ""}?`)
+  ) {
     throw new CommandFailure("nothing was deleted: confirm at the prompt or use --yes");
   }
   await withCluster(context, options, async (client) => {
@@ -181,15 +192,30 @@ export async function deleteTopics(
       topicNames: names,
       timeoutMs: client.timeoutMs,
     });
-    const isAbsent = (code: number) => options.ifExists === true && code === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
-    const deleted = responses.filter(({ errorCode }) => errorCode === ErrorCode.NONE).map(({ name }) => name ?? "");
+    const done: { topic: string; expiresMs: number | null }[] = [];
+    const failed = [];
+    const keepsTopics = await client.serves((await client.nodeIds())[0], listDeletedTopicsRequest);
+    const kept = keepsTopics && !options.purge ? await listDeletedTopics(client) : [];
+    for (const response of responses) {
+      const [topic, isDeleted] = [response.name ?? "", response.errorCode === ErrorCode.NONE];
+      const isAbsent = response.errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
+      const isPurged = keepsTopics && options.purge && (isDeleted || isAbsent) &&
+        await purgeTopic(client, { topic }) > 0;
+      const expiresMs = kept.find(({ topicId }) => topicId === response.topicId)?.expiresMs ?? null;
+      if (isDeleted || isPurged) done.push({ topic, expiresMs });
+      else if (!isAbsent || !options.ifExists) failed.push(response);
+    }
     say(
       context,
       options,
-      deleted.map((topic) => ({ topic })),
-      () => deleted.map((name) => `topic ${name} deleted\n`).join(""),
+      done,
+      (all) =>
+        all.map(({ topic, expiresMs }) =>
+          `topic ${topic} deleted${expiresMs === null ? "" : `; it can be undeleted until ${timeText(expiresMs)}`}\n`
+        ).join(""),
     );
-    failIfAny(responses.filter(({ errorCode }) => errorCode !== ErrorCode.NONE && !isAbsent(errorCode)), "topic");
+    if (keepsTopics && options.purge) await nameSnapshotsWith(context, client, done.map(({ topic }) => topic));
+    failIfAny(failed, "topic");
   });
 }
 

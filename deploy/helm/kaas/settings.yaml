@@ -142,6 +142,10 @@ delete.records.purgatory.purge.interval.requests:
   type: "int"
 delete.topic.enable:
   type: "boolean"
+delete.topic.retention.ms:
+  type: "long"
+  wanted: "at least 0"
+  least: 0
 early.start.listeners:
   type: "list"
 fetch.max.bytes:
@@ -683,6 +687,18 @@ security.inter.broker.protocol:
   type: "string"
   wanted: "one of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL"
   words: ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]
+snapshot.interval.ms:
+  type: "long"
+  wanted: "0 or at least 1000"
+  least: 1000
+  words: ["0"]
+snapshot.retention.count:
+  type: "int"
+  wanted: "from 1 to 1000"
+  least: 1
+  most: 1000
+snapshot.topics:
+  type: "list"
 socket.connection.setup.timeout.max.ms:
   type: "long"
 socket.connection.setup.timeout.ms:

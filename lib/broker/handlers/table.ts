@@ -74,6 +74,23 @@ import { listTransactionsHandler } from "./transactions/list_transactions.ts";
 import { txnOffsetCommitHandler } from "./transactions/txn_offset_commit.ts";
 import { onlyBrokersCommit, writeTxnMarkersHandler } from "./transactions/write_txn_markers.ts";
 import { routing } from "./shared/routing.ts";
+import { describeJobHandler } from "./shared/own_apis.ts";
+import {
+  createSnapshotHandler,
+  deleteSnapshotHandler,
+  listSnapshotsHandler,
+  snapshotStepHandler,
+} from "./snapshots/snapshots.ts";
+import {
+  cloneTopicHandler,
+  listDeletedTopicsHandler,
+  mayClone,
+  mayPurge,
+  mayUndelete,
+  purgeTopicHandler,
+  restoreOffsetsHandler,
+  undeleteTopicHandler,
+} from "./snapshots/topic_recovery.ts";
 
 /** Features whose levels the brokers of a cluster have agreed on. */
 const features: readonly FinalizedFeature[] = [
@@ -147,6 +164,16 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     guard(pushTelemetryHandler(broker), anyone),
     guard(describeStatusHandler(broker), perItem),
     guard(describeLagHandler(broker), perItem),
+    guard(describeJobHandler(broker), anyone),
+    guard(listSnapshotsHandler(broker), onCluster("Describe"), perItem),
+    guard(createSnapshotHandler(broker), onCluster("Alter")),
+    guard(deleteSnapshotHandler(broker), onCluster("Alter")),
+    guard(listDeletedTopicsHandler(broker), perItem),
+    guard(purgeTopicHandler(broker), mayPurge),
+    guard(undeleteTopicHandler(broker), mayUndelete),
+    guard(cloneTopicHandler(broker), mayClone),
+    guard(snapshotStepHandler(broker), brokersOnly),
+    guard(restoreOffsetsHandler(broker), brokersOnly),
   ];
   return [...handlers, guard(apiVersionsHandler(handlers, features), anyone)];
 }

@@ -21,8 +21,12 @@ import type { Authorizer } from "../../security/authorization/authorizer.ts";
 import type { Journal } from "../../storage/journal/journal.ts";
 import { OffsetsPartition } from "./offsets_partition.ts";
 import { OwnedShards, type OwnedShardsOptions } from "./owned_shards.ts";
+import { type Topic, Topics } from "../../cluster/topics/topic_registry.ts";
+import { DeletedTopics } from "../../cluster/topics/deleted_topics.ts";
 
 export interface GroupCoordinatorsOptions extends OwnedShardsOptions {
+  readonly topics: Topics;
+  readonly deleted?: DeletedTopics;
   readonly random: Random;
   readonly config: BrokerConfig;
   readonly authorizer: Authorizer;
@@ -39,6 +43,10 @@ export class GroupCoordinators extends OwnedShards<GroupCoordinator, GroupListin
       shardOf: groupShardOf,
       create: (journal, ready) => new GroupCoordinator({ ...common, journal, ready }),
     });
+    options.topics.subscribe({
+      topicDeleted: async (topic) =>
+        void await Promise.all(Array.from(this.owned, ([shard, one]) => dropOffsets(options, shard, one, topic))),
+    });
   }
 
   /** Returns a shard as a partition of `__consumer_offsets`; undefined unless it is served here. */
@@ -48,6 +56,24 @@ export class GroupCoordinators extends OwnedShards<GroupCoordinator, GroupListin
     if (!this.#partitions.has(journal)) this.#partitions.set(journal, new OffsetsPartition(shard, journal));
     return this.#partitions.get(journal);
   }
+}
+
+/** Moves the offsets of a deleted topic from a coordinator into that topic's folder. */
+async function dropOffsets(
+  { deleted, logger }: GroupCoordinatorsOptions,
+  shard: number,
+  coordinator: GroupCoordinator,
+  { name, topicId }: Topic,
+): Promise<void> {
+  await coordinator.loaded;
+  const offsets = coordinator.list().flatMap(({ groupId }) =>
+    (coordinator.offsetsOf(groupId)?.ofTopic(name) ?? []).filter((one) => (one.topicId ?? topicId) === topicId)
+      .map(({ partition, offset, metadata }) => ({ groupId, partition, offset, metadata }))
+  );
+  await deleted?.saveOffsets({ name, topicId }, `${shard}-${coordinator.journal?.epoch}`, offsets).catch((error) =>
+    logger.warn("offsets of a deleted topic could not be saved", { topic: name, error: errorText(error) })
+  );
+  await coordinator.topicDeleted(name, topicId);
 }
 
 function coordinatorOptions(options: GroupCoordinatorsOptions): Omit<CoordinatorOptions, "journal"> {

@@ -6,7 +6,6 @@ import type { Clock } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
 import type { Session } from "../../cluster/membership/session.ts";
-import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { JournalOptions } from "../../storage/journal/journal.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { Witness } from "../../volume/state/witness.ts";
@@ -18,7 +17,6 @@ interface Coordinator<Listing> {
   /** NONE while it serves requests. */
   readonly availability: ErrorCode;
   list(): Iterable<Listing>;
-  topicDeleted?(name: string, topicId: string): unknown;
   /** @throws {DiskError} if some changes could not be saved */
   stop(): Promise<void>;
 }
@@ -27,7 +25,6 @@ export interface OwnedShardsOptions {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly topics: Topics;
   readonly session: Session;
   readonly guard?: { isHung(directory: string): boolean } | undefined;
   /** Returns the folder of a shard's journal. */
@@ -57,12 +54,11 @@ export class OwnedShards<C extends Coordinator<Listing>, Listing> {
   /** Coordinators that are stopping. A successor on this broker waits for them. */
   readonly #ending = new Map<number, Promise<void>>();
 
-  constructor(private readonly options: OwnedShardsOptions, private readonly kind: ShardKind<C>) {
-    options.topics.subscribe({
-      topicDeleted: async ({ name, topicId }) => {
-        await Promise.all(Array.from(this.#shards.values(), (shard) => shard.topicDeleted?.(name, topicId)));
-      },
-    });
+  constructor(private readonly options: OwnedShardsOptions, private readonly kind: ShardKind<C>) {}
+
+  /** The coordinators, by shard. */
+  get owned(): ReadonlyMap<number, C> {
+    return this.#shards;
   }
 
   /** Returns the coordinator of a group id or transactional id. It refuses all requests if the shard is not owned. */

@@ -101,7 +101,7 @@ async function writeMarker(
   const refusal = markerRefusal(marker, log.statusOf(marker.producerId));
   if (refusal !== ErrorCode.NONE) return refusal;
   const nowMs = clock.wallMs();
-  const batch = buildEndTransactionMarker(marker, nowMs);
+  const batch = buildEndTransactionMarker(marker, marker.decidedMs ?? nowMs);
   const outcome = log.append(batch, nowMs);
   if (outcome.kind === "refused") return outcome.errorCode;
   partition.appendedBytes += batch.length;
@@ -118,10 +118,11 @@ async function endRemotely(
   { links }: Pick<TransactionContext, "links">,
   nodeId: number,
   participants: readonly TopicPartition[],
-  { producerId, producerEpoch, coordinatorEpoch, result, bumpsEpoch }: SentMarker,
+  { producerId, producerEpoch, coordinatorEpoch, result, bumpsEpoch, decidedMs = 0 }: SentMarker,
 ): Promise<ErrorCode[]> {
   const topics = Map.groupBy(participants, ({ topic }) => topic);
   const reply = await links.call(nodeId, writeTxnMarkersRequest, writeTxnMarkersResponse, WRITE_MARKERS_VERSION, {
+    decidedMs,
     markers: [{
       producerId,
       producerEpoch,

@@ -93,7 +93,8 @@ export async function startController(
   const brokers = watchBrokers(view);
   const presence = await acquirePresence(view, random, name);
   const lock = new ChangeLock({ disk, clock, random, logger, dataFolder, holder: name, expiryMs: durationMs });
-  const store = new FolderTopicStore({ disk, clock, dataFolder, random, logger, folders, lock });
+  // Only the brokers know how long deleted topics are kept.
+  const store = new FolderTopicStore({ ...view, random, logger, folders, lock, retentionMs: () => Infinity });
   const changes: ControllerTopics = new ControllerTopics({
     clock,
     brokers,

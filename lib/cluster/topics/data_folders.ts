@@ -208,7 +208,7 @@ export class DataFolders {
 
   /** Returns the path a partition would have in a folder. @throws {DiskError} `"not-found"` if that is unavailable */
   async directoryIn(folder: string | null, homeDirectory: string, topicId: string): Promise<string> {
-    return folder === null ? homeDirectory : directoryBelow(await this.#pathOf(folder), homeDirectory, topicId);
+    return folder === null ? homeDirectory : directoryBelow(await this.pathOf(folder), homeDirectory, topicId);
   }
 
   /** Creates a partition's folder in a data folder; durable when it resolves. @throws {DiskError} */
@@ -352,7 +352,7 @@ export class DataFolders {
       for (const id of [record?.folder, record?.from]) if (typeof id === "string") folders.add(id);
     }
     const remove = (path: string) => disk.remove(`${path}/${topicId}`, { recursive: true });
-    for (const folder of folders) await remove(await this.#pathOf(folder)).catch(ignoreNotFound);
+    for (const folder of folders) await remove(await this.pathOf(folder)).catch(ignoreNotFound);
     // Moves leave empty folders behind, and failed ones a copy that no record names.
     for (const { id, path } of this.#others) {
       if (id !== null && !folders.has(id)) await remove(path).catch(ignoreDiskError);
@@ -363,8 +363,8 @@ export class DataFolders {
     return this.#placed.get(path) ?? 0;
   }
 
-  /** @throws {DiskError} `"not-found"` for a folder that is not usable now */
-  async #pathOf(id: string): Promise<string> {
+  /** Returns the path of the folder with this id. @throws {DiskError} `"not-found"` if it is not usable now */
+  async pathOf(id: string): Promise<string> {
     let found = this.#others.find((other) => other.id === id);
     if (found === undefined) {
       for (const other of this.#others) if (other.id === null) await this.isUsable(other.path);

@@ -11,6 +11,7 @@ import type { BrokerConfig } from "../../config/broker_config.ts";
 import { dataFoldersOf, isCordoned } from "../../config/data_folder_settings.ts";
 import { overridesConflict, parseOverrides, type TopicOverrides } from "../../config/topic_config.ts";
 import { collisionKey, internalTopicRefusal, topicNameProblem } from "./topic_name.ts";
+import type { TopicContent } from "./topic_store.ts";
 
 /** Most partitions that one request may create, as in Kafka. */
 export const MAX_PARTITIONS_PER_REQUEST = 10000;
@@ -40,6 +41,13 @@ export interface TopicPlan {
   readonly replicationFactor: number;
   readonly overrides: TopicOverrides;
   readonly leaders: ManualLeaders;
+  /** For a topic that does not begin empty. */
+  readonly content?: TopicContent & {
+    /** The id of a topic of that name, which is deleted in the same change, so that no client creates it in between. */
+    readonly replaces?: string | undefined;
+    /** Called when all is written. If it throws, the topic is not created. */
+    beforeCommit(topicId: string): Promise<void>;
+  };
 }
 
 /** The cluster state that the checks need. */

@@ -38,6 +38,7 @@ import { layoutOf, type PartitionLayout } from "./partition_layout.ts";
 import { collisionKey, OFFSETS_TOPIC, unknownTopic } from "./topic_name.ts";
 import { type ManualLeaders, nameTaken, type TopicPlan } from "./topic_plan.ts";
 import type { FolderTopicStore, StoredConfig, StoredTopic, TopicIdentity } from "./topic_store.ts";
+import type { TopicDefinition } from "./deleted_topics.ts";
 
 /** Limit of topics that are prepared concurrently, so that the first of a large request are done early. */
 const CREATED_AT_ONCE = 64;
@@ -148,7 +149,7 @@ export class Topics {
       overrides,
     );
     const affecting = new Set(Object.values(brokerSynonyms).flatMap((synonyms) => synonyms.map(({ name }) => name)));
-    affecting.add("producer.id.expiration.ms");
+    affecting.add("producer.id.expiration.ms").add("snapshot.interval.ms");
     options.config.onChange((changed) => {
       if ([...changed].some((name) => affecting.has(name))) this.#reconfigureAll();
     });
@@ -332,7 +333,7 @@ export class Topics {
     return this.#byId.get(topicId);
   }
 
-  /** Returns whether this process created the topic, and has neither changed nor reread it since. */
+  /** Returns whether this process created the topic empty, and has neither changed nor reread it since. */
   isAsCreated(name: string): boolean {
     const topic = this.#byName.get(name);
     return topic !== undefined && this.#created.has(topic);
@@ -405,24 +406,31 @@ export class Topics {
 
   /** Writes a new topic, unless another broker takes its name first. */
   async #write(plan: TopicPlan, leftMs: () => number): Promise<Topic | Refusal> {
-    const { name, partitionCount, replicationFactor, overrides } = plan;
+    const { name, partitionCount, replicationFactor, overrides, content } = plan;
     if (leftMs() <= 0) throw new ChangeTimeoutError(name);
     const noRoom = this.#refusalIfFull();
     if (noRoom !== null) return noRoom;
     const [config, partitions] = [overridesToJson(overrides), range(0, partitionCount)];
     const stored = { name, topicId: this.newId(), replicationFactor, config, partitions };
-    const commit = (publish: (fence: ChangeFence) => Promise<void>) =>
-      this.#exclusively(name, leftMs(), async (fence) => {
+    const commit = async (publish: (fence: ChangeFence) => Promise<void>) => {
+      if (content) await content.beforeCommit(stored.topicId);
+      return await this.#exclusively(name, leftMs(), async (fence) => {
+        if (content?.replaces !== undefined) {
+          await this.#reloadLocked(fence, name);
+          const present = this.#byId.get(content.replaces);
+          if (present !== undefined) await this.#delete(fence, present);
+        }
         const taken = await this.#refusalIfTaken(fence, name);
         if (taken !== null) return taken;
         await publish(fence);
         // Compute the settings only now: the broker's defaults may have changed during the write.
         const topic = this.#snapshotOf(stored, partitionCount, overrides);
         this.#put(topic);
-        this.#created.add(topic);
+        if (content === undefined) this.#created.add(topic);
         return topic;
       });
-    return await this.#options.store.stageTopic(stored, commit);
+    };
+    return await this.#options.store.stageTopic(stored, commit, content);
   }
 
   /** Checks a new topic's name against the volume, and rereads the topics with colliding names. */
@@ -441,27 +449,29 @@ export class Topics {
 
   /** Deletes the topic with this id, if it still exists. Resolves when its name is free. */
   delete(topic: Topic, timeoutMs?: number): Promise<Refusal | null> {
-    const { store, closedEverywhere } = this.#options;
     return this.#request(topic.name, timeoutMs, async (leftMs) => {
-      const refusal = await this.#change(topic, leftMs(), async (fence, present) => {
-        this.#unregister(present);
-        this.#inDoubt.add(present.name);
-        try {
-          await this.#retire("topicClosing", present);
-          await store.deleteTopic(fence, present, async () => await closedEverywhere?.(present));
-        } catch (error) {
-          // Restore the topic with fresh settings: the broker's defaults may have changed while it was unregistered.
-          this.#put(this.#snapshotOf(present, present.partitionCount, present.overrides));
-          throw error;
-        } finally {
-          this.#inDoubt.delete(present.name);
-        }
-        await this.#retire("topicDeleted", present);
-        return null;
-      });
+      const refusal = await this.#change(topic, leftMs(), (fence, present) => this.#delete(fence, present));
       if (refusal === null) await this.#notify((listener) => listener.nameFreed?.(topic.name));
       return refusal;
     });
+  }
+
+  async #delete(fence: ChangeFence, present: Topic): Promise<null> {
+    const { store, closedEverywhere } = this.#options;
+    this.#unregister(present);
+    this.#inDoubt.add(present.name);
+    try {
+      await this.#retire("topicClosing", present);
+      await store.deleteTopic(fence, definitionOf(present), async () => await closedEverywhere?.(present));
+    } catch (error) {
+      // Restore the topic with fresh settings: the broker's defaults may have changed while it was unregistered.
+      this.#put(this.#snapshotOf(present, present.partitionCount, present.overrides));
+      throw error;
+    } finally {
+      this.#inDoubt.delete(present.name);
+    }
+    await this.#retire("topicDeleted", present);
+    return null;
   }
 
   /** Increases a topic's partition count if `plan` allows it. `plan` reruns if another broker adds some first. */
@@ -627,6 +637,12 @@ export class Topics {
   async #notify(call: (listener: TopicListener) => void | Promise<void>): Promise<void> {
     for (const listener of this.#listeners) await call(listener);
   }
+}
+
+export function definitionOf(
+  { name, topicId, partitionCount, replicationFactor = 1, overrides }: Topic,
+): TopicDefinition {
+  return { name, topicId, partitionCount, replicationFactor, config: overridesToJson(overrides) };
 }
 
 /** Returns a text that differs whenever a topic's partition count or overrides do. */

@@ -5,7 +5,7 @@
  *     DATA/<topic>/.config.json       the topic's overrides; may be missing unless "hasConfig"
  *     DATA/<topic>/.*.json.copy       copies of those two
  *     DATA/<topic>/<n>/               partition n
- *     DATA/.deleted/<topic>-<uuid>/   a topic that is being removed
+ *     DATA/.deleted/<topic>-<uuid>/   a deleted topic; see `deleted_topics.ts`
  *     DATA/.deleted/.new-<uuid>/      a topic or partitions that are being created
  *     DATA/<topic>@<uuid>/            a topic that was set aside; never served or removed
  *
@@ -22,11 +22,11 @@ import { Barrier } from "../../base/async/barrier.ts";
 import { Coalesced } from "../../base/async/coalesced.ts";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
-import type { Clock, Random } from "../../base/clock.ts";
+import type { Random } from "../../base/clock.ts";
 import { KEEP_RECORDS, overridesToJson } from "../../config/topic_config.ts";
 import { parseSegmentFileName } from "../../partition_state.ts";
 import type { StorageLogger } from "../../storage/log/log_state.ts";
-import { MAX_NAME_BYTES, replaceFiles, writeSynced } from "../../volume/disk/atomic_replace.ts";
+import { replaceFiles, writeSynced } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError, type Entry, ignoreDiskError, ignoreGone, isHung } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
 import { type ChangeFence, type ChangeLock, DELETED_FOLDER } from "../../volume/state/change_lock.ts";
@@ -37,6 +37,7 @@ import { restoreCopies } from "../../volume/state/state_file.ts";
 import { Witness } from "../../volume/state/witness.ts";
 import { LEADER_ROLE } from "../../storage/takeover/takeover.ts";
 import { Fence } from "../../volume/fence.ts";
+import { asideName, DeletedTopics, type DeletedTopicsOptions, type TopicDefinition } from "./deleted_topics.ts";
 
 /** A topic's overrides in their JSON form. */
 export type StoredConfig = Readonly<Record<string, unknown>>;
@@ -64,10 +65,15 @@ export interface TopicIdentity {
   readonly topicId: string;
 }
 
-export interface TopicStoreOptions {
-  readonly disk: Disk;
-  readonly dataFolder: string;
-  readonly clock: Clock;
+/** The records with which a new topic begins. */
+export interface TopicContent {
+  /** The data folder of each partition, by its id; null for the home folder. By default, they are chosen. */
+  readonly folders?: readonly (string | null)[] | undefined;
+  /** Durably fills the empty directory of a partition. */
+  write(partition: number, directory: string): Promise<void>;
+}
+
+export interface TopicStoreOptions extends DeletedTopicsOptions {
   readonly random: Random;
   readonly logger: StorageLogger;
   readonly lock: ChangeLock;
@@ -89,6 +95,7 @@ const UUID_LENGTH = 36;
 const MAX_STAGING_MS = 60 * 60 * 1000;
 /** Number of folders that a scan reads concurrently. */
 const SCANNED_AT_ONCE = 64;
+const FILLED_AT_ONCE = 8;
 
 const idSchema = z.object({
   topicId: z.string().regex(UUID),
@@ -103,6 +110,7 @@ const assignedSchema = z.object({
 
 /** The topic folders of a volume. Every method resolves when its change is durable, and throws {@link DiskError}. */
 export class FolderTopicStore {
+  readonly deleted: DeletedTopics;
   readonly #options: TopicStoreOptions;
   /** Coalesced, because many topics may be created or deleted at once, and many partitions of one topic opened. */
   readonly #syncs = new Coalesced((folder) => this.#options.disk.syncFolder(folder));
@@ -117,6 +125,7 @@ export class FolderTopicStore {
 
   constructor(options: TopicStoreOptions) {
     this.#options = options;
+    this.deleted = new DeletedTopics(options);
     this.#staged = new Barrier(options.clock);
   }
 
@@ -147,12 +156,13 @@ export class FolderTopicStore {
   stageTopic<T>(
     topic: StoredTopic,
     commit: (publish: (fence: ChangeFence) => Promise<void>) => Promise<T>,
+    content?: TopicContent,
   ): Promise<T> {
     const { disk, dataFolder } = this.#options;
     const { name, topicId, partitions } = topic;
     return this.#inStagingFolder(topicId, async (staging, onMoved) => {
       await this.#staged.after(async () => {
-        await this.#makePartitions(staging, topicId, partitions);
+        await this.#makePartitions(staging, topicId, partitions, content);
         await settleAll(topicFiles(disk, staging, topic).map((file) => writeSynced(disk, file.path, file)));
         await disk.syncFolder(staging);
       });
@@ -245,15 +255,25 @@ export class FolderTopicStore {
     return (id.kind === "damaged" ? await this.#assignedId(name) : id.value.topicId) === topicId;
   }
 
-  async #makePartitions(staging: string, topicId: string, partitions: readonly number[]): Promise<void> {
+  async #makePartitions(
+    staging: string,
+    topicId: string,
+    partitions: readonly number[],
+    content?: TopicContent,
+  ): Promise<void> {
     const { disk, folders } = this.#options;
-    const directories = await folders?.choose(partitions.length) ?? [];
+    const directories = content?.folders ?? await folders?.choose(partitions.length) ?? [];
     for (const [at, partition] of partitions.entries()) {
       const path = `${staging}/${partition}`;
       // No parents: a sweep whose clock is ahead may have removed the staging folder, which must not return empty.
       await disk.makeFolder(path, { parents: false });
       await folders?.place(path, topicId, directories[at]);
     }
+    if (content === undefined) return;
+    await mapLimited(partitions, FILLED_AT_ONCE, async (index) => {
+      const path = `${staging}/${index}`;
+      await content.write(index, await folders?.directoryIn(directories[index], path, topicId) ?? path);
+    });
   }
 
   /** Replaces a topic's settings. @throws {DiskError} `"not-found"` if the topic no longer exists */
@@ -286,26 +306,31 @@ export class FolderTopicStore {
   }
 
   /**
-   * Frees a topic's name. Its files are removed in the background once `isClosed` resolves, when no handle on them is
-   * open. Does nothing if the topic no longer exists.
+   * Frees a topic's name. Unless the topic is kept, for which it must be given with its definition, its files are removed
+   * in the background once `isClosed` resolves, when no handle on them is open. Does nothing if the topic no longer exists.
    *
-   * 1. Rename it into `.deleted`. A crash leaves either the topic or a folder that awaits removal.
+   * 1. Record the deletion, and rename the folder into `.deleted`. A crash leaves either the topic or a folder that awaits removal.
    * 2. Sync both folders. The deletion is now durable, and the name can be reused.
    * 3. Remove the files. {@link sweep} retries after a failure.
    */
   async deleteTopic(
     fence: ChangeFence,
-    topic: TopicIdentity,
+    topic: TopicIdentity | TopicDefinition,
     isClosed: () => Promise<void> = () => Promise.resolve(),
   ): Promise<void> {
     const { disk, dataFolder } = this.#options;
     const deleted = `${dataFolder}/${DELETED_FOLDER}`;
-    const aside = `${deleted}/${asideName(topic)}`;
+    const aside = this.deleted.folderOf(topic);
     try {
       const folder = await this.#folderOf(topic);
       await disk.makeFolder(deleted);
       // A deletion must also work on a full volume. Without a tombstone, offsets remain until they expire.
       await this.#tombstoneOf(topic).record().catch(ignoreDiskError);
+      if ("partitionCount" in topic && this.deleted.retentionMs > 0) {
+        await this.deleted.record(folder, topic).catch((error) => {
+          if (!(error instanceof DiskError && error.kind === "no-space")) throw error;
+        });
+      }
       await fence.rename(folder, aside, asideName(topic));
     } catch (error) {
       if (!(error instanceof DiskError) || error.kind !== "not-found") throw error;
@@ -314,6 +339,12 @@ export class FolderTopicStore {
     await this.#syncs.run(deleted);
     await this.#syncs.run(dataFolder);
     this.#removeInBackground(aside, isClosed());
+  }
+
+  /** Frees the space of a deleted topic before its time. {@link sweep} removes the files that are busy. */
+  async purge(topic: TopicIdentity): Promise<void> {
+    await this.deleted.forget(this.deleted.folderOf(topic));
+    await this.#removeTopic(this.deleted.folderOf(topic));
   }
 
   /** Returns whether a topic that is gone was recently deleted. Otherwise its folder may come back. */
@@ -464,10 +495,12 @@ export class FolderTopicStore {
     this.#removals.add(removal);
   }
 
-  /** Removes a topic in `.deleted`. Other data folders come first, since the location records are needed for them. */
+  /** Removes a topic in `.deleted`, unless it is kept. Other data folders come first: they need the location records. */
   async #removeTopic(path: string): Promise<void> {
     const { disk, folders, logger } = this.#options;
     try {
+      if (await this.deleted.isKept(path)) return;
+      await this.deleted.forget(path);
       const partitions = (await disk.list(path)).filter(({ name }) => PARTITION_NAME.test(name));
       await folders?.removeTopic(partitions.map(({ name }) => `${path}/${name}`), path.slice(-UUID_LENGTH));
     } catch (error) {
@@ -509,12 +542,6 @@ async function readAssigned(disk: Disk, dataFolder: string) {
 
 function isTopicFolderName(name: string): boolean {
   return name !== DELETED_FOLDER && name !== CLUSTER_FOLDER && !isInternalTopic(name) && TOPIC_NAME.test(name);
-}
-
-/** Returns a topic's folder name in `.deleted`: as much of its name as fits, plus its id. */
-function asideName({ name, topicId }: TopicIdentity): string {
-  // A leading dot could make the name look like that of a staging folder.
-  return `${name.replace(/^\./, "_").slice(0, MAX_NAME_BYTES - 1 - topicId.length)}-${topicId}`;
 }
 
 function lockKey(name: string): string {

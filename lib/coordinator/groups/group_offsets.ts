@@ -31,6 +31,8 @@ export interface OffsetCommit {
   readonly generationId: number;
   /** Whether the request version supports consumer-protocol groups. */
   readonly knowsEpochs?: boolean;
+  /** Whether the offsets come back with their topic. The group may then have members. */
+  readonly isRestored?: boolean;
   /** Retention of the offsets, in ms; negative for the broker's setting. */
   readonly retentionMs: number;
   readonly offsets: readonly OffsetToCommit[];
@@ -91,7 +93,7 @@ export class GroupOffsets {
       bytes += OFFSET_BYTES + groupId.length + topic.length + metadata.length;
       return ErrorCode.NONE;
     });
-    const problem = this.#commitProblem(commit, taken);
+    const problem = commit.isRestored ? ErrorCode.NONE : this.#commitProblem(commit, taken);
     if (problem !== ErrorCode.NONE) return problem;
     if (bytes > MAX_WAITING_BYTES) return ErrorCode.INVALID_COMMIT_OFFSET_SIZE;
     const entry = this.#registry.getOrCreate(groupId);

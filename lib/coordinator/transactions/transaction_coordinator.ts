@@ -123,6 +123,11 @@ export class TransactionCoordinator {
     return this.#journal?.failure == null ? ErrorCode.NONE : ErrorCode.COORDINATOR_NOT_AVAILABLE;
   }
 
+  /** Null unless requests are served. */
+  get journal(): Journal | null {
+    return this.availability === ErrorCode.NONE ? this.#journal : null;
+  }
+
   /** Flushes changes and stops serving. The shard's next owner completes any prepared transactions. */
   async stop(): Promise<void> {
     await this.loaded;
@@ -317,13 +322,14 @@ export class TransactionCoordinator {
   async #writeMarkers(entry: TransactionEntry): Promise<void> {
     const { clock, environment, onProblem } = this.#options;
     const { transaction } = entry;
-    const { producerId, producerEpoch, transactionalId, endBumpedEpoch: bumpsEpoch } = transaction;
+    const { producerId, producerEpoch, transactionalId, endBumpedEpoch: bumpsEpoch, updatedAtMs: decidedMs } =
+      transaction;
     const result = transaction.state === "PrepareCommit" ? "commit" : "abort";
     const backoff = new Backoff(MARKER_BACKOFF);
     for (;;) {
       if ((await entry.saving ?? ErrorCode.NONE) !== ErrorCode.NONE) return;
       const coordinatorEpoch = this.#coordinatorEpoch + transaction.markerRetries;
-      const marker: SentMarker = { result, producerId, producerEpoch, coordinatorEpoch, bumpsEpoch };
+      const marker: SentMarker = { result, producerId, producerEpoch, coordinatorEpoch, bumpsEpoch, decidedMs };
       const participants = transaction.participants();
       const codes = participants.length === 0 ? [] : await environment.writeMarkers(participants, marker);
       const problem = codes.find((code) => code !== ErrorCode.NONE);

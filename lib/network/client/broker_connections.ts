@@ -22,7 +22,7 @@ export interface BrokerConnectionsOptions {
   logIn?(exchange: SendRequest, serverCertificate: Uint8Array | null): Promise<number>;
 }
 
-/** Request timeout. */
+/** Default request timeout. */
 const TIMEOUT_MS = 5000;
 
 /** The connections to other brokers, by node id. */
@@ -41,9 +41,10 @@ export class BrokerConnections {
     response: Response,
     version: number,
     input: InputOf<Request>,
+    limitMs = TIMEOUT_MS,
   ): Promise<ValueOf<Response> | null> {
     const { clock } = this.options;
-    const deadlineMs = clock.monotonicMs() + TIMEOUT_MS;
+    const deadlineMs = clock.monotonicMs() + limitMs;
     const shared = this.#connections.get(nodeId);
     // If an earlier request's attempt to connect fails, this request makes its own.
     if (shared?.isReady === false) await shared.ready(TIMEOUT_MS).catch(() => {});

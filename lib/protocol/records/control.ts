@@ -34,6 +34,8 @@ export interface EndTransactionMarker {
 export interface SentMarker extends EndTransactionMarker {
   /** Whether `producerEpoch` is above the epoch of the transaction that the marker ends (KIP-1228). */
   bumpsEpoch: boolean;
+  /** When the outcome was decided, in wall-clock ms: the marker's timestamp in all partitions. Default: on arrival. */
+  decidedMs?: number | undefined;
 }
 
 /** Producer epochs are int16. */

@@ -35,6 +35,7 @@ import { Witness } from "../../volume/state/witness.ts";
 import { Mutex } from "../../base/async/mutex.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
 import { stopOnFailure } from "../../base/lifecycle.ts";
+import { Gate } from "../../base/async/gate.ts";
 
 /** One change: the value under a key, or null to remove it. */
 export type JournalEntry = KeyValue;
@@ -75,11 +76,21 @@ interface Queued {
   reject(error: KafkaError): void;
 }
 
+/** The entries of a journal at one moment. */
+export interface JournalCut {
+  /** Equal for two cuts of a journal only if their entries are. */
+  readonly version: string;
+  /** Writes them, if any, as a journal in a new folder. Durable once its parent is synced. @throws {DiskError} */
+  save(folder: string): Promise<void>;
+}
+
 /** An open journal, owned under one epoch. */
 export class Journal {
   readonly #options: JournalOptions;
   readonly #live: JournalState;
   readonly #mark: number;
+  readonly #gate = new Gate();
+  #appliedCount = 0;
   #logBytes = HEADER_BYTES;
   #sequence: number;
   #log: FileHandle;
@@ -122,7 +133,7 @@ export class Journal {
         throw new KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, `${damaged.at(-1)} is damaged: run kaas admin repair`);
       }
       const sequence = found.highest?.epoch === epoch ? found.highest.sequence + 1 : 1;
-      const log = await begin(options, sequence, live);
+      const log = await begin(options, sequence, snapshotOf(live.snapshot(), epoch));
       await removeOthers(options, sequence);
       for (const path of damaged) options.onRepaired?.(path);
       if (!hasExisted) await stopOnFailure({ stop: () => log.close() }, async () => await options.witness?.record());
@@ -168,6 +179,20 @@ export class Journal {
     });
   }
 
+  /** Captures the durable entries. No further append is acknowledged before `released` resolves. */
+  cut(released: Promise<void>): JournalCut {
+    this.#gate.hold(released);
+    const [{ disk, epoch }, records] = [this.#options, this.#live.snapshot()];
+    return {
+      version: `${epoch} ${this.#appliedCount}`,
+      async save(folder) {
+        if (records.length === 0) return;
+        await disk.makeFolder(folder, { parents: false });
+        await (await begin({ disk, folder, epoch }, 1, snapshotOf(records, epoch))).close();
+      },
+    };
+  }
+
   /** Flushes pending appends and closes the log. Later appends are rejected. */
   async close(): Promise<void> {
     while (this.#loop !== null) await this.#loop;
@@ -188,7 +213,9 @@ export class Journal {
           await this.#log.sync();
         }
         if (await this.#options.mayAcknowledge?.() === false) throw new Error("journal ownership may have been lost");
+        while (this.#gate.opened !== null) await this.#gate.opened;
         for (const entry of entries) this.#live.apply(entry);
+        this.#appliedCount += entries.length;
         if (entries.length > 0) this.#noteSynced();
         this.onChange?.();
         for (const { resolve } of this.#queue.splice(0, finished)) resolve();
@@ -250,14 +277,14 @@ export class Journal {
   /** Switches to a new snapshot and log. If disk space is short, retries once the log has doubled. */
   async #compact(): Promise<void> {
     const { disk, folder, epoch } = this.#options;
-    const bytes = snapshotOf(this.#live, epoch);
+    const bytes = snapshotOf(this.#live.snapshot(), epoch);
     const { freeBytes } = await disk.space(folder);
     if (freeBytes < 3 * bytes.length) {
       this.#nextTryBytes = 2 * this.#logBytes;
       return;
     }
     const old = this.#log;
-    this.#log = await begin(this.#options, this.#sequence + 1, this.#live, bytes);
+    this.#log = await begin(this.#options, this.#sequence + 1, bytes);
     this.#sequence++;
     this.#logBytes = HEADER_BYTES;
     this.#nextTryBytes = 0;

@@ -113,8 +113,7 @@ export function markOf({ writerId }: Disk): number {
 export async function begin(
   { disk, folder, epoch }: JournalLocation,
   sequence: number,
-  live: JournalState,
-  bytes = snapshotOf(live, epoch),
+  bytes: Uint8Array,
 ): Promise<FileHandle> {
   const path = `${folder}/${stem(epoch, sequence)}`;
   const log = await disk.open(`${path}.log`, "create");
@@ -155,9 +154,9 @@ export async function removeOthers({ disk, folder, epoch }: JournalLocation, seq
 }
 
 /** Encodes a snapshot. A final empty batch marks it as complete. */
-export function snapshotOf(live: JournalState, epoch: number): Uint8Array {
-  const end = buildBatch({ records: [], baseOffset: live.size, leaderEpoch: epoch });
-  return concatenate([...batchesOf(live.snapshot(), epoch), end]);
+export function snapshotOf(records: readonly JournalRecord[], epoch: number): Uint8Array {
+  const end = buildBatch({ records: [], baseOffset: records.length, leaderEpoch: epoch });
+  return concatenate([...batchesOf(records, epoch), end]);
 }
 
 /** Encodes records with increasing offsets as batches. The first one gets `mark`. */

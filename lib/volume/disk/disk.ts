@@ -107,6 +107,8 @@ export interface Disk {
   makeFolder(path: string, options?: { parents?: boolean }): Promise<void>;
   /** Moves a file or folder, replacing a file at `to` atomically. */
   rename(from: string, to: string): Promise<void>;
+  /** Gives a file a further name, which must be new: a hard link. Durable after `syncFolder` of that name's folder. */
+  link(from: string, to: string): Promise<void>;
   /** Removes a file or, with `recursive`, a folder and all in it. @throws {DiskError} `"not-found"` among others */
   remove(path: string, options?: { recursive?: boolean }): Promise<void>;
   /** Makes the names in a folder durable (fsync of the folder). */

@@ -192,6 +192,7 @@ export function threadDisk(thread: DiskThread, logThread = thread): DiskPool {
     readFile: (path) => thread.call("readFile", path),
     makeFolder: (path, options) => thread.call("makeFolder", path, [path, options]),
     rename: (from, to) => thread.call("rename", from, [from, to]),
+    link: (from, to) => thread.call("link", from, [from, to]),
     remove: (path, options) => thread.call("remove", path, [path, options]),
     syncFolder: (path) => thread.call("syncFolder", path),
     space: (path) => thread.call("space", path),

@@ -220,6 +220,10 @@ export const realDisk: Disk = {
     }
   },
 
+  async link(from: string, to: string): Promise<void> {
+    await Deno.link(from, to).catch((error) => Promise.reject(asDiskError("link", from, error)));
+  },
+
   async remove(path: string, options: { recursive?: boolean } = {}): Promise<void> {
     try {
       await Deno.remove(path, { recursive: options.recursive ?? false });

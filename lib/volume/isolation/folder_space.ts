@@ -27,6 +27,9 @@ const MAX_FILL_PAUSE_MS = 16_000;
 const REMEASURE_SHARE = 1 / 16;
 /** Writing resumes with this part of the reserve or the ballast to spare, so that it does not stop again at once. */
 const RESUME_MARGIN = 1 / 4;
+/** With less than this part of the volume above the reserve, and less than these bytes, room is made. */
+const SHORT_SHARE = 1 / 8;
+const MAX_SHORT_BYTES = 1024 * MIB;
 const MIN_SPARE_BYTES = 16 * 1024;
 /** The ballast takes at most this part of a small volume. */
 const MAX_BALLAST_SHARE = 1 / 32;
@@ -55,6 +58,9 @@ export class FolderSpace {
   readonly folder: string;
   /** Why producers are refused; null if they are not. */
   refusal: string | null = null;
+  /** Frees what is only kept in case, while `isShort`. Called well before producers are refused. @throws {DiskError} */
+  makeRoom: ((isShort: () => Promise<boolean>) => Promise<void>) | null = null;
+  #makingRoom: Promise<void> | null = null;
   #writer: FolderWriter | null = null;
   #isLow = false;
   #isExhausted = false;
@@ -106,7 +112,7 @@ export class FolderSpace {
   async stop(): Promise<void> {
     this.#stopping.abort();
     this.#timer?.cancel();
-    const idle = Promise.all([this.#measuring, this.#ballastMutex.settled]);
+    const idle = Promise.all([this.#measuring, this.#makingRoom, this.#ballastMutex.settled]);
     await finishesWithin(this.options.clock, CHECK_INTERVAL_MS, idle);
   }
 
@@ -184,6 +190,13 @@ export class FolderSpace {
     this.#headroomBytes = this.#freeBytes - unwrittenBytes - reserveBytes;
     this.#isLow = this.#headroomBytes <= (this.#isLow ? Math.min(reserveBytes * RESUME_MARGIN, 64 * MIB) : 0);
     this.#publish();
+    if (!this.#isShort || this.makeRoom === null || this.#stopping.signal.aborted) return;
+    this.#makingRoom ??= this.makeRoom(() => this.#measure().then(() => this.#isShort)).catch(ignoreDiskError)
+      .finally(() => this.#makingRoom = null);
+  }
+
+  get #isShort(): boolean {
+    return this.refusal !== null || this.#headroomBytes < Math.min(MAX_SHORT_BYTES, this.#totalBytes * SHORT_SHARE);
   }
 
   #publish(): void {

@@ -164,6 +164,10 @@ export class GuardedDisk implements Disk {
     return this.#call("rename", from, "refuse", (pool) => pool.rename(from, to));
   }
 
+  link(from: string, to: string): Promise<void> {
+    return this.#call("link", to, "refuse", (pool) => pool.link(from, to));
+  }
+
   remove(path: string, options?: { recursive?: boolean }): Promise<void> {
     return this.#call("remove", path, "refuse", (pool) => pool.remove(path, options));
   }

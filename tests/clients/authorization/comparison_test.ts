@@ -155,10 +155,9 @@ function versionsOf({ api, versions: [first, last] = [0, Infinity] }: Case, apiK
 }
 
 Deno.test("Every API for clients has a case in the comparison of rights", () => {
-  const apis = [...servedApis].filter(([, { betweenBrokers }]) => !betweenBrokers).map(([api]) => api);
-  // Kafka lacks these; tests/metrics/access_test.ts covers them.
-  const own = ["DescribeStatus", "DescribeLag"];
-  assert.deepEqual(new Set([...cases.map(({ api }) => api), ...own]), new Set(apis));
+  // Kafka lacks the APIs from key 900 on. The tests of their features cover them.
+  const apis = [...servedApis].filter(([, { betweenBrokers, request }]) => !betweenBrokers && request.apiKey < 900);
+  assert.deepEqual(new Set(cases.map(({ api }) => api)), new Set(apis.map(([api]) => api)));
 });
 
 const ignore = !brokersAreOwned || !brokerIsKaas || lacksKafka("the comparison of rights");

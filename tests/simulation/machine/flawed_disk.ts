@@ -33,6 +33,9 @@ export class DiskWrapper implements Disk {
   rename(from: string, to: string): Promise<void> {
     return this.disk.rename(from, to);
   }
+  link(from: string, to: string): Promise<void> {
+    return this.disk.link(from, to);
+  }
   remove(path: string, options?: { recursive?: boolean }): Promise<void> {
     return this.disk.remove(path, options);
   }

@@ -181,6 +181,9 @@ class GatedDisk implements Disk {
       await this.disk.rename(from, to);
     });
   }
+  link(from: string, to: string): Promise<void> {
+    return this.gate.through(() => this.disk.link(from, to));
+  }
   remove(path: string, options?: { recursive?: boolean }): Promise<void> {
     return this.gate.through(async () => {
       await this.gate.removing(path);

@@ -26,6 +26,7 @@ export interface StatePlace {
   readonly logger?: Logger;
   readonly folders?: DataFolders;
   readonly nodeId?: number;
+  retentionMs?(): number;
 }
 
 /** How long a claim on the change lock lasts without progress. */

@@ -111,6 +111,10 @@ export class HandleRegistry implements Disk {
     }
   }
 
+  link(from: string, to: string): Promise<void> {
+    return this.disk.link(from, to);
+  }
+
   async remove(path: string, options?: { recursive?: boolean }): Promise<void> {
     this.#checkClosed("remove", path);
     await this.disk.remove(path, options);

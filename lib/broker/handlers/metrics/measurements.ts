@@ -1,16 +1,11 @@
 /** DescribeStatus and DescribeLag: what the console and `kaas admin` show beyond Kafka's APIs. */
 
-import type { RequestContext } from "../../../network/server/handler.ts";
 import { describeLagRequest, describeLagResponse, MAX_LAG_POSITIONS } from "../../../protocol/messages/describe_lag.ts";
 import { describeStatusRequest, describeStatusResponse } from "../../../protocol/messages/describe_status.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
-
-/** ApiVersions lists kaas's own APIs only to kaas's own tools. */
-function isOwnTool({ clientId }: RequestContext): boolean {
-  return clientId === "kaas-admin" || clientId === "kaas-console";
-}
+import { isOwnTool } from "../shared/own_apis.ts";
 
 /** Serves DescribeStatus. It leaves out what the caller may not describe. */
 export function describeStatusHandler(

@@ -35,6 +35,9 @@ import type { ProducerIds } from "../../shards/producer_ids.ts";
 import type { TransactionCoordinators } from "../../shards/transaction_coordinators.ts";
 import type { TransactionGuards } from "../../shards/transaction_guards.ts";
 import type { Heartbeats } from "../../../cluster/membership/heartbeats.ts";
+import { Snapshots } from "../../snapshots/snapshots.ts";
+import { TopicRecovery } from "../../snapshots/topic_recovery.ts";
+import { Jobs } from "../../snapshots/jobs.ts";
 
 /** The state and services of the running broker. */
 export interface Broker {
@@ -68,6 +71,9 @@ export interface Broker {
   readonly groups: GroupCoordinators;
   readonly transactions: TransactionCoordinators;
   readonly guards: TransactionGuards;
+  readonly snapshots: Snapshots;
+  readonly recovery: TopicRecovery;
+  readonly jobs: Jobs;
   /** Requests to other brokers. */
   readonly links: Pick<BrokerConnections, "call">;
   /** Lets requests wait for a partition's handover to finish. */

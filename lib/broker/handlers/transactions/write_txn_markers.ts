@@ -32,9 +32,9 @@ export function writeTxnMarkersHandler(broker: EndingBroker): CheckingHandler<Re
         })),
       })),
     }),
-    async handle({ markers }) {
+    async handle({ markers, decidedMs }) {
       const items = new YieldingItems();
-      return { markers: await items.map(markers, (marker) => write(broker, marker, items)) };
+      return { markers: await items.map(markers, (marker) => write(broker, marker, decidedMs, items)) };
     },
   };
 }
@@ -42,6 +42,7 @@ export function writeTxnMarkersHandler(broker: EndingBroker): CheckingHandler<Re
 async function write(
   broker: EndingBroker,
   asked: Request["markers"][number],
+  decidedMs: number,
   items: YieldingItems,
 ): Promise<Response["markers"][number]> {
   const { producerId, producerEpoch, transactionResult, coordinatorEpoch } = asked;
@@ -52,6 +53,7 @@ async function write(
     producerEpoch,
     coordinatorEpoch,
     bumpsEpoch: asked.transactionVersion >= 2,
+    decidedMs: decidedMs > 0 ? decidedMs : undefined,
   };
   const topics = await items.map(asked.topics, async ({ name, partitionIndexes }) => ({
     name,

@@ -1,0 +1,132 @@
+/** Implements `kaas admin topics deleted`, `undelete`, `clone` and `restore`. */
+
+import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
+import { counted } from "../../../lib/base/counted.ts";
+import type { CommandContext } from "../../command_context.ts";
+import { withProgress } from "../../progress_bar.ts";
+import { cloneTopic, listDeletedTopics, undeleteTopic } from "../../../lib/admin/operations/snapshots.ts";
+import { timeText } from "../../text_table.ts";
+import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
+import { parsePastTime } from "../../records/position.ts";
+import { Refused } from "../../../lib/network/client/refused.ts";
+import { ErrorCode } from "../../../lib/base/errors.ts";
+import type { CloneReport } from "../../../lib/broker/snapshots/topic_recovery.ts";
+
+interface CloneOptions extends ConnectedOptions {
+  readonly toDatetime?: string;
+  readonly snapshot?: string;
+  readonly groups?: string[];
+}
+
+export async function deleted(context: CommandContext, options: ConnectedOptions): Promise<void> {
+  say(context, options, await withCluster(context, options, listDeletedTopics), deletedTable);
+}
+
+export async function undelete(
+  context: CommandContext,
+  topic: string,
+  options: ConnectedOptions & { readonly id?: string; readonly as?: string; readonly replace?: true },
+): Promise<void> {
+  const { id, as: newName = topic, replace: replaces = false } = options;
+  const undeleted = await withCluster(context, options, async (client) => {
+    const found = (await listDeletedTopics(client)).filter((one) =>
+      one.name === topic && one.topicId === (id ?? one.topicId)
+    );
+    if (found.length === 0) {
+      throw new CommandFailure(
+        `no deleted topic ${topic}${id ? " with that ID" : ""} is kept: see kaas admin topics deleted`,
+      );
+    }
+    if (found.length > 1) {
+      context.terminal.err(deletedTable(found));
+      throw new CommandFailure(`several deleted topics are named ${topic}: choose one with --id`);
+    }
+    const order = { topic, topicId: found[0].topicId, newName, replaces };
+    return await withProgress(context.terminal, (report) => undeleteTopic(client, order, report)).catch((error) => {
+      if (!(error instanceof Refused && error.code === ErrorCode.TOPIC_ALREADY_EXISTS)) throw error;
+      throw new CommandFailure(`${error.message}: use --as NAME, or --replace`);
+    });
+  });
+  say(
+    context,
+    options,
+    undeleted,
+    (one) => `topic ${one.topic} is back with ${counted(one.partitions, "partition")}\n`,
+  );
+}
+
+export async function clone(
+  context: CommandContext,
+  topic: string,
+  newName: string,
+  options: CloneOptions,
+): Promise<void> {
+  if (topic === newName) throw new UsageError(["a clone needs a new name; kaas admin topics restore replaces a topic"]);
+  const report = await run(context, options, { topic, newName });
+  say(
+    context,
+    options,
+    report,
+    ({ partitions, snapshot }) =>
+      `topic ${newName} created from ${topic}${snapshot ? ` in snapshot ${snapshot}` : ""}, with ${
+        counted(partitions.length, "partition")
+      }\n`,
+  );
+  for (
+    const group of options.groups?.filter((group) => !report.offsets.some(({ groupId }) => groupId === group)) ?? []
+  ) {
+    context.terminal.err(`Group ${group} has no offsets in ${topic}.\n`);
+  }
+}
+
+export async function restore(
+  context: CommandContext,
+  topic: string,
+  options: CloneOptions & { readonly execute?: true },
+): Promise<void> {
+  if (options.toDatetime === undefined && options.snapshot === undefined) {
+    throw new UsageError(["expected --to-datetime TIME or --snapshot SNAPSHOT"]);
+  }
+  say(
+    context,
+    options,
+    await run(context, options, { topic, newName: topic, validateOnly: !options.execute }),
+    restoreText,
+  );
+}
+
+function run(
+  context: CommandContext,
+  options: CloneOptions,
+  target: { topic: string; newName: string; validateOnly?: boolean },
+): Promise<CloneReport> {
+  const { toDatetime, snapshot = null, groups = [] } = options;
+  const timeMs = toDatetime === undefined ? -1 : parsePastTime("--to-datetime", toDatetime, Date.now());
+  const order = { ...target, snapshot, groups, timeMs };
+  return withCluster(
+    context,
+    options,
+    (client) => withProgress(context.terminal, (report) => cloneTopic(client, order, report)),
+  );
+}
+
+function restoreText({ topic, topicId, snapshot, partitions, offsets, activeGroups }: CloneReport): string {
+  return [
+    table(
+      ["#PARTITION", "#END BEFORE", "#NEW START", "#NEW END"],
+      partitions.map((one) => [one.partition, one.presentEndOffset, one.startOffset, one.endOffset]),
+    ),
+    offsets.length > 0 &&
+    table(["GROUP", "#PARTITION", "#NEW OFFSET"], offsets.map((one) => [one.groupId, one.partition, one.offset])),
+    snapshot !== null && `The records come from snapshot ${snapshot}.\n`,
+    activeGroups.length > 0 && `Stop these groups first: ${activeGroups.map((id) => JSON.stringify(id)).join(", ")}\n`,
+    topicId === null ? "Nothing was changed. Add --execute to restore the topic.\n" : `topic ${topic} restored\n`,
+  ].filter(Boolean).join("\n");
+}
+
+function deletedTable(all: Awaited<ReturnType<typeof listDeletedTopics>>): string {
+  return table(
+    ["TOPIC", "#PARTITIONS", "DELETED", "KEPT UNTIL", "ID"],
+    all.map((one) => [one.name, one.partitionCount, timeText(one.deletedMs), timeText(one.expiresMs), one.topicId]),
+  );
+}

@@ -1,0 +1,45 @@
+/** Runs long work on a broker; see `lib/broker/snapshots/jobs.ts`. */
+
+import type { Message } from "../../protocol/schema.ts";
+import { ClusterClient } from "../../network/client/cluster_client.ts";
+import { Refused } from "../../network/client/refused.ts";
+import { describeJobRequest, describeJobResponse } from "../../protocol/messages/snapshots.ts";
+import { ErrorCode } from "../../base/errors.ts";
+
+interface Outcome {
+  readonly errorCode: number;
+  readonly errorMessage: string | null;
+}
+
+export interface JobOptions {
+  /** What the job is about, for error messages. */
+  readonly subject: string;
+  onProgress?(text: string): void;
+}
+
+/** Returns a response without an error. @throws {Refused} */
+export function accepted<Reply extends Outcome>(subject: string, reply: Reply): Reply {
+  if (reply.errorCode !== ErrorCode.NONE) throw new Refused(subject, reply.errorCode, reply.errorMessage);
+  return reply;
+}
+
+/** Starts a job on the controller, and resolves to its result. @throws {Refused} @throws {CommandFailure} */
+export async function runJob<Input extends { readonly jobId: string }>(
+  client: ClusterClient,
+  request: Message<unknown, Input>,
+  response: Message<Outcome, unknown>,
+  order: Omit<Input, "jobId">,
+  { subject, onProgress }: JobOptions,
+): Promise<unknown> {
+  const { controllerId } = await client.metadata([]);
+  const jobId = crypto.randomUUID();
+  accepted(subject, await client.node(controllerId, request, response, { ...order, jobId } as unknown as Input));
+  for (;;) {
+    const { progress, result } = accepted(
+      subject,
+      await client.node(controllerId, describeJobRequest, describeJobResponse, { jobId }),
+    );
+    if (result !== null) return JSON.parse(new TextDecoder().decode(result));
+    onProgress?.(progress);
+  }
+}

@@ -1,0 +1,88 @@
+/** Snapshots, deleted topics, clones and restores. Every function throws `Refused` or `CommandFailure`. */
+
+import { describeConfigs, ResourceType } from "./configs.ts";
+import { ClusterClient } from "../../network/client/cluster_client.ts";
+import { accepted, runJob } from "./jobs.ts";
+import type { AnyMessage, InputOf, ValueOf } from "../../protocol/schema.ts";
+import type { Progress } from "../../broker/snapshots/jobs.ts";
+import type { CloneReport } from "../../broker/snapshots/topic_recovery.ts";
+import {
+  cloneTopicRequest,
+  cloneTopicResponse,
+  createSnapshotRequest,
+  createSnapshotResponse,
+  deleteSnapshotRequest,
+  deleteSnapshotResponse,
+  listDeletedTopicsRequest,
+  listDeletedTopicsResponse,
+  listSnapshotsRequest,
+  listSnapshotsResponse,
+  purgeTopicRequest,
+  purgeTopicResponse,
+  undeleteTopicRequest,
+  undeleteTopicResponse,
+} from "../../protocol/messages/snapshots.ts";
+
+type Order<Request extends AnyMessage> = Omit<InputOf<Request>, "jobId">;
+export type ListedSnapshot = ValueOf<typeof listSnapshotsResponse>["snapshots"][number];
+
+/** Returns the snapshots, oldest first. */
+export async function listSnapshots(client: ClusterClient): Promise<ListedSnapshot[]> {
+  return accepted("snapshots", await client.any(listSnapshotsRequest, listSnapshotsResponse, {})).snapshots;
+}
+
+export async function createSnapshot(
+  client: ClusterClient,
+  order: Order<typeof createSnapshotRequest>,
+  onProgress?: Progress,
+) {
+  const options = { subject: "snapshot", onProgress };
+  return await runJob(client, createSnapshotRequest, createSnapshotResponse, order, options) as ListedSnapshot & {
+    heldMs: number;
+  };
+}
+
+/** @param snapshot an id or a name */
+export async function deleteSnapshot(client: ClusterClient, snapshot: string) {
+  const options = { subject: `snapshot ${snapshot}` };
+  return await runJob(client, deleteSnapshotRequest, deleteSnapshotResponse, { snapshot }, options) as { id: string };
+}
+
+/** Returns the settings by which the controller takes snapshots. No topics mean the whole cluster. */
+export async function snapshotSchedule(client: ClusterClient) {
+  const { controllerId } = await client.metadata([]);
+  const [{ configs }] = await describeConfigs(client, [{ type: ResourceType.broker, name: String(controllerId) }]);
+  const valueOf = (name: string) => configs.find((config) => config.name === name)?.value ?? "";
+  return {
+    intervalMs: Number(valueOf("snapshot.interval.ms")),
+    keep: Number(valueOf("snapshot.retention.count")),
+    topics: valueOf("snapshot.topics").split(",").filter((name) => name !== ""),
+  };
+}
+
+/** Returns the topics that can be undeleted, oldest first. */
+export async function listDeletedTopics(client: ClusterClient) {
+  return accepted("deleted topics", await client.any(listDeletedTopicsRequest, listDeletedTopicsResponse, {})).topics;
+}
+
+/** Resolves to the number of deleted topics that were purged. */
+export async function purgeTopic(client: ClusterClient, order: Order<typeof purgeTopicRequest>) {
+  return await runJob(client, purgeTopicRequest, purgeTopicResponse, order, {
+    subject: `topic ${order.topic}`,
+  }) as number;
+}
+
+export async function undeleteTopic(
+  client: ClusterClient,
+  order: Order<typeof undeleteTopicRequest>,
+  onProgress?: Progress,
+) {
+  const options = { subject: `topic ${order.newName}`, onProgress };
+  const result = await runJob(client, undeleteTopicRequest, undeleteTopicResponse, order, options);
+  return result as { topic: string; topicId: string; partitions: number };
+}
+
+export async function cloneTopic(client: ClusterClient, order: Order<typeof cloneTopicRequest>, onProgress?: Progress) {
+  const options = { subject: `topic ${order.newName}`, onProgress };
+  return await runJob(client, cloneTopicRequest, cloneTopicResponse, order, options) as CloneReport;
+}

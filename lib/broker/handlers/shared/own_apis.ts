@@ -1,0 +1,53 @@
+/** What the APIs that Kafka does not have share. */
+
+import type { InputOf, Message, ValueOf } from "../../../protocol/schema.ts";
+import type { RequestContext } from "../../../network/server/handler.ts";
+import type { CheckingHandler } from "./guard.ts";
+import { Access } from "../../../security/authorization/authorizer.ts";
+import { Jobs, type Progress } from "../../snapshots/jobs.ts";
+import { describeJobRequest, describeJobResponse } from "../../../protocol/messages/snapshots.ts";
+import { isRefusal } from "../../../base/errors.ts";
+
+/** ApiVersions lists kaas's own APIs only to kaas's own tools. */
+export function isOwnTool({ clientId }: RequestContext): boolean {
+  return clientId === "kaas-admin" || clientId === "kaas-console";
+}
+
+interface Outcome {
+  readonly errorCode?: number;
+  readonly errorMessage?: string | null;
+}
+
+/** Returns the handler of an API whose request starts a job. DescribeJob gives the result of `run`. */
+export function jobHandler<Request extends { readonly jobId: string }>(
+  broker: { readonly jobs: Jobs },
+  request: Message<Request, unknown>,
+  response: Message<unknown, Outcome>,
+  run: (order: Request, access: Access, progress: Progress) => Promise<unknown>,
+): CheckingHandler<Request, Outcome> {
+  return {
+    request,
+    response,
+    isListedFor: isOwnTool,
+    handle(order, { principal }, access) {
+      const refusal = broker.jobs.start(principal.name, order.jobId, (progress) => run(order, access, progress));
+      return refusal === null ? {} : { errorCode: refusal.errorCode, errorMessage: refusal.message };
+    },
+  };
+}
+
+export function describeJobHandler(
+  broker: { readonly jobs: Jobs },
+): CheckingHandler<ValueOf<typeof describeJobRequest>, InputOf<typeof describeJobResponse>> {
+  return {
+    request: describeJobRequest,
+    response: describeJobResponse,
+    largeReplies: true,
+    isListedFor: isOwnTool,
+    async handle({ jobId }, { principal }) {
+      const { progress, outcome } = await broker.jobs.describe(principal.name, jobId);
+      if (outcome === null || !isRefusal(outcome)) return { progress, result: outcome };
+      return { errorCode: outcome.errorCode, errorMessage: outcome.message, progress, result: null };
+    },
+  };
+}

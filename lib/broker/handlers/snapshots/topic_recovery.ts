@@ -1,0 +1,121 @@
+/** ListDeletedTopics, PurgeTopic, UndeleteTopic, CloneTopic and RestoreOffsets: APIs of kaas. */
+
+import type { Broker } from "../shared/served_broker.ts";
+import type { AccessRule, CheckingHandler } from "../shared/guard.ts";
+import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import { isOwnTool, jobHandler } from "../shared/own_apis.ts";
+import {
+  cloneTopicRequest,
+  cloneTopicResponse,
+  listDeletedTopicsRequest,
+  listDeletedTopicsResponse,
+  purgeTopicRequest,
+  purgeTopicResponse,
+  restoreOffsetsRequest,
+  restoreOffsetsResponse,
+  undeleteTopicRequest,
+  undeleteTopicResponse,
+} from "../../../protocol/messages/snapshots.ts";
+import { commitRestored } from "../../snapshots/group_offsets.ts";
+import { Access } from "../../../security/authorization/authorizer.ts";
+import { ErrorCode, isRefusal, KafkaError } from "../../../base/errors.ts";
+import { refusalOfFailure } from "../../snapshots/snapshot_context.ts";
+import { Coalesced } from "../../../base/async/coalesced.ts";
+import { allowsCreation } from "../shared/topic_creation.ts";
+import { topicNameProblem } from "../../../cluster/topics/topic_name.ts";
+
+const MAX_GROUPS = 1000;
+
+function checkDeletion(access: Access, topic: string): ErrorCode {
+  return access.holds("Delete", "cluster") ? ErrorCode.NONE : access.check("Delete", "topic", topic);
+}
+
+/** Records that get another name come under other ACLs, so the caller must be allowed to read them. */
+function checkCopy(
+  access: Access,
+  { topic, newName }: { readonly topic: string; readonly newName: string },
+): ErrorCode {
+  if (!allowsCreation(access, newName)) return ErrorCode.TOPIC_AUTHORIZATION_FAILED;
+  return topic === newName ? ErrorCode.NONE : access.check("Read", "topic", topic);
+}
+
+export const mayPurge: AccessRule<{ readonly topic: string }> = (access, { topic }) => checkDeletion(access, topic);
+
+export const mayUndelete: AccessRule<ValueOf<typeof undeleteTopicRequest>> = (access, order) =>
+  checkDeletion(access, order.topic) || checkCopy(access, order) ||
+  (order.replaces ? checkDeletion(access, order.newName) : ErrorCode.NONE);
+
+/** A clone takes a snapshot, which briefly holds all coordinators, or reads records that may have been deleted since. */
+export const mayClone: AccessRule<ValueOf<typeof cloneTopicRequest>> = (access, order) => {
+  const refusal = access.check("Alter", "cluster") || checkCopy(access, order) ||
+    (order.topic === order.newName ? checkDeletion(access, order.topic) : ErrorCode.NONE);
+  if (refusal !== ErrorCode.NONE) return refusal;
+  if (order.groups.length > MAX_GROUPS) return ErrorCode.INVALID_REQUEST;
+  return order.groups.every((id) => access.allows("Read", "group", id))
+    ? ErrorCode.NONE
+    : ErrorCode.GROUP_AUTHORIZATION_FAILED;
+};
+
+/** Leaves out the topics that the caller may not describe. */
+export function listDeletedTopicsHandler(
+  broker: Broker,
+): CheckingHandler<ValueOf<typeof listDeletedTopicsRequest>, InputOf<typeof listDeletedTopicsResponse>> {
+  const listings = new Coalesced(() => broker.recovery.deleted());
+  return {
+    request: listDeletedTopicsRequest,
+    response: listDeletedTopicsResponse,
+    largeReplies: true,
+    isListedFor: isOwnTool,
+    async handle(_request, _context, access) {
+      const all = await listings.run("").catch(refusalOfFailure);
+      if (isRefusal(all)) return { errorCode: all.errorCode, errorMessage: all.message, topics: [] };
+      return { topics: all.filter(({ name }) => access.sees("topic", name)) };
+    },
+  };
+}
+
+export function purgeTopicHandler(broker: Broker) {
+  return jobHandler(broker, purgeTopicRequest, purgeTopicResponse, async (order, access) => {
+    const count = await broker.recovery.purge(order);
+    if (count > 0) access.changed("topic purged", { topic: order.topic });
+    return count;
+  });
+}
+
+export function undeleteTopicHandler(broker: Broker) {
+  return jobHandler(broker, undeleteTopicRequest, undeleteTopicResponse, async (order, access, progress) => {
+    const { name, topicId, partitionCount } = await broker.recovery.undelete(order, progress);
+    access.changed("topic undeleted", { topic: name, from: order.topic, replaces: order.replaces });
+    return { topic: name, topicId, partitions: partitionCount };
+  });
+}
+
+export function cloneTopicHandler(broker: Broker) {
+  return jobHandler(broker, cloneTopicRequest, cloneTopicResponse, async (order, access, progress) => {
+    const { topic: from, newName: topic, timeMs } = order;
+    const problem = topicNameProblem(from);
+    if (problem !== null) throw new KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, problem);
+    const report = await broker.recovery.clone(order, progress);
+    if (report.topicId !== null) {
+      access.changed(from === topic ? "topic restored" : "topic cloned", {
+        topic,
+        from,
+        snapshot: report.snapshot,
+        timeMs,
+      });
+    }
+    return { ...report, offsets: report.offsets.filter(({ groupId }) => access.sees("group", groupId)) };
+  });
+}
+
+export function restoreOffsetsHandler(
+  broker: Broker,
+): CheckingHandler<ValueOf<typeof restoreOffsetsRequest>, InputOf<typeof restoreOffsetsResponse>> {
+  return {
+    request: restoreOffsetsRequest,
+    response: restoreOffsetsResponse,
+    betweenBrokers: true,
+    handle: (request) =>
+      commitRestored(broker, request).catch((error) => ({ ...refusalOfFailure(error), activeGroups: [] })),
+  };
+}

@@ -1,0 +1,34 @@
+/** The part of a broker that takes snapshots and brings topics back. */
+
+import type { Broker } from "./handlers/shared/served_broker.ts";
+import { inOrder, type Part } from "../base/lifecycle.ts";
+import type { ClusterNodeOptions } from "./node_options.ts";
+import type { ClusterNode } from "./join_cluster.ts";
+import { MetricExport } from "../base/observability/metric_export.ts";
+import { Snapshots } from "./snapshots/snapshots.ts";
+import { TopicRecovery } from "./snapshots/topic_recovery.ts";
+import { Housekeeping } from "./snapshots/housekeeping.ts";
+import { Jobs } from "./snapshots/jobs.ts";
+
+export interface SnapshotPart extends Part {
+  readonly forHandlers: Pick<Broker, "snapshots" | "recovery" | "jobs">;
+}
+
+/** Creates the part, and adds its metrics to `exported`. */
+export function snapshotPart(options: ClusterNodeOptions, node: ClusterNode, exported: MetricExport): SnapshotPart {
+  const { membership: session } = node;
+  // Responses keep their order, so on shared connections a step would wait for a marker that the snapshot holds.
+  const links = options.connect(node.cluster, node.brokers);
+  const context = { ...options, ...node, session, nodeId: session.nodeId };
+  const snapshots = new Snapshots({ ...context, links });
+  const recovery = new TopicRecovery(context, snapshots);
+  const housekeeping = new Housekeeping(context, snapshots);
+  for (const space of options.guard?.spaces ?? []) {
+    space.makeRoom = (isShort) => housekeeping.makeRoom(space.folder, isShort);
+  }
+  exported.add(() => housekeeping.metrics());
+  return {
+    ...inOrder(housekeeping, { stop: () => links.close() }),
+    forHandlers: { snapshots, recovery, jobs: new Jobs(options.clock) },
+  };
+}

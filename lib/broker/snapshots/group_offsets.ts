@@ -1,0 +1,138 @@
+/** Reads a topic's committed offsets from journals, and gives them to the coordinators when that topic comes back. */
+
+import { type Disk, ignoreGone } from "../../volume/disk/disk.ts";
+import type { GroupOffset } from "../../cluster/topics/deleted_topics.ts";
+import type { TopicIdentity } from "../../cluster/topics/topic_store.ts";
+import {
+  coordinatorKinds,
+  GROUP_SHARD_COUNT,
+  GROUP_SHARDS,
+  groupShardOf,
+} from "../../cluster/membership/shard_layout.ts";
+import { findJournalFiles, readState } from "../../storage/journal/journal_files.ts";
+import { DamagedFileError } from "../../volume/disk/json_file.ts";
+import { readTransaction } from "../../coordinator/transactions/transaction_store.ts";
+import { readEntry, type StoredEntry } from "../../coordinator/groups/group_store.ts";
+import type { JournalEntry } from "../../storage/journal/journal.ts";
+import { type SnapshotContext, throughFailover, unavailable } from "./snapshot_context.ts";
+import type { ValueOf } from "../../protocol/schema.ts";
+import { restoreOffsetsRequest, restoreOffsetsResponse } from "../../protocol/messages/snapshots.ts";
+import { ErrorCode, errorName, KafkaError } from "../../base/errors.ts";
+import { settleAll } from "../../base/async/settle_all.ts";
+
+/** What the journals of a snapshot or a data folder say. */
+export interface StoredCoordinators {
+  /** The producers whose transactions are committed but may lack markers, and when, in wall-clock ms. */
+  readonly committing: ReadonlyMap<number, number>;
+  /** Returns the offsets as they are once those transactions have ended. */
+  offsetsOf(topic: TopicIdentity): GroupOffset[];
+}
+
+type Request = ValueOf<typeof restoreOffsetsRequest>;
+type Reply = ValueOf<typeof restoreOffsetsResponse>;
+
+const OFFSETS_PER_REQUEST = 1000;
+
+/** Reads the journals in `root/__cluster`. @throws {DiskError} @throws {DamagedFileError} */
+export async function readCoordinators(disk: Disk, root: string): Promise<StoredCoordinators> {
+  const committing = new Map<number, number>();
+  const offsets: Extract<StoredEntry, { kind: "offset" | "pending-offset" }>[] = [];
+  for (const { name, partitionCount } of coordinatorKinds) {
+    await disk.refresh(`${root}/${name}`).catch(ignoreGone);
+    for (let shard = 0; shard < partitionCount; shard++) {
+      for (const entry of await entriesIn(disk, `${root}/${name}/${shard}`)) {
+        const [stored, transaction] = name === GROUP_SHARDS ? [readEntry(entry), null] : [null, readTransaction(entry)];
+        if (stored?.kind === "offset" || stored?.kind === "pending-offset") offsets.push(stored);
+        if (transaction?.state === "PrepareCommit") committing.set(transaction.producerId, transaction.updatedAtMs);
+      }
+    }
+  }
+  const offsetsOf = ({ name, topicId }: TopicIdentity) =>
+    latestOf(
+      offsets.filter((one) => one.topic === name && (one.offset.topicId ?? topicId) === topicId)
+        .filter((one) => one.kind === "offset" || committing.has(one.producerId))
+        .sort((a, b) => a.offset.sequence - b.offset.sequence)
+        .map(({ groupId, partition, offset: { offset, metadata } }) => ({ groupId, partition, offset, metadata })),
+    );
+  return { committing, offsetsOf };
+}
+
+/** Returns the last offset of each group and partition. */
+export function latestOf(offsets: readonly GroupOffset[]): GroupOffset[] {
+  return [...new Map(offsets.map((one) => [`${one.partition} ${one.groupId}`, one])).values()];
+}
+
+async function entriesIn(disk: Disk, folder: string): Promise<Iterable<JournalEntry>> {
+  const find = () => findJournalFiles({ disk, folder, epoch: Infinity }, false);
+  const found = await find();
+  const { live, consent } = await readState(disk, folder, found);
+  if (consent === null) return live.values();
+  // The journal's owner may have replaced its files meanwhile.
+  if ((await find()).newest !== found.newest) return await entriesIn(disk, folder);
+  throw new DamagedFileError(folder, "entries are lost");
+}
+
+/** Commits offsets for a topic, which need not exist yet; durable when it resolves. @throws {KafkaError} */
+export async function restoreOffsets(
+  context: SnapshotContext,
+  { name: topic, topicId }: TopicIdentity,
+  all: readonly GroupOffset[],
+): Promise<void> {
+  await settleAll(Array.from(Map.groupBy(all, ({ groupId }) => groupShardOf(groupId)), async ([shard, rest]) => {
+    while (rest.length > 0) await ask(context, { shard, topic, topicId, offsets: rest.splice(0, OFFSETS_PER_REQUEST) });
+  }));
+}
+
+/** Returns the groups that have members, and offsets for a topic. @throws {KafkaError} */
+export async function activeGroupsOf(
+  context: SnapshotContext,
+  { name: topic, topicId }: TopicIdentity,
+): Promise<string[]> {
+  const asking = Array.from(
+    { length: GROUP_SHARD_COUNT },
+    (_, shard) => ask(context, { shard, topic, topicId, offsets: [] }),
+  );
+  return (await settleAll(asking)).flatMap(({ activeGroups }) => activeGroups).sort();
+}
+
+function ask(context: SnapshotContext, request: Request): Promise<Reply> {
+  return throughFailover(context, async () => {
+    const nodeId = context.cluster.coordinatorOf(GROUP_SHARDS, request.shard) ?? context.nodeId;
+    const reply = nodeId === context.nodeId
+      ? await commitRestored(context, request)
+      : await context.links.call(nodeId, restoreOffsetsRequest, restoreOffsetsResponse, 0, request);
+    if (reply?.errorCode === ErrorCode.NONE) return reply;
+    const why = `the group coordinator on broker ${nodeId}: ${
+      errorName(reply?.errorCode ?? ErrorCode.NETWORK_EXCEPTION)
+    }`;
+    throw reply?.errorCode === ErrorCode.TOPIC_ALREADY_EXISTS
+      ? new KafkaError(reply.errorCode, `another topic ${request.topic} has just been created`)
+      : unavailable(why);
+  });
+}
+
+/** Answers a RestoreOffsets request. @throws {DiskError} */
+export async function commitRestored(
+  { topics, groups }: Pick<SnapshotContext, "topics" | "groups">,
+  { shard, topic, topicId, offsets }: Request,
+): Promise<Reply> {
+  const refused = (errorCode: number) => ({ errorCode, errorMessage: null, activeGroups: [] });
+  // Offsets are stored by the topic's name, so those of a topic that this broker still knows must be saved first.
+  await topics.reload(topic);
+  if ((topics.get(topic)?.topicId ?? topicId) !== topicId) return refused(ErrorCode.TOPIC_ALREADY_EXISTS);
+  const coordinator = groups.ofShard(shard);
+  if (coordinator.availability !== ErrorCode.NONE) return refused(coordinator.availability);
+  const missing = offsets.filter((one) =>
+    coordinator.offsetsOf(one.groupId)?.get(topic, one.partition)?.topicId !== topicId
+  );
+  const outcomes = await Promise.all(
+    Array.from(Map.groupBy(missing, ({ groupId }) => groupId), ([groupId, own]) =>
+      coordinator.commit({
+        ...{ groupId, memberId: "", instanceId: null, generationId: -1, retentionMs: -1, isRestored: true },
+        offsets: own.map((one) => ({ ...one, topic, topicId, leaderEpoch: -1 })),
+      })),
+  );
+  const activeGroups = coordinator.list().map(({ groupId }) => groupId)
+    .filter((groupId) => coordinator.memberCount(groupId) > 0 && coordinator.offsetsOf(groupId)?.hasTopic(topic));
+  return { ...refused(outcomes.flat().find((code) => code !== ErrorCode.NONE) ?? ErrorCode.NONE), activeGroups };
+}

@@ -1,0 +1,136 @@
+/** Takes the scheduled snapshots, expires old ones, and makes what is kept give way when a data folder fills up. */
+
+import { refusalOfFailure, type SnapshotContext } from "./snapshot_context.ts";
+import { Snapshots } from "./snapshots.ts";
+import { isListed, type Snapshot } from "../../cluster/snapshots/snapshot_store.ts";
+import { counter, gauge, type Metric } from "../../base/observability/metric.ts";
+import { ignoreDiskError } from "../../volume/disk/disk.ts";
+import { exists } from "../../volume/disk/exists.ts";
+import type { Part } from "../../base/lifecycle.ts";
+import { finishesWithin, onTicks, type Timer } from "../../base/clock.ts";
+
+const TICK_MS = 1000;
+/** How often snapshots expire, and are counted for the metrics. */
+const INVENTORY_MS = 60_000;
+/** How long a snapshot is kept at most whose owner, a restore, clone or backup, has not removed it. */
+const LIFETIMES_MS: Partial<Record<Snapshot["kind"], number>> = { restore: 864e5, clone: 864e5, backup: 7 * 864e5 };
+
+export class Housekeeping implements Part {
+  #timer: Timer | null = null;
+  #ticking: Promise<void> = Promise.resolve();
+  #inventory: { readonly snapshots: readonly Snapshot[]; readonly deletedCount: number; readonly atMs: number } | null =
+    null;
+  #failures = 0;
+  #retryAtMs = -Infinity;
+  #hasDeleted = false;
+
+  constructor(private readonly context: SnapshotContext, private readonly snapshots: Snapshots) {
+    context.topics.subscribe({ topicDeleted: () => void (this.#hasDeleted = true) });
+  }
+
+  /** Of all brokers, only the one that clients know as the controller does the periodic work. */
+  start(): void {
+    const { clock, cluster, session, nodeId, logger } = this.context;
+    this.#timer = onTicks(clock, TICK_MS, () => {
+      if (cluster.controllerId !== nodeId || !session.isValid()) return void (this.#inventory = null);
+      if (clock.monotonicMs() < this.#retryAtMs) return;
+      return this.#ticking = this.#tick().catch((error) => {
+        const { message } = refusalOfFailure(error);
+        this.#retryAtMs = clock.monotonicMs() + Math.min(INVENTORY_MS, this.#intervalMs || Infinity);
+        if (this.#intervalMs === 0) return;
+        this.#failures++;
+        logger.error("scheduled snapshot failed", { error: message });
+      });
+    });
+  }
+
+  async stop(): Promise<void> {
+    this.#timer?.cancel();
+    await finishesWithin(this.context.clock, TICK_MS, this.#ticking);
+  }
+
+  get #intervalMs(): number {
+    return this.context.config.get("snapshot.interval.ms");
+  }
+
+  async #tick(): Promise<void> {
+    const { clock, config, logger, store } = this.context;
+    if (this.#hasDeleted && store.deleted.retentionMs === 0) {
+      this.#hasDeleted = false;
+      // The operator leaves the files of the topics that it deletes.
+      await store.sweep();
+    }
+    // Periods are aligned, so the next controller keeps the rhythm, and a clock that was wrong blocks nothing.
+    const periodOf = (wallMs: number) => Math.floor(wallMs / this.#intervalMs);
+    const isDue = () =>
+      this.#intervalMs > 0 && !this.#scheduled.some(({ takenMs }) => periodOf(takenMs) === periodOf(clock.wallMs()));
+    if (clock.monotonicMs() - (this.#inventory?.atMs ?? -Infinity) > INVENTORY_MS) await this.#expire();
+    if (!isDue()) return;
+    const topics = config.get("snapshot.topics");
+    const { id, heldMs } = await this.snapshots.take({ kind: "scheduled", topics: topics.length > 0 ? topics : null });
+    logger.info("snapshot created", { snapshot: id, heldMs });
+    await this.#expire();
+  }
+
+  get #scheduled(): Snapshot[] {
+    return this.#inventory?.snapshots.filter(({ kind }) => kind === "scheduled") ?? [];
+  }
+
+  async #expire(): Promise<void> {
+    const { clock, config, store: { deleted } } = this.context;
+    const { store } = this.snapshots;
+    const all = await store.list();
+    const expired = [
+      ...all.filter(({ kind }) => kind === "scheduled").slice(0, -config.get("snapshot.retention.count")),
+      ...all.filter(({ kind, takenMs }) => clock.wallMs() - takenMs > (LIFETIMES_MS[kind] ?? Infinity)),
+    ];
+    for (const { id } of expired) await store.remove(id);
+    await store.sweep().catch(ignoreDiskError);
+    const snapshots = all.filter((one) => isListed(one) && !expired.includes(one));
+    this.#inventory = { snapshots, deletedCount: (await deleted.list()).length, atMs: clock.monotonicMs() };
+  }
+
+  /**
+   * Removes deleted topics, and then the snapshots that nobody has asked for, oldest first, while a data folder is short
+   * of space. @throws {DiskError}
+   */
+  async makeRoom(folder: string, isShort: () => Promise<boolean>): Promise<void> {
+    const { disk, logger, dataFolder, store } = this.context;
+    for (const topic of await store.deleted.list()) {
+      if (folder !== dataFolder && !await exists(disk, `${folder}/${topic.topicId}`)) continue;
+      logger.warn("purging a deleted topic to make room", { topic: topic.name, folder });
+      await store.purge(topic);
+      if (!await isShort()) return;
+    }
+    for (const { id, kind } of await this.snapshots.store.list()) {
+      if (
+        (kind !== "scheduled" && kind !== "restore") || !await exists(disk, this.snapshots.store.folderOf(id, folder))
+      ) continue;
+      logger.warn("deleting a snapshot to make room", { snapshot: id, folder });
+      await this.snapshots.store.remove(id);
+      if (!await isShort()) return;
+    }
+  }
+
+  *metrics(): Iterable<Metric> {
+    const newest = this.#inventory?.snapshots.at(-1);
+    const ageSeconds = newest ? (this.context.clock.wallMs() - newest.takenMs) / 1000 : null;
+    yield gauge(
+      "kaas_deleted_topics",
+      "Deleted topics that are kept. From one broker.",
+      this.#inventory?.deletedCount ?? null,
+    );
+    yield gauge(
+      "kaas_snapshots",
+      "Snapshots on the volume. From one broker.",
+      this.#inventory?.snapshots.length ?? null,
+    );
+    yield gauge("kaas_snapshot_age_seconds", "Age of the newest snapshot.", ageSeconds);
+    yield gauge(
+      "kaas_snapshot_hold_seconds",
+      "How long that snapshot held acknowledgements.",
+      newest ? newest.heldMs / 1000 : null,
+    );
+    yield counter("kaas_snapshot_failures_total", "Scheduled snapshots that could not be taken.", this.#failures);
+  }
+}

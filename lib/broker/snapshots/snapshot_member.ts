@@ -1,0 +1,176 @@
+/**
+ * One broker's part in a snapshot. Every broker finishes a step before any begins the next:
+ *
+ * 1. `prepare`: open the partitions.
+ * 2. `hold`: cut all logs and journals at one moment, in memory. Nothing later is acknowledged or read.
+ * 3. `release`: go on, and confirm that the hold has lasted until now.
+ * 4. `save`: link the files, and write the images and journals. Or `discard`.
+ *
+ * Nothing after one broker's cut is seen before all have cut. So the cuts together are a state in which a power failure
+ * could have left the cluster.
+ */
+
+import { refusalOfFailure, type SnapshotContext, unavailable } from "./snapshot_context.ts";
+import {
+  isSelected,
+  isSnapshotId,
+  linkPrefix,
+  type SavedPartition,
+  SnapshotStore,
+} from "../../cluster/snapshots/snapshot_store.ts";
+import type { ValueOf } from "../../protocol/schema.ts";
+import { snapshotStepRequest, snapshotStepResponse } from "../../protocol/messages/snapshots.ts";
+import { Partition } from "../partitions/partitions.ts";
+import { LogCut } from "../../storage/image/log_cut.ts";
+import type { JournalCut } from "../../storage/journal/journal.ts";
+import type { Timer } from "../../base/clock.ts";
+import { mapLimited } from "../../base/async/map_limited.ts";
+import { GROUP_SHARDS, TRANSACTION_SHARDS } from "../../cluster/membership/shard_layout.ts";
+import { ErrorCode, KafkaError } from "../../base/errors.ts";
+import { folderOf } from "../../volume/disk/atomic_replace.ts";
+import { settleAll } from "../../base/async/settle_all.ts";
+import { DiskError } from "../../volume/disk/disk.ts";
+
+export type Step = "prepare" | "hold" | "release" | "save" | "discard";
+export type StepRequest = ValueOf<typeof snapshotStepRequest>;
+export type StepReply = ValueOf<typeof snapshotStepResponse>;
+
+/** Clients never wait longer than this for a broker that has died while it took a snapshot. */
+const MAX_HOLD_MS = 1000;
+/** How long cuts wait to be saved. They delay retention and handovers. */
+const MAX_UNSAVED_MS = 5000;
+const AT_ONCE = 8;
+
+interface Cuts {
+  readonly logs: readonly { readonly partition: Partition; readonly topicId: string; readonly cut: LogCut }[];
+  /** By their paths in a data folder. */
+  readonly journals: ReadonlyMap<string, JournalCut>;
+  readonly heldAtMs: number;
+  release(): void;
+  expiry: Timer;
+}
+
+export class SnapshotMember {
+  readonly #cuts = new Map<string, Cuts>();
+
+  constructor(private readonly context: SnapshotContext, private readonly store: SnapshotStore) {}
+
+  async step(request: StepRequest): Promise<StepReply> {
+    const reply = { errorCode: ErrorCode.NONE, errorMessage: null, cuts: [], heldMs: 0, bytes: 0 };
+    try {
+      return { ...reply, ...await this.#run(request) };
+    } catch (error) {
+      const { errorCode, message } = refusalOfFailure(error);
+      return { ...reply, errorCode, errorMessage: message };
+    }
+  }
+
+  async #run(request: StepRequest): Promise<Partial<StepReply> | void> {
+    const { id, step } = request;
+    switch (isSnapshotId(id) && step as Step) {
+      case "prepare":
+        return void await mapLimited(this.#selected(request), AT_ONCE, (partition) => partition.opened());
+      case "hold":
+        return this.#hold(request);
+      case "release":
+        return await this.#release(id);
+      case "save":
+        return { bytes: await this.#save(id).finally(() => this.#discard(id)) };
+      case "discard":
+        return this.#discard(id);
+      default:
+        throw new KafkaError(ErrorCode.INVALID_REQUEST, "unknown step or malformed id");
+    }
+  }
+
+  #selected({ topics }: StepRequest): Partition[] {
+    const { partitions } = this.context;
+    return partitions.topics().filter((name) => isSelected(topics, name)).flatMap((
+      name,
+    ) => [...partitions.ofTopic(name)]);
+  }
+
+  #hold(request: StepRequest): void {
+    const { clock, topics, groups, transactions } = this.context;
+    this.#discard(request.id);
+    const heldAtMs = clock.monotonicMs();
+    const { promise: released, resolve: release } = Promise.withResolvers<void>();
+    const logs = this.#selected(request).flatMap((partition) => {
+      const topicId = partition.topicId ?? topics.get(partition.topic)?.topicId;
+      const isServed = topicId !== undefined && partition.state === "leading" && !partition.isHung;
+      return isServed ? { partition, topicId, cut: partition.openLog!.cut(released, request) } : [];
+    });
+    const journals = new Map<string, JournalCut>();
+    for (const [kind, { owned }] of [[GROUP_SHARDS, groups], [TRANSACTION_SHARDS, transactions]] as const) {
+      for (const [shard, { journal }] of owned) if (journal) journals.set(`${kind}/${shard}`, journal.cut(released));
+    }
+    const expiry = clock.schedule(MAX_HOLD_MS, () => this.#discard(request.id));
+    this.#cuts.set(request.id, { logs, journals, heldAtMs, release, expiry });
+  }
+
+  async #release(id: string): Promise<Partial<StepReply>> {
+    const { clock, session } = this.context;
+    const cuts = this.#claim(id);
+    cuts.release();
+    const heldMs = clock.monotonicMs() - cuts.heldAtMs;
+    cuts.expiry = clock.schedule(MAX_UNSAVED_MS, () => this.#discard(id));
+    // Without a session, a successor may have acknowledged what the cuts lack.
+    if (!await session.confirm()) throw unavailable("its session has ended");
+    return {
+      heldMs,
+      cuts: [
+        ...cuts.logs.map(({ topicId, partition, cut }) => ({
+          key: `${topicId}/${partition.index}`,
+          version: cut.version,
+        })),
+        ...Array.from(cuts.journals, ([key, { version }]) => ({ key, version })),
+      ],
+    };
+  }
+
+  /** Resolves to the bytes of the segments. */
+  async #save(id: string): Promise<number> {
+    const { disk, nodeId, folders } = this.context;
+    const { logs, journals } = this.#claim(id);
+    const located = await Array.fromAsync(logs, async (log) => ({ ...log, directory: await log.partition.located() }));
+    const saved: SavedPartition[] = [];
+    // A cached lookup may say that no snapshot exists yet.
+    await disk.refresh(this.context.dataFolder);
+    for (const [dataFolder, some] of Map.groupBy(located, ({ directory }) => folderOf(folderOf(directory)))) {
+      const folder = await folders?.idOf(dataFolder) ?? null;
+      const links = await this.store.makeLinksFolder(id, nodeId, dataFolder);
+      await mapLimited(some, AT_ONCE, async ({ partition, partition: { topic, index }, topicId, directory, cut }) => {
+        using _ = cut;
+        const prefix = linkPrefix(links, { topicId, index });
+        const image = await cut.image((name) => disk.link(`${directory}/${name}`, prefix + name)).catch((error) => {
+          if (partition.state !== "leading") throw unavailable(`${topic}/${index} was closed`);
+          if (error instanceof DiskError && error.operation === "link") error.message += "; snapshots need hard links";
+          throw error;
+        });
+        saved.push({ topicId, index, folder, image });
+      });
+      await disk.syncFolder(links);
+    }
+    await settleAll([
+      this.store.savePart(id, nodeId, saved),
+      ...Array.from(journals, ([path, cut]) => cut.save(`${this.store.folderOf(id)}/${path}`)),
+    ]);
+    return saved.flatMap(({ image }) => image.segments).reduce((sum, { bytes }) => sum + bytes, 0);
+  }
+
+  /** Returns the cuts, which no longer expire. */
+  #claim(id: string): Cuts {
+    const cuts = this.#cuts.get(id);
+    if (cuts === undefined) throw unavailable("it has waited too long for the other brokers");
+    cuts.expiry.cancel();
+    return cuts;
+  }
+
+  #discard(id: string): void {
+    const cuts = this.#cuts.get(id);
+    this.#cuts.delete(id);
+    cuts?.expiry.cancel();
+    cuts?.release();
+    for (const { cut } of cuts?.logs ?? []) cut[Symbol.dispose]();
+  }
+}

@@ -1,0 +1,159 @@
+/** Takes snapshots, by leading all brokers through the steps of `snapshot_member.ts`. Any broker may, at any time. */
+
+import { createHash } from "node:crypto";
+import { type SnapshotContext, throughFailover, unavailable } from "./snapshot_context.ts";
+import {
+  isListed,
+  isSelected,
+  isSnapshotId,
+  type Snapshot,
+  snapshotIdOf,
+  SnapshotStore,
+} from "../../cluster/snapshots/snapshot_store.ts";
+import { SnapshotMember, type Step, type StepReply, type StepRequest } from "./snapshot_member.ts";
+import type { Progress } from "./jobs.ts";
+import { Mutex } from "../../base/async/mutex.ts";
+import { snapshotStepRequest, snapshotStepResponse } from "../../protocol/messages/snapshots.ts";
+import { ErrorCode, KafkaError } from "../../base/errors.ts";
+import { settleAll } from "../../base/async/settle_all.ts";
+import { definitionOf } from "../../cluster/topics/topic_registry.ts";
+import { coordinatorKinds } from "../../cluster/membership/shard_layout.ts";
+import { readClusterFiles, writeClusterFiles } from "../../cluster/snapshots/cluster_files.ts";
+import { exactJson } from "../../base/int64.ts";
+import { ignoreDiskError } from "../../volume/disk/disk.ts";
+import type { TopicDefinition } from "../../cluster/topics/deleted_topics.ts";
+import { within } from "../../base/clock.ts";
+import { unlessHung } from "../../base/async/unless_hung.ts";
+
+export interface SnapshotOrder {
+  readonly kind: Snapshot["kind"];
+  /** Names and `prefix*` patterns; null for the whole cluster. */
+  readonly topics: readonly string[] | null;
+  readonly name?: string | null;
+  readonly progress?: Progress;
+}
+
+/** Limits the steps that wait for the volume. */
+const VOLUME_STEP_MS = 10 * 60_000;
+
+export class Snapshots {
+  readonly store: SnapshotStore;
+  readonly member: SnapshotMember;
+  /** One at a time: on the shared connections, a hold would wait for the links of another snapshot. */
+  readonly #taking = new Mutex();
+
+  constructor(private readonly context: SnapshotContext) {
+    this.store = new SnapshotStore(context);
+    this.member = new SnapshotMember(context, this.store);
+  }
+
+  /**
+   * Resolves when the snapshot is durable. Writes nothing, and resolves to null, if its digest would be `unlessDigest`.
+   * @throws {KafkaError} also if a partition or shard stays unavailable @throws {DiskError}
+   */
+  take(order: SnapshotOrder): Promise<Snapshot>;
+  take(order: SnapshotOrder & { readonly unlessDigest: string | undefined }): Promise<Snapshot | null>;
+  take(order: SnapshotOrder & { readonly unlessDigest?: string | undefined }): Promise<Snapshot | null> {
+    return this.#taking.run(async () => {
+      if (typeof order.name === "string") await this.#checkName(order.name);
+      return await throughFailover(this.context, () => this.#attempt(order, order.unlessDigest));
+    });
+  }
+
+  /** Returns the listed snapshot with this id or name. @throws {KafkaError} @throws {DiskError} */
+  async find(wanted: string): Promise<Snapshot> {
+    const found = (await this.store.list()).filter(isListed).findLast(({ id, name }) =>
+      id === wanted || name === wanted
+    );
+    if (found === undefined) throw new KafkaError(ErrorCode.RESOURCE_NOT_FOUND, `there is no snapshot ${wanted}`);
+    return found;
+  }
+
+  async #checkName(name: string): Promise<void> {
+    if (!/^\w[\w.-]{0,99}$/.test(name) || isSnapshotId(name)) {
+      const rule = `a snapshot's name has up to 100 letters, digits, ".", "_" and "-", and does not look like an id`;
+      throw new KafkaError(ErrorCode.INVALID_REQUEST, rule);
+    }
+    if ((await this.store.list()).some((one) => one.name === name)) {
+      throw new KafkaError(ErrorCode.DUPLICATE_RESOURCE, `snapshot ${name} already exists`);
+    }
+  }
+
+  async #attempt({ kind, topics: patterns, name = null, progress }: SnapshotOrder, unlessDigest?: string) {
+    const { disk, clock, random, cluster, dataFolder } = this.context;
+    const selected = () => [...this.context.topics.all()].filter(({ name }) => isSelected(patterns, name));
+    // A schedule must go on when one of its topics is deleted.
+    for (const pattern of kind === "scheduled" ? [] : patterns ?? []) {
+      if (this.context.topics.get(pattern) || selected().some(({ name }) => isSelected([pattern], name))) continue;
+      throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `topic ${pattern} does not exist`);
+    }
+    const [id, nodeIds] = [snapshotIdOf(clock.wallMs(), random.uuid()), cluster.nodeIds()];
+    const request = { id, topics: patterns && [...patterns], rolls: kind !== "backup" };
+    const everywhere = (step: Step) => settleAll(nodeIds.map((nodeId) => this.#ask(nodeId, { ...request, step })));
+    progress?.("opening partitions");
+    await everywhere("prepare");
+    try {
+      const [takenMs, present] = [clock.wallMs(), selected()];
+      await everywhere("hold");
+      const released = await everywhere("release");
+      const topics = present.map(definitionOf).sort((a, b) => a.name < b.name ? -1 : 1);
+      const hash = createHash("sha256").update(exactJson([topics, versionsOf(topics, released)]));
+      const files = patterns === null ? await readClusterFiles(disk, dataFolder) : [];
+      for (const { path, bytes } of files) hash.update(path).update(bytes);
+      const digest = hash.digest("hex");
+      if (digest === unlessDigest) return await everywhere("discard").then(() => null);
+
+      progress?.("linking files");
+      await this.store.begin(id);
+      const bytes = (await everywhere("save")).reduce((sum, { bytes }) => sum + bytes, 0);
+      await writeClusterFiles(disk, this.store.folderOf(id), files);
+      const heldMs = Math.ceil(Math.max(...released.map(({ heldMs }) => heldMs)));
+      const snapshot = {
+        id,
+        name,
+        kind,
+        takenMs,
+        isOfCluster: patterns === null,
+        topics,
+        nodeIds,
+        bytes,
+        heldMs,
+        digest,
+      };
+      await this.store.commit(snapshot);
+      return snapshot;
+    } catch (error) {
+      await Promise.allSettled([everywhere("discard")]);
+      await this.store.remove(id).catch(ignoreDiskError);
+      throw error;
+    }
+  }
+
+  async #ask(nodeId: number, request: StepRequest): Promise<StepReply> {
+    const { clock, cluster, links } = this.context;
+    const limitMs = request.step === "prepare" || request.step === "save" ? VOLUME_STEP_MS : undefined;
+    const asking = nodeId === this.context.nodeId
+      ? within(clock, VOLUME_STEP_MS, this.member.step(request), null)
+      : links.call(nodeId, snapshotStepRequest, snapshotStepResponse, 0, request, limitMs);
+    const reply = await unlessHung(clock, () => !cluster.isAlive(nodeId), asking) ? await asking : null;
+    if (reply === null) throw unavailable(`broker ${nodeId} does not respond`);
+    if (reply.errorCode === ErrorCode.NONE) return reply;
+    throw new KafkaError(reply.errorCode as ErrorCode, `broker ${nodeId}: ${reply.errorMessage}`);
+  }
+}
+
+/** Returns the version of each partition and shard. @throws {KafkaError} unless each was cut exactly once */
+function versionsOf(topics: readonly TopicDefinition[], replies: readonly StepReply[]): string[] {
+  const cuts = replies.flatMap(({ cuts }) => cuts);
+  const byKey = new Map(cuts.map(({ key, version }) => [key, version]));
+  const kinds = coordinatorKinds.map((kind) => ({ ...kind, topicId: kind.name }));
+  const versions = [...topics, ...kinds].flatMap(({ name, topicId, partitionCount }) =>
+    Array.from({ length: partitionCount }, (_, index) => {
+      const version = byKey.get(`${topicId}/${index}`);
+      if (version === undefined) throw unavailable(`${name}/${index} is not being served`);
+      return version;
+    })
+  );
+  if (versions.length !== cuts.length) throw unavailable("partitions keep moving or changing");
+  return versions;
+}

@@ -1,0 +1,208 @@
+/**
+ * The snapshots on a volume. Each has one folder in every data folder that it needs, since a link cannot leave its volume.
+ *
+ *     HOME/.snapshots@kaas/<id>/snapshot.json                     written last, removed first
+ *     HOME/.snapshots@kaas/<id>/<node id>.json                    the images of the partitions that this broker led
+ *     HOME/.snapshots@kaas/<id>/__cluster/                        journals and state files, as in a data folder
+ *     ANY/.snapshots@kaas/<id>/<node id>/<topic id>-<n>.<name>    hard links to the files of those images
+ *
+ * An id is used for one attempt, and nothing in its folder is ever replaced, so writers need no fence.
+ */
+
+import * as z from "zod";
+import { type Disk, ignoreDiskError, ignoreGone } from "../../volume/disk/disk.ts";
+import type { Clock } from "../../base/clock.ts";
+import { DataFolders } from "../topics/data_folders.ts";
+import { DamagedFileError, JsonFile, unfenced } from "../../volume/disk/json_file.ts";
+import { topicDefinition } from "../topics/deleted_topics.ts";
+import type { LogImage } from "../../storage/image/log_image.ts";
+import { listIfExists } from "../../volume/disk/list_if_exists.ts";
+import { mapLimited } from "../../base/async/map_limited.ts";
+import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
+import { coordinatorKinds } from "../membership/shard_layout.ts";
+import { settleAll } from "../../base/async/settle_all.ts";
+
+/** No topic can have this name. Several file systems use `.snapshots` themselves. */
+export const SNAPSHOTS_FOLDER = ".snapshots@kaas";
+
+const snapshotSchema = z.object({
+  id: z.string(),
+  name: z.string().nullable(),
+  /** `restore`: a topic before it was restored. `clone` and `backup` exist only while that work runs. */
+  kind: z.enum(["manual", "scheduled", "restore", "clone", "backup"]),
+  /** Wall-clock ms. The snapshot has everything that was acknowledged by then. */
+  takenMs: z.number(),
+  /** Whether it has all topics, and the settings, users and ACLs. */
+  isOfCluster: z.boolean(),
+  topics: z.array(topicDefinition),
+  nodeIds: z.array(z.int()),
+  /** Of all its segments, most of which it shares. */
+  bytes: z.number(),
+  /** The longest time for which a broker held its acknowledgements. */
+  heldMs: z.number(),
+  /** Equal for two snapshots only if their contents are. */
+  digest: z.string(),
+});
+export type Snapshot = z.infer<typeof snapshotSchema>;
+
+/** A partition as its leader records it. */
+export interface SavedPartition {
+  readonly topicId: string;
+  readonly index: number;
+  /** The id of its data folder; null for the home folder. */
+  readonly folder: string | null;
+  readonly image: LogImage;
+}
+
+export interface SnapshotPartition extends SavedPartition {
+  /** The path of each file of the image is this, followed by the file's name. */
+  readonly prefix: string;
+}
+
+const partSchema = z.object({ partitions: z.custom<readonly SavedPartition[]>(Array.isArray) });
+
+/** A folder without `snapshot.json` is removed after this long. Allows for clock skew. */
+const MAX_UNFINISHED_MS = 60 * 60 * 1000;
+const READ_AT_ONCE = 8;
+
+export interface SnapshotStoreOptions {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly dataFolder: string;
+  readonly folders?: DataFolders | undefined;
+}
+
+/** Every asynchronous method throws `DiskError`. Changes are durable when they resolve. */
+export class SnapshotStore {
+  constructor(private readonly options: SnapshotStoreOptions) {}
+
+  /** Returns the path of a snapshot in a data folder, by default the home folder. */
+  folderOf(id: string, dataFolder = this.options.dataFolder): string {
+    return `${dataFolder}/${SNAPSHOTS_FOLDER}/${id}`;
+  }
+
+  /** Creates the folders into which brokers write. {@link commit} makes them durable. */
+  async begin(id: string): Promise<void> {
+    for (const { name } of coordinatorKinds) await this.options.disk.makeFolder(`${this.folderOf(id)}/${name}`);
+  }
+
+  /** Creates the folder for a broker's links in a data folder, and returns its path. */
+  async makeLinksFolder(id: string, nodeId: number, dataFolder: string): Promise<string> {
+    const folder = this.folderOf(id, dataFolder);
+    const paths = [`${dataFolder}/${SNAPSHOTS_FOLDER}`, folder, `${folder}/${nodeId}`];
+    for (const path of paths) await makeDurableFolder(this.options.disk, path);
+    return paths[2];
+  }
+
+  /** Records a broker's partitions, whose links must be durable. */
+  savePart(id: string, nodeId: number, partitions: readonly SavedPartition[]): Promise<void> {
+    return this.#partFile(id, nodeId).write(unfenced(this.options.disk), { partitions });
+  }
+
+  /** Makes a snapshot exist, once all its parts are saved. */
+  async commit(snapshot: Snapshot): Promise<void> {
+    const { disk, dataFolder } = this.options;
+    const folder = this.folderOf(snapshot.id);
+    const inner = ["__cluster", ...coordinatorKinds.map(({ name }) => name)].map((name) => `${folder}/${name}`);
+    await settleAll(
+      [dataFolder, `${dataFolder}/${SNAPSHOTS_FOLDER}`, folder, ...inner].map((one) => disk.syncFolder(one)),
+    );
+    await this.#file(snapshot.id).write(unfenced(disk), snapshot);
+  }
+
+  /** Returns the snapshots, oldest first. */
+  async list(): Promise<Snapshot[]> {
+    const ids = await this.#idsIn(this.options.dataFolder);
+    const found = await mapLimited(ids, READ_AT_ONCE, (id) => this.#file(id).read().catch(ignoreGone));
+    return found.flatMap((file) => file?.value ?? []).sort((a, b) => a.takenMs - b.takenMs);
+  }
+
+  /** Returns whether a snapshot exists. If so, whatever was read from it before was complete. */
+  async has(id: string): Promise<boolean> {
+    const entries = await this.options.disk.list(this.folderOf(id)).catch(ignoreGone) ?? [];
+    return entries.some(({ name }) => this.#file(id).paths.includes(`${this.folderOf(id)}/${name}`));
+  }
+
+  /** Returns the partitions of all its topics, or of one, by index. @throws {DamagedFileError} */
+  async partitionsOf({ id, nodeIds }: Snapshot, topicId?: string): Promise<SnapshotPartition[]> {
+    const partitions: SnapshotPartition[] = [];
+    for (const nodeId of nodeIds) {
+      const file = this.#partFile(id, nodeId);
+      const part = await file.readOrThrow();
+      if (part === null) throw new DamagedFileError(file.path, "it is missing");
+      for (const one of part.partitions.filter((one) => one.topicId === (topicId ?? one.topicId))) {
+        const dataFolder = one.folder === null ? undefined : await this.options.folders?.pathOf(one.folder);
+        partitions.push({ ...one, prefix: linkPrefix(`${this.folderOf(id, dataFolder)}/${nodeId}`, one) });
+      }
+    }
+    return partitions.sort((a, b) => a.index - b.index);
+  }
+
+  /** Removes a snapshot, finished or not. Needs no free space. {@link sweep} removes the files that are busy. */
+  async remove(id: string): Promise<void> {
+    const { disk } = this.options;
+    for (const path of this.#file(id).paths) await disk.remove(path).catch(ignoreGone);
+    await disk.syncFolder(this.folderOf(id)).catch(ignoreGone);
+    for (const path of this.#dataFolders) {
+      await disk.remove(this.folderOf(id, path), { recursive: true }).catch(ignoreDiskError);
+    }
+  }
+
+  /** Removes what interrupted attempts and removals have left. */
+  async sweep(): Promise<void> {
+    const { disk, clock, dataFolder } = this.options;
+    for (const path of this.#dataFolders) {
+      for (const id of await this.#idsIn(path)) {
+        const found = await disk.stat(this.folderOf(id, path)).catch(ignoreGone);
+        if (!found || clock.wallMs() - found.modifiedMs < MAX_UNFINISHED_MS) continue;
+        // Only a home folder that is mounted can tell that a snapshot does not exist.
+        await disk.refresh(`${dataFolder}/${SNAPSHOTS_FOLDER}`);
+        if ((await this.#file(id).read()).kind === "missing") await this.remove(id);
+      }
+    }
+  }
+
+  get #dataFolders(): readonly string[] {
+    return this.options.folders?.paths ?? [this.options.dataFolder];
+  }
+
+  async #idsIn(dataFolder: string): Promise<string[]> {
+    const entries = await listIfExists(this.options.disk, `${dataFolder}/${SNAPSHOTS_FOLDER}`);
+    return entries.map(({ name }) => name).filter(isSnapshotId);
+  }
+
+  #file(id: string): JsonFile<Snapshot> {
+    const options = { hasCopy: true, hasInt64: true };
+    return new JsonFile(this.options.disk, `${this.folderOf(id)}/snapshot.json`, snapshotSchema.parse, options);
+  }
+
+  #partFile(id: string, nodeId: number) {
+    return new JsonFile(this.options.disk, `${this.folderOf(id)}/${nodeId}.json`, partSchema.parse, {
+      isCompact: true,
+    });
+  }
+}
+
+/** Returns an id such as `20260131-120000-1a2b3c`, with the time in UTC. */
+export function snapshotIdOf(wallMs: number, uuid: string): string {
+  return `${new Date(wallMs).toISOString().slice(0, 19).replace(/[-:]/g, "").replace("T", "-")}-${uuid.slice(0, 6)}`;
+}
+
+export function isSnapshotId(text: string): boolean {
+  return /^\d{8}-\d{6}-[0-9a-f]{6}$/.test(text);
+}
+
+/** See {@link SnapshotPartition.prefix}. */
+export function linkPrefix(linksFolder: string, { topicId, index }: Pick<SavedPartition, "topicId" | "index">): string {
+  return `${linksFolder}/${topicId}-${index}.`;
+}
+
+/** Returns whether a snapshot is shown to people, and can be cloned. */
+export function isListed({ kind }: Snapshot): boolean {
+  return kind !== "clone" && kind !== "backup";
+}
+
+/** Returns whether a topic is among these names and `prefix*` patterns. Null selects all. */
+export function isSelected(patterns: readonly string[] | null, topic: string): boolean {
+  return patterns?.some((one) => one.endsWith("*") ? topic.startsWith(one.slice(0, -1)) : topic === one) ?? true;
+}

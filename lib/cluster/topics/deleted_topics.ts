@@ -1,0 +1,129 @@
+/**
+ * What lets a deleted topic come back. A folder in `DATA/.deleted/` is kept while it has a recent deletion record.
+ *
+ *     <topic>-<topic id>/.deletion.json               the topic, and when it was deleted
+ *     <topic>-<topic id>/.offsets-<shard>-<epoch>.json   its groups' offsets, saved before a coordinator drops them
+ *
+ * The record is durably removed before any other file, so a folder that has its record is complete.
+ */
+
+import * as z from "zod";
+import { type Disk, ignoreGone } from "../../volume/disk/disk.ts";
+import type { Clock } from "../../base/clock.ts";
+import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
+import { DELETED_FOLDER } from "../../volume/state/change_lock.ts";
+import { MAX_NAME_BYTES } from "../../volume/disk/atomic_replace.ts";
+import { listIfExists } from "../../volume/disk/list_if_exists.ts";
+import { mapLimited } from "../../base/async/map_limited.ts";
+import type { Int64 } from "../../base/int64.ts";
+
+/** All that a topic is, apart from its records. `config` has the overrides in their JSON form. */
+export const topicDefinition = z.object({
+  name: z.string(),
+  topicId: z.string(),
+  partitionCount: z.int().positive(),
+  replicationFactor: z.int().positive(),
+  config: z.record(z.string(), z.unknown()),
+});
+export type TopicDefinition = z.infer<typeof topicDefinition>;
+
+const deletion = topicDefinition.extend({ deletedMs: z.number() });
+export type DeletedTopic = z.infer<typeof deletion>;
+
+/** A group's committed offset in a partition of some topic. */
+export interface GroupOffset {
+  readonly groupId: string;
+  readonly partition: number;
+  readonly offset: Int64;
+  readonly metadata: string;
+}
+
+type TopicIdentity = Pick<TopicDefinition, "name" | "topicId">;
+
+const savedOffsets = z.object({ offsets: z.custom<readonly GroupOffset[]>(Array.isArray) });
+const READ_AT_ONCE = 16;
+
+export interface DeletedTopicsOptions {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly dataFolder: string;
+  /** Returns how long deleted topics are kept. Default: not at all. */
+  retentionMs?(): number;
+}
+
+/** Every asynchronous method throws `DiskError`. Changes are durable when they resolve. */
+export class DeletedTopics {
+  constructor(private readonly options: DeletedTopicsOptions) {}
+
+  get retentionMs(): number {
+    return this.options.retentionMs?.() ?? 0;
+  }
+
+  folderOf(topic: TopicIdentity): string {
+    return `${this.options.dataFolder}/${DELETED_FOLDER}/${asideName(topic)}`;
+  }
+
+  /** Writes the record into the folder of a topic that is about to be deleted. */
+  record(folder: string, topic: TopicDefinition): Promise<void> {
+    const { disk, clock } = this.options;
+    return this.#recordIn(folder).write(unfenced(disk), { ...topic, deletedMs: clock.wallMs() });
+  }
+
+  /** Returns whether a folder is still to be kept. A person can save the files of a folder whose record is damaged. */
+  async isKept(folder: string): Promise<boolean> {
+    const { disk, clock } = this.options;
+    if (this.retentionMs === 0) return false;
+    const file = this.#recordIn(folder);
+    await disk.refresh(folder).catch(ignoreGone);
+    const { kind, value } = await file.read();
+    return kind !== "missing" &&
+      clock.wallMs() - (value?.deletedMs ?? (await disk.stat(file.path)).modifiedMs) < this.retentionMs;
+  }
+
+  /** Makes the deletion of the topic in `folder` final. */
+  async forget(folder: string): Promise<void> {
+    const { disk } = this.options;
+    await disk.remove(this.#recordIn(folder).path).then(() => disk.syncFolder(folder)).catch(ignoreGone);
+  }
+
+  /** Returns the topics that have a record, oldest first. Their time may be up. */
+  async list(): Promise<DeletedTopic[]> {
+    const folder = `${this.options.dataFolder}/${DELETED_FOLDER}`;
+    const entries = (await listIfExists(this.options.disk, folder)).filter(({ isFolder }) => isFolder);
+    const read = (name: string) => this.#recordIn(`${folder}/${name}`).read().catch(ignoreGone);
+    const records = await mapLimited(entries, READ_AT_ONCE, ({ name }) => read(name));
+    return records.flatMap((record) => record?.value ?? []).sort((a, b) => a.deletedMs - b.deletedMs);
+  }
+
+  /** @param owner the shard and epoch of the coordinator */
+  async saveOffsets(topic: TopicIdentity, owner: string, offsets: readonly GroupOffset[]): Promise<void> {
+    if (offsets.length === 0 || this.retentionMs === 0) return;
+    const { disk, dataFolder } = this.options;
+    await disk.refresh(`${dataFolder}/${DELETED_FOLDER}`);
+    await this.#offsetsFile(topic, `.offsets-${owner}.json`).write(unfenced(disk), { offsets }).catch(ignoreGone);
+  }
+
+  /** @throws {DamagedFileError} */
+  async offsetsOf(topic: TopicIdentity): Promise<GroupOffset[]> {
+    const files = (await this.options.disk.list(this.folderOf(topic))).filter(({ name }) =>
+      name.startsWith(".offsets-")
+    );
+    const saved = await mapLimited(files, READ_AT_ONCE, ({ name }) => this.#offsetsFile(topic, name).readOrThrow());
+    return saved.flatMap((file) => file?.offsets ?? []);
+  }
+
+  #recordIn(folder: string): JsonFile<DeletedTopic> {
+    return new JsonFile(this.options.disk, `${folder}/.deletion.json`, deletion.parse, { hasInt64: true });
+  }
+
+  #offsetsFile(topic: TopicIdentity, name: string) {
+    const options = { hasInt64: true, isCompact: true };
+    return new JsonFile(this.options.disk, `${this.folderOf(topic)}/${name}`, savedOffsets.parse, options);
+  }
+}
+
+/** Returns a topic's folder name in `.deleted`: as much of its name as fits, plus its id. */
+export function asideName({ name, topicId }: TopicIdentity): string {
+  // A leading dot could make the name look like that of a staging folder.
+  return `${name.replace(/^\./, "_").slice(0, MAX_NAME_BYTES - 1 - topicId.length)}-${topicId}`;
+}

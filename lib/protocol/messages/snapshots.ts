@@ -1,0 +1,131 @@
+/** The APIs of kaas for snapshots and deleted topics. Times are in ms since 1970. */
+
+import {
+  array,
+  bool,
+  bytes,
+  float64,
+  int16,
+  int32,
+  int64,
+  int64Exact,
+  message,
+  type Shape,
+  string,
+  struct,
+  uuid,
+  ZERO_UUID,
+} from "../schema.ts";
+
+function request<S extends Shape>(apiKey: number, name: string, shape: S) {
+  return message({ name: `${name}Request`, apiKey, type: "request", versions: "0", flexible: "0+" }, shape);
+}
+
+function response<S extends Shape>(apiKey: number, name: string, shape: S) {
+  const outcome = { errorCode: int16().default(0), errorMessage: string().nullable().default(null) };
+  return message({ name: `${name}Response`, apiKey, type: "response", versions: "0", flexible: "0+" }, {
+    ...outcome,
+    ...shape,
+  });
+}
+
+/** Long work goes on after its response. The client chooses the id, so a repeated request starts nothing. */
+const job = { jobId: uuid() };
+
+/** Waits briefly for the end of a job of the same principal on this broker. The error is the job's. */
+export const describeJobRequest = request(910, "DescribeJob", job);
+export const describeJobResponse = response(910, "DescribeJob", {
+  progress: string(),
+  /** JSON; null while the job runs. */
+  result: bytes().nullable(),
+});
+
+export const listSnapshotsRequest = request(911, "ListSnapshots", {});
+export const listSnapshotsResponse = response(911, "ListSnapshots", {
+  /** Oldest first. */
+  snapshots: array(struct({
+    id: string(),
+    name: string().nullable(),
+    kind: string(),
+    takenMs: int64(),
+    isOfCluster: bool(),
+    topics: array(string()),
+    bytes: int64(),
+  })),
+});
+
+export const createSnapshotRequest = request(912, "CreateSnapshot", {
+  ...job,
+  name: string().nullable(),
+  /** Names and `prefix*` patterns; null for the whole cluster. */
+  topics: array(string()).nullable(),
+});
+export const createSnapshotResponse = response(912, "CreateSnapshot", {});
+
+/** `snapshot` is an id or a name. */
+export const deleteSnapshotRequest = request(913, "DeleteSnapshot", { ...job, snapshot: string() });
+export const deleteSnapshotResponse = response(913, "DeleteSnapshot", {});
+
+export const listDeletedTopicsRequest = request(914, "ListDeletedTopics", {});
+export const listDeletedTopicsResponse = response(914, "ListDeletedTopics", {
+  /** Oldest first. */
+  topics: array(
+    struct({ name: string(), topicId: uuid(), partitionCount: int32(), deletedMs: int64(), expiresMs: int64() }),
+  ),
+});
+
+/** Without an id, the request means every deleted topic of that name. */
+const deletedTopic = { topic: string(), topicId: uuid().default(ZERO_UUID) };
+
+export const purgeTopicRequest = request(915, "PurgeTopic", { ...job, ...deletedTopic });
+export const purgeTopicResponse = response(915, "PurgeTopic", {});
+
+export const undeleteTopicRequest = request(916, "UndeleteTopic", {
+  ...job,
+  ...deletedTopic,
+  newName: string(),
+  /** Whether a topic that has the new name is deleted. */
+  replaces: bool().default(false),
+});
+export const undeleteTopicResponse = response(916, "UndeleteTopic", {});
+
+/** A clone that has the name of its source replaces it: that is a restore. */
+export const cloneTopicRequest = request(917, "CloneTopic", {
+  ...job,
+  topic: string(),
+  newName: string(),
+  /** An id or a name. By default the first snapshot after `timeMs`, or else the topic itself. */
+  snapshot: string().nullable().default(null),
+  /** -1 for all records. */
+  timeMs: int64().default(-1),
+  /** The groups whose offsets are copied. A restore takes all. */
+  groups: array(string()),
+  validateOnly: bool().default(false),
+});
+export const cloneTopicResponse = response(917, "CloneTopic", {});
+
+/** Between brokers; see `lib/broker/snapshots/snapshot_member.ts`. */
+export const snapshotStepRequest = request(918, "SnapshotStep", {
+  step: string(),
+  id: string(),
+  topics: array(string()).nullable(),
+  rolls: bool(),
+});
+export const snapshotStepResponse = response(918, "SnapshotStep", {
+  /** The partitions and shards that were cut. */
+  cuts: array(struct({ key: string(), version: string() })),
+  heldMs: float64(),
+  bytes: int64(),
+});
+
+/** Between brokers: commits offsets of one shard's groups for a topic that comes back, unless they have some. */
+export const restoreOffsetsRequest = request(919, "RestoreOffsets", {
+  shard: int32(),
+  topic: string(),
+  topicId: uuid(),
+  offsets: array(struct({ groupId: string(), partition: int32(), offset: int64Exact(), metadata: string() })),
+});
+export const restoreOffsetsResponse = response(919, "RestoreOffsets", {
+  /** The shard's groups that have members, and offsets for a topic of that name. */
+  activeGroups: array(string()),
+});

@@ -1,0 +1,93 @@
+/** The end of a log at one moment. Appends go on, but no segment is removed or replaced until the cut is disposed of. */
+
+import { LogState } from "../log/log_state.ts";
+import { LogSync } from "../log/log_sync.ts";
+import { isIndexName, type LogImage, type SegmentImage } from "./log_image.ts";
+import { Segment, SMALL_SEGMENT_BYTES } from "../segment/segment.ts";
+import { ErrorCode } from "../../base/errors.ts";
+import { DiskError, isGone } from "../../volume/disk/disk.ts";
+import { CLEANER_CHECKPOINT_NAME, segmentStem } from "../../partition_state.ts";
+import { readCleanerCheckpoint } from "../compaction/cleaner_checkpoint.ts";
+
+/** An active segment up to this size is left to grow, so that hourly snapshots do not make hourly segments. */
+export const MAX_GROWING_BYTES = 1024 * 1024;
+
+interface CutParts {
+  readonly state: LogState;
+  readonly sync: LogSync;
+  /** Serializes `run` with the operations that remove or replace segments. */
+  exclusively(run: () => Promise<void>): Promise<void>;
+  flush(): Promise<ErrorCode>;
+}
+
+/** Gives a file of the log a name that outlasts retention and compaction. */
+type KeepFile = (name: string) => Promise<void>;
+
+export class LogCut implements Disposable {
+  /** Equal for two cuts of a partition only if their images are. */
+  readonly version: string;
+  readonly #end: Pick<LogImage, "epoch" | "logEndOffset" | "producers" | "undecided">;
+  readonly #active: Segment;
+  readonly #activeBytes: number;
+  readonly #pinned = Promise.withResolvers<void>();
+  readonly #disposed = Promise.withResolvers<void>();
+
+  constructor(private readonly parts: CutParts) {
+    const { leaderEpoch: epoch, logStartOffset, logEndOffset, segmentChanges, producers, active } = parts.state;
+    this.version = `${epoch} ${logStartOffset} ${logEndOffset} ${segmentChanges}`;
+    this.#end = {
+      epoch,
+      logEndOffset,
+      producers: Array.from(
+        producers.entries(),
+        (one) => ({ ...one, window: one.window.map((batch) => ({ ...batch })) }),
+      ),
+      undecided: [...producers.undecided],
+    };
+    this.#active = active;
+    this.#activeBytes = active.sizeBytes;
+    void parts.exclusively(() => {
+      this.#pinned.resolve();
+      return this.#disposed.promise;
+    });
+  }
+
+  /** Makes the log durable up to the cut, and calls `keep` for each file of the image. @throws {DiskError} */
+  async image(keep: KeepFile): Promise<LogImage> {
+    const { state, state: { disk, fence, folder }, sync, flush } = this.parts;
+    await this.#pinned.promise;
+    if (await flush() !== ErrorCode.NONE) throw new DiskError("io", "sync", folder);
+    const { logEndOffset } = this.#end;
+    const logStartOffset = Math.min(state.logStartOffset, logEndOffset);
+    const live = state.segments.filter((one) => one.baseOffset < logEndOffset && one.endOffset > logStartOffset);
+    await sync.exclusively(async () => {
+      for (const segment of live) if (segment.abortedChanged) await segment.saveAborted(fence);
+    });
+    const names = (await disk.list(folder)).map(({ name }) => name).filter((name) => !name.includes(".cut-"));
+    const byStem = Map.groupBy(names, (name) => name.split(".")[0]);
+    const segments: SegmentImage[] = [];
+    for (const one of live) {
+      segments.push(await this.#imageOf(one, byStem.get(segmentStem(one.epoch, one.baseOffset)) ?? [], keep));
+    }
+    const cleaner = names.includes(CLEANER_CHECKPOINT_NAME) ? await readCleanerCheckpoint(disk, folder) : null;
+    // A successor may have changed what the names mean.
+    await fence.check();
+    if (state.phase === "closed") throw new DiskError("closed", "list", folder);
+    return { ...this.#end, logStartOffset, segments, cleaner: cleaner?.value ?? null };
+  }
+
+  async #imageOf(segment: Segment, names: readonly string[], keep: KeepFile): Promise<SegmentImage> {
+    const { epoch, baseOffset, isDamaged, mayHaveAborted } = segment;
+    const isGrowing = segment === this.#active;
+    const bytes = isGrowing ? this.#activeBytes : segment.sizeBytes;
+    if (names.every((name) => name.endsWith("index"))) throw new DiskError("not-found", "link", segment.logPath);
+    const files = isGrowing || bytes <= SMALL_SEGMENT_BYTES ? names.filter((name) => !isIndexName(name)) : names;
+    // An index may be replaced between the lookup of its name and the link.
+    for (const name of files) await keep(name).catch((error) => isGone(error) ? keep(name) : Promise.reject(error));
+    return { epoch, baseOffset, bytes, isGrowing, isDamaged, mayHaveAborted, files };
+  }
+
+  [Symbol.dispose](): void {
+    this.#disposed.resolve();
+  }
+}

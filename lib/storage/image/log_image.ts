@@ -1,0 +1,122 @@
+/**
+ * An image describes a log up to an offset, as JSON. Together with the files that it names, which never change below that
+ * offset, it is all that a copy of the log needs.
+ */
+
+import type { Disk } from "../../volume/disk/disk.ts";
+import { type SegmentName, segmentStem } from "../../partition_state.ts";
+import type { ProducerEntry, UndecidedRange } from "../side_files/producer_state.ts";
+import { type CleanerCheckpoint, cleanerCheckpointFile } from "../compaction/cleaner_checkpoint.ts";
+import { buildEndTransactionMarker } from "../../protocol/records/control.ts";
+import { nextOffset, setBaseOffset, setLeaderEpoch } from "../../protocol/records/batch.ts";
+import { concatenate } from "../../protocol/records/concatenate.ts";
+import { manifestFile } from "../side_files/manifest.ts";
+import { snapshotFile } from "../side_files/producer_snapshot.ts";
+import { checkpointFile } from "../side_files/recovery_checkpoint.ts";
+import { writeSynced } from "../../volume/disk/atomic_replace.ts";
+import { settleAll } from "../../base/async/settle_all.ts";
+import { copyFile, linkOrCopy } from "../../volume/disk/copy_file.ts";
+
+export interface SegmentImage extends SegmentName {
+  /** The valid bytes of its records. */
+  readonly bytes: number;
+  /** Whether its leader may have appended more bytes since. */
+  readonly isGrowing: boolean;
+  readonly isDamaged: boolean;
+  readonly mayHaveAborted: boolean;
+  /** The names of its files. */
+  readonly files: readonly string[];
+}
+
+export interface LogImage {
+  /** The leader epoch. No segment has a higher one. */
+  readonly epoch: number;
+  readonly logStartOffset: number;
+  readonly logEndOffset: number;
+  readonly segments: readonly SegmentImage[];
+  /** The producer state at `logEndOffset`. */
+  readonly producers: readonly ProducerEntry[];
+  readonly undecided: readonly UndecidedRange[];
+  readonly cleaner: CleanerCheckpoint | null;
+}
+
+/** Creates a file of a segment at `path`, with durable content. */
+export type PlaceFile = (segment: SegmentImage, name: string, path: string) => Promise<void>;
+
+/** How a log ends that no transaction coordinator knows. Its producers are forgotten. */
+export interface Detachment {
+  /** The producers whose open transactions commit. All others abort. */
+  readonly committing: { has(producerId: number): boolean };
+  /** The timestamp of the markers. */
+  readonly nowMs: number;
+  /** A batch without a producer that begins at the image's end. */
+  readonly lastBatch?: Uint8Array | undefined;
+}
+
+/**
+ * Fills an empty folder that no broker serves yet; durable when it resolves. A last segment of the folder's own ends the
+ * shared segments, so no leader writes to those.
+ * @throws {DiskError}
+ */
+export async function writeLog(
+  disk: Disk,
+  folder: string,
+  image: LogImage,
+  { place, detachment }: { readonly place: PlaceFile; readonly detachment?: Detachment | undefined },
+): Promise<void> {
+  const { segments, logStartOffset, logEndOffset, undecided, cleaner } = image;
+  const epoch = image.epoch + 1;
+  for (const segment of segments) {
+    await settleAll(segment.files.map((name) => place(segment, name, `${folder}/${name}`)));
+  }
+  const producers = detachment ? image.producers.filter(isInTransaction) : image.producers;
+  const batches = detachment ? closingBatches(producers, detachment) : [];
+  let highWatermark = logEndOffset;
+  for (const batch of batches) {
+    setBaseOffset(batch, 0, highWatermark);
+    setLeaderEpoch(batch, 0, epoch);
+    highWatermark = nextOffset(batch);
+  }
+  const abortedIn = segments.filter(({ mayHaveAborted }) => mayHaveAborted).map(({ baseOffset }) => baseOffset);
+  const files = [
+    { path: `${folder}/${logNameOf({ epoch, baseOffset: logEndOffset })}`, bytes: concatenate(batches) },
+    manifestFile(folder, { epoch, highWatermark, logStartOffset, others: {} }),
+    snapshotFile(folder, { entries: () => producers, undecided }, { offset: logEndOffset, abortedIn }),
+    checkpointFile(folder, {
+      ...{ segmentBase: logEndOffset, position: 0, highWatermark: logEndOffset, leaderEpoch: epoch, logStartOffset },
+      sealedSizes: new Map(segments.map((segment) => [logNameOf(segment), segment.bytes])),
+      damaged: segments.filter(({ isDamaged }) => isDamaged).map(logNameOf),
+    }),
+    ...cleaner ? [cleanerCheckpointFile(folder, cleaner)] : [],
+  ];
+  await settleAll(files.map((file) => writeSynced(disk, file.path, file)));
+  await disk.syncFolder(folder);
+}
+
+/** Shares the files whose paths are `prefix` plus their names. A growing segment is copied instead. */
+export function sharing(disk: Disk, prefix: string): PlaceFile {
+  return (segment, name, path) =>
+    segment.isGrowing && name === logNameOf(segment)
+      ? copyFile(disk, prefix + name, path, { end: segment.bytes })
+      : linkOrCopy(disk, prefix + name, path);
+}
+
+export function isInTransaction({ transactionFirstOffset }: ProducerEntry): boolean {
+  return transactionFirstOffset !== -1;
+}
+
+/** Returns whether a file is an offset index or a time index, which a reader rebuilds from the segment alone. */
+export function isIndexName(name: string): boolean {
+  return /\.(time)?index$/.test(name);
+}
+
+function closingBatches(open: readonly ProducerEntry[], { committing, nowMs, lastBatch }: Detachment): Uint8Array[] {
+  const markers = open.map((producer) =>
+    buildEndTransactionMarker({ ...producer, result: committing.has(producer.producerId) ? "commit" : "abort" }, nowMs)
+  );
+  return lastBatch ? [lastBatch, ...markers] : markers;
+}
+
+function logNameOf({ epoch, baseOffset }: SegmentName): string {
+  return `${segmentStem(epoch, baseOffset)}.log`;
+}

@@ -1,0 +1,51 @@
+/** Copies files piece by piece. */
+
+import { type Disk, DiskError, type FileHandle } from "./disk.ts";
+
+const PIECE_BYTES = 1 << 20;
+
+/** The bytes `[start, end)` of a file; by default all. `onPiece` may throttle. */
+export interface CopiedRange {
+  readonly start?: number;
+  readonly end?: number;
+  onPiece?(bytes: number): Promise<void>;
+}
+
+/** Creates the file `path` from `source`, and syncs its content, but not its name. @throws {DiskError} */
+export async function copyInto(
+  disk: Disk,
+  source: Pick<FileHandle, "read">,
+  path: string,
+  { start = 0, end = Infinity, onPiece }: CopiedRange,
+): Promise<void> {
+  const piece = new Uint8Array(Math.min(PIECE_BYTES, end - start));
+  const target = await disk.open(path, "create");
+  try {
+    for (let at = start; at < end;) {
+      const length = await source.read(at, piece.subarray(0, end - at));
+      if (length === 0) break;
+      await target.write(at - start, piece.subarray(0, length));
+      at += length;
+      await onPiece?.(length);
+    }
+    await target.sync();
+  } finally {
+    await target.close();
+  }
+}
+
+/** Like {@link copyInto}, from a path. */
+export async function copyFile(disk: Disk, from: string, to: string, range: CopiedRange = {}): Promise<void> {
+  const source = await disk.open(from, "read");
+  await copyInto(disk, source, to, range).finally(() => source.close());
+}
+
+/** Links a file, or copies it if the volume has no hard links, or no more for this file. @throws {DiskError} */
+export function linkOrCopy(disk: Disk, from: string, to: string): Promise<void> {
+  return disk.link(from, to).catch((error) => {
+    if (error instanceof DiskError && (error.kind === "permission" || error.kind === "io")) {
+      return copyFile(disk, from, to);
+    }
+    throw error;
+  });
+}
