@@ -13,7 +13,9 @@ const SHOWN_TOPICS = 10;
 export function freeSpaceCommand(context: CommandContext) {
   const { terminal, confirm } = context;
   return new Command("free-space")
-    .description("Make room in a data folder that is too full for brokers to start.")
+    .description(
+      "Make room in a data folder that is too full for brokers to start. Purges deleted topics and scheduled snapshots.",
+    )
     .option("--data <DIR>", "data folder (default: ./data; environment: KAAS_DATA)")
     .option("--delete-topic <NAME>", "also delete this topic, with all its records")
     .option("--yes", "do not ask for confirmation")
@@ -38,6 +40,9 @@ export function freeSpaceCommand(context: CommandContext) {
         await volume.freeSpare();
         if (doomed !== undefined) await volume.deleteTopic(doomed);
         terminal.out(`${sizeText((await state.disk.space(data)).freeBytes)} are free in ${data}.\n`);
+        for (const { id } of await volume.snapshots.list()) {
+          terminal.out(`A snapshot may hold space until you remove its folder: ${volume.snapshots.folderOf(id)}\n`);
+        }
         const largest = topics.filter((topic) => topic !== doomed).slice(0, SHOWN_TOPICS);
         if (largest.length > 0) {
           terminal.out("For more, repeat this command with --delete-topic. The largest topics:\n");

@@ -6,6 +6,7 @@ import { FolderTopicStore, type StoredTopic } from "../cluster/topics/topic_stor
 import { parseSegmentFileName } from "../partition_state.ts";
 import { Ballast } from "../volume/isolation/ballast.ts";
 import type { StateOptions } from "../volume/state/state_file.ts";
+import { SnapshotStore } from "../cluster/snapshots/snapshot_store.ts";
 
 /** A topic, and its segment files in the first data folder. */
 export interface TopicUsage extends StoredTopic {
@@ -15,18 +16,27 @@ export interface TopicUsage extends StoredTopic {
 
 /** Every method throws `DiskError`. */
 export class FullVolume {
-  private constructor(private readonly state: StateOptions, private readonly store: FolderTopicStore) {}
+  private constructor(
+    private readonly state: StateOptions,
+    private readonly store: FolderTopicStore,
+    readonly snapshots: SnapshotStore,
+  ) {}
 
   static async open(state: StateOptions, random: Random): Promise<FullVolume> {
     const folders = await DataFolders.known(state.disk, state.dataFolder, state.logger);
-    return new FullVolume(state, new FolderTopicStore({ ...state, random, folders }));
+    return new FullVolume(
+      state,
+      new FolderTopicStore({ ...state, random, folders }),
+      new SnapshotStore({ ...state, folders }),
+    );
   }
 
-  /** Frees all ballasts, and the files of deleted topics. Loses nothing. */
+  /** Frees what gives way on a full volume: ballasts, deleted topics, and the snapshots that nobody has asked for. */
   async freeSpare(): Promise<void> {
     const next = () => Ballast.any(this.state.disk, this.state.dataFolder);
     for (let ballast = await next(); ballast !== undefined; ballast = await next()) await ballast.release();
     await this.store.sweep();
+    for (const { id, kind } of await this.snapshots.list()) if (kind !== "manual") await this.snapshots.remove(id);
   }
 
   /** Returns the topics, the largest first. */

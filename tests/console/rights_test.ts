@@ -74,7 +74,7 @@ async function fewRights(tab: Tab, broker: Served) {
     ...{ release: false, user: "admin", password: "mine", kind: "topic", name: "orders", setting: "retention.ms" },
   };
   const names = "topic message produce deleteTopic settings alterSetting group deleteGroup users acls setPassword";
-  for (const name of `${names} drain cancelDrain rebalance planRebalance`.split(" ")) {
+  for (const name of `${names} snapshots drain cancelDrain rebalance planRebalance`.split(" ")) {
     assert.match((await broker.call(name, input, alice)).body?.error, /authoriz|may not/i, name);
   }
   assert.match((await broker.search({ topic: "salaries" }, alice)).error!, /do not have the right/);

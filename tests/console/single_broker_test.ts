@@ -46,6 +46,24 @@ browserTest("The console of a single broker", async (tab, t) => {
     assert.deepEqual(messages.map(({ value }) => value?.text), ["after", "after"]);
   });
 
+  await t.step("snapshots and deleted topics", async () => {
+    await broker.admin("topics create invoices");
+    await broker.write("invoices", [{ value: "paid" }]);
+    await tab.go("Snapshots");
+    await tab.act("Create snapshot", { Name: "before-upgrade" });
+    await broker.admin("topics delete invoices --yes");
+    await tab.act("Clone from before-upgrade", { Topic: "invoices", "New name": "copy" });
+    await tab.sees(/^invoices/, "tr");
+    await tab.inspect("snapshots");
+    await tab.act("Undelete invoices", { Name: "back" });
+    await tab.act("Delete before-upgrade");
+    await tab.sees("No snapshots");
+    for (const topic of ["copy", "back"]) {
+      assert.equal((await broker.search({ topic })).messages[0].value?.text, "paid");
+    }
+    await broker.admin("topics delete copy back --yes");
+  });
+
   await t.step("stays small with 10,000 partitions", async () => {
     const isSmall = async () => assert.ok(await tab.page.locator("*").count() < 1000);
     const names = Array.from({ length: 10 }, (_, at) => `sensors-${at}`);

@@ -71,7 +71,7 @@ export async function onlyLeadersHoldFiles(cluster: LabCluster): Promise<void> {
   }
   const hiddenFiles = () => server.sh(`find ${DATA} -name '.nfs*' || true`);
   await becomes(hiddenFiles, "");
-  for (const topic of Object.keys(policies)) await deleteTopic(brokers[0], topic);
+  for (const topic of Object.keys(policies)) await admin(brokers[0], `topics delete ${topic} --purge --yes`);
   await becomes(() => server.sh(`ls -A ${DATA}/.deleted`), "");
   await becomes(hiddenFiles, "");
 }
@@ -119,6 +119,33 @@ export async function recreatedTopicsAgree(cluster: LabCluster): Promise<void> {
     }));
     await deleteTopic(deleter, "again");
   }
+}
+
+export async function topicsComeBack(cluster: LabCluster): Promise<void> {
+  const { brokers } = cluster;
+  const patiently = (command: string) => admin(brokers[0], `${command} --timeout=${PATIENCE_MS / 1000}`);
+  const onEach = <T>(run: (partition: number) => Promise<T>) =>
+    Promise.all(brokers.map((_, partition) => run(partition)));
+  const has = (topic: string, ...values: string[]) =>
+    onEach(async (partition) =>
+      assert.deepEqual(new Set((await cluster.readAll(topic, partition)).map(([, value]) => value)), new Set(values))
+    );
+  await cluster.createTopic("kept", brokers.length);
+  await onEach((partition) => cluster.produce("kept", partition, "before"));
+  await patiently("groups reset-offsets readers --topic kept --to-offset 1 --execute");
+  await patiently("snapshots create first");
+  await onEach((partition) => cluster.produce("kept", partition, "after"));
+  await deleteTopic(await cluster.plainBroker(), "kept");
+  await patiently("topics undelete kept");
+  await has("kept", "before", "after");
+  assert.match(await patiently("groups describe readers"), /kept +0 +1 /);
+  await patiently("topics restore kept --snapshot first --execute");
+  await onEach((partition) => cluster.produce("kept", partition, "restored"));
+  await patiently(`topics clone kept copy --to-datetime now`);
+  await patiently("topics delete kept --purge --yes");
+  await patiently("snapshots delete first --yes");
+  await has("copy", "before", "restored");
+  await patiently("topics delete copy --purge --yes");
 }
 
 export async function changesReachAllBrokers(cluster: LabCluster): Promise<void> {

@@ -14,6 +14,7 @@ import {
   noDelegationIsKept,
   onlyLeadersHoldFiles,
   recreatedTopicsAgree,
+  topicsComeBack,
 } from "./healthy_cases.ts";
 import { exitsWithoutVolume, survivesFullExport, survivesLossOf, survivesServerReboots } from "./failure_cases.ts";
 
@@ -38,6 +39,7 @@ const everyMount: Cases = {
   "only leaders hold files open, and no .nfsXXXX file stays": onlyLeadersHoldFiles,
   "all brokers agree on a topic that is recreated thirty times": recreatedTopicsAgree,
   "settings, ACLs and users reach all brokers": changesReachAllBrokers,
+  "topics come back from their deletion and from snapshots": topicsComeBack,
   "a leader loses power": async (cluster) => survivesLossOf(cluster, await cluster.plainBroker(), "off"),
   "the controller loses power": async (cluster) => survivesLossOf(cluster, await cluster.controller(), "off"),
   "a leader is cut off": async (cluster) => survivesLossOf(cluster, await cluster.plainBroker(), "cut"),

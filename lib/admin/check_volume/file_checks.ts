@@ -86,6 +86,28 @@ function joined(a: Uint8Array, b: Uint8Array): Uint8Array<ArrayBuffer> {
   return whole;
 }
 
+/** Checks that a file can have a second name, which outlasts the first. */
+export const linksCheck: Check = {
+  name: "hard-links",
+  meaning: "Snapshots, clones and backups would fail, and undeleting a topic would copy it.",
+  share: 0,
+  async run({ own: { disk, folder } }) {
+    await writeNew(disk, `${folder}/first`, new Uint8Array(1));
+    try {
+      await disk.link(`${folder}/first`, `${folder}/second`);
+    } catch (error) {
+      if (isKind(error, "permission", "io")) {
+        return { verdict: "warn", finding: "none: no snapshots, clones or backups" };
+      }
+      throw error;
+    }
+    await disk.remove(`${folder}/first`);
+    return (await disk.readFile(`${folder}/second`)).length === 1
+      ? { verdict: "pass", finding: "a file's second name outlasts its first" }
+      : { verdict: "fail", finding: "a file loses its content with its first name" };
+  },
+};
+
 /** Checks long names, names that differ only in case, and names that end in a dot. */
 export const namesCheck: Check = {
   name: "file-names",

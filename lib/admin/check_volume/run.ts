@@ -16,7 +16,7 @@ import {
   type View,
 } from "./check.ts";
 import { exclusiveCheck } from "./exclusive_check.ts";
-import { appendCheck, namesCheck, syncCheck } from "./file_checks.ts";
+import { appendCheck, linksCheck, namesCheck, syncCheck } from "./file_checks.ts";
 import { failedLatency, type Latency, measure, type Measurement, measurements } from "./latency.ts";
 import { deletionCheck, lockCheck, replacementCheck, roomCheck } from "./machine_checks.ts";
 import { renameCheck } from "./rename_check.ts";
@@ -99,7 +99,7 @@ export async function checkVolume(options: VolumeCheckOptions): Promise<VolumeRe
   const checks = [
     ...[waitsCheck, renameCheck, exclusiveCheck, syncCheck, closeToOpenCheck, renamedCheck, listingCheck],
     ...[topListingCheck(options, second ?? options, base), renamedFolderCheck, removedFolderCheck],
-    ...[appendCheck, deletionCheck, replacementCheck, namesCheck, lockCheck(options.probeLocks), roomCheck],
+    ...[appendCheck, deletionCheck, replacementCheck, linksCheck, namesCheck, lockCheck(options.probeLocks), roomCheck],
   ];
   signal.throwIfAborted();
   try {

@@ -23,6 +23,8 @@ export interface Queries {
   planReset(input: { group: string; topics: string[]; to: ResetTarget; value: number }): Reset[];
   transactions(input: Nothing): Transaction[];
   hangingTransactions(input: { olderThanMs: number }): HangingTransaction[];
+  deletedTopics(input: Nothing): DeletedTopic[];
+  snapshots(input: Nothing): Snapshot[];
   users(input: Nothing): User[];
   /** Null if the brokers have no authorizer. */
   acls(input: Nothing): Acl[] | null;
@@ -37,6 +39,11 @@ export interface Changes {
   createTopic: { topic: string; partitions: number; settings: Record<string, string> };
   addPartitions: { topic: string; partitions: number };
   deleteTopic: { topic: string };
+  undeleteTopic: { topic: string; topicId: string; newName: string };
+  purgeTopic: { topic: string; topicId: string };
+  createSnapshot: { name: string | null; topics: string[] | null };
+  deleteSnapshot: { snapshot: string };
+  cloneTopic: { snapshot: string; topic: string; newName: string };
   alterSetting: SettingsOwner & { setting: string; value: string | null };
   produce: {
     topic: string;
@@ -266,6 +273,24 @@ export interface HangingTransaction extends TopicPartition {
   startOffset: number;
   producerId: number;
   lastRecordAt: string;
+}
+
+export interface DeletedTopic {
+  name: string;
+  topicId: string;
+  partitionCount: number;
+  deletedMs: number;
+  expiresMs: number;
+}
+
+export interface Snapshot {
+  id: string;
+  name: string | null;
+  kind: string;
+  takenMs: number;
+  isOfCluster: boolean;
+  topics: string[];
+  bytes: number;
 }
 
 export interface User {

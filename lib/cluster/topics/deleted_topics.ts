@@ -8,10 +8,10 @@
  */
 
 import * as z from "zod";
-import { type Disk, ignoreGone } from "../../volume/disk/disk.ts";
+import { type Disk, ignoreDiskError, ignoreGone } from "../../volume/disk/disk.ts";
 import type { Clock } from "../../base/clock.ts";
 import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
-import { DELETED_FOLDER } from "../../volume/state/change_lock.ts";
+import { ChangeLock, DELETED_FOLDER } from "../../volume/state/change_lock.ts";
 import { MAX_NAME_BYTES } from "../../volume/disk/atomic_replace.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { mapLimited } from "../../base/async/map_limited.ts";
@@ -47,6 +47,7 @@ export interface DeletedTopicsOptions {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly dataFolder: string;
+  readonly lock: ChangeLock;
   /** Returns how long deleted topics are kept. Default: not at all. */
   retentionMs?(): number;
 }
@@ -88,6 +89,7 @@ export class DeletedTopics {
 
   /** Returns the topics that have a record, oldest first. Their time may be up. */
   async list(): Promise<DeletedTopic[]> {
+    await this.options.lock.salvage().catch(ignoreDiskError);
     const folder = `${this.options.dataFolder}/${DELETED_FOLDER}`;
     const entries = (await listIfExists(this.options.disk, folder)).filter(({ isFolder }) => isFolder);
     const read = (name: string) => this.#recordIn(`${folder}/${name}`).read().catch(ignoreGone);

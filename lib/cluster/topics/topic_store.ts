@@ -29,7 +29,7 @@ import type { StorageLogger } from "../../storage/log/log_state.ts";
 import { replaceFiles, writeSynced } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError, type Entry, ignoreDiskError, ignoreGone, isHung } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
-import { type ChangeFence, type ChangeLock, DELETED_FOLDER } from "../../volume/state/change_lock.ts";
+import { type ChangeFence, DELETED_FOLDER } from "../../volume/state/change_lock.ts";
 import { type DataFolders, LOCATION } from "./data_folders.ts";
 import { collisionKey, isInternalTopic } from "./topic_name.ts";
 import { DamagedFileError, JsonFile } from "../../volume/disk/json_file.ts";
@@ -76,7 +76,6 @@ export interface TopicContent {
 export interface TopicStoreOptions extends DeletedTopicsOptions {
   readonly random: Random;
   readonly logger: StorageLogger;
-  readonly lock: ChangeLock;
   /** The data folders, if there may be more than `dataFolder`. */
   readonly folders?: DataFolders;
 }
@@ -327,7 +326,7 @@ export class FolderTopicStore {
       // A deletion must also work on a full volume. Without a tombstone, offsets remain until they expire.
       await this.#tombstoneOf(topic).record().catch(ignoreDiskError);
       if ("partitionCount" in topic && this.deleted.retentionMs > 0) {
-        await this.deleted.record(folder, topic).catch((error) => {
+        await settleAll([this.deleted.record(folder, topic), fence.syncClaim()]).catch((error) => {
           if (!(error instanceof DiskError && error.kind === "no-space")) throw error;
         });
       }

@@ -13,10 +13,12 @@ import { KeyedMutex } from "../../base/async/mutex.ts";
 import { type Clock, finishesWithin, type Random, sleep, type Timer } from "../../base/clock.ts";
 import { ErrorCode, type Refusal, refuse } from "../../base/errors.ts";
 import type { Logger } from "../../base/observability/logger.ts";
-import { type Disk, DiskError, type Entry, ignoreDiskError, isGone } from "../disk/disk.ts";
+import { type Disk, DiskError, type Entry, ignoreDiskError, ignoreGone, isGone } from "../disk/disk.ts";
 import { OwnerFolder } from "../fence.ts";
 import type { Replacer } from "../disk/json_file.ts";
-import { replaceFiles } from "../disk/atomic_replace.ts";
+import { folderOf, replaceFiles } from "../disk/atomic_replace.ts";
+import { listIfExists } from "../disk/list_if_exists.ts";
+import { settleAll } from "../../base/async/settle_all.ts";
 
 /** The folder in the data folder whose content awaits removal. */
 export const DELETED_FOLDER = ".deleted";
@@ -50,6 +52,8 @@ export interface ChangeFence extends Replacer {
    * @throws {ChangeTimeoutError} @throws {DiskError}
    */
   rename(from: string, to: string, transitName?: string): Promise<void>;
+  /** Makes the claim durable, so that a power failure cannot lose what a rename has in transit. @throws {DiskError} */
+  syncClaim(): Promise<unknown>;
   /** Lists the data folder, with all changes made before the lock was acquired. @throws {DiskError} */
   listDataFolder(): Promise<readonly Entry[]>;
 }
@@ -70,6 +74,7 @@ interface LockClaim {
   readonly path: string;
   renames: number;
   listing?: Promise<Entry[]>;
+  syncing?: Promise<unknown>;
 }
 
 interface WaitingChange {
@@ -116,6 +121,15 @@ export class ChangeLock {
       this.#waiting.add(waiting);
       this.#serving ??= this.#serve();
     });
+  }
+
+  /** Moves what a dead process has left in its claim to {@link DELETED_FOLDER}. @throws {DiskError} */
+  async salvage(): Promise<void> {
+    const { disk } = this.options;
+    for (const name of claimsOf(await listIfExists(disk, this.#folder))) {
+      const inTransit = await disk.list(`${this.#folder}/${name}`).catch(ignoreGone) ?? [];
+      if (inTransit.length > 0) return await this.run("", () => Promise.resolve());
+    }
   }
 
   /** Fails the changes that wait. Resolves when the lock is released. */
@@ -230,6 +244,10 @@ export class ChangeLock {
       replace(files) {
         return replaceFiles(disk, files, undefined, this);
       },
+      syncClaim: () =>
+        claim.syncing ??= settleAll(
+          [dataFolder, folderOf(this.#folder), this.#folder].map((path) => disk.syncFolder(path)),
+        ),
       listDataFolder: () => claim.listing ??= disk.list(dataFolder),
       async rename(from, to, transitName = random.uuid()) {
         if (clock.monotonicMs() > deadlineMs) throw new ChangeTimeoutError(claim.path);

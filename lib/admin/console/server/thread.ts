@@ -12,6 +12,7 @@ import { cluster } from "./operations/cluster.ts";
 import { groups } from "./operations/groups.ts";
 import { messages, search } from "./operations/messages.ts";
 import type { Operation, Operations } from "./operations/operation.ts";
+import { snapshots } from "./operations/snapshots.ts";
 import { topics } from "./operations/topics.ts";
 import { transactions } from "./operations/transactions.ts";
 import { Streams } from "./streams.ts";
@@ -23,7 +24,9 @@ declare const self: {
 };
 
 const operations = new Map<string, Operation<never, unknown>>(
-  Object.entries({ ...cluster, ...topics, ...messages, ...groups, ...transactions, ...access } satisfies Operations),
+  Object.entries(
+    { ...cluster, ...topics, ...messages, ...groups, ...snapshots, ...transactions, ...access } satisfies Operations,
+  ),
 );
 const streams = new Streams();
 

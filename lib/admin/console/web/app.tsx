@@ -7,6 +7,7 @@ import { AccessPage } from "./pages/access.tsx";
 import { BrokerPage, ClusterPage } from "./pages/cluster.tsx";
 import { GroupPage, GroupsPage } from "./pages/groups.tsx";
 import { TopicPage, TopicsPage } from "./pages/topics.tsx";
+import { SnapshotsPage } from "./pages/snapshots.tsx";
 import { TransactionsPage } from "./pages/transactions.tsx";
 import { VolumePage } from "./pages/volume.tsx";
 import { Choice, Field, Form } from "./parts/forms.tsx";
@@ -19,6 +20,7 @@ const sections = [
   { path: "topics", title: "Topics", icon: "M4 6h16M4 12h11M4 18h14" },
   { path: "groups", title: "Groups", icon: "M3 12h18M9 12l5-7h7M9 12l5 7h7" },
   { path: "transactions", title: "Transactions", icon: "M7 4H4v16h3M17 4h3v16h-3M8 12l3 3 5-6" },
+  { path: "snapshots", title: "Snapshots", icon: "M8 8h12v12H8zM4 16V4h12" },
   { path: "access", title: "Access", icon: "M5 11h14v9H5zM8 11V8a4 4 0 0 1 8 0v3", isOperators: true },
   { path: "volume", title: "Volume", icon: "M3 13h18v6H3zM3 13l3-8h12l3 8M7 16h2", isOperators: true },
 ];
@@ -33,6 +35,8 @@ function pageAt([section, name, tab]: string[]) {
       return name === undefined ? <GroupsPage /> : <GroupPage key={name} name={name} />;
     case "transactions":
       return <TransactionsPage />;
+    case "snapshots":
+      return <SnapshotsPage />;
     case "access":
       return <AccessPage />;
     case "volume":

@@ -2,8 +2,8 @@
  * The KafkaTopics or KafkaUsers of a namespace, and the recent deletions of those that belong to one cluster.
  *
  * These resources have no finalizer, which would block their deletion once the controller is uninstalled. Instead, every
- * controller watches for deletions, also on standby, so that a failover misses none. A deletion that no controller
- * observed leaves its topic in the cluster.
+ * controller watches for deletions, also on standby, so that a failover misses none. For deletions that no controller
+ * observed, see `TopicDeletion.sweep`.
  */
 import type { KubeApi, KubeObject, ResourceKind } from "../../api.ts";
 import { ResourceWatch } from "../../watch.ts";
@@ -13,6 +13,7 @@ import type { OperatorContext } from "./operator_context.ts";
 
 /** How long a standby remembers a deletion. */
 const REMEMBER_MS = 600_000;
+const MAX_SEEN = 100_000;
 /** KafkaTopics that were exported from Strimzi carry this finalizer. Nobody else would remove it. */
 export const STRIMZI_FINALIZER = "strimzi.io/topic-operator";
 
@@ -51,6 +52,8 @@ export class ClusterResources {
   readonly #deleted = new Map<KubeObject, number>();
   /** Whether each recently deleted resource was suspended then, by name. Oldest first. */
   readonly #wasSuspended = new Map<string, { readonly isSuspended: boolean; readonly atMs: number }>();
+  /** The uids of the last deleted resources of any cluster. Oldest first. */
+  readonly #seen = new Set<string | undefined>();
   #listener: ((name: string) => void) | null = null;
 
   constructor(
@@ -66,6 +69,7 @@ export class ClusterResources {
       },
       onDeleted: (resource) => {
         if (this.#listener === null) this.#expire();
+        this.#noteSeen(resource);
         if (clusterOf(resource) !== cluster) return;
         const [isSuspended, atMs] = [suspensionOf(resource) !== null, clock.monotonicMs()];
         if (!isSuspended) this.#deleted.set(resource, atMs);
@@ -111,6 +115,15 @@ export class ClusterResources {
   /** Returns whether a resource that is gone was suspended in the end; undefined if the watch cannot tell. */
   wasSuspended(name: string): boolean | undefined {
     return this.#wasSuspended.get(name)?.isSuspended;
+  }
+
+  /** Returns whether the watch saw the deletion of the resource with this uid. */
+  sawDeletion(uid: string): boolean {
+    return this.#seen.has(uid);
+  }
+
+  #noteSeen({ metadata: { uid } }: KubeObject): void {
+    if (this.#seen.add(uid).size > MAX_SEEN) this.#seen.delete(this.#seen.values().next().value);
   }
 
   /** Marks a deletion as dealt with. */

@@ -6,11 +6,19 @@
  */
 import { KubeError, type KubeObject } from "../../api.ts";
 import { notReady, statusOf } from "../shared/conditions.ts";
-import { type DeletionPolicy, kafkaClusters, kafkaTopics, type TopicPolicy, topicPolicyOf } from "../shared/kinds.ts";
+import {
+  CLUSTER_LABEL,
+  type DeletionPolicy,
+  kafkaClusters,
+  kafkaTopics,
+  type TopicPolicy,
+  topicPolicyOf,
+} from "../shared/kinds.ts";
 import type { OperatorContext } from "../shared/operator_context.ts";
 import { emitEvent } from "../shared/reporting.ts";
-import type { TopicAdmin, TopicIdentity } from "./topic_admin.ts";
-import { topicNameOf } from "./topic_changes.ts";
+import type { ManagedTopic, TopicAdmin, TopicIdentity } from "./topic_admin.ts";
+import { resourceForTopic, topicNameOf } from "./topic_changes.ts";
+import { suspensionOf } from "../shared/cluster_resources.ts";
 
 /** Returns Delete if at least one source says so, and none says anything else. */
 function safest(...sources: unknown[]): DeletionPolicy {
@@ -40,11 +48,57 @@ export class TopicDeletion {
     const { deletionPolicy: general, isFromCluster } = this.policy();
     const recorded = isFromCluster ? [] : [before?.deletionPolicy, statusOf(resource).deletionPolicy];
     const deletionPolicy = ownPolicy(resource) ?? safest(general, ...recorded);
-    const owner = resource.metadata.uid ?? null;
-    if (before?.owner !== owner || before.deletionPolicy !== deletionPolicy) {
-      await this.topics.setOwnership(topic, { owner, deletionPolicy });
+    // The deletion of a paused resource does not count, even if no controller sees that deletion.
+    const owner = suspensionOf(resource) === null ? resource.metadata.uid ?? null : null;
+    const isExplicit = ownPolicy(resource) !== undefined;
+    if (before?.owner !== owner || before.deletionPolicy !== deletionPolicy || before.isExplicit !== isExplicit) {
+      await this.topics.setOwnership(topic, { owner, deletionPolicy, isExplicit });
     }
     return deletionPolicy;
+  }
+
+  /**
+   * Applies the recorded policy to the topics whose resources are gone without a trace. If no owner of any topic is left,
+   * the resources were probably lost rather than deleted. All topics are then kept, also when some resources return.
+   * @param undeclared the topics for which the watch has no resource, present or deleted
+   * @throws to request a retry
+   */
+  async sweep(undeclared: readonly ManagedTopic[], sawDeletion: (uid: string) => boolean): Promise<void> {
+    const { api, cluster, logger } = this.context;
+    const orphans = [];
+    for (const topic of undeclared) {
+      const ownership = await this.topics.ownership(topic);
+      if (ownership?.owner) orphans.push({ ...ownership, topic, uid: ownership.owner });
+    }
+    if (orphans.length === 0) return;
+    const { items } = await api.list(kafkaTopics);
+    const [uids, named] = [new Set(items.map(({ metadata }) => metadata.uid)), new Set(items.map(topicNameOf))];
+    const hasSurvivor = await this.#ownsAny(items);
+    for (const { topic, uid, deletionPolicy, isExplicit } of orphans) {
+      const reason = uids.has(uid) || named.has(topic.name)
+        ? "a KafkaTopic still names it"
+        : sawDeletion(uid)
+        ? "the resource was paused or relabelled"
+        : hasSurvivor
+        ? null
+        : "all KafkaTopics have vanished at once";
+      const { metadata, spec, ...kind } = resourceForTopic(topic, { [CLUSTER_LABEL]: cluster });
+      const lost = {
+        ...kind,
+        metadata: { ...metadata, uid },
+        spec: { ...spec as object, ...isExplicit && { deletionPolicy } },
+      };
+      if (reason !== null) logger.warn("keeping the topic of a KafkaTopic that is gone", { topic: topic.name, reason });
+      await this.release(lost, reason);
+    }
+  }
+
+  async #ownsAny(resources: readonly KubeObject[]): Promise<boolean> {
+    for (const resource of resources) {
+      const topic = this.topics.get(topicNameOf(resource));
+      if (topic !== null && (await this.topics.ownership(topic))?.owner === resource.metadata.uid) return true;
+    }
+    return false;
   }
 
   /**

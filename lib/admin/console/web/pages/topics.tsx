@@ -131,7 +131,7 @@ function TopicActions({ topic: { name: topic, rights, partitionCount } }: { topi
     <>
       {rights.includes("Delete") && (
         <Action label="Delete" subject={topic} isDangerous run={remove}>
-          <p>This deletes the topic and all its messages. It cannot be undone.</p>
+          <p>This deletes the topic and all its messages. While it is listed under Snapshots, it can be undeleted.</p>
           <Field label="Type the topic's name" name="confirmation" required />
         </Action>
       )}
