@@ -22,6 +22,7 @@ import { inspectPartitionCommand } from "./volume/inspect_partition.ts";
 import { repairCommand } from "./volume/repair.ts";
 import { freeSpaceCommand } from "./volume/free_space.ts";
 import { snapshotsCommand } from "./admin/snapshots.ts";
+import { backupCommand, restoreCommand } from "./admin/backup.ts";
 
 export function adminCommand(context: CommandContext, endWith: EndWith) {
   return new Command("admin")
@@ -33,6 +34,8 @@ export function adminCommand(context: CommandContext, endWith: EndWith) {
     .addCommand(aclsCommand(context, endWith))
     .addCommand(deleteRecordsCommand(context))
     .addCommand(snapshotsCommand(context))
+    .addCommand(backupCommand(context))
+    .addCommand(restoreCommand(context))
     .addCommand(clusterCommand(context))
     .addCommand(brokersCommand(context))
     .addCommand(partitionsCommand(context))

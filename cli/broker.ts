@@ -67,7 +67,10 @@ async function serve(settings: StartSettings, context: CommandContext): Promise<
     const workers = config.workers > 1 ? await loadWorkers(config, setup) : undefined;
     const otlp = otlpSettingsOf(context.environment, logger);
     const environment = { healthAddress, otlp, threadModule: Deno.mainModule, spareDescriptor, workers };
-    broker = await unlessStopped(startBroker(config, logger, environment), stopSignal);
+    broker = await unlessStopped(
+      startBroker(config, logger, { ...environment, variables: context.environment }),
+      stopSignal,
+    );
   } catch (error) {
     const advice = adviceIfFull(error, dataFoldersOf(settings.config)[0]);
     throw new CommandFailure(`cannot start: ${errorText(error, { forPeople: true })}${advice}`);

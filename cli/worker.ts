@@ -58,5 +58,11 @@ function startWorker(start: WorkerStart, onJoined: () => void): Promise<RunningB
   reportUnhandled((error) => logger.error("unexpected failure; please report it", { error }));
   // The first worker has reported what is wrong with the variables.
   const otlp = otlpSettingsOf(start.environment, silentLogger);
-  return startBroker(BrokerConfig.of(start.settings), logger, { otlp, threadModule: start.module, usage, onJoined });
+  return startBroker(BrokerConfig.of(start.settings), logger, {
+    otlp,
+    threadModule: start.module,
+    usage,
+    onJoined,
+    variables: start.environment,
+  });
 }

@@ -3,6 +3,7 @@
  * nothing. Broker, controller and admin all use these rules.
  *
  *     <leader epoch, 8 hex>-<base offset, 20 decimal>.log   record batches; .index .timeindex .txnindex share the stem
+ *     <stem>.remote                                         in place of a .log file that is in an object store
  *     <stem>.log.cut-<leader epoch>                         a tail or a dead segment that a takeover set aside
  *     manifest.json  producer-state.snapshot  recovery-checkpoint.json  cleaner-checkpoint.json
  *     .owner.leader.<topic id>.<epoch>.<writer>-<n>/        the leader's fence, a folder
@@ -20,7 +21,7 @@
 const MAX_EPOCH = 0x7fff_ffff;
 
 /** The file kinds that a segment has. */
-const SEGMENT_SUFFIXES = ["log", "index", "timeindex", "txnindex"] as const;
+const SEGMENT_SUFFIXES = ["log", "index", "timeindex", "txnindex", "remote"] as const;
 export type SegmentSuffix = (typeof SEGMENT_SUFFIXES)[number];
 
 /** The side file of compaction. While it is missing, no sealed segment has been replaced. */
@@ -59,6 +60,8 @@ export interface SegmentState extends SegmentName {
   readonly endOffset: number | null;
   /** Whether the next segment is from the same leader or a later one. Null for the last and for dead segments. */
   readonly endedBy: "roll" | "takeover" | null;
+  /** Whether a stub stands in for the .log file. `logBytes` is 0 then. */
+  readonly isRemote: boolean;
   readonly logBytes: number;
   /** Null if the file does not exist. */
   readonly indexBytes: number | null;
@@ -93,7 +96,7 @@ export function segmentStem(epoch: number, baseOffset: number): string {
 
 /** Parses a segment file name. Returns null for any other name. */
 export function parseSegmentFileName(name: string): (SegmentName & { readonly suffix: SegmentSuffix }) | null {
-  const match = /^([0-9a-f]{8})-([0-9]{20})\.(log|index|timeindex|txnindex)$/.exec(name);
+  const match = /^([0-9a-f]{8})-([0-9]{20})\.(log|index|timeindex|txnindex|remote)$/.exec(name);
   if (match === null) return null;
   const epoch = parseInt(match[1], 16);
   const baseOffset = Number(match[2]);
@@ -129,8 +132,9 @@ export function partitionStateOf(files: Iterable<NamedFile>): PartitionState {
     else if (file.name !== BEGUN_NAME) foreign.push(file.name);
   }
   const all = [...bySegment.values()];
-  const segments = classify(all.filter((segment) => segment.files.has("log")));
-  const orphans = all.filter((segment) => !segment.files.has("log")).flatMap((segment) => [...segment.files.values()]);
+  const hasRecords = ({ files }: SegmentFiles) => files.has("log") || files.has("remote");
+  const segments = classify(all.filter(hasRecords));
+  const orphans = all.filter((segment) => !hasRecords(segment)).flatMap((segment) => [...segment.files.values()]);
   return {
     segments,
     live: segments.filter((segment) => segment.live),
@@ -179,7 +183,8 @@ function describe(segment: SegmentFiles, live: boolean, next: SegmentName | unde
     live,
     endOffset: next?.baseOffset ?? null,
     endedBy: next === undefined ? null : next.epoch > epoch ? "takeover" : "roll",
-    logBytes: files.get("log")!.size,
+    isRemote: !files.has("log"),
+    logBytes: files.get("log")?.size ?? 0,
     indexBytes: files.get("index")?.size ?? null,
     timeIndexBytes: files.get("timeindex")?.size ?? null,
     abortedIndexBytes: files.get("txnindex")?.size ?? null,

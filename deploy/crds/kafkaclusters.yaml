@@ -89,6 +89,29 @@ spec:
                   enum: [Always, IfNotPresent, Never]
                   default: IfNotPresent
                   description: When nodes fetch the image.
+                backup:
+                  type: object
+                  description: Where backups and tiered segments go. The other backup settings belong in config.
+                  x-kubernetes-validations:
+                    - rule: has(self.url) != has(self.claimName)
+                      message: needs either url or claimName
+                  properties:
+                    url:
+                      type: string
+                      pattern: ^s3://[-\w.]+(/[-\w.=]+)*/?$
+                      description: s3://BUCKET/PREFIX, in any S3-compatible store.
+                    claimName:
+                      type: string
+                      minLength: 1
+                      description: A second ReadWriteMany claim, instead of a bucket. Brokers mount it at /backup.
+                    secretName:
+                      type: string
+                      minLength: 1
+                      description: A Secret with variables such as AWS_ACCESS_KEY_ID, AWS_REGION and AWS_ENDPOINT_URL.
+                    serviceAccountName:
+                      type: string
+                      minLength: 1
+                      description: The brokers' service account, if that gives them a role instead of keys.
                 storage:
                   type: object
                   description: >-

@@ -49,6 +49,23 @@ spec:
           labels: { severity: critical }
           annotations:
             summary: "{{ $value }} segments are damaged. The brokers' logs name them."
+        - alert: KaasBackupOld
+          expr: max by (namespace, strimzi_io_cluster) (kaas_backup_age_seconds - (kaas_backup_interval_seconds > 0)) > 900
+          for: 5m
+          labels: { severity: critical }
+          annotations:
+            summary: "The backup is {{ $value | humanizeDuration }} overdue. Run kaas admin backup status."
+        - alert: KaasBackupDamaged
+          expr: max by (namespace, strimzi_io_cluster) (kaas_backup_lost_objects) > 0
+          labels: { severity: critical }
+          annotations:
+            summary: "{{ $value }} objects are missing or damaged. Run kaas admin backup verify."
+        - alert: KaasRemoteReadsFail
+          expr: rate(kaas_remote_read_failures_total[5m]) > 0
+          for: 10m
+          labels: { severity: warning }
+          annotations:
+            summary: "{{ $labels.instance }} cannot read segments from the object store."
         - alert: KaasSessionLost
           expr: kaas_session_valid == 0
           for: 1m

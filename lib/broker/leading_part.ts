@@ -126,7 +126,7 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
 }
 
 /** Returns storage resources that read records without stalling the event loop. */
-function storageResources({ batchThread, clock }: ClusterNodeOptions): FolderResources {
+function storageResources({ batchThread, clock, remote }: ClusterNodeOptions): FolderResources {
   const yielder = new Yielder();
   const exclusively = async <T>(work: () => T | Promise<T>): Promise<T> => {
     await yielder.beforeNext();
@@ -136,6 +136,7 @@ function storageResources({ batchThread, clock }: ClusterNodeOptions): FolderRes
     return await outcome;
   };
   return new FolderResources({
+    remote,
     findByTime: (batch, query) => exclusively(() => batchThread.run("findByTime", [batch, query])),
     summarize: (batch) =>
       exclusively(() => batchThread.run("summarize", [batch])).catch((cause) => {

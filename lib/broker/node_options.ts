@@ -14,6 +14,7 @@ import type { GuardedDisk } from "../volume/isolation/guarded_disk.ts";
 import type { Instruments } from "./instruments.ts";
 import type { BatchThread } from "./partitions/batch_thread.ts";
 import type { Cluster } from "./partitions/cluster_view.ts";
+import { RemoteReader } from "../storage/remote/remote_reader.ts";
 
 /** The environment of a cluster node. Simulations supply their own. */
 export interface ClusterNodeOptions {
@@ -39,6 +40,8 @@ export interface ClusterNodeOptions {
   /** Rereads the dynamic broker settings. Not called before the node has started. @throws {DiskError} */
   reloadConfig?(): Promise<void>;
   readonly instruments?: Instruments | undefined;
+  /** Without it, remote segments cannot be read. */
+  readonly remote?: RemoteReader;
   readonly cleaning: CleaningExecutor;
   readonly batchThread: BatchThread;
 }

@@ -29,6 +29,7 @@ import { HandoverWaits } from "./partitions/handover_waits.ts";
 import type { SharedUsage } from "./workers/shared_usage.ts";
 import { closeIfVolumeHangs } from "./handlers/shared/routing.ts";
 import { snapshotPart } from "./snapshot_part.ts";
+import type { ObjectStores } from "./backup_part.ts";
 
 /** How long requests in flight may take to finish when the broker stops. */
 const FINISH_MS = 5000;
@@ -46,6 +47,7 @@ export interface ServingOptions {
   readonly listeners: readonly BrokerListener[];
   readonly counters: NetworkCounters;
   readonly exported: MetricExport;
+  readonly stores: ObjectStores;
   /** Set if the broker has several workers. */
   readonly usage?: SharedUsage;
 }
@@ -54,9 +56,10 @@ export interface ServingOptions {
 export function servingPart(
   options: ClusterNodeOptions,
   node: ClusterNode,
-  { clusterId, folders, configStore, quotaStore, aclStore, authentication, listeners, counters, exported, usage }:
-    ServingOptions,
+  serving: ServingOptions,
 ): Part {
+  const { clusterId, folders, configStore, quotaStore, aclStore, authentication } = serving;
+  const { listeners, counters, exported, usage } = serving;
   const { disk, guard, clock, random, logger, config, batchThread, authorizer, instruments } = options;
   const { partitions, links, membership: session } = node;
   const { nodeId } = session;
@@ -67,7 +70,7 @@ export function servingPart(
     onResumed: (topic, index) => node.leadership.resumed(topic, index),
   });
   const measuring = measuringPart(options, node, exported);
-  const snapshots = snapshotPart(options, node, exported);
+  const snapshots = snapshotPart(options, node, serving);
   const broker: Broker = {
     ...snapshots.forHandlers,
     ...measuring.forHandlers,

@@ -1,4 +1,4 @@
-/** The part of a broker that takes snapshots and brings topics back. */
+/** The part of a broker that takes snapshots and backups, and brings topics back. */
 
 import type { Broker } from "./handlers/shared/served_broker.ts";
 import { inOrder, type Part } from "../base/lifecycle.ts";
@@ -9,26 +9,36 @@ import { Snapshots } from "./snapshots/snapshots.ts";
 import { TopicRecovery } from "./snapshots/topic_recovery.ts";
 import { Housekeeping } from "./snapshots/housekeeping.ts";
 import { Jobs } from "./snapshots/jobs.ts";
+import { backupPart, type ObjectStores } from "./backup_part.ts";
 
 export interface SnapshotPart extends Part {
-  readonly forHandlers: Pick<Broker, "snapshots" | "recovery" | "jobs">;
+  readonly forHandlers: Pick<Broker, "snapshots" | "recovery" | "jobs" | "backups">;
 }
 
 /** Creates the part, and adds its metrics to `exported`. */
-export function snapshotPart(options: ClusterNodeOptions, node: ClusterNode, exported: MetricExport): SnapshotPart {
+export function snapshotPart(
+  options: ClusterNodeOptions,
+  node: ClusterNode,
+  { exported, clusterId, stores: { stores, reader } }: {
+    exported: MetricExport;
+    clusterId: string;
+    stores: ObjectStores;
+  },
+): SnapshotPart {
   const { membership: session } = node;
   // Responses keep their order, so on shared connections a step would wait for a marker that the snapshot holds.
   const links = options.connect(node.cluster, node.brokers);
   const context = { ...options, ...node, session, nodeId: session.nodeId };
   const snapshots = new Snapshots({ ...context, links });
   const recovery = new TopicRecovery(context, snapshots);
+  const backup = backupPart({ ...context, clusterId, stores, snapshots, recovery }, reader, exported);
   const housekeeping = new Housekeeping(context, snapshots);
   for (const space of options.guard?.spaces ?? []) {
     space.makeRoom = (isShort) => housekeeping.makeRoom(space.folder, isShort);
   }
   exported.add(() => housekeeping.metrics());
   return {
-    ...inOrder(housekeeping, { stop: () => links.close() }),
-    forHandlers: { snapshots, recovery, jobs: new Jobs(options.clock) },
+    ...inOrder(housekeeping, { stop: () => links.close() }, backup),
+    forHandlers: { snapshots, recovery, backups: backup.backups, jobs: new Jobs(options.clock) },
   };
 }

@@ -13,6 +13,8 @@ export async function serveThread(): Promise<void> {
       return (await import("./partitions/batch_thread_entry.ts")).serveBatchWork();
     case "disk":
       return (await import("../volume/disk/disk_thread_entry.ts")).serveDisk();
+    case "store":
+      return (await import("../storage/backup/store_thread_entry.ts")).serveStores();
     default:
       return unreachable(name);
   }

@@ -1,9 +1,9 @@
 /**
- * Remembers when unopened partitions become due for retention or compaction. Their files do not change, so thousands of
- * them cost the volume nothing until that time, or until their settings change.
+ * Remembers when unopened partitions become due for retention, compaction or tiering. Their files do not change, so
+ * thousands of them cost the volume nothing until that time, or until their settings change.
  */
 
-import { compactionDueMs, retentionDueMs } from "./unopened_log.ts";
+import { compactionDueMs, retentionDueMs, tieringDueMs } from "./unopened_log.ts";
 import type { LogConfig } from "./log/log_config.ts";
 import type { ReadOnlyDisk } from "../volume/disk/disk.ts";
 import type { Clock } from "../base/clock.ts";
@@ -11,7 +11,7 @@ import type { Clock } from "../base/clock.ts";
 /** A time is read again after this long: it may rest on cached attributes, or someone may have restored files. */
 const VALID_MS = 24 * 3_600_000;
 
-const READERS = { retention: retentionDueMs, compaction: compactionDueMs };
+const READERS = { retention: retentionDueMs, compaction: compactionDueMs, tiering: tieringDueMs };
 
 /** A partition under one leader epoch. */
 interface Unopened {
@@ -27,7 +27,11 @@ interface DueTime {
 }
 
 export class DueTimes {
-  readonly #known = { retention: new WeakMap<Unopened, DueTime>(), compaction: new WeakMap<Unopened, DueTime>() };
+  readonly #known = {
+    retention: new WeakMap<Unopened, DueTime>(),
+    compaction: new WeakMap<Unopened, DueTime>(),
+    tiering: new WeakMap<Unopened, DueTime>(),
+  };
 
   constructor(private readonly disk: ReadOnlyDisk, private readonly clock: Clock) {}
 

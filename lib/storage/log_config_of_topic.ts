@@ -23,10 +23,19 @@ export function logConfigOf(settings: TopicSettingValues, broker: BrokerConfig):
     compacts: settings["cleanup.policy"].includes("compact"),
     retentionMs: settings["retention.ms"],
     retentionBytes: settings["retention.bytes"],
+    tiering: tieringOf(settings),
+    localRetentionMs: settings["local.retention.ms"],
+    localRetentionBytes: settings["local.retention.bytes"],
     deleteRetentionMs: settings["delete.retention.ms"],
     minCompactionLagMs: Math.max(settings["min.compaction.lag.ms"], snapshotLagMs),
     maxCompactionLagMs: settings["max.compaction.lag.ms"],
     minCleanableDirtyRatio: settings["min.cleanable.dirty.ratio"],
     checkpointIntervalBytes: defaultLogConfig.checkpointIntervalBytes,
   };
+}
+
+function tieringOf(settings: TopicSettingValues): LogConfig["tiering"] {
+  if (!settings["remote.storage.enable"]) return settings["remote.log.delete.on.disable"] ? "discard" : "off";
+  // A change of the brokers' default can make a tiered topic compacted.
+  return settings["remote.log.copy.disable"] || settings["cleanup.policy"].includes("compact") ? "paused" : "on";
 }

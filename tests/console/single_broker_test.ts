@@ -10,6 +10,7 @@ import { freePort } from "../support/processes/ports.ts";
 import { run } from "../unit/cli/support.ts";
 import { browserTest } from "./browser.ts";
 import { type Served, startServed } from "./served.ts";
+import { admin, temporaryFolder } from "../backup/support.ts";
 
 async function beginTransaction({ port }: Served, id: string, partition: number) {
   using client = await RawClient.connect(port);
@@ -84,4 +85,20 @@ browserTest("The console of a single broker", async (tab, t) => {
     await tab.sees("51–100 of 1,000");
     await isSmall();
   });
+});
+
+browserTest("The console makes and verifies a backup, and restores a topic from it", async (tab) => {
+  using store = temporaryFolder();
+  await using broker = await startServed({ settings: { "backup.url": store.url, "backup.interval.ms": "0" } });
+  await broker.admin("topics create orders");
+  await broker.write("orders", [{ partition: 0, value: "kept" }]);
+  await tab.page.goto(broker.url);
+  await tab.go("Volume");
+  await tab.sees("no backup yet");
+  await tab.act("Back up now");
+  const { backups: [{ id }] } = await admin("backup status", broker);
+  await tab.act(`Verify ${id}`);
+  await tab.act(`Restore a topic from ${id}`, { Topic: "orders", "New name": "again" });
+  await tab.inspect("backup");
+  assert.deepEqual((await broker.search({ topic: "again" })).messages.map(({ value }) => value?.text), ["kept"]);
 });

@@ -154,7 +154,7 @@ clusterTest("Dashboards and alerts have data, and each fact is reported once whi
   ignore,
   brokerCount: 3,
   settings,
-  optionsOf: () => ({ flags }),
+  optionsOf: () => ({ flags: [...flags, "--set", "backup.url=file:///not/mounted"] }),
 }, async (cluster) => {
   const { brokers } = cluster;
   const controller = await startController(cluster.dataFolder, [...flags, "--set", "broker.session.timeout.ms=6000"]);

@@ -148,6 +148,31 @@ export async function topicsComeBack(cluster: LabCluster): Promise<void> {
   await patiently("topics delete copy --purge --yes");
 }
 
+export async function backupsRestore(cluster: LabCluster): Promise<void> {
+  const { brokers, lab: { server } } = cluster;
+  const patiently = (command: string) => admin(brokers[0], `${command} --timeout=${PATIENCE_MS / 1000}`);
+  const readAll = (topic: string) => Promise.all(brokers.map((_, partition) => cluster.readAll(topic, partition)));
+  await cluster.createTopic("tiered", brokers.length);
+  for (const value of ["a", "b", "c"]) {
+    await Promise.all(brokers.map((_, partition) => cluster.produce("tiered", partition, value)));
+    await patiently("backup run");
+  }
+  const written = await readAll("tiered");
+  await patiently("restore --topic tiered --as copy");
+  await patiently("configs alter --topic tiered --set remote.storage.enable=true --set local.retention.ms=1");
+  await becomes(
+    () => server.sh(`find ${DATA}/tiered -name '*.log' -size +0; find ${DATA}/copy -name '*.remote'; true`),
+    "",
+  );
+  await patiently("backup run");
+  await patiently("backup verify");
+  await Promise.all(brokers.map((broker) => broker.stop("KILL")));
+  await brokers[0].guest.sh(`rm -r ${DATA} && ${kaasInGuest().join(" ")} admin restore file://${MOUNT} --data ${DATA}`);
+  for (const { guest } of brokers) await guest.sh(`ls ${MOUNT}`);
+  await cluster.start();
+  assert.deepEqual([await readAll("tiered"), await readAll("copy")], [written, written]);
+}
+
 export async function changesReachAllBrokers(cluster: LabCluster): Promise<void> {
   const clients = cluster.brokers.map((broker) => new ClusterClient({ bootstrap: [broker], timeoutMs: PATIENCE_MS }));
   await cluster.createTopic("set", 1);

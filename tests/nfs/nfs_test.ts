@@ -4,11 +4,12 @@
  */
 
 import assert from "node:assert/strict";
-import { Lab, type LabOptions } from "./lab/lab.ts";
+import { Lab, type LabOptions, MOUNT } from "./lab/lab.ts";
 import { LabCluster } from "./lab/lab_cluster.ts";
 import { isAvailable, succeeds } from "../support/processes/programs.ts";
 import { clientCommand } from "../support/clients/toolchain.ts";
 import {
+  backupsRestore,
   changesReachAllBrokers,
   checkAsPair,
   noDelegationIsKept,
@@ -62,6 +63,11 @@ const version4: Cases = {
 labTest("NFS with the default mount options", { leaseSeconds: LONG_LEASE_SECONDS }, version4);
 
 if (Deno.env.get("KAAS_TEST_NFS") === "all") {
+  labTest("Backups on NFS", {}, { "a backup reads what others lead, and a lost folder is restored": backupsRestore }, {
+    "backup.url": `file://${MOUNT}`,
+    "backup.interval.ms": "10000",
+    "remote.log.manager.task.interval.ms": "2000",
+  });
   labTest("NFS with actimeo=0", { mount: "nfsvers=4.1,actimeo=0", leaseSeconds: LONG_LEASE_SECONDS }, version4);
   labTest("NFS 3", { mount: "nfsvers=3" }, everyMount);
   labTest("An NFS server in trouble", { disk: "256M", leaseSeconds: 20 }, {
@@ -70,10 +76,10 @@ if (Deno.env.get("KAAS_TEST_NFS") === "all") {
   });
 }
 
-function labTest(name: string, options: LabOptions, cases: Cases): void {
+function labTest(name: string, options: LabOptions, cases: Cases, more = {}): void {
   Deno.test(name, { ignore: !canRun, sanitizeOps: false, sanitizeResources: false }, async (test) => {
     await using lab = await Lab.up(options);
-    const cluster = new LabCluster(lab, settings);
+    const cluster = new LabCluster(lab, { ...settings, ...more });
     for (const [name, run] of Object.entries(cases)) {
       if (!new RegExp(Deno.env.get("KAAS_TEST_NFS_CASES") ?? "").test(name)) continue;
       const hasPassed = await test.step(name, async () => {

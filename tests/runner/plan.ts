@@ -21,6 +21,7 @@ const FURTHER_ROUNDS = [
   jobOf("tests/simulation/storage/compaction_crash_test.ts", rounds(1, 2)),
   jobOf("tests/simulation/storage/compaction_test.ts", rounds(1, 2)),
   jobOf("tests/simulation/storage/folder_move_crash_test.ts", rounds(1, 1)),
+  jobOf("tests/simulation/backup/backup_crash_test.ts", rounds(1, 3)),
   jobOf("tests/simulation/transactions/transactions_cluster_test.ts", rounds(1, 2)),
 ];
 
@@ -31,6 +32,7 @@ export const LONGEST = [
   "tests/nfs",
   "tests/clients/transactions_test.ts",
   "tests/kubernetes/operator_test.ts",
+  "tests/backup",
   "tests/oracle",
   "tests/kubernetes",
   "tests/package",

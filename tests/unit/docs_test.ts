@@ -115,7 +115,10 @@ Deno.test("Every flag that the docs show for a command is one that the command k
     // The words up to the first flag or argument that no command's name looks like.
     const words = /^[a-z-]+(?: [a-z]+(?:-[a-z]+)*)*/.exec(line)?.[0].split(" ") ?? [];
     const depth = words[0] === "admin"
-      ? (["topics", "groups", "transactions", "configs", "acls", "users", "certificates"].includes(words[1]) ? 3 : 2)
+      ? (["topics", "groups", "transactions", "configs", "acls", "users", "certificates", "snapshots", "backup"]
+          .includes(words[1])
+        ? 3
+        : 2)
       : 1;
     const { out } = await run([...words.slice(0, depth), "--help"]);
     assert.deepEqual(flags.filter((flag) => !out.includes(flag)), [], line);

@@ -147,6 +147,7 @@ Deno.test("Every other name is sorted into what it is, and unknown ones are repo
     endedBy: null,
     logBytes: 100,
     indexBytes: 16,
+    isRemote: false,
     timeIndexBytes: 24,
     abortedIndexBytes: null,
   }]);

@@ -42,6 +42,24 @@ background.threads:
   type: "int"
   wanted: "at least 1"
   least: 1
+backup.interval.ms:
+  type: "long"
+  wanted: "at least 0"
+  least: 0
+backup.request.timeout.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+backup.retention.ms:
+  type: "long"
+  wanted: "at least 0"
+  least: 0
+backup.sweep.interval.ms:
+  type: "long"
+  wanted: "at least 1"
+  least: 1
+backup.url:
+  type: "string"
 broker.heartbeat.interval.ms:
   type: "int"
   wanted: "at least 1"
@@ -368,12 +386,12 @@ log.index.size.max.bytes:
   least: 4
 log.local.retention.bytes:
   type: "long"
-  wanted: "left out, because kaas supports only the default"
-  words: ["-2"]
+  wanted: "at least -2"
+  least: -2
 log.local.retention.ms:
   type: "long"
-  wanted: "left out, because kaas supports only the default"
-  words: ["-2"]
+  wanted: "at least -2"
+  least: -2
 log.message.timestamp.after.max.ms:
   type: "long"
   wanted: "at least 0"
@@ -595,10 +613,16 @@ quota.window.size.seconds:
   type: "int"
   wanted: "at least 1"
   least: 1
+remote.fetch.max.wait.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+remote.log.manager.task.interval.ms:
+  type: "long"
+  wanted: "at least 1"
+  least: 1
 remote.log.storage.system.enable:
   type: "boolean"
-  wanted: "left out, because kaas supports only the default"
-  words: ["false"]
 replica.alter.log.dirs.io.max.bytes.per.second:
   type: "long"
   wanted: "at least 0"

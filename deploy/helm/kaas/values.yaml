@@ -109,6 +109,17 @@ volume:
     volumeName: ""
     mountOptions: [hard, nfsvers=4.1]
 
+# Backups and tiered storage; see docs/backup.md. Set url or claimName. The other backup settings belong in broker.settings.
+backup:
+  # s3://BUCKET/PREFIX, in any S3-compatible store.
+  url: ""
+  # A second ReadWriteMany claim, instead of a bucket.
+  claimName: ""
+  # A Secret with variables such as AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL.
+  secretName: ""
+  # A service account of your own for the brokers, if that gives them a role instead of keys.
+  serviceAccountName: ""
+
 networkPolicy:
   enabled: true
   # Pods of namespaces with these labels may be clients, beside those of the release's namespace.
@@ -119,6 +130,8 @@ networkPolicy:
   externalFrom: []
   # Ports of the API server.
   apiServerPorts: [443, 6443]
+  # Ports that brokers may reach if backup.url is set: those of the store, and 80 for container and instance roles.
+  backupPorts: [443, 80]
 
 # A KafkaCluster always has one for its brokers.
 podDisruptionBudget:

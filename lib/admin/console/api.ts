@@ -11,6 +11,7 @@ export interface Queries {
   cluster(input: Nothing): Cluster;
   planRebalance(input: RebalanceOrder): RebalancePlan;
   volume(input: Nothing): Volume;
+  backup(input: Nothing): BackupStatus;
   topics(input: Nothing): TopicSummary[];
   topic(input: { topic: string }): Topic;
   offsets(input: { topic: string; partitions: number[] }): OffsetRange[];
@@ -56,6 +57,10 @@ export interface Changes {
   deleteGroup: { group: string };
   abortTransaction: { transactionalId: string };
   abortHanging: TopicPartition & { startOffset: number };
+  runBackup: Nothing;
+  /** Fails if objects are missing or damaged. */
+  verifyBackup: { backup: string };
+  restoreBackedUpTopic: { backup: string; topic: string; newName: string };
   setPassword: { user: string; password: string };
   deleteUser: { user: string };
   createAcl: Acl;
@@ -291,6 +296,17 @@ export interface Snapshot {
   isOfCluster: boolean;
   topics: string[];
   bytes: number;
+}
+
+export interface BackupStatus {
+  /** Null if backups are off. */
+  url: string | null;
+  intervalMs: number;
+  ageMs: number | null;
+  /** Oldest first. */
+  backups: { id: string; takenMs: number; bytes: number }[];
+  running: string[];
+  problems: string[];
 }
 
 export interface User {

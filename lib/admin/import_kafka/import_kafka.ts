@@ -295,6 +295,7 @@ class Import {
     }
     if (texts.get("remote.storage.enable")?.toLowerCase() === "true") {
       this.#report.missing.push(`${topic} lacks the records that are only in tiered storage.`);
+      texts.delete("remote.storage.enable");
     }
     return new Map([...texts].flatMap((entry) => {
       const parsed = parseOverrides([entry]);

@@ -82,6 +82,7 @@ import {
   snapshotStepHandler,
 } from "./snapshots/snapshots.ts";
 import {
+  checkCopy,
   cloneTopicHandler,
   listDeletedTopicsHandler,
   mayClone,
@@ -91,6 +92,12 @@ import {
   restoreOffsetsHandler,
   undeleteTopicHandler,
 } from "./snapshots/topic_recovery.ts";
+import {
+  describeBackupHandler,
+  restoreTopicHandler,
+  runBackupHandler,
+  verifyBackupHandler,
+} from "./snapshots/backup.ts";
 
 /** Features whose levels the brokers of a cluster have agreed on. */
 const features: readonly FinalizedFeature[] = [
@@ -172,6 +179,10 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     guard(purgeTopicHandler(broker), mayPurge),
     guard(undeleteTopicHandler(broker), mayUndelete),
     guard(cloneTopicHandler(broker), mayClone),
+    guard(describeBackupHandler(broker), onCluster("Describe")),
+    guard(runBackupHandler(broker), onCluster("Alter")),
+    guard(verifyBackupHandler(broker), onCluster("Alter")),
+    guard(restoreTopicHandler(broker), onCluster("Alter"), checkCopy),
     guard(snapshotStepHandler(broker), brokersOnly),
     guard(restoreOffsetsHandler(broker), brokersOnly),
   ];

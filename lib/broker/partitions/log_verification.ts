@@ -61,8 +61,8 @@ async function listSealed(partition: Partition, { disk, paced }: VerificationOpt
   // An open log may compact or remove the files.
   const lend = <T>(read: () => Promise<T>) =>
     partition.state === "unopened" ? read() : Promise.reject(new DiskError("closed", "verify", folder));
-  return live.flatMap(({ stem, baseOffset, endOffset }) =>
-    endOffset === null ? [] : { logPath: `${folder}/${stem}.log`, baseOffset, endOffset, lend }
+  return live.flatMap(({ stem, baseOffset, endOffset, isRemote }) =>
+    endOffset === null || isRemote ? [] : { logPath: `${folder}/${stem}.log`, baseOffset, endOffset, lend }
   );
 }
 

@@ -3,20 +3,22 @@ import type { ErrorCode } from "../../base/errors.ts";
 import type { PartitionLog } from "../../storage/partition_log.ts";
 
 /** The reading side of a {@link PartitionLog}. */
-export type ReadableLog = Pick<
-  PartitionLog,
-  | "logStartOffset"
-  | "logEndOffset"
-  | "highWatermark"
-  | "lastStableOffset"
-  | "read"
-  | "offsetForTimestamp"
-  | "maxTimestamp"
-  | "endOffsetForEpoch"
-  | "epochAt"
-  | "segmentBaseOffsets"
-  | "activeProducers"
->;
+export type ReadableLog =
+  & Pick<
+    PartitionLog,
+    | "logStartOffset"
+    | "logEndOffset"
+    | "highWatermark"
+    | "lastStableOffset"
+    | "read"
+    | "offsetForTimestamp"
+    | "maxTimestamp"
+    | "endOffsetForEpoch"
+    | "epochAt"
+    | "segmentBaseOffsets"
+    | "activeProducers"
+  >
+  & Partial<Pick<PartitionLog, "localStartOffset" | "tieredEndOffset" | "isRemoteAt">>;
 
 export type LogPhase = "unopened" | "opening" | "leading" | "stalled" | "closed";
 

@@ -11,6 +11,8 @@
  * epoch of a lease, by exclusively creating `kaas-<node id>.json.<end of the block>`.
  *
  * These claims, and a second file for each range, are in `producer_ids.claims/`. Either folder restores the other.
+ *
+ * Each restore from a backup skips ids, since the lost cluster has given out more than its backup knows.
  */
 import * as z from "zod";
 import { assert } from "../../base/errors.ts";
@@ -21,11 +23,13 @@ import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
 import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
+import { RESTORE_MARK } from "../../cluster/backup/paths.ts";
 
 const BLOCK_IDS = 1000;
 const IDS_PER_NODE = 2 ** 40;
 const FIRST_SHARED_ID = 2 ** 39;
 const RANGE_IDS = 1000 * BLOCK_IDS;
+const RANGES_PER_RESTORE = 2000;
 
 const fileSchema = z.looseObject({ nextBlock: z.int().nonnegative() });
 
@@ -67,12 +71,14 @@ export class ProducerIds {
     const claims = new LeaseMarks(this.disk, `${this.#claimsFolder}/${brokerName(this.nodeId)}.json`);
     // Without any record of its own ids, a broker takes shared ones from then on.
     const isUnknown = content.kind === "damaged" && this.#blockEnd === 0 && await claims.highestEpoch() === 0;
+    const restores = (await this.disk.list(this.folder)).filter(({ name }) => name.startsWith(RESTORE_MARK)).length;
+    const skippedRanges = restores * RANGES_PER_RESTORE;
     let first: number;
     do {
-      first = Math.max(found?.nextBlock ?? 0, this.#blockEnd, await claims.highestEpoch());
+      first = Math.max(found?.nextBlock ?? skippedRanges * RANGE_IDS, this.#blockEnd, await claims.highestEpoch());
       if (isUnknown || first > FIRST_SHARED_ID) this.#base = 0;
       const isInsideRange = first > FIRST_SHARED_ID && (first - FIRST_SHARED_ID) % RANGE_IDS !== 0;
-      if (this.#base === 0 && !isInsideRange) first = await this.#claimRange();
+      if (this.#base === 0 && !isInsideRange) first = await this.#claimRange(skippedRanges);
     } while (!await claims.claim(first + BLOCK_IDS) || await claims.isChallenged(first + BLOCK_IDS));
     await file.write(unfenced(this.disk), { ...found, nextBlock: first + BLOCK_IDS });
     await this.disk.syncFolder(this.#claimsFolder);
@@ -82,10 +88,13 @@ export class ProducerIds {
   }
 
   /** Claims a range of the shared ids and returns its first id. The claim is durable when it resolves. */
-  async #claimRange(): Promise<number> {
+  async #claimRange(skipped: number): Promise<number> {
     const { disk, folder } = this;
     // A stale listing only costs more attempts.
-    for (let range = (await disk.list(folder)).filter(({ name }) => name.startsWith("range-")).length;; range++) {
+    for (
+      let range = skipped + (await disk.list(folder)).filter(({ name }) => name.startsWith("range-")).length;;
+      range++
+    ) {
       const first = FIRST_SHARED_ID + range * RANGE_IDS;
       assert(first + RANGE_IDS <= IDS_PER_NODE, "the shared producer ids are exhausted");
       const claim = (at: string) => createMarker(disk, `${at}/range-${range}`);

@@ -8,6 +8,7 @@ import type { Disk } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { brokerIdOf } from "../membership/worker_ids.ts";
+import { UNFINISHED_RESTORE } from "../backup/paths.ts";
 
 /** A file that is in a data folder while an import writes it. No topic can have this name. */
 export const UNFINISHED_IMPORT = "unfinished import";
@@ -25,13 +26,16 @@ interface Setup {
 
 /**
  * Checks, before anything is written, that no data folder belongs to Kafka. Kafka would not start on it again.
- * @throws {Error} if one does, unless kaas already has a cluster in it; or if an import into one is unfinished
+ * @throws {Error} if one does, unless kaas already has a cluster in it; or if an import or restore into one is unfinished
  */
 export async function refuseKafkaFolders({ disk, logger, config }: Setup): Promise<void> {
   const stat = (path: string) => disk.stat(path).catch(() => null);
   for (const folder of dataFoldersOf(config)) {
     if (await stat(`${folder}/${UNFINISHED_IMPORT}`) !== null) {
       throw new Error(`the import into ${folder} has not finished; if it has failed, empty the folder and repeat it`);
+    }
+    if (await stat(`${folder}/${UNFINISHED_RESTORE}`) !== null) {
+      throw new Error(`the restore into ${folder} has not finished; if it has failed, run it again`);
     }
     // Match files only: a topic may be named `meta.properties`.
     if ((await stat(`${folder}/meta.properties`))?.isFolder !== false) continue;

@@ -1,4 +1,4 @@
-/** The APIs of kaas for snapshots and deleted topics. Times are in ms since 1970. */
+/** The APIs of kaas for snapshots, deleted topics and backups. Times are in ms since 1970. */
 
 import {
   array,
@@ -129,3 +129,35 @@ export const restoreOffsetsResponse = response(919, "RestoreOffsets", {
   /** The shard's groups that have members, and offsets for a topic of that name. */
   activeGroups: array(string()),
 });
+
+export const describeBackupRequest = request(920, "DescribeBackup", {});
+export const describeBackupResponse = response(920, "DescribeBackup", {
+  /** The cluster's repository; null without `backup.url`. */
+  url: string().nullable(),
+  intervalMs: int64(),
+  /** Since the latest backup last equalled the cluster; -1 without a backup. */
+  ageMs: int64(),
+  /** Oldest first. */
+  backups: array(struct({ id: string(), takenMs: int64(), bytes: int64() })),
+  /** Texts for people. */
+  running: array(string()),
+  problems: array(string()),
+});
+
+export const runBackupRequest = request(921, "RunBackup", job);
+export const runBackupResponse = response(921, "RunBackup", {});
+
+/** `backup` is an id, or null for the latest. */
+export const verifyBackupRequest = request(922, "VerifyBackup", { ...job, backup: string().nullable() });
+export const verifyBackupResponse = response(922, "VerifyBackup", {});
+
+export const restoreTopicRequest = request(923, "RestoreTopic", {
+  ...job,
+  /** `backup.url`, or a repository below it; null for the cluster's own. */
+  url: string().nullable(),
+  /** An id, or null for the latest backup that has the topic. */
+  backup: string().nullable(),
+  topic: string(),
+  newName: string(),
+});
+export const restoreTopicResponse = response(923, "RestoreTopic", {});

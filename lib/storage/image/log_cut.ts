@@ -8,6 +8,7 @@ import { ErrorCode } from "../../base/errors.ts";
 import { DiskError, isGone } from "../../volume/disk/disk.ts";
 import { CLEANER_CHECKPOINT_NAME, segmentStem } from "../../partition_state.ts";
 import { readCleanerCheckpoint } from "../compaction/cleaner_checkpoint.ts";
+import { BLOCK_BYTES } from "../remote/extent.ts";
 
 /** An active segment up to this size is left to grow, so that hourly snapshots do not make hourly segments. */
 export const MAX_GROWING_BYTES = 1024 * 1024;
@@ -84,7 +85,8 @@ export class LogCut implements Disposable {
     const files = isGrowing || bytes <= SMALL_SEGMENT_BYTES ? names.filter((name) => !isIndexName(name)) : names;
     // An index may be replaced between the lookup of its name and the link.
     for (const name of files) await keep(name).catch((error) => isGone(error) ? keep(name) : Promise.reject(error));
-    return { epoch, baseOffset, bytes, isGrowing, isDamaged, mayHaveAborted, files };
+    const sparseIndex = isGrowing && segment.indexes?.offsets.thinned(BLOCK_BYTES, bytes).encode().toBase64();
+    return { epoch, baseOffset, bytes, isGrowing, isDamaged, mayHaveAborted, files, ...sparseIndex && { sparseIndex } };
   }
 
   [Symbol.dispose](): void {

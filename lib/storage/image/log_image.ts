@@ -26,6 +26,8 @@ export interface SegmentImage extends SegmentName {
   readonly mayHaveAborted: boolean;
   /** The names of its files. */
   readonly files: readonly string[];
+  /** Of a large segment that is growing: an offset index in base64, for copies that are too slow to scan. */
+  readonly sparseIndex?: string | undefined;
 }
 
 export interface LogImage {

@@ -33,6 +33,14 @@ export interface LogConfig {
   readonly retentionMs: number;
   /** The oldest segments are deleted as long as at least this size remains; −1: never (`retention.bytes`). */
   readonly retentionBytes: number;
+  /**
+   * `on`: old segments move to the object store. `paused`: segments stay where they are. `off`: remote segments come
+   * back to the volume. `discard`: the same, but tiered segments are deleted.
+   */
+  readonly tiering: "on" | "paused" | "off" | "discard";
+  /** Like `retentionMs` and `retentionBytes`, for what tiering leaves on the volume; negative: no limit of its own. */
+  readonly localRetentionMs: number;
+  readonly localRetentionBytes: number;
   /** How long tombstones are kept after their first compaction (`delete.retention.ms`). */
   readonly deleteRetentionMs: number;
   /** Minimum age of a record before it is compacted (`min.compaction.lag.ms`). */
@@ -61,12 +69,20 @@ export const defaultLogConfig: LogConfig = {
   compacts: false,
   retentionMs: 604800000,
   retentionBytes: -1,
+  tiering: "off",
+  localRetentionMs: -2,
+  localRetentionBytes: -2,
   deleteRetentionMs: 86400000,
   minCompactionLagMs: 0,
   maxCompactionLagMs: Number.MAX_SAFE_INTEGER,
   minCleanableDirtyRatio: 0.5,
   checkpointIntervalBytes: 64 * 1024 * 1024,
 };
+
+/** Whether tiered segments stay in the object store. */
+export function isTiered({ tiering }: LogConfig): boolean {
+  return tiering === "on" || tiering === "paused";
+}
 
 /** Limits that trigger a background sync. At most one of them is Infinity. */
 export interface RelaxedFlush {

@@ -74,6 +74,16 @@ export class OffsetIndex {
     }
   }
 
+  /** Returns the entries below `endPosition` that are at least `intervalBytes` apart. */
+  thinned(intervalBytes: number, endPosition: number): OffsetIndex {
+    const index = new OffsetIndex();
+    for (let position = intervalBytes;; position = index.lastPosition + intervalBytes) {
+      const i = floor(this.#positions, this.#count, position - 1) + 1;
+      if (i === this.#count || this.#positions[i] >= endPosition) return index;
+      index.add(this.#offsets[i], this.#positions[i]);
+    }
+  }
+
   /** Encodes the entries from `fromEntry` on in the file format. */
   encode(fromEntry = 0): Uint8Array {
     const bytes = new Uint8Array((this.#count - fromEntry) * ENTRY_BYTES);

@@ -12,10 +12,10 @@ export interface CopiedRange {
 }
 
 /** Creates the file `path` from `source`, and syncs its content, but not its name. @throws {DiskError} */
-export async function copyInto(
-  disk: Disk,
+export async function copyInto<Path extends string>(
+  disk: { open(path: Path, mode: "create"): Promise<FileHandle> },
   source: Pick<FileHandle, "read">,
-  path: string,
+  path: Path,
   { start = 0, end = Infinity, onPiece }: CopiedRange,
 ): Promise<void> {
   const piece = new Uint8Array(Math.min(PIECE_BYTES, end - start));

@@ -211,7 +211,7 @@ export class FolderSpace {
 }
 
 /** Returns the larger of the configured reserves, or a default that suits the volume's size. */
-function reserveOf(config: BrokerConfig, totalBytes: number): number {
+export function reserveOf(config: BrokerConfig, totalBytes: number): number {
   const bytes = config.get("log.dir.reserve.bytes");
   const percent = config.get("log.dir.reserve.percent");
   if (bytes !== null || percent !== null) return Math.max(bytes ?? 0, totalBytes * (percent ?? 0) / 100);

@@ -26,6 +26,7 @@ const samples: Record<string, Manifest[]> = {
   valueFrom: [undefined],
   externalFrom: [[{ ipBlock: { cidr: "10.0.0.0/8" } }]],
   authorization: [{}, {}, {}, { type: "simple", superUsers: ["CN=admin"] }],
+  backup: [{ url: "s3://bucket/a", secretName: "123" }, {}],
   nodePort: [30_000],
 };
 

@@ -1,4 +1,5 @@
 {{- if eq .Values.brokersBy "chart" }}
+{{- $backup := default dict .Values.backup }}
 {{- $cluster := include "kaas.cluster" . -}}
 # A broker's node id is the number of its pod. All of them mount the same volume: there are no claims of their own.
 apiVersion: apps/v1
@@ -31,7 +32,7 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
-      serviceAccountName: {{ $cluster }}-broker
+      serviceAccountName: {{ default (printf "%s-broker" $cluster) $backup.serviceAccountName | quote }}
       automountServiceAccountToken: false
       enableServiceLinks: false
       terminationGracePeriodSeconds: {{ .Values.broker.terminationGracePeriodSeconds }}
@@ -85,6 +86,14 @@ spec:
             {{- range $name, $value := .Values.broker.settings }}
             - {{ printf "--set=%s=%s" $name (include "kaas.settingText" $value) | quote }}
             {{- end }}
+            {{- if or $backup.url $backup.claimName }}
+            - --set=backup.url={{ default "file:///backup" $backup.url }}
+            {{- end }}
+          {{- with $backup.secretName }}
+          envFrom:
+            - secretRef:
+                name: {{ quote . }}
+          {{- end }}
           env:
             - name: CLUSTER
               valueFrom:
@@ -122,6 +131,10 @@ spec:
           volumeMounts:
             - name: data
               mountPath: /data
+            {{- if $backup.claimName }}
+            - name: kaas-backup
+              mountPath: /backup
+            {{- end }}
             {{- with .Values.broker.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -129,6 +142,11 @@ spec:
         - name: data
           persistentVolumeClaim:
             claimName: {{ include "kaas.claim" . | quote }}
+        {{- with $backup.claimName }}
+        - name: kaas-backup
+          persistentVolumeClaim:
+            claimName: {{ quote . }}
+        {{- end }}
         {{- with .Values.broker.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

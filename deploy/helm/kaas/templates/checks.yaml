@@ -75,6 +75,16 @@
   {{- end }}
 {{- end }}
 
+{{- with include "kaas.compact" .Values.backup | fromYaml }}
+  {{- if eq (empty .url) (empty .claimName) }}
+    {{- fail "backup: needs either url or claimName" }}
+  {{- else if eq (toString .claimName) (include "kaas.claim" $) }}
+    {{- fail "backup.claimName: must not be the claim that holds the data" }}
+  {{- else if hasKey (default dict $.Values.broker.settings) "backup.url" }}
+    {{- fail "broker.settings: backup.url follows from backup" }}
+  {{- end }}
+{{- end }}
+
 {{- if and .Values.authorization (not $isOperated) }}
   {{- fail "authorization: needs brokersBy=operator, like the listeners at which users log in" }}
 {{- end }}

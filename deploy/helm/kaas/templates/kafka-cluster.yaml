@@ -47,7 +47,7 @@ spec:
   {{- if not (has $value (list false "Delete")) }}{{ $_ := set $topics $name $value }}{{ end }}
   {{- end }}
   {{- $template := include "kaas.clusterTemplate" . | fromYaml }}
-  {{- include "kaas.compact" (dict "listeners" .Values.listeners "authorization" .Values.authorization "topicOperator" $topics "template" $template) | indent 2 }}
+  {{- include "kaas.compact" (dict "backup" (include "kaas.compact" .Values.backup | fromYaml) "listeners" .Values.listeners "authorization" .Values.authorization "topicOperator" $topics "template" $template) | indent 2 }}
 {{- end }}
 
 {{/* The KafkaCluster's spec.template. */}}

@@ -7,7 +7,7 @@
 {{- end -}}
 # Brokers: clients in this namespace, and in those with the labels of networkPolicy.clientNamespaceLabels, reach the
 # listener; brokers reach each other, and so does `kaas admin` in one of them, which asks the others for their health. They
-# need no other way out but DNS. Volumes are mounted by the node, outside of these rules; so are probes.
+# need no other way out but DNS and the store of backups. Volumes are mounted by the node, outside of these rules; so are probes.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -65,6 +65,11 @@ spec:
           protocol: UDP
         - port: 53
           protocol: TCP
+        {{- if (.Values.backup).url }}
+        {{- range .Values.networkPolicy.backupPorts }}
+        - { port: {{ . }}, protocol: TCP }
+        {{- end }}
+        {{- end }}
 ---
 # Controllers: nobody calls them; they call the brokers, and the API server, whose address differs between clusters.
 apiVersion: networking.k8s.io/v1

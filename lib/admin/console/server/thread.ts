@@ -17,6 +17,7 @@ import { topics } from "./operations/topics.ts";
 import { transactions } from "./operations/transactions.ts";
 import { Streams } from "./streams.ts";
 import { Visitor } from "./visitor.ts";
+import { backup } from "./operations/backup.ts";
 
 declare const self: {
   onmessage(event: MessageEvent<Task & { id: number }>): void;
@@ -25,7 +26,16 @@ declare const self: {
 
 const operations = new Map<string, Operation<never, unknown>>(
   Object.entries(
-    { ...cluster, ...topics, ...messages, ...groups, ...snapshots, ...transactions, ...access } satisfies Operations,
+    {
+      ...cluster,
+      ...topics,
+      ...messages,
+      ...groups,
+      ...snapshots,
+      ...backup,
+      ...transactions,
+      ...access,
+    } satisfies Operations,
   ),
 );
 const streams = new Streams();

@@ -24,6 +24,9 @@ const ZSTD_SINCE = 10;
 /** First Fetch version that names topics by id (KIP-516). */
 export const TOPIC_IDS_SINCE = 13;
 
+/** Their first blocks take half of the cache of remote blocks. */
+const PREFETCHED_PARTITIONS = 32;
+
 export const noLeader = { leaderId: -1, leaderEpoch: -1 } as const;
 const noDivergence = { epoch: -1, endOffset: -1 } as const;
 const noRecords = new Uint8Array(0);
@@ -64,6 +67,10 @@ export class FetchReading {
   urgent = false;
   /** Number of partitions that do not exist, or that the client may not read. */
   unknown = 0;
+  /** Until when remote segments are waited for, in monotonic ms; null before the first of them. */
+  remoteDeadlineMs: number | null = null;
+
+  constructor(readonly wanted: readonly FetchPartition[]) {}
 
   /** Releases all buffers. Call once, when the records are no longer needed. */
   release(): void {
@@ -75,13 +82,13 @@ export class FetchReading {
 export function readPartitions(
   broker: Broker,
   terms: FetchTerms,
-  wanted: Iterable<FetchPartition>,
+  wanted: readonly FetchPartition[],
 ): FetchReading | Promise<FetchReading> {
-  const reading = new FetchReading();
+  const reading = new FetchReading(wanted);
   const rest = wanted[Symbol.iterator]();
   const proceed = (): FetchReading | Promise<FetchReading> => {
     for (let next = rest.next(); !next.done; next = rest.next()) {
-      const part = readPartition(broker, terms, next.value, reading.bytes);
+      const part = readPartition(broker, terms, next.value, reading);
       if (part instanceof Promise) {
         return part.then((settled) => {
           add(reading, settled);
@@ -128,7 +135,7 @@ function readPartition(
   broker: Broker,
   terms: FetchTerms,
   wanted: FetchPartition,
-  bytesBefore: number,
+  reading: FetchReading,
 ): PartitionRead | Promise<PartitionRead> {
   const topic = topicOf(broker, terms.apiVersion, wanted);
   if (topic !== undefined) wanted.resolvedName = topic.name;
@@ -147,9 +154,9 @@ function readPartition(
   if (refusal !== ErrorCode.NONE) return refuse(wanted, partition, refusal, broker);
   const log = partition.log();
   if (log instanceof Promise) {
-    return log.then((opened) => readLog(broker, terms, wanted, partition, opened, bytesBefore));
+    return log.then((opened) => readLog(broker, terms, wanted, partition, opened, reading));
   }
-  return readLog(broker, terms, wanted, partition, log, bytesBefore);
+  return readLog(broker, terms, wanted, partition, log, reading);
 }
 
 function readLog(
@@ -158,7 +165,7 @@ function readLog(
   wanted: FetchPartition,
   partition: ReadablePartition,
   log: ReadableLog | ErrorCode,
-  bytesBefore: number,
+  reading: FetchReading,
 ): PartitionRead | Promise<PartitionRead> {
   if (typeof log === "number") return failed({ broker, terms, wanted, partition }, log);
   const diverged = divergence(log, wanted, partition);
@@ -174,13 +181,33 @@ function readLog(
   const fetch = { broker, terms, wanted, partition, log };
   const request: ReadRequest = {
     offset: wanted.fetchOffset,
-    maxBytes: Math.max(0, Math.min(wanted.maxBytes, terms.maxBytes - bytesBefore)),
-    minOneBatch: bytesBefore === 0,
+    maxBytes: Math.max(0, Math.min(wanted.maxBytes, terms.maxBytes - reading.bytes)),
+    minOneBatch: reading.bytes === 0,
     limit: terms.isolation === "readCommitted" ? "lastStableOffset" : "highWatermark",
+    remoteWaitMs: log.isRemoteAt?.(wanted.fetchOffset) ? remoteWaitMs(broker, terms, reading) : undefined,
   };
   const outcome = log.read(request);
   if (terms.apiVersion < RECORD_BATCHES_SINCE) return readConverted(fetch, request, outcome);
   return outcome instanceof Promise ? outcome.then((settled) => partOf(fetch, settled)) : partOf(fetch, outcome);
+}
+
+/**
+ * Returns how much longer a request may wait for the object store. The first call starts the downloads of the following
+ * partitions, so that their waits overlap.
+ */
+function remoteWaitMs(broker: Broker, terms: FetchTerms, reading: FetchReading): number {
+  const nowMs = broker.clock.monotonicMs();
+  if (reading.remoteDeadlineMs !== null) return reading.remoteDeadlineMs - nowMs;
+  for (const wanted of reading.wanted.slice(reading.parts.length + 1).slice(0, PREFETCHED_PARTITIONS)) {
+    const topic = topicOf(broker, terms.apiVersion, wanted);
+    const log = topic && broker.partitions.get(topic.name, wanted.partition)?.openLog;
+    if (!log?.isRemoteAt(wanted.fetchOffset) || !terms.mayRead(topic!.name)) continue;
+    // No batch fits, so the result holds no buffer.
+    void log.read({ offset: wanted.fetchOffset, maxBytes: 1, minOneBatch: false, limit: "highWatermark" });
+  }
+  const waitMs = broker.config.get("remote.fetch.max.wait.ms");
+  reading.remoteDeadlineMs = nowMs + waitMs;
+  return waitMs;
 }
 
 /** A partition's part of a request, with its open log. */

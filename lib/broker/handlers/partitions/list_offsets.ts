@@ -3,8 +3,7 @@
  *
  * Versions: 0 returns a list of offsets; 1 one offset and its timestamp; 2 adds isolation levels; 4 leader epochs; 7
  * the max timestamp (KIP-734); 8 the earliest local offset (KIP-405); 9 the latest tiered offset (KIP-1005); 10 a
- * timeout; 11 the earliest offset pending upload. kaas has no tiered storage: the whole log is local, and nothing is
- * tiered or pending upload.
+ * timeout; 11 the earliest offset pending upload.
  */
 import { ErrorCode } from "../../../base/errors.ts";
 import type { Int64 } from "../../../base/int64.ts";
@@ -112,11 +111,13 @@ async function find(log: ReadableLog, timestamp: Int64, end: number): Promise<Fo
       // As in Kafka, report the current epoch even if the last stable offset lies in an earlier epoch.
       return { ...at(log, log.highWatermark), offset: end };
     case SpecialTimestamp.earliest:
-    case SpecialTimestamp.earliestLocal:
       return at(log, log.logStartOffset);
+    case SpecialTimestamp.earliestLocal:
+      return at(log, log.localStartOffset ?? log.logStartOffset);
     case SpecialTimestamp.latestTiered:
+      return (log.tieredEndOffset ?? 0) > log.logStartOffset ? at(log, log.tieredEndOffset! - 1) : nothing;
     case SpecialTimestamp.earliestPendingUpload:
-      return nothing;
+      return typeof log.tieredEndOffset === "number" ? at(log, log.tieredEndOffset) : nothing;
     case SpecialTimestamp.maxTimestamp:
       // If no record has a timestamp, the first one counts as the newest.
       return within(end, await log.maxTimestamp() ?? await log.offsetForTimestamp(NO_TIMESTAMP));

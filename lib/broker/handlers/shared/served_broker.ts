@@ -38,6 +38,7 @@ import type { Heartbeats } from "../../../cluster/membership/heartbeats.ts";
 import { Snapshots } from "../../snapshots/snapshots.ts";
 import { TopicRecovery } from "../../snapshots/topic_recovery.ts";
 import { Jobs } from "../../snapshots/jobs.ts";
+import type { Backups } from "../../backup/backups.ts";
 
 /** The state and services of the running broker. */
 export interface Broker {
@@ -74,6 +75,8 @@ export interface Broker {
   readonly snapshots: Snapshots;
   readonly recovery: TopicRecovery;
   readonly jobs: Jobs;
+  /** Returns null without `backup.url`. */
+  backups(): Backups | null;
   /** Requests to other brokers. */
   readonly links: Pick<BrokerConnections, "call">;
   /** Lets requests wait for a partition's handover to finish. */

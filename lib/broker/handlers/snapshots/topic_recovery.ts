@@ -31,7 +31,7 @@ function checkDeletion(access: Access, topic: string): ErrorCode {
 }
 
 /** Records that get another name come under other ACLs, so the caller must be allowed to read them. */
-function checkCopy(
+export function checkCopy(
   access: Access,
   { topic, newName }: { readonly topic: string; readonly newName: string },
 ): ErrorCode {

@@ -1,7 +1,7 @@
 /** Finds mistakes in a KafkaCluster that the API server would accept, but that would keep brokers from running. Pure. */
 import { CLUSTER_LABEL, type ClusterSpec } from "../shared/kinds.ts";
 import type { OperatorContext } from "../shared/operator_context.ts";
-import { brokerFlags, brokerSettingsOf, HEALTH_PORT, selectorOf } from "./broker_pods.ts";
+import { backupMount, brokerFlags, brokerSettingsOf, HEALTH_PORT, selectorOf } from "./broker_pods.ts";
 import { CERTIFICATES_VOLUME, securitySettings } from "./listener_security.ts";
 import { workerPorts } from "./listeners.ts";
 
@@ -25,8 +25,9 @@ export function specProblems(context: OperatorContext, spec: ClusterSpec): strin
     ...securitySettings(spec).keys().filter((name) => name in spec.config).map((name) =>
       `spec.config: ${name} follows from spec.listeners or spec.authorization`
     ),
+    ...spec.backup && "backup.url" in spec.config ? ["spec.config: backup.url follows from spec.backup"] : [],
     ...reserved("pod.metadata.labels", Object.keys(labels), [...Object.keys(selectorOf("")), CLUSTER_LABEL]),
-    ...reserved("pod.volumes", volumeNames, ["data", CERTIFICATES_VOLUME]),
+    ...reserved("pod.volumes", volumeNames, ["data", backupMount.name, CERTIFICATES_VOLUME]),
     ...reserved("container.env", env.map(({ name }) => name), reservedVariables),
     ...volumeMounts.filter(({ name }) => name !== "data" && !volumeNames.includes(name)).map(({ name }) =>
       `spec.template.container.volumeMounts: ${name} is not in spec.template.pod.volumes`

@@ -7,6 +7,8 @@ import { Badge, Bar, Figures, Loaded, Page, Section } from "../parts/layout.tsx"
 import { Table } from "../parts/table.tsx";
 import { useQuery } from "../server.ts";
 import { bytes, duration } from "../words.ts";
+import { useAccount } from "../navigation.ts";
+import { BackupSection } from "../parts/backup.tsx";
 
 const DECADE_MS = 3650 * 864e5;
 
@@ -75,6 +77,7 @@ export function VolumePage() {
       <Loaded answer={useQuery("volume", {}, 1000)}>
         {({ folders }) => folders.map((one) => <FolderSection key={one.path} folder={one} />)}
       </Loaded>
+      {useAccount().rights.includes("Describe") && <BackupSection />}
     </Page>
   );
 }

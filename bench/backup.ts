@@ -1,0 +1,142 @@
+/**
+ * Backup and restore with SeaweedFS on this machine, beside `rclone copy` of the same segments to the same server.
+ *
+ *     deno run -A bench/backup.ts [--gb N]... [--rounds N] [--without-rclone] [--continuous SECONDS]
+ *
+ * Each size needs its space once for the broker, and once more for each copy in each round.
+ */
+
+import { parseArgs } from "node:util";
+import { admin, tryAdmin } from "../tests/backup/support.ts";
+import {
+  type BrokerOptions,
+  type BrokerProcess,
+  kaasCommand,
+  startBroker,
+  until,
+} from "../tests/support/processes/broker_process.ts";
+import { findTools, median, output, pause } from "./support/tools.ts";
+import { buildBatch } from "../lib/protocol/records/record.ts";
+import { WireClient } from "../tests/support/brokers/wire_broker.ts";
+import { RawClient } from "../tests/support/clients/raw_client.ts";
+import { S3Server, s3Tool } from "../tests/support/processes/s3_server.ts";
+
+const { values } = parseArgs({
+  args: Deno.args,
+  options: {
+    gb: { type: "string", multiple: true, default: ["1"] },
+    rounds: { type: "string", default: "3" },
+    "without-rclone": { type: "boolean", default: false },
+    continuous: { type: "string", default: "0" },
+  },
+});
+const executable = Deno.env.get("KAAS_BENCH_KAAS");
+if (executable) Deno.env.set("KAAS_TEST_COMMAND", `${executable} broker`);
+const { kload } = await findTools();
+
+async function seconds(work: () => Promise<unknown>): Promise<number> {
+  await output("sync", []);
+  const startMs = performance.now();
+  await work();
+  return (performance.now() - startMs) / 1000;
+}
+
+function megabytes({ pid }: BrokerProcess, field: "VmRSS" | "VmHWM"): number {
+  return parseInt(Deno.readTextFileSync(`/proc/${pid()}/status`).split(`${field}:`)[1]) * 1024 / 1e6;
+}
+
+async function withBroker<T>(options: BrokerOptions, use: (broker: BrokerProcess) => Promise<T>): Promise<T> {
+  const broker = await startBroker(options);
+  return await use(broker).finally(() => broker.terminate());
+}
+
+/** Writes three partitions, in batches of 16 records of 1,000 random bytes. */
+async function fill({ port }: BrokerProcess, gb: number): Promise<void> {
+  const records = Array.from({ length: 16 }, () => ({ value: crypto.getRandomValues(new Uint8Array(1000)) }));
+  const batch = buildBatch({ timestamp: Date.now(), records });
+  await admin("topics create t --partitions 3 --config flush.ms=1000", { port });
+  await Promise.all(Array.from({ length: 12 }, async (_, i) => {
+    using client = await RawClient.connect(port);
+    for (let bytes = 0; bytes < gb * 1e9 / 12; bytes += batch.length) {
+      await new WireClient(client).append("t", batch, { partition: i % 3 });
+    }
+  }));
+}
+
+/** Resolves to the seconds from the start of the command to the first record. */
+async function restore(url: string, dataFolder: string): Promise<number> {
+  const [program, ...args] = kaasCommand().slice(0, -1);
+  let broker: BrokerProcess | undefined;
+  return await seconds(async () => {
+    await output(program, [...args, "admin", "restore", url, "--data", dataFolder]);
+    broker = await startBroker({ dataFolder });
+    using client = await RawClient.connect(broker.port);
+    await until(async () => Boolean((await new WireClient(client).fetch("t", 0)).records?.length), "the first record");
+  }).finally(() => broker?.stop());
+}
+
+async function measure(s3: S3Server, folder: string, gb: number): Promise<string> {
+  const dataFolder = `${folder}/${gb}`;
+  await withBroker({ dataFolder }, (broker) => fill(broker, gb));
+  const rounds: number[][] = [];
+  for (let round = 0; round < Number(values.rounds); round++) {
+    const url = `${s3.url}/${gb}-${round}`;
+    const remote = `:s3,provider=SeaweedFS,env_auth,endpoint='${s3.endpoint}':bucket/rclone-${gb}-${round}`;
+    const rclone = values["without-rclone"]
+      ? NaN
+      : await seconds(() => output(s3Tool("rclone")!, ["-q", "copy", `${dataFolder}/t`, remote]));
+    const settings = { "backup.url": url, "backup.interval.ms": "0" };
+    const [kaas, ...rest] = await withBroker({ dataFolder, settings }, async (broker) => {
+      const before = megabytes(broker, "VmRSS");
+      const took = await seconds(() => admin("backup run", broker));
+      return [took, megabytes(broker, "VmHWM") - before, (await admin("backup run", broker)).uploadedBytes];
+    });
+    rounds.push([
+      gb * 1000 / kaas,
+      gb * 1000 / rclone,
+      rclone / kaas,
+      ...rest,
+      await restore(url, `${dataFolder}-${round}`),
+    ]);
+  }
+  await Deno.remove(dataFolder, { recursive: true });
+  return `| ${gb} | ${
+    rounds[0].map((_, at) => Number(median(rounds.map((one) => one[at])).toPrecision(3)).toString().replace("NaN", "–"))
+      .join(" | ")
+  } |`;
+}
+
+/** Produces 2,000 records/s, without backups and with one every 10 s. */
+async function continuous(s3: S3Server, folder: string): Promise<void> {
+  for (const intervalMs of ["0", "10000"]) {
+    const settings = { "backup.url": `${s3.url}/continuous`, "backup.interval.ms": intervalMs };
+    await withBroker({ dataFolder: `${folder}/every-${intervalMs}`, settings }, async (broker) => {
+      const load = output(kload, [
+        "latency",
+        "--brokers",
+        broker.bootstrap,
+        "--rate",
+        "2000",
+        "--duration",
+        `${values.continuous}s`,
+      ]);
+      let oldestMs = 0;
+      while (!await Promise.race([load, pause(500)])) {
+        oldestMs = Math.max(oldestMs, JSON.parse((await tryAdmin("backup status --json", broker)).out).ageMs);
+      }
+      console.log(`\nbackup.interval.ms=${intervalMs}: the backup was at most ${oldestMs} ms old\n${await load}`);
+    });
+  }
+}
+
+await using cleanup = new AsyncDisposableStack();
+const folder = await Deno.makeTempDir({ dir: Deno.env.get("KAAS_BENCH_DIR"), prefix: "kaas-bench-" });
+cleanup.defer(() => Deno.remove(folder, { recursive: true }));
+const s3 = cleanup.use(await S3Server.start(folder));
+for (const [name, value] of Object.entries(s3.environment)) Deno.env.set(name, value);
+console.log(
+  "| GB | kaas MB/s | rclone MB/s | ratio | more memory MB | idle upload bytes | restore to first record s |",
+);
+console.log("|---|---|---|---|---|---|---|");
+for (const gb of values.gb) console.log(await measure(s3, folder, Number(gb)));
+if (values.continuous !== "0") await continuous(s3, folder);

@@ -1,0 +1,154 @@
+/** Implements `kaas admin backup` and `kaas admin restore`. */
+
+import { resolve, sep } from "node:path";
+import {
+  backupStatus,
+  restoreBackedUpTopic,
+  runBackup,
+  verifyServedBackup,
+} from "../../../lib/admin/operations/backup.ts";
+import { mapLimited } from "../../../lib/base/async/map_limited.ts";
+import { keepAlive, repeat, systemClock, systemRandom } from "../../../lib/base/clock.ts";
+import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
+import { counted } from "../../../lib/base/counted.ts";
+import { errorText } from "../../../lib/base/observability/logger.ts";
+import type { Progress } from "../../../lib/broker/snapshots/jobs.ts";
+import { findBackups, verifyBackup } from "../../../lib/cluster/backup/catalog.ts";
+import { restoreCluster, type RestoreReport } from "../../../lib/cluster/backup/restore.ts";
+import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
+import { SharedProgress } from "../../../lib/storage/backup/progress.ts";
+import { type BackupSummary, REQUESTS_AT_ONCE, summarySchema } from "../../../lib/storage/backup/repository.ts";
+import { type Stores, StoreWork } from "../../../lib/storage/backup/store_work.ts";
+import { ignoreLost } from "../../../lib/storage/remote/object_store.ts";
+import { DiskError } from "../../../lib/volume/disk/disk.ts";
+import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
+import type { CommandContext } from "../../command_context.ts";
+import { ProgressBar, withProgress } from "../../progress_bar.ts";
+import { sizeText, timeText } from "../../text_table.ts";
+import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
+
+const DEFAULT_REQUEST_TIMEOUT_S = 30;
+
+type Options = ConnectedOptions & { readonly [Name in "backup" | "data" | "topic" | "as"]?: string | undefined };
+
+export async function run(context: CommandContext, options: Options): Promise<void> {
+  const report = await withJob(context, options, runBackup);
+  say(
+    context,
+    options,
+    report,
+    ({ id, bytes, uploadedBytes }) =>
+      `backup ${id} is up to date: ${sizeText(bytes)} of records, ${sizeText(uploadedBytes)} uploaded\n`,
+  );
+}
+
+export async function status(context: CommandContext, from: string | undefined, options: Options): Promise<void> {
+  if (from !== undefined) {
+    const found = await withStores(context, options, async (stores) => {
+      const { url, ids } = await findBackups(stores, from);
+      const read = async (id: string) => await stores.backup(url, id).then(summarySchema.parse, ignoreLost) ?? [];
+      return { url, backups: (await mapLimited(ids.reverse(), REQUESTS_AT_ONCE, read)).flat() };
+    });
+    return say(context, options, found, ({ url, backups }) => `${url}\n\n${backupTable(backups)}`);
+  }
+  const found = await withCluster(context, options, backupStatus);
+  if (found.url === null) throw new CommandFailure("the brokers have no backup.url");
+  say(context, options, found, ({ url, intervalMs, ageMs, running, backups }) =>
+    [
+      `${url}, ${intervalMs === 0 ? "on request" : `every ${intervalMs / 1000} s`}`,
+      ...ageMs === null ? [] : [`holds all but the last ${Math.ceil(ageMs / 1000)} s`],
+      ...running,
+      `\n${backupTable(backups)}`,
+    ].join("\n"));
+  if (found.problems.length > 0 || found.ageMs === null) {
+    throw new CommandFailure(found.problems.join("; ") || "there is no backup yet");
+  }
+}
+
+function backupTable(backups: readonly BackupSummary[]): string {
+  return table(
+    ["BACKUP", "TAKEN", "#SIZE"],
+    backups.map(({ id, takenMs, bytes }) => [id, timeText(takenMs), sizeText(bytes)]),
+  );
+}
+
+export async function verify(context: CommandContext, from: string | undefined, options: Options): Promise<void> {
+  const found = from === undefined
+    ? await withJob(context, options, (client, show) => verifyServedBackup(client, options.backup ?? null, show))
+    : await withStores(context, options, async (stores, progress) => {
+      const { url, ids: [id] } = await findBackups(stores, from, options.backup);
+      return await verifyBackup(stores, url, id, progress);
+    });
+  const rows = found.losses.flatMap(({ key, problem, paths }) =>
+    paths.map((path) => [`${found.url}/${key}`, problem, path])
+  );
+  say(
+    context,
+    options,
+    found,
+    ({ id }) => rows.length === 0 ? `backup ${id} is intact\n` : table(["OBJECT", "PROBLEM", "PART OF"], rows),
+  );
+  if (rows.length > 0) {
+    throw new CommandFailure(`backup ${found.id} has lost ${counted(found.losses.length, "object")}`);
+  }
+}
+
+export async function restore(context: CommandContext, url: string | undefined, options: Options): Promise<void> {
+  const { data, topic, backup: id } = options;
+  let report: RestoreReport;
+  if (topic !== undefined && data === undefined) {
+    const order = { url: url ?? null, backup: id ?? null, topic, newName: options.as ?? topic };
+    report = await withJob(context, options, (client, show) => restoreBackedUpTopic(client, order, show));
+  } else if (url !== undefined && data !== undefined && (topic ?? options.as ?? options.bootstrap) === undefined) {
+    const dataFolder = resolve(data).replaceAll(sep, "/");
+    report = await withStores(
+      context,
+      options,
+      (stores, progress) => restoreCluster({ ...machine, stores, url, id, dataFolder, progress }),
+    );
+  } else throw new UsageError(["expected URL and --data DIR for a whole cluster, or else --topic TOPIC"]);
+  say(context, options, report, ({ topics, id, takenMs, url, pinProblem }) =>
+    [
+      table(["TOPIC", "#PARTITIONS"], topics.map((one) => [one.topic, one.partitions])),
+      `Restored as of ${timeText(takenMs)}, from backup ${id}.`,
+      `Brokers read from ${url} until they have copied the records.`,
+      ...pinProblem === null ? [] : [`If its cluster still runs, the backup may expire meanwhile: ${pinProblem}`],
+      data === undefined
+        ? ""
+        : `Start them with their former settings, retention above all:\n  kaas broker --data ${data}\n`,
+    ].join("\n"));
+}
+
+function withJob<T>(
+  context: CommandContext,
+  options: Options,
+  run: (client: ClusterClient, show: Progress) => Promise<T>,
+) {
+  return withCluster(context, options, (client) => withProgress(context.terminal, (show) => run(client, show)));
+}
+
+const machine = { disk: realDisk, clock: systemClock, random: systemRandom };
+
+/** Runs `work` on the stores that the environment gives access to, and shows its progress. */
+async function withStores<T>(
+  { terminal, environment, giveUp }: CommandContext,
+  { timeout = DEFAULT_REQUEST_TIMEOUT_S }: Options,
+  work: (stores: Stores, progress: SharedProgress) => Promise<T>,
+): Promise<T> {
+  await giveUp("env");
+  const [progress, bar] = [new SharedProgress(), new ProgressBar(terminal, systemClock, 1)];
+  let shown = 0;
+  const redraws = repeat(systemClock, 100, () => {
+    const share = progress.done / progress.total || 0;
+    bar.advance(share - shown, "");
+    shown = share;
+  });
+  try {
+    return await keepAlive(work(new StoreWork(machine, { environment, timeoutMs: timeout * 1000 }), progress));
+  } catch (error) {
+    throw error instanceof DiskError ? new CommandFailure(errorText(error, { forPeople: true })) : error;
+  } finally {
+    redraws.cancel();
+    bar.end();
+  }
+}

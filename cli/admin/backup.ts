@@ -1,0 +1,53 @@
+/** `kaas admin backup` and `kaas admin restore`. */
+
+import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
+import { storeUrl } from "../../lib/config/backup_settings.ts";
+import type { CommandContext } from "../command_context.ts";
+import { connected } from "./connected.ts";
+
+const actions = () => import("./actions/backup_actions.ts");
+const URL_HELP = "s3://BUCKET/PREFIX or file:///FOLDER";
+
+function url(text: string): string {
+  if (storeUrl.accepts(text)) return text;
+  throw new InvalidArgumentError(`Expected ${storeUrl.wanted}.`);
+}
+
+export function backupCommand(context: CommandContext) {
+  return new Command("backup")
+    .description("Make, list and verify the backups at backup.url.")
+    .addCommand(
+      connected(new Command("run").description("Back up all that the cluster has acknowledged, and wait for that."))
+        .action(async (options) => await (await actions()).run(context, options)),
+    )
+    .addCommand(
+      connected(new Command("status").description("Show the backups, their age, and what has failed."))
+        .argument("[URL]", `read this store without a cluster: ${URL_HELP}`, url)
+        .addHelpText("after", "\nExits with 1 if there is no backup, or something has failed.")
+        .action(async (from, options) => await (await actions()).status(context, from, options)),
+    )
+    .addCommand(
+      connected(new Command("verify").description("Read a backup, and name the objects that are missing or damaged."))
+        .argument("[URL]", `read this store without a cluster: ${URL_HELP}`, url)
+        .option("--backup <ID>", "the backup (default: the latest)")
+        .addHelpText("after", "\nExits with 1 if it names any. Without URL, the cluster's next backup replaces them.")
+        .action(async (from, options) => await (await actions()).verify(context, from, options)),
+    );
+}
+
+export function restoreCommand(context: CommandContext) {
+  return connected(new Command("restore").description("Bring a cluster, or one topic, back from a backup."))
+    .argument("[URL]", `${URL_HELP} (default with --topic: the cluster's own backups)`, url)
+    .option("--data <DIR>", "restore the whole cluster into this new or empty data folder")
+    .option("--topic <TOPIC>", "restore this topic into a running cluster")
+    .option("--as <NAME>", "give the topic another name")
+    .option("--backup <ID>", "the backup (default: the latest, or the latest that has the topic)")
+    .addHelpText(
+      "after",
+      `
+Brokers serve at once, and read from the store until the records are on the volume again.
+  kaas admin restore s3://backups/kaas --data /data
+  kaas admin restore --topic orders --as orders-old --bootstrap localhost:9092`,
+    )
+    .action(async (from, options) => await (await actions()).restore(context, from, options));
+}

@@ -1,0 +1,20 @@
+/** Backups. */
+
+import { change, query, text } from "./operation.ts";
+import { CommandFailure } from "../../../../base/command_errors.ts";
+import { backupStatus, restoreBackedUpTopic, runBackup, verifyServedBackup } from "../../../operations/backup.ts";
+
+export const backup = {
+  backup: query({}, (_, client) => backupStatus(client)),
+  runBackup: change({}, (_, client) => runBackup(client)),
+  verifyBackup: change({ backup: text }, async ({ backup }, client) => {
+    const { losses } = await verifyServedBackup(client, backup);
+    if (losses.length > 0) {
+      throw new CommandFailure(losses.map(({ key, problem }) => `${key} is ${problem}.`).join(" "));
+    }
+  }),
+  restoreBackedUpTopic: change(
+    { backup: text, topic: text, newName: text },
+    (order, client) => restoreBackedUpTopic(client, { ...order, url: null }),
+  ),
+};

@@ -1,0 +1,48 @@
+/** The backups of a running cluster. Every function throws `Refused` or `CommandFailure`. */
+
+import type { BackupReport } from "../../broker/backup/backups.ts";
+import type { Progress } from "../../broker/snapshots/jobs.ts";
+import type { Verification } from "../../cluster/backup/catalog.ts";
+import type { RestoreReport } from "../../cluster/backup/restore.ts";
+import { ClusterClient } from "../../network/client/cluster_client.ts";
+import {
+  describeBackupRequest,
+  describeBackupResponse,
+  restoreTopicRequest,
+  restoreTopicResponse,
+  runBackupRequest,
+  runBackupResponse,
+  verifyBackupRequest,
+  verifyBackupResponse,
+} from "../../protocol/messages/snapshots.ts";
+import type { InputOf } from "../../protocol/schema.ts";
+import { accepted, runJob } from "./jobs.ts";
+
+export async function backupStatus(client: ClusterClient) {
+  await client.metadata([]);
+  const reply = accepted("backup", await client.controller(describeBackupRequest, describeBackupResponse, {}));
+  const { url, intervalMs, ageMs, backups, running, problems } = reply;
+  return { url, intervalMs, ageMs: ageMs < 0 ? null : ageMs, backups, running, problems };
+}
+
+export async function runBackup(client: ClusterClient, onProgress?: Progress): Promise<BackupReport> {
+  return await runJob(client, runBackupRequest, runBackupResponse, {}, {
+    subject: "backup",
+    onProgress,
+  }) as BackupReport;
+}
+
+/** @param backup an ID; null for the latest */
+export async function verifyServedBackup(client: ClusterClient, backup: string | null, onProgress?: Progress) {
+  const options = { subject: "backup", onProgress };
+  return await runJob(client, verifyBackupRequest, verifyBackupResponse, { backup }, options) as Verification;
+}
+
+export async function restoreBackedUpTopic(
+  client: ClusterClient,
+  order: Omit<InputOf<typeof restoreTopicRequest>, "jobId">,
+  onProgress?: Progress,
+): Promise<RestoreReport> {
+  const options = { subject: `topic ${order.newName}`, onProgress };
+  return await runJob(client, restoreTopicRequest, restoreTopicResponse, order, options) as RestoreReport;
+}

@@ -1,0 +1,73 @@
+/** Has the partitions that this broker leads move their segments to and from the store; see `lib/storage/log/tiering.ts`. */
+
+import { mapLimited } from "../../base/async/map_limited.ts";
+import { errorText } from "../../base/observability/logger.ts";
+import { latestCopies } from "../../cluster/backup/segment_copies.ts";
+import { DueTimes } from "../../storage/due_times.ts";
+import { logConfigOf } from "../../storage/log_config_of_topic.ts";
+import { ignoreDiskError } from "../../volume/disk/disk.ts";
+import { reserveOf } from "../../volume/isolation/folder_space.ts";
+import { Partition } from "../partitions/partitions.ts";
+import type { BackupContext } from "./backups.ts";
+
+const PARTITIONS_AT_ONCE = 2;
+/** Downloads leave producers this share of a data folder above its reserve, up to the maximum. */
+const FREE_SHARE = 0.1;
+const MAX_SPARED_BYTES = 2 ** 31;
+
+export class SegmentMover {
+  readonly #dueTimes: DueTimes;
+  /** The partitions whose failure has been logged. */
+  readonly #failing = new WeakSet<Partition>();
+  readonly #moving = new WeakSet<Partition>();
+  #isStopped = false;
+
+  constructor(private readonly context: BackupContext) {
+    this.#dueTimes = new DueTimes(context.disk, context.clock);
+  }
+
+  /** A move that has begun ends when its log is closed. */
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  /** Runs one round. A failure is logged once, and tried again in the next round. */
+  async run(): Promise<void> {
+    const { partitions, session, logger } = this.context;
+    const copiesOf = await latestCopies(this.context).catch(ignoreDiskError);
+    await mapLimited([...partitions.all()], PARTITIONS_AT_ONCE, async (partition) => {
+      if (this.#isStopped || !session.isValid() || this.#moving.has(partition)) return;
+      this.#moving.add(partition);
+      try {
+        await partition.unlessHung(
+          this.#move(partition, copiesOf ?? null).finally(() => this.#moving.delete(partition)),
+        );
+        this.#failing.delete(partition);
+      } catch (error) {
+        if (this.#isStopped || partition.isLeaving || this.#failing.has(partition)) return;
+        this.#failing.add(partition);
+        const problem = errorText(error, { forPeople: true });
+        logger.error("tiering failed", { topic: partition.topic, partition: partition.index, problem });
+      }
+    });
+  }
+
+  async #move(partition: Partition, copiesOf: Awaited<ReturnType<typeof latestCopies>>): Promise<void> {
+    const { disk, config, topics } = this.context;
+    const topic = topics.get(partition.topic);
+    if (topic === undefined || partition.isLeaving) return;
+    if (partition.openLog === null) {
+      if (!await this.#dueTimes.isDue("tiering", partition, logConfigOf(topic.settings, config))) return;
+      await partition.opened();
+    }
+    await partition.openLog?.tier({
+      copies: copiesOf?.(partition.topicId ?? topic.topicId, partition.index) ?? null,
+      confirmSettings: async () => void await topics.reload(topic.name),
+      async hasRoom(bytes) {
+        const { freeBytes, totalBytes } = await disk.space(await partition.located());
+        const neededBytes = PARTITIONS_AT_ONCE * bytes + Math.min(FREE_SHARE * totalBytes, MAX_SPARED_BYTES);
+        return totalBytes === 0 || freeBytes >= neededBytes + reserveOf(config, totalBytes);
+      },
+    });
+  }
+}

@@ -1,0 +1,72 @@
+/** DescribeBackup, RunBackup, VerifyBackup and RestoreTopic: APIs of kaas, which the controller serves. */
+
+import type { Backups } from "../../backup/backups.ts";
+import { CommandFailure } from "../../../base/command_errors.ts";
+import { ErrorCode, KafkaError } from "../../../base/errors.ts";
+import { errorText } from "../../../base/observability/logger.ts";
+import {
+  describeBackupRequest,
+  describeBackupResponse,
+  restoreTopicRequest,
+  restoreTopicResponse,
+  runBackupRequest,
+  runBackupResponse,
+  verifyBackupRequest,
+  verifyBackupResponse,
+} from "../../../protocol/messages/snapshots.ts";
+import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import type { CheckingHandler } from "../shared/guard.ts";
+import { isOwnTool, jobHandler } from "../shared/own_apis.ts";
+import type { Broker } from "../shared/served_broker.ts";
+
+/** Runs `work`. Whatever the store or its thread has failed with becomes the text of an error response. */
+async function withBackups<T>(broker: Broker, work: (backups: Backups) => Promise<T>): Promise<T> {
+  const backups = broker.backups();
+  if (backups === null) throw new KafkaError(ErrorCode.INVALID_CONFIG, "the brokers have no backup.url");
+  try {
+    return await work(backups);
+  } catch (error) {
+    if (error instanceof KafkaError) throw error;
+    const code = error instanceof CommandFailure ? ErrorCode.INVALID_REQUEST : ErrorCode.KAFKA_STORAGE_ERROR;
+    throw new KafkaError(code, errorText(error, { forPeople: true }));
+  }
+}
+
+export function describeBackupHandler(
+  broker: Broker,
+): CheckingHandler<ValueOf<typeof describeBackupRequest>, InputOf<typeof describeBackupResponse>> {
+  const none = { url: null, intervalMs: 0, ageMs: -1, backups: [], running: [], problems: [] };
+  return {
+    request: describeBackupRequest,
+    response: describeBackupResponse,
+    largeReplies: true,
+    isListedFor: isOwnTool,
+    handle: () =>
+      broker.backups() === null ? none : withBackups(broker, (backups) => backups.status())
+        .catch(({ code, message }: KafkaError) => ({ ...none, errorCode: code, errorMessage: message })),
+  };
+}
+
+export function runBackupHandler(broker: Broker) {
+  return jobHandler(broker, runBackupRequest, runBackupResponse, async (_order, access, progress) => {
+    const report = await withBackups(broker, (backups) => backups.run(progress));
+    access.changed("backup made", { backup: report.id });
+    return report;
+  });
+}
+
+export function verifyBackupHandler(broker: Broker) {
+  return jobHandler(broker, verifyBackupRequest, verifyBackupResponse, async ({ backup }, access, progress) => {
+    const found = await withBackups(broker, (backups) => backups.verify(backup, progress));
+    access.changed("backup verified", { backup: found.id, lostObjects: found.losses.length });
+    return found;
+  });
+}
+
+export function restoreTopicHandler(broker: Broker) {
+  return jobHandler(broker, restoreTopicRequest, restoreTopicResponse, async (order, access, progress) => {
+    const report = await withBackups(broker, (backups) => backups.restoreTopic(order, progress));
+    access.changed("topic restored", { topic: order.newName, from: order.topic, url: report.url, backup: report.id });
+    return report;
+  });
+}

@@ -1,0 +1,52 @@
+/** Broker settings for backups and tiered storage. Credentials are no settings: they come from AWS's variables. */
+
+import { atLeast, boolean, int, long, matching, named, optionalString } from "./setting.ts";
+
+/** Accepts the URL of an object store. */
+export const storeUrl = matching(
+  /^(?!.*\/\.\.?(\/|$))(s3:\/\/[\w.-]+(\/[\w.=-]+)*|file:\/\/(\/[^/?#%\\]+)+)\/?$/,
+  "s3://BUCKET[/PREFIX] or file:///FOLDER",
+);
+
+const dynamic = { update: "cluster-wide" } as const;
+
+export const backupSettings = named({
+  "backup.url": optionalString(
+    storeUrl,
+    "Where backups and tiered segments go: s3://BUCKET[/PREFIX], or file:///FOLDER on a second volume. " +
+      "The same for all brokers.",
+    { importance: "high" },
+  ),
+  "backup.interval.ms": long(
+    300000,
+    atLeast(0),
+    "Interval between backups. With 0, they are made only on request.",
+    dynamic,
+  ),
+  "backup.retention.ms": long(
+    604800000,
+    atLeast(0),
+    "How long a backup is kept after the next one was made. Older backups are thinned to one an hour, and then one a day.",
+  ),
+  "backup.sweep.interval.ms": long(
+    21600000,
+    atLeast(1),
+    "Interval between sweeps of the store. An object is deleted when two sweeps in a row have found no use for it.",
+  ),
+  "backup.request.timeout.ms": int(30000, atLeast(1), "How long the store may take for one request of up to 8 MiB."),
+  "remote.fetch.max.wait.ms": int(
+    500,
+    atLeast(1),
+    "How long a Fetch request waits for the store before it is answered with what is there.",
+    dynamic,
+  ),
+  "remote.log.storage.system.enable": boolean(
+    false,
+    "Whether topics may set remote.storage.enable. backup.url implies true, and a broker needs backup.url for true.",
+  ),
+  "remote.log.manager.task.interval.ms": long(
+    30000,
+    atLeast(1),
+    "Interval at which leaders move segments to or from the store.",
+  ),
+});

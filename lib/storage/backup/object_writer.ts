@@ -1,0 +1,87 @@
+/** Turns bytes into extents of new objects, and uploads those in the background with bounded memory. */
+
+import { Mutex } from "../../base/async/mutex.ts";
+import type { Random } from "../../base/clock.ts";
+import { checksumsOf, type Extent } from "../remote/extent.ts";
+import type { ObjectStore } from "../remote/object_store.ts";
+import { SharedProgress } from "./progress.ts";
+
+/** The largest object. No upload needs several parts, so an interrupted upload leaves nothing hidden in a bucket. */
+export const OBJECT_BYTES = 8 << 20;
+/** Smaller extents share a pack of at most this size. */
+export const PACK_BYTES = 1 << 20;
+const UPLOADS_AT_ONCE = 4;
+
+/** Fills a buffer completely. */
+type Fill = (into: Uint8Array) => void | Promise<void>;
+
+/** An extent is durable once {@link flush} has resolved. After a failed upload, every method throws its error. */
+export class ObjectWriter {
+  /** The keys of the objects that are durable. */
+  readonly stored = new Set<string>();
+  readonly #writing = new Mutex();
+  readonly #uploads = new Set<Promise<void>>();
+  readonly #spare: Uint8Array[] = [];
+  #pack: { readonly key: string; readonly bytes: Uint8Array; length: number } | null = null;
+  #failure: unknown = null;
+
+  constructor(
+    private readonly store: ObjectStore,
+    private readonly random: Random,
+    private readonly progress: SharedProgress,
+  ) {}
+
+  /** Writes 1 to {@link OBJECT_BYTES} bytes. */
+  write(length: number, fill: Fill): Promise<Extent> {
+    return this.#writing.run(async () => {
+      await this.#uploadsBelow(UPLOADS_AT_ONCE);
+      return await (length < PACK_BYTES ? this.#writePacked(length, fill) : this.#writeAlone(length, fill));
+    });
+  }
+
+  async flush(): Promise<void> {
+    this.#closePack();
+    await this.#uploadsBelow(1);
+  }
+
+  async #writeAlone(length: number, fill: Fill): Promise<Extent> {
+    const buffer = this.#spare.pop() ?? new Uint8Array(OBJECT_BYTES);
+    const bytes = buffer.subarray(0, length);
+    await fill(bytes);
+    const extent = { key: this.#newKey(), position: 0, length, crcs: checksumsOf(bytes) };
+    this.#upload(extent.key, bytes, () => this.#spare.push(buffer));
+    return extent;
+  }
+
+  async #writePacked(length: number, fill: Fill): Promise<Extent> {
+    if (this.#pack !== null && this.#pack.length + length > PACK_BYTES) this.#closePack();
+    const pack = this.#pack ??= { key: this.#newKey(), bytes: new Uint8Array(PACK_BYTES), length: 0 };
+    const position = pack.length;
+    const bytes = pack.bytes.subarray(position, pack.length += length);
+    await fill(bytes);
+    return { key: pack.key, position, length, crcs: checksumsOf(bytes) };
+  }
+
+  #closePack(): void {
+    if (this.#pack !== null) this.#upload(this.#pack.key, this.#pack.bytes.subarray(0, this.#pack.length));
+    this.#pack = null;
+  }
+
+  #newKey(): string {
+    return `data/${this.random.uuid()}`;
+  }
+
+  #upload(key: string, bytes: Uint8Array, onStored?: () => void): void {
+    const upload: Promise<void> = this.store.put(key, bytes).then(() => {
+      this.stored.add(key);
+      this.progress.uploaded(bytes.length);
+      onStored?.();
+    }, (error) => void (this.#failure ??= error)).finally(() => this.#uploads.delete(upload));
+    this.#uploads.add(upload);
+  }
+
+  async #uploadsBelow(count: number): Promise<void> {
+    while (this.#uploads.size >= count) await Promise.race(this.#uploads);
+    if (this.#failure !== null) throw this.#failure;
+  }
+}

@@ -1,0 +1,147 @@
+/**
+ * A *repository* holds the backups of one cluster, and refers to nothing outside itself:
+ *
+ *     backups/<id>.json    a backup: its time and its root tree; written last
+ *     pins/<name>.json     a copy of such a file, which keeps the objects alive for a restored cluster
+ *     data/<uuid>          up to 8 MiB of one file, or a *pack* of small extents
+ *
+ * As in Git, a *tree* lists the files and trees of one folder, and backups share all that has not changed. A segment's
+ * .log file is listed as its stub, so a restore only has to write out the trees' files.
+ */
+
+import { Buffer } from "node:buffer";
+import { createHash } from "node:crypto";
+import { gunzipSync } from "node:zlib";
+import * as z from "zod";
+import { mapLimited } from "../../base/async/map_limited.ts";
+import { withoutChecksum } from "../../volume/disk/json_checksum.ts";
+import { FORMAT_VERSION } from "../../volume/state/format_version.ts";
+import { extentSchema, readExtent } from "../remote/extent.ts";
+import { type ObjectStore, StoreError } from "../remote/object_store.ts";
+import { type Stub, stubSchema } from "../remote/stub.ts";
+
+/** Requests for small extents that run at a time. */
+export const REQUESTS_AT_ONCE = 16;
+
+const nodeSchema = z.object({
+  /** No name leads out of its folder. */
+  name: z.string().regex(/^(?!\.\.?$)[^/\\]*$/),
+  /** A tree's content is a gzipped JSON array of nodes. */
+  isTree: z.literal(true).optional(),
+  /** Of the content; see {@link hashOf}. */
+  hash: z.string(),
+  /** A very small content, in base64. There are no extents then. */
+  inline: z.string().optional(),
+  extents: z.array(extentSchema),
+  /** The segment's file that this node was made from, to recognize that file without reading it. */
+  source: z.object({ size: z.int(), modifiedMs: z.number(), identity: z.string().optional() }).optional(),
+});
+/** A file or tree. */
+export type TreeNode = z.infer<typeof nodeSchema>;
+
+export const summarySchema = z.object({
+  /** Sorts by time. */
+  id: z.string().regex(/^[\w.-]+$/),
+  /** The backup holds everything that was acknowledged before this wall-clock time. */
+  takenMs: z.number(),
+  /** Of all segments. */
+  bytes: z.int(),
+});
+export type BackupSummary = z.infer<typeof summarySchema>;
+
+const backupSchema = summarySchema.extend({ formatVersion: z.int(), root: nodeSchema });
+export type Backup = z.infer<typeof backupSchema>;
+
+export function backupKey(id: string): string {
+  return `backups/${id}.json`;
+}
+
+/** Returns 132 bits of SHA-256. A CRC would not do: many small files end with their own CRC. */
+export function hashOf(bytes: Uint8Array): string {
+  return createHash("sha256").update(bytes).digest("base64url").slice(0, 22);
+}
+
+/** Reads and verifies. Every method throws {@link StoreError}. */
+export class Repository {
+  /** Trees and stubs by location: those used since the last {@link age}, and those of the period before. */
+  #recent = new Map<string, Uint8Array>();
+  #older = new Map<string, Uint8Array>();
+  readonly #parsed = new WeakMap<Uint8Array, TreeNode[]>();
+
+  constructor(readonly store: ObjectStore) {}
+
+  /** Returns the IDs of the backups, oldest first. */
+  async ids(): Promise<string[]> {
+    return (await this.store.list("backups/")).flatMap((name) => /^(.+)\.json$/.exec(name)?.[1] ?? []);
+  }
+
+  /** Reads a backup or a pin. */
+  async backup(key: string): Promise<Backup> {
+    const url = `${this.store.url}/${key}`;
+    const body = withoutChecksum(await this.store.get(key));
+    if (body === null) throw new StoreError("damaged", url, "wrong checksum");
+    const json = JSON.parse(`${Buffer.from(body)}}`);
+    if (json.formatVersion === FORMAT_VERSION) return backupSchema.parse(json);
+    throw new StoreError("unavailable", url, `this kaas does not know formatVersion ${json.formatVersion}`);
+  }
+
+  async content({ inline, extents }: TreeNode): Promise<Uint8Array> {
+    if (inline !== undefined) return Buffer.from(inline, "base64");
+    return Buffer.concat(await Array.fromAsync(extents, (extent) => readExtent(this.store, extent)));
+  }
+
+  async tree(node: TreeNode): Promise<TreeNode[]> {
+    const content = await this.#cached(node);
+    const nodes = this.#parsed.get(content) ?? z.array(nodeSchema).parse(JSON.parse(gunzipSync(content).toString()));
+    // Each partition is looked up through the same few trees of trees.
+    if (nodes.some(({ isTree }) => isTree)) this.#parsed.set(content, nodes);
+    return nodes;
+  }
+
+  /** Stored stubs have no URL, so a repository may be copied elsewhere. */
+  async stub(node: TreeNode): Promise<Stub> {
+    return stubSchema.parse({ ...JSON.parse(Buffer.from(await this.#cached(node)).toString()), url: this.store.url });
+  }
+
+  /** Returns the node at a slash-separated path below `root`. */
+  async find(root: TreeNode, path: string): Promise<TreeNode | undefined> {
+    let node: TreeNode | undefined = root;
+    for (const step of path.split("/")) node = node && (await this.tree(node)).find(({ name }) => name === step);
+    return node;
+  }
+
+  /**
+   * Visits `root` and all below it, parents first. Paths are empty or begin with a slash.
+   * @param visit resolves to false to skip a tree's nodes
+   */
+  async walk(root: TreeNode, visit: (node: TreeNode, path: string) => Promise<boolean | void>): Promise<void> {
+    for (let level = [{ node: root, path: "" }]; level.length > 0;) {
+      level = (await mapLimited(level, REQUESTS_AT_ONCE, async ({ node, path }) => {
+        const below = await visit(node, path) !== false && node.isTree ? await this.tree(node) : [];
+        return below.map((node) => ({ node, path: `${path}/${node.name}` }));
+      })).flat();
+    }
+  }
+
+  /** Caches the content of a tree or stub. */
+  remember(node: TreeNode, content: Uint8Array): void {
+    if (node.extents.length > 0) this.#recent.set(locationOf(node), content);
+  }
+
+  /** Drops from the cache what has not been used since the previous call. */
+  age(): void {
+    [this.#older, this.#recent] = [this.#recent, new Map()];
+  }
+
+  async #cached(node: TreeNode): Promise<Uint8Array> {
+    const location = locationOf(node);
+    const content = this.#recent.get(location) ?? this.#older.get(location) ?? await this.content(node);
+    this.remember(node, content);
+    return content;
+  }
+}
+
+/** Equal for nodes that have the same content in the same place. */
+export function locationOf({ hash, extents }: TreeNode): string {
+  return `${hash} ${extents[0]?.key}`;
+}

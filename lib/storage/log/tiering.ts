@@ -1,0 +1,201 @@
+/**
+ * Moves sealed segments between the volume and an object store. A leader uploads nothing: it uses the objects of the
+ * latest backup.
+ *
+ * Invariants:
+ * - A .log file is removed only after its copy has been read back and its stub is durable. A stub is removed only
+ *   after its .log file is durable. A crash in between leaves both.
+ * - No lock of the log is held while a move waits for the store, and no takeover has to scan a tiered segment.
+ */
+
+import { basename } from "node:path";
+import { ErrorCode } from "../../base/errors.ts";
+import { DiskError } from "../../volume/disk/disk.ts";
+import { blocksOf, hasBlocks, lengthOf } from "../remote/extent.ts";
+import { ignoreLost } from "../remote/object_store.ts";
+import { type Stub, stubFile } from "../remote/stub.ts";
+import { Segment } from "../segment/segment.ts";
+import { isTiered } from "./log_config.ts";
+import { LogState } from "./log_state.ts";
+import { LogSync } from "./log_sync.ts";
+import { deleteRecords, type Rolling } from "./log_trim.ts";
+import { timeOf } from "./retention.ts";
+import { SegmentIndexing } from "./segment_indexing.ts";
+import { copyInto } from "../../volume/disk/copy_file.ts";
+
+/** A partition's segments in the latest backup. Every method throws `DiskError`. */
+export interface SegmentCopies {
+  /** The repository. */
+  readonly url: string;
+  /** Returns the bytes that the backup has of each segment, by the name of its stub. */
+  sizes(): Promise<ReadonlyMap<string, number>>;
+  stub(name: string): Promise<Stub | undefined>;
+  /** Reads all extents back, past any cache. */
+  verify(stub: Stub): Promise<void>;
+}
+
+export interface TieringOptions {
+  /** Null if there is no backup yet. */
+  readonly copies: SegmentCopies | null;
+  /** Returns whether the volume can spare so many bytes. */
+  hasRoom(bytes: number): Promise<boolean>;
+  /** Puts the settings on the volume into effect. Called before records are deleted. */
+  confirmSettings(): Promise<void>;
+}
+
+interface TieringParts {
+  readonly state: LogState;
+  readonly sync: LogSync;
+  readonly indexing: SegmentIndexing;
+  /** Serializes `run` with all other changes to the segments. */
+  exclusively<T>(run: (rolling: Rolling) => Promise<T>): Promise<T>;
+  roll(): Promise<void>;
+}
+
+/** Runs one pass over a log. Passes of the same log must not overlap. @throws {DiskError} */
+export async function tier(parts: TieringParts, options: TieringOptions): Promise<void> {
+  const { state } = parts;
+  for (const segment of state.segments.filter(({ hasStub, isRemote }) => hasStub && !isRemote)) {
+    await changing(parts, segment, () => removeStub(state, segment));
+  }
+  if (state.config.tiering === "discard") await discardTiered(parts, options);
+  const { copies } = options;
+  if (copies !== null) {
+    // Restored segments that are not tiered are about to be downloaded.
+    const strays = state.segments.filter(({ stub }) =>
+      stub && stub.url !== copies.url && (stub.tiered || stub.url === "")
+    );
+    for (const segment of strays) await adoptCopy(parts, segment, copies);
+    if (state.config.tiering === "on") await offloadDue(parts, copies);
+  }
+  await downloadAll(parts, options);
+}
+
+/** Runs `change` under the log's lock, unless the segment or the leadership is gone. */
+function changing({ state, exclusively }: TieringParts, segment: Segment, change: (rolling: Rolling) => Promise<void>) {
+  return exclusively(async (rolling) => {
+    if (state.refusal() === null && state.segments.includes(segment)) await change(rolling);
+  });
+}
+
+async function offloadDue(parts: TieringParts, copies: SegmentCopies): Promise<void> {
+  const { state, sync } = parts;
+  const sizes = state.segments.length > 1 ? await copies.sizes() : new Map();
+  const isCopied = (segment: Segment) =>
+    sync.isFinished(segment) && segment.endOffset <= state.lastStableOffset &&
+    (sizes.get(basename(segment.stubPath)) ?? 0) >= segment.sizeBytes;
+  const local = state.segments.filter(({ isRemote, sizeBytes }) => !isRemote && sizeBytes > 0);
+  state.copiedOffset = (local.find((segment) => !isCopied(segment)) ?? state.active).baseOffset;
+  let localBytes = local.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+  for (const segment of local) {
+    const { localRetentionBytes, localRetentionMs } = state.config;
+    const nowMs = state.clock.wallMs();
+    localBytes -= segment.sizeBytes;
+    const isDue = (localRetentionBytes >= 0 && localBytes >= localRetentionBytes) ||
+      (localRetentionMs >= 0 && nowMs - (await timeOf(segment, parts, nowMs)).newestMs > localRetentionMs);
+    if (!isDue) return;
+    if (segment === state.active) return await parts.roll();
+    if (isCopied(segment)) await offload(parts, segment, copies);
+    if (!segment.isRemote) return;
+  }
+}
+
+async function offload(parts: TieringParts, segment: Segment, copies: SegmentCopies): Promise<void> {
+  const { state, state: { fence }, sync, indexing } = parts;
+  const name = basename(segment.stubPath);
+  const copy = await copies.stub(name);
+  if (copy === undefined || lengthOf(copy.extents) < segment.sizeBytes) return;
+  await copies.verify(copy);
+  // The backup may still have the file from before a compaction.
+  if (!await hasBlocks(segment.file, blocksOf(copy.extents))) return;
+  await indexing.verifyTimestamps(segment);
+  const { maxTimestamp, hasUntimedBatches, hasWrongTimestamps } = segment;
+  const stub = {
+    ...copy,
+    modifiedMs: Math.max(copy.modifiedMs, segment.appendedMs),
+    tiered: { maxTimestamp: maxTimestamp ?? -1, hasUntimedBatches, hasWrongTimestamps },
+  };
+  await changing(parts, segment, async ({ flush }) => {
+    await sync.checkpoint(flush);
+    segment.hasStub = true;
+    await stubFile(state.disk, segment.stubPath).write(fence, stub);
+  });
+  // From now on a sweep finds the stub. Until now only the backup has kept the objects, however long this process paused.
+  if (JSON.stringify((await copies.stub(name))?.extents) !== JSON.stringify(copy.extents)) return;
+  await changing(parts, segment, async () => {
+    await switchTo(state, segment, stub);
+    await fence.remove([segment.logPath]);
+  });
+}
+
+/** Points a stub that is damaged, or that leads to another repository, to the copy in this cluster's own. */
+async function adoptCopy(parts: TieringParts, segment: Segment, copies: SegmentCopies): Promise<void> {
+  const { state } = parts;
+  const copy = await copies.stub(basename(segment.stubPath));
+  if (copy === undefined || lengthOf(copy.extents) < segment.sizeBytes) return;
+  await copies.verify(copy);
+  const stub = { ...copy, tiered: segment.stub?.tiered ?? copy.tiered };
+  await changing(parts, segment, async () => {
+    await stubFile(state.disk, segment.stubPath).write(state.fence, stub);
+    await switchTo(state, segment, stub);
+  });
+}
+
+/** Downloads the remote segments that belong on the volume, newest first. A lost object holds up only its own segment. */
+async function downloadAll(parts: TieringParts, { hasRoom }: TieringOptions): Promise<void> {
+  const { state } = parts;
+  let loss: unknown;
+  for (const segment of state.segments.filter(({ isRemote }) => isRemote).reverse()) {
+    if (segment.isEnding || (isTiered(state.config) && segment.stub?.tiered)) continue;
+    if (!await hasRoom(segment.sizeBytes)) throw new DiskError("no-space", "download", segment.logPath);
+    if (state.refusal() !== null) return;
+    await download(parts, segment).catch((error) => ignoreLost(loss = error));
+  }
+  if (loss !== undefined) throw loss;
+}
+
+async function download(parts: TieringParts, segment: Segment): Promise<void> {
+  const { state, state: { fence } } = parts;
+  const temporary = fence.temporaryFor(segment.logPath);
+  try {
+    await segment.lend(() => copyInto(state.disk, segment.file, temporary, { end: segment.sizeBytes }), {
+      isRemote: true,
+    });
+    await changing(parts, segment, async () => {
+      await fence.install([{ temporary, path: segment.logPath }]);
+      await switchTo(state, segment, null);
+      await removeStub(state, segment);
+    });
+  } finally {
+    await fence.discard(temporary);
+  }
+}
+
+async function removeStub({ fence }: LogState, segment: Segment): Promise<void> {
+  await fence.sync();
+  await fence.remove([segment.stubPath]);
+  await fence.sync();
+  segment.hasStub = false;
+}
+
+/** Deletes the oldest segments as far as they were tiered. Those that only wait for their download after a restore stay. */
+async function discardTiered({ state, sync, exclusively }: TieringParts, options: TieringOptions): Promise<void> {
+  if (!state.segments[0].stub?.tiered) return;
+  await options.confirmSettings();
+  await exclusively(async (rolling) => {
+    if (state.config.tiering !== "discard") return;
+    const { errorCode } = await deleteRecords(
+      state,
+      sync,
+      state.segments.find(({ stub }) => !stub?.tiered)!.baseOffset,
+      rolling,
+    );
+    if (errorCode !== ErrorCode.NONE) throw new DiskError("io", "discard the tiered segments of", state.folder);
+  });
+}
+
+function switchTo(state: LogState, segment: Segment, stub: Stub | null): Promise<void> {
+  if (state.phase !== "leading") throw new DiskError("closed", "move", segment.logPath);
+  state.segmentChanges++;
+  return segment.switchTo(stub, state.fence, state.resources);
+}

@@ -1,0 +1,65 @@
+/** A stored file is a list of extents. The checksums are in that list, so a store cannot pass off other bytes as these. */
+
+import * as z from "zod";
+import { crc32c } from "../../protocol/records/crc32c.ts";
+import type { FileHandle } from "../../volume/disk/disk.ts";
+import { type ObjectStore, StoreError } from "./object_store.ts";
+
+/** The unit of checksums, and so of reads. */
+export const BLOCK_BYTES = 1 << 20;
+
+/** A range of an object, and the CRC-32C of each block of that range. */
+export const extentSchema = z.object({
+  key: z.string().regex(/^data\/[\w-]+$/),
+  position: z.int().min(0),
+  length: z.int().min(1),
+  crcs: z.array(z.int()),
+});
+export type Extent = z.infer<typeof extentSchema>;
+
+export function checksumsOf(bytes: Uint8Array): number[] {
+  return Array.from(
+    { length: Math.ceil(bytes.length / BLOCK_BYTES) },
+    (_, block) => crc32c(bytes, block * BLOCK_BYTES, Math.min(bytes.length, (block + 1) * BLOCK_BYTES)),
+  );
+}
+
+export function lengthOf(extents: readonly Extent[]): number {
+  return extents.reduce((sum, { length }) => sum + length, 0);
+}
+
+/** An extent of one block, which begins at byte `start` of its file. */
+export interface Block extends Extent {
+  readonly start: number;
+}
+
+export function blocksOf(extents: readonly Extent[]): Block[] {
+  let end = 0;
+  return extents.flatMap(({ key, position, length: total, crcs }) =>
+    crcs.map((crc, block) => {
+      const [start, length] = [end, Math.min(BLOCK_BYTES, total - block * BLOCK_BYTES)];
+      end += length;
+      return { key, position: position + block * BLOCK_BYTES, length, crcs: [crc], start };
+    })
+  );
+}
+
+function holds({ length, crcs }: Extent, bytes: Uint8Array): boolean {
+  return bytes.length === length && checksumsOf(bytes).every((crc, block) => crc === crcs[block]);
+}
+
+/** Returns an extent's verified bytes. @throws {StoreError} */
+export async function readExtent(store: ObjectStore, extent: Extent): Promise<Uint8Array> {
+  const bytes = await store.get(extent.key, extent);
+  if (holds(extent, bytes)) return bytes;
+  throw new StoreError("damaged", `${store.url}/${extent.key}`, "wrong checksum");
+}
+
+/** Returns whether `file` has the bytes of these blocks. @throws {DiskError} */
+export async function hasBlocks(file: Pick<FileHandle, "read">, blocks: readonly Block[]): Promise<boolean> {
+  const buffer = new Uint8Array(Math.min(BLOCK_BYTES, lengthOf(blocks)));
+  for (const block of blocks) {
+    if (!holds(block, buffer.subarray(0, await file.read(block.start, buffer.subarray(0, block.length))))) return false;
+  }
+  return true;
+}

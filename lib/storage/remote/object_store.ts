@@ -1,0 +1,69 @@
+/** What backup and tiering need of an object store. Objects are written once, under keys that are never used again. */
+
+import { type Clock, finishesWithin } from "../../base/clock.ts";
+import { DiskError } from "../../volume/disk/disk.ts";
+import { errorText } from "../../base/observability/logger.ts";
+
+/** Bytes `[position, position + length)` of an object. */
+export interface ByteRange {
+  readonly position: number;
+  readonly length: number;
+}
+
+/** The objects below one URL. Every method has a deadline, and throws {@link StoreError}. */
+export interface ObjectStore {
+  /** Without a trailing slash. */
+  readonly url: string;
+  /** Stores an object whole or not at all; durable when it resolves. */
+  put(key: string, bytes: Uint8Array): Promise<void>;
+  /** The result is not verified, and may even have another length. */
+  get(key: string, range?: ByteRange): Promise<Uint8Array>;
+  /** Returns the sorted names of the objects and folders in `folder`, which is empty or ends with a slash. */
+  list(folder: string): Promise<string[]>;
+  /** A missing object is no error. */
+  delete(key: string): Promise<void>;
+}
+
+/** A failed request. To a log it is an I/O error, never a missing file. */
+export class StoreError extends DiskError {
+  /** @param problem `missing` only if the store has said so about this very object */
+  constructor(readonly problem: "missing" | "damaged" | "unavailable", url: string, readonly detail = "") {
+    super("io", "request", url);
+    this.message = `${url} is ${problem}${detail && `: ${detail}`}`;
+  }
+}
+
+/** Returns whether an object is missing or damaged, so that another attempt would not help. */
+export function isLost(error: unknown): error is StoreError {
+  return error instanceof StoreError && error.problem !== "unavailable";
+}
+
+/** A `catch` handler that rethrows unless {@link isLost}. */
+export function ignoreLost(error: unknown): undefined {
+  if (!isLost(error)) throw error;
+}
+
+/** The time that one request may take. */
+export interface Deadline {
+  readonly clock: Clock;
+  readonly timeoutMs: number;
+}
+
+/** Runs a request for `url`, and aborts it at the deadline. @throws {StoreError} for any failure */
+export async function inTime<T>(
+  { clock, timeoutMs }: Deadline,
+  url: string,
+  request: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const late = new AbortController();
+  try {
+    const running = request(late.signal);
+    if (await finishesWithin(clock, timeoutMs, running)) return await running;
+  } catch (error) {
+    throw error instanceof StoreError
+      ? error
+      : new StoreError("unavailable", url, errorText(error, { forPeople: true }));
+  }
+  late.abort();
+  throw new StoreError("unavailable", url, `no answer within ${timeoutMs} ms`);
+}

@@ -1,0 +1,122 @@
+/**
+ * An object store behind the S3 API, for `s3://BUCKET/PREFIX`. It needs only PutObject, GetObject, ListObjectsV2 and
+ * DeleteObject. Endpoint, region and credentials come from the variables that AWS's own tools read.
+ */
+
+import { createHash } from "node:crypto";
+import process from "node:process";
+import { AwsV4Signer } from "aws4fetch";
+import { retry } from "../../base/async/retry.ts";
+import { type Deadline, ignoreLost, inTime, type ObjectStore, StoreError } from "./object_store.ts";
+
+type Environment = Readonly<Record<string, string>>;
+type Credentials = () => Promise<{ accessKeyId: string; secretAccessKey: string; sessionToken?: string }>;
+
+const ATTEMPTS = 4;
+const decoder = new TextDecoder();
+
+/** The store has answered that the request is wrong, so it is not repeated. */
+class RefusedError extends StoreError {}
+
+export async function s3Store(url: string, environment: Environment, deadline: Deadline): Promise<ObjectStore> {
+  const [bucket, ...folders] = url.slice("s3://".length).split("/");
+  const prefix = folders.map((folder) => `${folder}/`).join("");
+  const region = environment.AWS_REGION || environment.AWS_DEFAULT_REGION || "us-east-1";
+  const base = bucketAddress(bucket, region, environment.AWS_ENDPOINT_URL_S3 || environment.AWS_ENDPOINT_URL);
+  const credentials = await credentialsOf(environment, region);
+  const signing = { service: "s3", region, cache: new Map() };
+
+  function request(method: string, key: string, { target = prefix + key, headers = {}, body }: RequestParts = {}) {
+    const name = `${url}/${key}`;
+    const attempt = async (signal: AbortSignal) => {
+      const signer = new AwsV4Signer({ ...signing, ...await credentials(), method, url: `${base}/${target}`, headers });
+      const signed = await signer.sign();
+      const response = await fetch(signed.url, { ...signed, body: body as BodyInit, signal, redirect: "manual" });
+      const bytes = await response.bytes();
+      if (response.ok) return bytes;
+      throw errorOf(name, response.status, decoder.decode(bytes));
+    };
+    return retry(deadline.clock, () => inTime(deadline, name, attempt), {
+      backoff: { minMs: 200, maxMs: 2000 },
+      timeoutMs: deadline.timeoutMs,
+      isRetriable: (error, attempts) => attempts < ATTEMPTS && !(error instanceof RefusedError),
+    });
+  }
+
+  return {
+    url,
+    async put(key, body) {
+      // The one checksum that all stores accept. Buckets with Object Lock require a checksum.
+      await request("PUT", key, { body, headers: { "content-md5": createHash("md5").update(body).digest("base64") } });
+    },
+    get: (key, range) =>
+      request(
+        "GET",
+        key,
+        range && { headers: { range: `bytes=${range.position}-${range.position + range.length - 1}` } },
+      ),
+    async list(folder) {
+      const query = new URLSearchParams({
+        "list-type": "2",
+        delimiter: "/",
+        "max-keys": "1000",
+        prefix: prefix + folder,
+      });
+      const names = new Set<string>();
+      for (;;) {
+        const page = decoder.decode(await request("GET", folder, { target: `?${query}` }));
+        if (!page.includes("</ListBucketResult>")) throw new StoreError("unavailable", url, "the answer is no listing");
+        for (const key of textsOf(page, "Key|Prefix")) {
+          names.add(key.slice((prefix + folder).length).replace(/\/$/, ""));
+        }
+        const [token] = textsOf(page, "NextContinuationToken");
+        if (textsOf(page, "IsTruncated")[0] !== "true") return [...names].filter((name) => name !== "").sort();
+        if (!token || token === query.get("continuation-token")) {
+          throw new StoreError("unavailable", url, "the listing cannot be continued");
+        }
+        query.set("continuation-token", token);
+      }
+    },
+    delete: async (key) => void await request("DELETE", key).catch(ignoreLost),
+  };
+}
+
+interface RequestParts {
+  /** What follows the bucket's address. */
+  readonly target?: string;
+  readonly headers?: Record<string, string>;
+  readonly body?: Uint8Array;
+}
+
+function bucketAddress(bucket: string, region: string, endpoint: string | undefined): string {
+  if (endpoint) return `${endpoint.replace(/\/+$/, "")}/${bucket}`;
+  const host = `s3.${region}.amazonaws.com`;
+  // AWS's certificate covers only one label in front of the host.
+  return bucket.includes(".") ? `https://${host}/${bucket}` : `https://${bucket}.${host}`;
+}
+
+function errorOf(url: string, status: number, body: string): StoreError {
+  const [code] = textsOf(body, "Code");
+  if (code === "NoSuchKey") return new RefusedError("missing", url);
+  if (status === 416) return new RefusedError("damaged", url, "too short");
+  const isTransient = status >= 500 || status === 429 || code === "RequestTimeout" || code === "BadDigest";
+  const detail = [`HTTP ${status}`, ...textsOf(body, "Code|Message")].join(", ");
+  return new (isTransient ? StoreError : RefusedError)("unavailable", url, detail);
+}
+
+/** Returns the texts of the XML elements whose name matches `pattern`. No key of kaas has a character that XML escapes. */
+function textsOf(xml: string, pattern: string): string[] {
+  return Array.from(xml.matchAll(new RegExp(`<(?:${pattern})>([^<]*)<`, "g")), ([, text]) => text);
+}
+
+/** Without keys, AWS's chain applies: shared files, web identity, container and instance roles. It renews what expires. */
+async function credentialsOf(environment: Environment, region: string): Promise<Credentials> {
+  const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey, AWS_SESSION_TOKEN } = environment;
+  if (accessKeyId && secretAccessKey) {
+    return () => Promise.resolve({ accessKeyId, secretAccessKey, sessionToken: AWS_SESSION_TOKEN });
+  }
+  // The library reads this thread's `process.env` and the system's version, for which kaas has no permission.
+  Object.defineProperty(process, "env", { value: { HOME: "/", ...environment } });
+  const { defaultProvider } = await import("@aws-sdk/credential-provider-node");
+  return defaultProvider({ clientConfig: { region, defaultUserAgentProvider: () => Promise.resolve([["kaas"]]) } });
+}

@@ -1,0 +1,42 @@
+/**
+ * A *stub*, `<stem>.remote`, stands in for a sealed segment's .log file whose bytes are in an object store. The indexes
+ * stay on the volume. Where a crash has left both files, the .log file counts.
+ */
+
+import * as z from "zod";
+import { parseSegmentFileName } from "../../partition_state.ts";
+import { DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
+import { JsonFile } from "../../volume/disk/json_file.ts";
+import { extentSchema } from "./extent.ts";
+
+export const stubSchema = z.object({
+  /** The store of the extents. */
+  url: z.string(),
+  extents: z.array(extentSchema),
+  /** When the .log file was last written, in wall-clock ms. */
+  modifiedMs: z.number(),
+  /** Set by tiering, and not by a restore: what the records say, so that retention needs no store. See `Segment`. */
+  tiered: z.object({ maxTimestamp: z.number(), hasUntimedBatches: z.boolean(), hasWrongTimestamps: z.boolean() })
+    .optional(),
+});
+export type Stub = z.infer<typeof stubSchema>;
+
+/** Returns the stub's path or name for that of a .log file. */
+export function stubPathOf(logPath: string): string {
+  return logPath.replace(/\.log$/, ".remote");
+}
+
+export function isStubName(name: string): boolean {
+  return parseSegmentFileName(name)?.suffix === "remote";
+}
+
+export function stubFile(disk: ReadOnlyDisk, path: string): JsonFile<Stub> {
+  return new JsonFile(disk, path, stubSchema.parse, { isCompact: true });
+}
+
+/** @throws {DiskError} `"io"` if the stub is damaged */
+export async function readStub(disk: ReadOnlyDisk, path: string): Promise<Stub> {
+  const { kind, value } = await stubFile(disk, path).read();
+  if (value === undefined) throw new DiskError(kind === "missing" ? "not-found" : "io", `read the ${kind} stub`, path);
+  return value;
+}

@@ -1,0 +1,298 @@
+/** Backups, restores and tiering of one broker, with a folder as the store. */
+
+import assert from "node:assert/strict";
+import { until } from "../support/processes/broker_process.ts";
+import { damage } from "../unit/storage/support.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
+import { backupStateFile, retainedBackups } from "../../lib/cluster/backup/backup_state.ts";
+import type { StaticSettings } from "../../lib/config/broker_config.ts";
+import type { BackupSummary } from "../../lib/storage/backup/repository.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import { WireBroker } from "../support/brokers/wire_broker.ts";
+import {
+  admin,
+  assertRefused,
+  pathsIn,
+  temporaryFolder,
+  tiered,
+  tryAdmin,
+  untilLocalFrom,
+  valuesOf,
+  write,
+} from "./support.ts";
+
+const onRequest = { "backup.interval.ms": 0, "remote.log.manager.task.interval.ms": 50 };
+const sweeping = { "backup.retention.ms": 0, "backup.sweep.interval.ms": 1 };
+const OBJECT = /\/data\/[-\w]+$/;
+
+interface Setup {
+  readonly wire: WireBroker;
+  readonly store: { readonly path: string; readonly url: string };
+  /** Restores the cluster, and starts a broker on it. */
+  restored(settings?: StaticSettings, from?: string): Promise<WireBroker>;
+  /** Resolves when two more sweeps have run from start to end. */
+  swept(): Promise<void>;
+}
+
+function backupTest(name: string, settings: StaticSettings, test: (setup: Setup) => Promise<void>): void {
+  Deno.test(name, async () => {
+    await using cleanup = new AsyncDisposableStack();
+    const store = cleanup.use(temporaryFolder());
+    const wire = cleanup.use(await WireBroker.start({ "backup.url": store.url, ...onRequest, ...settings }));
+    async function restored(settings = {}, from = store.url) {
+      const { path } = cleanup.use(temporaryFolder());
+      await admin(`restore ${from} --data ${path}`);
+      const idle = { "remote.log.manager.task.interval.ms": 1e9 };
+      return cleanup.use(await WireBroker.start({ ...idle, ...settings, "log.dir": path }));
+    }
+    const swept = (seen = new Set()) =>
+      until(
+        async () => seen.add((await backupStateFile(realDisk, wire.folder).readOrThrow())!.sweptMs).size > 3,
+        "sweeps",
+      );
+    await test({ wire, store, restored, swept });
+  });
+}
+
+backupTest("A backup uploads only what is new, and a restore reads only what is asked for", {}, async (setup) => {
+  const { wire, store, restored } = setup;
+  await assertRefused(/no backup yet/, "backup status", wire);
+  await wire.createTopic("t", { "retention.ms": "9223372036854775807" });
+  await write(wire, "t", "abcdefghijklmnopqrst", 1e6);
+  const first = await admin("backup run", wire);
+  assert.ok(first.uploadedBytes > 20e6);
+  const before = pathsIn(store.path, /./);
+  assert.deepEqual(await admin("backup run", wire), { ...first, uploadedBytes: 0 });
+  assert.deepEqual(pathsIn(store.path, /./), before);
+  await wire.restart();
+  for (const letter of "uvwxyz") {
+    await write(wire, "t", letter);
+    assert.ok((await admin("backup run", wire)).uploadedBytes < 10_000);
+  }
+  assert.deepEqual((await admin(`backup status ${store.url}`)).backups, (await admin("backup status", wire)).backups);
+  const copy = await restored();
+  assert.equal((await valuesOf(copy, "t")).join(""), "abcdefghijklmnopqrstuvwxyz");
+  assert.match((await tryAdmin("topics describe t", copy)).out, /9223372036854775807/);
+  assert.equal(await copy.append("t", { records: [{ value: "next" }] }), 26);
+
+  // The end of a segment that was still growing is served without the 16 MiB in front of it.
+  const earlier = await restored({}, `${store.url} --backup ${first.id}`);
+  for (const path of pathsIn(store.path, OBJECT)) if (Deno.statSync(path).size === 8 << 20) Deno.removeSync(path);
+  assert.deepEqual(await valuesOf(earlier, "t", 19), ["t"]);
+});
+
+backupTest(
+  "A damaged or missing object is named, never served, and replaced",
+  {},
+  async ({ wire, store, restored }) => {
+    await wire.createTopic("t");
+    await write(wire, "t", "ab", 1e6);
+    await admin("backup run", wire);
+    const large = () => pathsIn(store.path, OBJECT).filter((path) => Deno.statSync(path).size > 1e6);
+    const [object] = large();
+    damage(object, 5000);
+    await assertRefused(new RegExp(`${object} +damaged +t/0/\\S+log`), `backup verify ${store.url}`);
+    const copy = await restored({ "remote.fetch.max.wait.ms": 60_000 });
+    await copy.opened("t");
+    assert.equal((await copy.fetch("t", 0)).errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
+
+    const small = () => pathsIn(store.path, OBJECT).filter((path) => !large().includes(path));
+    for (const lost of [() => [], large, small, () => pathsIn(store.path, /backups\//)]) {
+      for (const path of lost()) Deno.removeSync(path);
+      await assertRefused(/has lost 1 object/, "backup verify", wire);
+      await assertRefused(/missing or damaged/, "backup status", wire);
+      await admin("backup run", wire);
+      assert.deepEqual((await admin("backup verify", wire)).losses, []);
+      await admin("backup status", wire);
+    }
+    assert.deepEqual(await valuesOf(await restored(), "t"), ["a", "b"]);
+  },
+);
+
+backupTest("Tiering follows Kafka's settings and answers, and can be undone", {}, async ({ wire }) => {
+  const places = () => Array.fromAsync([-2, -4, -5, -6], async (place) => (await wire.listOffset("t", place)).offset);
+  const set = (settings: string) => admin(`configs alter --topic t --set ${settings.replace(" ", " --set ")}`, wire);
+  await wire.createTopic("t", { ...tiered, "local.retention.bytes": "100" });
+  await write(wire, "t", "abcde");
+  assert.deepEqual(await places(), [0, 0, -1, 0]);
+  await admin("backup run", wire);
+  await untilLocalFrom(wire, "t", 3);
+  assert.deepEqual(await places(), [0, 3, 3, 4]);
+  await wire.restart(async () => {
+    assert.equal(pathsIn(`${wire.folder}/t`, /\.log$/).length, 2);
+    const { code, out } = await tryAdmin(`inspect-partition t/0 --data ${wire.folder} --verify`);
+    assert.deepEqual([code, out.match(/ remote /g)?.length], [0, 3]);
+    // The backup has what a stub says.
+    damage(pathsIn(`${wire.folder}/t`, /\.remote$/)[0], 20);
+  });
+  assert.deepEqual(await valuesOf(wire, "t"), [..."abcde"]);
+  assert.equal((await wire.listOffset("t", 1)).offset, 0);
+  await assert.rejects(set("cleanup.policy=compact"), /cannot be combined/);
+  await assert.rejects(set("local.retention.ms=-1"), /must not exceed retention.ms/);
+  await set("remote.storage.enable=false");
+  await untilLocalFrom(wire, "t", 0);
+  assert.deepEqual(await places(), [0, 0, -1, -1]);
+  await set("remote.storage.enable=true local.retention.ms=1");
+  await untilLocalFrom(wire, "t", 5);
+  await set("remote.log.copy.disable=true");
+  await write(wire, "t", "fg");
+  await admin("backup run", wire);
+  await set("remote.storage.enable=false remote.log.delete.on.disable=true");
+  await until(async () => (await places())[0] === 5, "the tiered records to be deleted");
+  assert.deepEqual(await valuesOf(wire, "t", 5), [..."fg"]);
+});
+
+backupTest("A store that lies costs no local file, and one that is away stops no retention", {
+  "log.retention.check.interval.ms": 50,
+  "remote.fetch.max.wait.ms": 60_000,
+}, async ({ wire, store }) => {
+  await wire.createTopic("t", { ...tiered, "segment.bytes": "2500000", "remote.log.copy.disable": "true" });
+  await write(wire, "t", "abc", 1e6);
+  await admin("backup run", wire);
+  damage(pathsIn(store.path, OBJECT).find((path) => Deno.statSync(path).size > 2e6)!, 5000);
+  await admin("configs alter --topic t --set remote.log.copy.disable=false", wire);
+  await until(async () => (await wire.listOffset("t", -6)).offset === 2, "tiering to find the copy");
+  await assertRefused(/damaged/, "backup verify", wire);
+  assert.equal((await wire.listOffset("t", -4)).offset, 0);
+  await admin("backup run", wire);
+  await untilLocalFrom(wire, "t", 2);
+
+  Deno.removeSync(store.path, { recursive: true });
+  await wire.restart();
+  await write(wire, "t", "d");
+  await assertRefused(/unavailable/, "backup run", wire);
+  assert.equal((await wire.fetch("t", 0)).errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
+  await admin("configs alter --topic t --set retention.ms=1", wire);
+  await until(async () => (await wire.listOffset("t", -2)).offset === 4, "retention");
+  Deno.mkdirSync(store.path);
+});
+
+backupTest(
+  "A sweep keeps what deleted topics and snapshots need, and no more",
+  sweeping,
+  async ({ wire, store, swept }) => {
+    const sweep = () => admin("backup run", wire).then(() => swept());
+    await wire.createTopic("t", { ...tiered, "segment.bytes": "2500000" });
+    await write(wire, "t", "abc", 1e6);
+    await admin("backup run", wire);
+    await untilLocalFrom(wire, "t", 2);
+    await wire.deleteTopic("t");
+    await sweep();
+    await admin("topics undelete t", wire);
+    const { id } = await admin("snapshots create", wire);
+    await admin("topics delete t --purge --yes", wire);
+    await sweep();
+    await admin(`topics clone t u --snapshot ${id}`, wire);
+    assert.deepEqual(await valuesOf(wire, "u"), [..."abc"]);
+    await admin(`snapshots delete ${id} --yes`, wire);
+    await admin("topics delete u --purge --yes", wire);
+    await admin("backup run", wire);
+    const isLarge = (path: string) => Deno.stat(path).then(({ size }) => size > 2e6, () => false);
+    await until(async () => !(await Promise.all(pathsIn(store.path, OBJECT).map(isLarge))).includes(true), "the sweep");
+    await admin("backup verify", wire);
+  },
+);
+
+backupTest("Clusters on one prefix leave each other alone, and a restored one becomes independent", {
+  ...sweeping,
+  "cluster.id": "same",
+}, async ({ wire, store, restored, swept }) => {
+  const own = { "backup.url": store.url, ...onRequest, ...sweeping };
+  await wire.createTopic("t", tiered);
+  await write(wire, "t", "abc");
+  await admin("backup run", wire);
+  await untilLocalFrom(wire, "t", 2);
+  await admin("backup run", wire);
+  await using twin = await WireBroker.start({ ...own, "cluster.id": "same" });
+  await admin("backup run", twin);
+  const { url } = await admin("backup status", wire);
+  await assertRefused(new RegExp(`several clusters[^]*${url}`), `restore ${store.url} --data ${store.path}/new`);
+  const copy = await restored(own, url);
+  await admin("topics delete t --purge --yes", wire);
+  await admin("backup run", wire);
+  await swept();
+  await admin("backup verify", twin);
+  await admin("backup run", copy);
+  await until(() => pathsIn(new URL(`${url}/pins`).pathname, /json$/).length === 0, "the pin to be released");
+  Deno.removeSync(new URL(url), { recursive: true });
+  await copy.restart();
+  assert.deepEqual(await valuesOf(copy, "t"), [..."abc"]);
+  await untilLocalFrom(copy, "t", 2);
+});
+
+backupTest("A compacted segment is not taken for its predecessor, and a restored topic is compacted", {
+  "log.cleaner.backoff.ms": 50,
+}, async ({ wire, restored }) => {
+  const untilLeft = (at: WireBroker, left: string) =>
+    until(async () => (await valuesOf(at, "t")).join("") === left, "compaction");
+  await wire.createTopic("t", { "segment.bytes": "100", "min.cleanable.dirty.ratio": "0" });
+  await write(wire, "t", "abc");
+  await admin("backup run", wire);
+  // The merged file has the name and the size of the first segment.
+  await admin("configs alter --topic t --set cleanup.policy=compact --set segment.bytes=1000", wire);
+  await untilLeft(wire, "bc");
+  await admin("backup run", wire);
+  assert.deepEqual(await valuesOf(await restored(), "t"), [..."bc"]);
+  await untilLeft(await restored({ ...onRequest, "log.cleaner.backoff.ms": 50 }), "c");
+});
+
+backupTest(
+  "One topic comes back into a running cluster, and bad requests change nothing",
+  {},
+  async ({ wire, store }) => {
+    await assertRefused(/has no backup/, `restore ${store.url} --data ${store.path}/new`);
+    await wire.createTopic("t");
+    await write(wire, "t", "abc");
+    await admin("groups reset-offsets g --topic t --to-offset 2 --execute", wire);
+    await admin("backup run", wire);
+    await assertRefused(/is not empty/, `restore ${store.url} --data ${wire.folder}`);
+    await assertRefused(/already exists/, "restore --topic t", wire);
+    await assertRefused(/has a topic u/, "restore --topic u", wire);
+    await assertRefused(/only from its backup.url/, "restore file:///etc --topic t --as u", wire);
+    await assertRefused(/Expected s3:/, `restore ${store.url}/../x --topic t`, wire);
+    await assertRefused(/expected URL and --data/, `restore ${store.url}`);
+    await admin("topics delete t --purge --yes", wire);
+    await admin("backup run", wire);
+    for (const name of ["t", "u"]) {
+      await admin(`restore ${store.url} --topic t --as ${name}`, wire);
+      assert.deepEqual(await valuesOf(wire, name), [..."abc"]);
+    }
+    assert.match((await tryAdmin("groups describe g", wire)).out, /^t +0 +2 +3 /m);
+    await untilLocalFrom(wire, "t", 0);
+  },
+);
+
+backupTest("Users, ACLs and settings come back, and each command needs its rights", {
+  "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+  "allow.everyone.if.no.acl.found": true,
+}, async ({ wire, store, restored }) => {
+  await wire.createTopic("t");
+  Deno.writeTextFileSync(`${store.path}/password`, "a long password");
+  await admin(`users create alice --password-file ${store.path}/password`, wire);
+  await admin("configs alter --all-brokers --set log.retention.ms=123456789", wire);
+  await admin("acls allow alice --operation Read --topic t", wire);
+  await admin("backup run", wire);
+  const copy = await restored({
+    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "super.users": "User:ANONYMOUS",
+  });
+  for (const command of ["users list", "acls list", "configs describe --all-brokers"]) {
+    assert.deepEqual(await admin(command, copy), await admin(command, wire));
+  }
+  await assertRefused(/no backup.url/, "backup run", copy);
+  await assertRefused(/backup.url/, "configs alter --topic t --set remote.storage.enable=true", copy);
+  await assertRefused(/TOPIC_AUTHORIZATION_FAILED/, "restore --topic t --as mine", wire);
+  await admin("acls allow alice --operation Alter --on-cluster", wire);
+  for (const command of ["backup run", "backup status", "backup verify", "restore --topic other"]) {
+    await assertRefused(/CLUSTER_AUTHORIZATION_FAILED/, command, wire);
+  }
+});
+
+Deno.test("Backups are thinned to hours and days, and age from when they were replaced", () => {
+  const [HOUR, DAY] = [36e5, 864e5];
+  let kept: BackupSummary[] = [];
+  const add = (takenMs: number) => kept = retainedBackups([...kept, { id: "", takenMs, bytes: 0 }], takenMs, 7 * DAY);
+  for (let nowMs = 0; nowMs <= 20.5 * DAY; nowMs += HOUR / 12) add(nowMs);
+  assert.deepEqual([kept.length, kept[0].takenMs], [10 + 24 + 7, 13 * DAY - HOUR / 12]);
+  assert.deepEqual(add(100 * DAY).map(({ takenMs }) => takenMs / DAY), [20.5, 100]);
+});

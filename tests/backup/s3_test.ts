@@ -1,0 +1,234 @@
+/** Broker processes and a real S3 server: the drill for a lost volume, a store in trouble, and credentials. */
+
+import assert from "node:assert/strict";
+import kafkajs from "kafkajs";
+import { type BrokerProcess, startBroker, until } from "../support/processes/broker_process.ts";
+import { mapLimited } from "../../lib/base/async/map_limited.ts";
+import { systemClock } from "../../lib/base/clock.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
+import { fetchRequest, fetchResponse } from "../../lib/protocol/messages/fetch.ts";
+import { s3Store } from "../../lib/storage/remote/s3_store.ts";
+import { fetchedValues, WireClient } from "../support/brokers/wire_broker.ts";
+import { RawClient } from "../support/clients/raw_client.ts";
+import { s3Keys, S3Server, s3Tool } from "../support/processes/s3_server.ts";
+import { admin, temporaryFolder, tiered, tryAdmin, untilLocalFrom, valuesOf, write } from "./support.ts";
+import { installedFolder } from "../support/clients/toolchain.ts";
+
+const ACCOUNTS = 6;
+
+Deno.test("With SeaweedFS", { ignore: s3Tool("weed") === null || installedFolder("kcat") === null }, async (t) => {
+  await using s3 = await S3Server.start();
+  await t.step("the sums agree after the volume is lost, and the group goes on", () => drill(s3));
+  await t.step("credentials come from web identity, container and instance roles", () => roles(s3));
+  await t.step("a listing has several pages, and a refusal is not a missing object", () => requests(s3));
+  await t.step("producers go on while the store hangs or is dead", () => trouble(s3));
+});
+
+/** Clients of the bank. Each record of `orders` becomes a debit and a credit in `accounts`, in one transaction. */
+function bank(brokers: readonly BrokerProcess[], cleanup: AsyncDisposableStack) {
+  const kafka = new kafkajs.Kafka({
+    brokers: brokers.map(({ bootstrap }) => bootstrap),
+    connectionTimeout: 30_000,
+    retry: { retries: 100, initialRetryTime: 20, maxRetryTime: 500 },
+    logLevel: kafkajs.logLevel.NOTHING,
+  });
+  const connect = async <T extends { connect(): Promise<void>; disconnect(): Promise<void> }>(client: T) => {
+    await client.connect();
+    return cleanup.adopt(client, () => client.disconnect());
+  };
+  /** Works off one partition of orders, from the group's offset on. Resolves to where it began and ended. */
+  async function teller(partition: number, goesOn: (done: number) => boolean) {
+    const producer = await connect(kafka.producer({ transactionalId: `teller-${partition}`, maxInFlightRequests: 1 }));
+    // The first transaction ends what the teller's predecessor has left.
+    let transaction = await producer.transaction();
+    const [{ partitions }] = await (await connect(kafka.admin())).fetchOffsets({
+      groupId: "tellers",
+      topics: ["orders"],
+    });
+    const first = Math.max(0, Number(partitions.find((one) => one.partition === partition)!.offset));
+    let order = first;
+    for (let attempt = 1; goesOn(order - first); attempt++, transaction = await producer.transaction()) {
+      const aborts = attempt % 4 === 0;
+      for (const [account, amount] of [[order, -order - 1], [order + 1, order + 1]].slice(aborts ? 1 : 0)) {
+        const message = { partition: account % ACCOUNTS, key: `${partition}/${order}`, value: String(amount) };
+        await transaction.send({ topic: "accounts", messages: [message] });
+      }
+      const topics = [{ topic: "orders", partitions: [{ partition, offset: String(order + 1) }] }];
+      await transaction.sendOffsets({ consumerGroupId: "tellers", topics });
+      await (aborts ? transaction.abort() : transaction.commit().then(() => order++));
+    }
+    return { first, end: order };
+  }
+  /** Returns the `count` committed bookings, which must balance. KafkaJS would show records of interleaved aborts. */
+  async function bookings(count: number, topic = "accounts") {
+    const all = new Map<string, { order: string; amount: number }>();
+    const args = ["-b", brokers[0].bootstrap, "-Ceq", "-t", topic, "-f", "%p@%o %k %s\n"];
+    await until(async () => {
+      const { stdout } = await new Deno.Command(`${installedFolder("kcat")}/kcat`, { args }).output();
+      for (const [, place, order, amount] of new TextDecoder().decode(stdout).matchAll(/(.+) (.+) (.+)/g)) {
+        all.set(place, { order, amount: Number(amount) });
+      }
+      return all.size >= count;
+    }, `${count} bookings`);
+    assert.deepEqual([all.size, all.values().reduce((sum, { amount }) => sum + amount, 0)], [count, 0]);
+    return all;
+  }
+  return { teller, bookings };
+}
+
+async function drill({ url, environment }: S3Server): Promise<void> {
+  using volume = temporaryFolder();
+  await using processes = new AsyncDisposableStack();
+  const dataFolder = `${volume.path}/data`;
+  const start = async (nodeId: number, more: Record<string, string> = {}) => {
+    const settings = {
+      "node.id": String(nodeId),
+      "backup.url": `${url}/drill`,
+      ...more,
+    };
+    return processes.adopt(await startBroker({ dataFolder, environment, settings }), (broker) => broker.stop());
+  };
+  const often = {
+    "audit.log.level": "changes",
+    "backup.interval.ms": "500",
+    "remote.log.manager.task.interval.ms": "200",
+  };
+  const brokers = await Promise.all([start(0, often), start(1, often)]);
+  await admin("topics create orders --partitions 2", brokers[0]);
+  const settings = Object.entries({ ...tiered, "segment.bytes": 500 }).map((pair) => `--config ${pair.join("=")}`);
+  await admin(`topics create accounts --partitions ${ACCOUNTS} ${settings.join(" ")}`, brokers[0]);
+
+  await using clients = new AsyncDisposableStack();
+  const [old, done] = [bank(brokers, clients), [0, 0]];
+  let isOpen = true;
+  const working = Promise.all([0, 1].map((at) => old.teller(at, (count) => (done[at] = count, isOpen))));
+  const isTiered = () => [...Deno.readDirSync(`${dataFolder}/accounts/0`)].some(({ name }) => name.endsWith(".remote"));
+  await until(() => Math.min(...done) >= 20 && isTiered(), "transfers, and a tiered segment");
+  // The last backup is made in the middle of the work.
+  await admin("configs alter --all-brokers --set backup.interval.ms=0", brokers[0]);
+  const promised = [...done];
+  const { id } = await admin("backup run", brokers[1]);
+  isOpen = false;
+  await working;
+  const before = await old.bookings(2 * (done[0] + done[1]));
+  await clients.disposeAsync();
+  assert.match(brokers.map((broker) => broker.logs()).join(), /"backup made".*"audit":"change"/);
+  await Promise.all(brokers.map((broker) => broker.kill()));
+  await Deno.remove(dataFolder, { recursive: true });
+
+  await admin(`restore ${url}/drill --backup ${id} --data ${dataFolder}`, { environment });
+  const broker = await start(0);
+  const restored = bank([broker], processes);
+  const ranges = await Promise.all([0, 1].map((at) => restored.teller(at, (count) => count < ACCOUNTS)));
+  const after = await restored.bookings(2 * (ranges[0].end + ranges[1].end));
+  const byOrder = Map.groupBy(after, ([, { order }]) => order);
+  for (const [teller, { first, end }] of ranges.entries()) {
+    assert.ok(first >= promised[teller], `teller ${teller} went back to ${first}`);
+    for (let order = 0; order < end; order++) {
+      const booked = byOrder.get(`${teller}/${order}`)!;
+      assert.deepEqual(booked.map(([, { amount }]) => amount).sort(), [-order - 1, order + 1]);
+      if (order < first) { for (const [place, booking] of booked) assert.deepEqual(before.get(place), booking); }
+    }
+  }
+
+  // Without its coordinators, the topic alone has the same transactions.
+  await admin(`restore ${url}/drill --backup ${id} --topic accounts --as audit`, broker);
+  await restored.bookings(2 * (ranges[0].first + ranges[1].first), "audit");
+}
+
+/** AWS's services for credentials are played by a local server. The broker has its usual permissions. */
+async function roles({ url, endpoint }: S3Server): Promise<void> {
+  using folder = temporaryFolder();
+  Deno.writeTextFileSync(`${folder.path}/token`, "the-token");
+  const granted = {
+    AccessKeyId: s3Keys.accessKeyId,
+    SecretAccessKey: s3Keys.secretAccessKey,
+    Token: "",
+    Expiration: "2999-01-01T00:00:00Z",
+  };
+  const asked: string[] = [];
+  await using aws = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, async (request) => {
+    asked.push(`${request.url} ${await request.text()}`);
+    if (request.url.endsWith("/role")) return Response.json(granted);
+    if (request.method !== "POST") return new Response("role");
+    const element = (text: string, name: string) => `<${name}>${text}</${name}>`;
+    const fields = Object.entries(granted).map(([name, text]) => element(text, name)).join("");
+    return new Response(
+      ["Credentials", "AssumeRoleWithWebIdentityResult", "AssumeRoleWithWebIdentityResponse"].reduce(element, fields),
+    );
+  });
+  const address = `http://127.0.0.1:${aws.addr.port}`;
+  const ways: Record<string, Record<string, string>> = {
+    "WebIdentityToken=the-token": {
+      AWS_WEB_IDENTITY_TOKEN_FILE: `${folder.path}/token`,
+      AWS_ROLE_ARN: "arn:aws:iam::1:role/kaas",
+      AWS_ENDPOINT_URL_STS: address,
+    },
+    "/container/role": { AWS_CONTAINER_CREDENTIALS_FULL_URI: `${address}/container/role` },
+    "/security-credentials/role": { AWS_EC2_METADATA_SERVICE_ENDPOINT: address },
+  };
+  const none = {
+    AWS_ACCESS_KEY_ID: "",
+    AWS_PROFILE: "",
+    AWS_CONFIG_FILE: "/dev/null",
+    AWS_SHARED_CREDENTIALS_FILE: "/dev/null",
+  };
+  for (const [sign, variables] of Object.entries(ways)) {
+    const environment = { ...none, AWS_ENDPOINT_URL_S3: endpoint, ...variables };
+    const broker = await startBroker({ environment, settings: { "backup.url": `${url}/roles` } });
+    await admin("backup run", broker).finally(() => broker.stop());
+    assert.ok(asked.at(-1)!.includes(sign), asked.join("\n"));
+  }
+}
+
+async function requests({ url, environment }: S3Server): Promise<void> {
+  const open = (url: string, changes = {}) =>
+    s3Store(url, { ...environment, ...changes }, { clock: systemClock, timeoutMs: 60_000 });
+  const store = await open(`${url}/requests`);
+  const names = Array.from({ length: 1010 }, (_, i) => String(i)).sort();
+  await mapLimited(names, 8, (name) => store.put(`data/${name}`, new Uint8Array(0)));
+  assert.deepEqual([await store.list(""), await store.list("data/")], [["data"], names]);
+  await store.delete("data/1");
+  await assert.rejects(store.get("data/1"), { problem: "missing" });
+  await assert.rejects((await open("s3://other")).get("data/1"), { problem: "unavailable", message: /NoSuchBucket/ });
+  await assert.rejects((await open(url, { AWS_SECRET_ACCESS_KEY: "x" })).get("data/1"), { problem: "unavailable" });
+}
+
+async function trouble(s3: S3Server): Promise<void> {
+  await using cleanup = new AsyncDisposableStack();
+  const settings = {
+    ...{ "backup.url": `${s3.url}/trouble`, "backup.interval.ms": "500", "backup.request.timeout.ms": "1000" },
+    "remote.log.manager.task.interval.ms": "200",
+  };
+  const broker = cleanup.adopt(await startBroker({ environment: s3.environment, settings }), (one) => one.stop());
+  const connect = async () => new WireClient(cleanup.use(await RawClient.connect(broker.port)));
+  let wire = await connect();
+  await wire.createTopic("t", tiered, 2);
+  await write(wire, "t", "abc");
+  await wire.append("t", { records: [{ value: "local" }] }, { partition: 1 });
+  await untilLocalFrom(wire, "t", 2);
+  let written = "abc";
+  const produceUntil = (problem: RegExp) =>
+    until(async () => {
+      await write(wire, "t", "x");
+      written += "x";
+      return problem.test((await tryAdmin("backup status", broker)).err);
+    }, `the status to match ${problem}`);
+
+  s3.signal("SIGSTOP");
+  await produceUntil(/no answer within/);
+  assert.equal(await broker.terminate(), 0);
+  await broker.restart();
+  wire = await connect();
+  for (const partition of [0, 1]) await wire.opened("t", partition);
+  const { responses } = await wire.client.call(fetchRequest, fetchResponse, 12, wire.fetchInput("t", { 0: 0, 1: 0 }));
+  assert.deepEqual(responses[0].partitions.map(({ records }) => fetchedValues(records)), [[], ["local"]]);
+  await s3.kill();
+  await produceUntil(/refused/);
+  await until(async () => (await wire.fetch("t", 0)).errorCode === ErrorCode.KAFKA_STORAGE_ERROR, "a retriable error");
+  await s3.restart();
+  await untilLocalFrom(wire, "t", written.length - 1);
+  assert.equal((await valuesOf(wire, "t")).join(""), written);
+  await admin(`backup verify ${s3.url}/trouble`, s3);
+  assert.doesNotMatch(broker.logs(), /unexpected failure/);
+}

@@ -1,0 +1,62 @@
+/** What an upload costs after a failure, and after many small changes. */
+
+import assert from "node:assert/strict";
+import { systemClock, systemRandom } from "../../lib/base/clock.ts";
+import { segmentStem } from "../../lib/partition_state.ts";
+import { concatenate } from "../../lib/protocol/records/concatenate.ts";
+import { OBJECT_BYTES } from "../../lib/storage/backup/object_writer.ts";
+import { SharedProgress } from "../../lib/storage/backup/progress.ts";
+import { hashOf, type TreeNode } from "../../lib/storage/backup/repository.ts";
+import { StoreWork } from "../../lib/storage/backup/store_work.ts";
+import { stubPathOf } from "../../lib/storage/remote/stub.ts";
+import { DiskError } from "../../lib/volume/disk/disk.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import { temporaryFolder } from "./support.ts";
+
+const NAME = `${segmentStem(0, 0)}.log`;
+
+function setUp(folder: { path: string; url: string }, bytes: number) {
+  const [path, url] = [`${folder.path}/${NAME}`, `${folder.url}/repository`];
+  // Objects get the keys data/1, data/2 and so on.
+  let count = 0;
+  const [disk, random] = [{ ...realDisk }, { ...systemRandom, uuid: () => String(++count) }];
+  const content = new Uint8Array(Uint32Array.from({ length: bytes / 4 }, (_, i) => i).buffer);
+  Deno.writeFileSync(path, content);
+  const stores = new StoreWork({ disk, clock: systemClock, random }, { environment: {}, timeoutMs: 60_000 });
+  async function upload(logBytes: number, { previous, sweptMs = 0 }: { previous?: TreeNode; sweptMs?: number } = {}) {
+    const progress = new SharedProgress();
+    const { root } = await stores.upload(
+      url,
+      [{ name: NAME, path, logBytes }],
+      { previous, lost: [], sweptMs },
+      progress,
+    );
+    const { extents } = (await stores.stub({ url, root, path: stubPathOf(NAME) }))!;
+    const stored = concatenate(await Array.fromAsync(extents, (extent) => stores.extent(url, extent)));
+    assert.equal(hashOf(stored), hashOf(content.subarray(0, logBytes)));
+    return { root, extents, objects: Math.floor(progress.uploadedBytes / OBJECT_BYTES) };
+  }
+  return { disk, upload };
+}
+
+Deno.test("An upload that a full store has interrupted goes on from there, unless a sweep has run since", async () => {
+  for (const [sweptMs, objects] of [[0, 1], [1, 3]]) {
+    using folder = temporaryFolder();
+    const { disk, upload } = setUp(folder, 3 * OBJECT_BYTES);
+    disk.rename = (from, to) =>
+      to.endsWith("data/3") ? Promise.reject(new DiskError("no-space", "rename", to)) : realDisk.rename(from, to);
+    await assert.rejects(upload(3 * OBJECT_BYTES), /no-space/);
+    assert.equal((await upload(3 * OBJECT_BYTES, { sweptMs })).objects, objects);
+  }
+});
+
+Deno.test("A segment that grows in small steps keeps few extents", async () => {
+  using folder = temporaryFolder();
+  const { upload } = setUp(folder, 10_000);
+  let previous: TreeNode | undefined;
+  for (let size = 100, step = 100; step > 0; size += step--) {
+    const { root, extents } = await upload(size, { previous });
+    assert.ok(extents.length <= Math.log2(size), `${extents.length} extents`);
+    previous = root;
+  }
+});

@@ -1,0 +1,103 @@
+/** Power failures between the steps of backups, tiering, sweeps and restores. The store loses power too. */
+
+import assert from "node:assert/strict";
+import { findBackups } from "../../../lib/cluster/backup/catalog.ts";
+import { refuseKafkaFolders } from "../../../lib/cluster/controller/startup_checks.ts";
+import { idFile } from "../../../lib/cluster/topics/topic_store.ts";
+import { BrokerConfig } from "../../../lib/config/broker_config.ts";
+import { listIfExists } from "../../../lib/volume/disk/list_if_exists.ts";
+import { forEachSeed } from "../../support/seeds.ts";
+import { SeededRandom } from "../machine/seeded_random.ts";
+import { SimulatedClock } from "../machine/simulated_clock.ts";
+import { SimulatedDisk } from "../machine/simulated_disk.ts";
+import { BackupWorld, STORE } from "./backup_world.ts";
+import { ProducerIds } from "../../../lib/broker/shards/producer_ids.ts";
+
+/** What has been answered so far. `start` is raised before the request. */
+interface Promised {
+  start: number;
+  end: number;
+  backedUp: number;
+}
+
+async function story(world: BackupWorld, promised: Promised): Promise<void> {
+  for (let round = 0; round < 2; round++) {
+    promised.end = await world.append({ rolls: true });
+    promised.end = await world.append();
+    await world.backUp();
+    promised.backedUp = promised.end;
+    await world.tier("on");
+  }
+  const log = await world.log();
+  assert.equal(log.localStartOffset, 6);
+  await world.backUp();
+  await log.deleteRecords(promised.start = 2);
+  await world.backUp();
+  assert.ok(await world.sweepTwice() > 0);
+  await world.tier("off");
+  assert.equal(log.remoteBytes, 0);
+}
+
+/** Runs `act` up to a crash that the seed chooses, and returns the world after the restart. */
+async function crashIn(
+  seed: number,
+  steps: { count: number },
+  prepare: (world: BackupWorld) => Promise<() => Promise<unknown>>,
+) {
+  const clock = new SimulatedClock();
+  const disk = new SimulatedDisk({ random: new SeededRandom(seed), clock, syncTurns: 2 });
+  const act = await prepare(await BackupWorld.open(disk, clock, 1));
+  const before = disk.operations;
+  // A prime stride reaches every step before it repeats one.
+  if (steps.count > 0) disk.crashAfter(before + 1 + seed * 7919 % steps.count);
+  await act().catch((error) => assert.ok(disk.crashed, error));
+  steps.count ||= disk.operations - before;
+  clock.advance(1000);
+  return await BackupWorld.open(disk.restart(), clock, 2);
+}
+
+Deno.test("After a crash at any step, the log and the latest backup are whole, and the work can be done again", async () => {
+  const steps = { count: 0 };
+  const run = async (seed: number) => {
+    const promised = { start: 0, end: 0, backedUp: 0 };
+    const world = await crashIn(seed, steps, (world) => Promise.resolve(() => story(world, promised)));
+    await world.sweepTwice();
+    await world.assertServes(await world.log(), promised.start, promised.end);
+    if (promised.backedUp > 0) await world.assertRestores(promised.start, promised.backedUp);
+    const end = await world.append();
+    const { id } = await world.backUp();
+    await world.tier(seed % 2 === 0 ? "on" : "off");
+    await world.sweepTwice();
+    await world.assertServes(await world.log(), promised.start, end);
+    await world.assertRestores(promised.start, end);
+    assert.deepEqual((await findBackups(world.stores, STORE)).ids, [id]);
+    assert.deepEqual(await world.broker.snapshots.store.list(), []);
+  };
+  await run(0);
+  await forEachSeed(30, run);
+});
+
+Deno.test("A restore that a crash interrupts is never served, and can be run again", async () => {
+  const [steps, folder] = [{ count: 0 }, "store/new"];
+  const run = async (seed: number) => {
+    let isDone = false;
+    const world = await crashIn(seed, steps, async (world) => {
+      await world.append();
+      await world.backUp();
+      return () => world.restore(folder).then(() => isDone = true);
+    });
+    const config = BrokerConfig.of({ "log.dir": folder });
+    const isRefused = await refuseKafkaFolders({ ...world.broker, config }).then(() => false, () => true);
+    if (isRefused || (await listIfExists(world.broker.disk, folder)).length === 0) {
+      assert.ok(!isDone);
+      await world.restore(folder);
+    } else await assert.rejects(world.restore(folder), /is not empty/);
+    const firstIdIn = (root: string) =>
+      new ProducerIds(world.broker.disk, `${root}/__cluster/producer_ids`, seed % 2 * 9000).next();
+    assert.ok(await firstIdIn(folder) > await firstIdIn("data") + 1e9, "producer IDs are used again");
+    assert.ok(await idFile(world.broker.disk, `${folder}/t`).readOrThrow());
+    await world.assertServes(await world.takeOver(`${folder}/t/0`, 99), 0, 2);
+  };
+  await run(0);
+  await forEachSeed(15, run);
+});

@@ -1,0 +1,125 @@
+/** A simulated broker with a tiered topic `t`, whose store is a folder of the same simulated volume. */
+
+import assert from "node:assert/strict";
+import { numbers, offsetsOf } from "../../unit/storage/support.ts";
+import type { Clock, Random } from "../../../lib/base/clock.ts";
+import type { Broker } from "../../../lib/broker/handlers/shared/served_broker.ts";
+import { getOrCreateTopic } from "../../../lib/broker/handlers/shared/topic_creation.ts";
+import { BackupKeeper } from "../../../lib/cluster/backup/backup_keeper.ts";
+import { backupStateFile } from "../../../lib/cluster/backup/backup_state.ts";
+import { restoreCluster, type RestoreReport } from "../../../lib/cluster/backup/restore.ts";
+import { latestCopies } from "../../../lib/cluster/backup/segment_copies.ts";
+import { SharedProgress } from "../../../lib/storage/backup/progress.ts";
+import type { BackupSummary } from "../../../lib/storage/backup/repository.ts";
+import { type Stores, StoreWork } from "../../../lib/storage/backup/store_work.ts";
+import { defaultLogConfig, type LogConfig } from "../../../lib/storage/log/log_config.ts";
+import { FolderResources } from "../../../lib/storage/log/resources.ts";
+import { PartitionLog } from "../../../lib/storage/partition_log.ts";
+import { RemoteReader } from "../../../lib/storage/remote/remote_reader.ts";
+import type { Disk } from "../../../lib/volume/disk/disk.ts";
+import { appendRecords } from "../../support/brokers/admin_broker.ts";
+import { SimulatedBroker } from "../../support/brokers/simulated_broker.ts";
+import { SeededRandom } from "../machine/seeded_random.ts";
+import { SimulatedClock } from "../machine/simulated_clock.ts";
+import { SimulatedDisk } from "../machine/simulated_disk.ts";
+
+export const STORE = "file:///store";
+const settings = { "backup.url": STORE, "backup.retention.ms": 0 };
+
+export class BackupWorld {
+  readonly keeper: BackupKeeper;
+
+  private constructor(readonly broker: Broker, readonly stores: Stores, readonly resources: FolderResources) {
+    this.keeper = this.keeperOn(broker.disk, stores);
+  }
+
+  /** @param epoch higher than that of every earlier broker */
+  static async open(disk: SimulatedDisk, clock: SimulatedClock, epoch: number): Promise<BackupWorld> {
+    const random = new SeededRandom(epoch);
+    const stores = storesOn({ disk, clock, random });
+    const resources = new FolderResources({
+      remote: new RemoteReader(clock, (url, extent) => stores.extent(url, extent)),
+    });
+    await disk.makeFolder("store");
+    const { broker } = await SimulatedBroker.open({ disk, clock, random, epoch, settings, resources });
+    await getOrCreateTopic(broker, "t");
+    return new BackupWorld(broker, stores, resources);
+  }
+
+  /** Returns a keeper that reaches the volume and the store through `disk`. */
+  keeperOn(disk: Disk, stores: Stores = storesOn({ ...this.broker, disk }), isKeeper = () => true): BackupKeeper {
+    return new BackupKeeper({ ...this.broker, disk, stores, isKeeper });
+  }
+
+  async log(): Promise<PartitionLog> {
+    const log = await this.broker.partitions.get("t", 0)!.log();
+    assert.ok(typeof log === "object", "the partition cannot be opened");
+    return log;
+  }
+
+  /** Appends two records, and resolves to the log end once they are acknowledged. */
+  async append({ rolls = false } = {}): Promise<number> {
+    await appendRecords(this.broker, "t", 2);
+    if (rolls) await (await this.log()).roll();
+    return (await this.log()).highWatermark;
+  }
+
+  backUp(): Promise<BackupSummary> {
+    return this.keeper.backUp(new SharedProgress());
+  }
+
+  /** Resolves to the number of deleted objects. */
+  async sweepTwice(): Promise<number> {
+    return await this.keeper.sweep(new SharedProgress()) + await this.keeper.sweep(new SharedProgress());
+  }
+
+  /** Runs a pass in which every sealed segment is due. */
+  async tier(tiering: LogConfig["tiering"], log?: PartitionLog): Promise<void> {
+    const copiesOf = await latestCopies({ ...this.broker, stores: this.stores, dataFolder: "data" });
+    log ??= await this.log();
+    log.applyConfig({ ...defaultLogConfig, tiering, localRetentionBytes: 1 });
+    const copies = copiesOf?.(this.broker.topics.get("t")!.topicId, 0) ?? null;
+    await log.tier({ copies, hasRoom: () => Promise.resolve(true), confirmSettings: () => Promise.resolve() });
+  }
+
+  restore(dataFolder: string): Promise<RestoreReport> {
+    return restoreCluster({
+      ...this.broker,
+      stores: this.stores,
+      url: STORE,
+      dataFolder,
+      progress: new SharedProgress(),
+    });
+  }
+
+  takeOver(folder: string, leaderEpoch: number, disk = this.broker.disk): Promise<PartitionLog> {
+    const options = {
+      leaderEpoch,
+      config: defaultLogConfig,
+      clock: this.broker.clock,
+      resources: this.resources.shared,
+    };
+    return PartitionLog.takeOver(disk, folder, options);
+  }
+
+  /** Asserts that a log serves every offset from its start, at most `start`, to at least `end`, without the cache. */
+  async assertServes(log: PartitionLog, start: number, end: number): Promise<void> {
+    this.resources.shared.remote.clear();
+    const { logStartOffset, highWatermark } = log;
+    assert.ok(logStartOffset <= start && highWatermark >= end, `the log has ${logStartOffset} to ${highWatermark}`);
+    assert.deepEqual(await offsetsOf(log, logStartOffset), numbers(logStartOffset, highWatermark - logStartOffset));
+  }
+
+  /** The same for the latest backup in the store, restored into a new folder. */
+  async assertRestores(start: number, end: number): Promise<void> {
+    const folder = `store/${this.broker.random.uuid()}`;
+    await this.restore(folder);
+    await this.assertServes(await this.takeOver(`${folder}/t/0`, 99), start, end);
+    const { pins: [pin] } = (await backupStateFile(this.broker.disk, folder).readOrThrow())!;
+    await this.stores.delete(pin.url, [pin.key]);
+  }
+}
+
+function storesOn(machine: { disk: Disk; clock: Clock; random: Random }): Stores {
+  return new StoreWork(machine, { environment: {}, timeoutMs: 1e9 });
+}
