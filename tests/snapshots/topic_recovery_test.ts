@@ -143,6 +143,24 @@ Deno.test("The oldest deleted topic gives way before a producer is refused", asy
   await ok(wire, "topics undelete newer");
 });
 
+Deno.test("Under a quota that free space does not show, no more deleted topics give way than must", async () => {
+  const disk = new HookedDisk();
+  await using wire = await WireBroker.start({}, { disk });
+  for (const topic of ["older", "newer"]) {
+    await wire.createTopic(topic).then(() => wire.deleteTopic(topic)).then(moment);
+  }
+  await wire.createTopic("t");
+  await wire.opened("t");
+  disk.hook = (operation, path) => {
+    const isFull = operation === "write" && !path.includes("__cluster") &&
+      readdirSync(`${wire.folder}/.deleted`).length > 1;
+    if (isFull) throw new DiskError("no-space", operation, path);
+  };
+  await until(async () => (await wire.produce("t", batchOf(["a"]))).errorCode === 0, "room");
+  disk.hook = () => {};
+  await ok(wire, "topics undelete newer");
+});
+
 Deno.test("A clone shares large segments, and then goes its own way", async () => {
   await using wire = await WireBroker.start();
   await wire.createTopic("t");

@@ -119,6 +119,8 @@ export class FolderTopicStore {
   readonly #ids = new Coalesced((folder) => idFile(this.#options.disk, folder).read());
   /** Topics that are prepared together take the lock together. */
   readonly #staged: Barrier;
+  /** The folders in `.deleted` in which no leader can acquire a fence any more. A name may have been deleted many times. */
+  #deposed = new Set<string>();
   #ignoresCase: boolean | undefined;
   #removals = new Set<Promise<void>>();
 
@@ -183,6 +185,7 @@ export class FolderTopicStore {
     const deleted = `${dataFolder}/${DELETED_FOLDER}`;
     for (const { name: aside } of await this.#listings.run(deleted)) {
       if (aside.toLowerCase() !== asideName({ name, topicId: aside.slice(-UUID_LENGTH) }).toLowerCase()) continue;
+      if (this.#deposed.has(aside)) continue;
       const folder = `${deleted}/${aside}`;
       // Without the id, a broker whose cached name still leads here cannot acquire another fence.
       for (const path of idFile(disk, folder).paths) await disk.remove(path).catch(ignoreGone);
@@ -192,6 +195,7 @@ export class FolderTopicStore {
         SCANNED_AT_ONCE,
         (index) => Fence.revoke(disk, `${folder}/${index}`, LEADER_ROLE),
       );
+      this.#deposed.add(aside);
     }
   }
 
@@ -369,6 +373,7 @@ export class FolderTopicStore {
       if (error instanceof DiskError && error.kind === "not-found") return;
       return logger.warn("deleted topics could not be listed", { folder: deleted, error: String(error) });
     }
+    this.#deposed = this.#deposed.intersection(new Set(entries.map(({ name }) => name)));
     for (const { name, isFolder } of entries) {
       const path = `${deleted}/${name}`;
       if (!isFolder) await this.#remove(path);

@@ -191,8 +191,20 @@ export class FolderSpace {
     this.#isLow = this.#headroomBytes <= (this.#isLow ? Math.min(reserveBytes * RESUME_MARGIN, 64 * MIB) : 0);
     this.#publish();
     if (!this.#isShort || this.makeRoom === null || this.#stopping.signal.aborted) return;
-    this.#makingRoom ??= this.makeRoom(() => this.#measure().then(() => this.#isShort)).catch(ignoreDiskError)
+    this.#makingRoom ??= this.makeRoom(() => this.#isStillShort()).catch(ignoreDiskError)
       .finally(() => this.#makingRoom = null);
+  }
+
+  /** Under a quota, only writing the ballast shows that there is room again. */
+  async #isStillShort(): Promise<boolean> {
+    await this.#measure();
+    if (this.#isExhausted) {
+      const ballast = Ballast.of(this.options.disk, this.folder, this.#writer!.nodeId);
+      this.#fillAtMs = -Infinity;
+      this.#fillBackoff.reset();
+      await this.#ballastMutex.run(() => this.#resizeBallast(ballast)).catch(ignoreDiskError);
+    }
+    return this.#isShort && !this.#stopping.signal.aborted;
   }
 
   get #isShort(): boolean {
