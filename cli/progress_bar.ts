@@ -4,7 +4,7 @@
  */
 
 import { type Clock, systemClock } from "../lib/base/clock.ts";
-import type { Terminal } from "./terminal.ts";
+import { CLEAR_LINE, type Terminal } from "./terminal.ts";
 
 const BAR_CELLS = 30;
 const REDRAW_MS = 100;
@@ -39,15 +39,15 @@ export class ProgressBar {
     if (now - this.#drawnAtMs < REDRAW_MS) return;
     this.#drawnAtMs = now;
     this.#drawn = true;
-    if (this.#total === Infinity) return this.#terminal.err(`\r\x1b[2K${label}`);
+    if (this.#total === Infinity) return this.#terminal.err(`${CLEAR_LINE}${label}`);
     const share = this.#total === 0 ? 1 : Math.min(1, this.#done / this.#total);
     const full = Math.floor(share * BAR_CELLS);
     const bar = "█".repeat(full) + "░".repeat(BAR_CELLS - full);
-    this.#terminal.err(`\r\x1b[2K${bar} ${String(Math.floor(share * 100)).padStart(3)} %  ${label}`);
+    this.#terminal.err(`${CLEAR_LINE}${bar} ${String(Math.floor(share * 100)).padStart(3)} %  ${label}`);
   }
 
   /** Erases the bar. */
   end(): void {
-    if (this.#drawn) this.#terminal.err("\r\x1b[2K");
+    if (this.#drawn) this.#terminal.err(CLEAR_LINE);
   }
 }

@@ -19,6 +19,29 @@ export function processTerminal(): Terminal {
   };
 }
 
+/** Starts a text that replaces the present line of `err`. */
+export const CLEAR_LINE = "\r\x1b[2K";
+
+/** Escapes, as JSON does, the characters that would control a terminal or reorder its text, except those in `kept`. */
+export function printable(text: string, kept = ""): string {
+  return text.replace(
+    /[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu,
+    (one) => kept.includes(one) ? one : `\\u${one.charCodeAt(0).toString(16).padStart(4, "0")}`,
+  );
+}
+
+/** Returns a terminal on which no name or message from a broker, a client or a file can act. */
+export function escaping(terminal: Terminal): Terminal {
+  return {
+    ...terminal,
+    out: (text) => terminal.out(printable(text, "\n\t")),
+    err(text) {
+      const start = text.startsWith(CLEAR_LINE) ? CLEAR_LINE : "";
+      terminal.err(start + printable(text.slice(start.length), "\n\t"));
+    },
+  };
+}
+
 function writer(stream: { writeSync(bytes: Uint8Array): number }): (text: string) => void {
   const encoder = new TextEncoder();
   let gone = false;

@@ -1,5 +1,7 @@
 /** Plain-text tables. Each column is as wide as its widest cell. */
 
+import { printable } from "./terminal.ts";
+
 /** A column's title and alignment. */
 export interface Column {
   readonly title: string;
@@ -8,7 +10,7 @@ export interface Column {
 
 /** Formats a header line and one line per row, without trailing spaces. */
 export function textTable(columns: readonly Column[], rows: readonly (readonly string[])[]): string {
-  const lines = [columns.map((column) => column.title), ...rows];
+  const lines = [columns.map((column) => column.title), ...rows.map((row) => row.map((cell) => printable(cell)))];
   const widths = columns.map((_, at) => lines.reduce((width, line) => Math.max(width, line[at].length), 0));
   return lines.map((line) => {
     const cells = line.map((cell, at) =>

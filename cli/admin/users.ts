@@ -18,9 +18,11 @@ export function usersCommand(context: CommandContext) {
     .description("Manage the users that log in with SCRAM or PLAIN.")
     .addCommand(command("list", "List users.").action(async (options) => (await actions()).list(context, options)))
     .addCommand(withPassword("create", "Create a user."))
-    .addCommand(withPassword("set-password", "Change a user's password, and close the user's connections."))
     .addCommand(
-      command("delete", "Delete a user, and close the user's connections. ACLs and delegation tokens stay.")
+      withPassword("set-password", "Change a user's password, and end the user's connections and delegation tokens."),
+    )
+    .addCommand(
+      command("delete", "Delete a user, and end the user's connections and delegation tokens. ACLs stay.")
         .argument("<NAME>", "name of the user")
         .action(async (user, options) => (await actions()).remove(context, options, user)),
     );

@@ -13,7 +13,7 @@ import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { hostAndPort, integerFrom } from "../admin/connected.ts";
 import type { CommandContext, EndWith } from "../command_context.ts";
 import { exitCode } from "../exit.ts";
-import type { Terminal } from "../terminal.ts";
+import { CLEAR_LINE, type Terminal } from "../terminal.ts";
 import { type Column, textTable } from "../text_table.ts";
 import { checkFormat } from "./data_folder.ts";
 import type { View } from "../../lib/admin/check_volume/check.ts";
@@ -91,7 +91,7 @@ async function check(
     terminal.err(`${signal}: removing test files; a second signal exits immediately\n`);
     stop.abort(new CommandFailure(`stopped by ${signal}`));
   });
-  const progress = (name: string) => void (terminal.errIsTerminal && terminal.err(`\r\x1b[K${name}`));
+  const progress = (name: string) => void (terminal.errIsTerminal && terminal.err(`${CLEAR_LINE}${name}`));
   try {
     return await checkVolume({
       disk: realDisk,

@@ -200,6 +200,11 @@ export function nextTurn(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
 
+/** Resolves when the promises that are ready have run, before any other task. */
+export function afterMicrotasks(): Promise<void> {
+  return new Promise((resolve) => queueMicrotask(() => process.nextTick(resolve)));
+}
+
 /** While the event loop is busy, the runtime polls its sockets only once every 61 iterations. */
 const TURNS_PER_SOCKET_POLL = 64;
 

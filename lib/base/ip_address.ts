@@ -48,3 +48,14 @@ export interface HostAndPort {
 export function formatAddress({ host, port }: HostAndPort): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
+
+/** Returns whether only this machine can reach the host. */
+export function isLoopback(host: string): boolean {
+  return /^(localhost|127\.[\d.]+|::1)$/i.test(host);
+}
+
+/** Returns whether a URL's host may be a name that an attacker has pointed here (DNS rebinding). No address can be. */
+export function isForeignHost(url: string, ownNames: readonly string[] = []): boolean {
+  const name = URL.parse(url)?.hostname ?? "";
+  return !/^(localhost|\d+(\.\d+){3}|\[[\da-f:.]+\])$/.test(name) && !ownNames.includes(name);
+}

@@ -1,5 +1,4 @@
 /** The part of a broker that holds data: topics, led partitions and coordinator shards. */
-import { Yielder } from "../base/async/yielding.ts";
 import type { Part } from "../base/lifecycle.ts";
 import { errorText } from "../base/observability/logger.ts";
 import { GROUP_SHARDS, shardWitness, TRANSACTION_SHARDS } from "../cluster/membership/shard_layout.ts";
@@ -126,10 +125,10 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
 }
 
 /** Returns storage resources that read records without stalling the event loop. */
-function storageResources({ batchThread, clock, remote }: ClusterNodeOptions): FolderResources {
-  const yielder = new Yielder();
+function storageResources({ batchThread, clock, remote, yielder }: ClusterNodeOptions): FolderResources {
   const exclusively = async <T>(work: () => T | Promise<T>): Promise<T> => {
-    await yielder.beforeNext();
+    const turn = yielder.beforeNext();
+    if (turn !== null) await turn;
     const startMs = clock.monotonicMs();
     const outcome = work();
     yielder.worked(clock.monotonicMs() - startMs);
@@ -147,14 +146,14 @@ function storageResources({ batchThread, clock, remote }: ClusterNodeOptions): F
 }
 
 function createCoordinators(
-  { disk, guard, clock, random, logger, config, dataFolder, authorizer }: ClusterNodeOptions,
+  { disk, guard, clock, random, logger, config, dataFolder, authorizer, memory }: ClusterNodeOptions,
   { membership: session, cluster, links }: SessionPart,
   { store: { deleted }, topics, partitions }: Pick<LeadingPart, "store" | "topics" | "partitions">,
 ): Coordinators {
   const { nodeId } = session;
   const lostFiles = new Set<string>();
   const shards = (kind: string) => ({
-    ...{ disk, guard, clock, logger, config, topics, session, lostFiles },
+    ...{ disk, guard, clock, logger, config, topics, session, lostFiles, memory: memory.coordinators },
     witnessOf: (shard: number) => shardWitness(disk, dataFolder, kind, shard),
     folderOf: (shard: number) => `${dataFolder}/${kind}/${shard}`,
     onStalled: (shard: number, epoch: number) =>

@@ -16,6 +16,7 @@ import { RequestMetrics } from "./metrics/request_metrics.ts";
 import { requestTracer } from "./metrics/request_spans.ts";
 import { TopicTraffic } from "./metrics/topic_traffic.ts";
 import type { ClusterNodeOptions } from "./node_options.ts";
+import { fairShareMetrics } from "./fair_shares.ts";
 
 const RATE_INTERVAL_MS = 2000;
 
@@ -45,6 +46,7 @@ export function measuringPart(options: ClusterNodeOptions, node: ClusterNode, ex
     const lostFiles = node.lostFiles.size + topics.lostConfigCount;
     yield gauge("kaas_lost_files", "Settings files and journals that wait for `kaas admin repair`.", lostFiles);
     yield* controllerMetrics(node.controller.isActive, node.assignment.latest, node.brokers);
+    yield* fairShareMetrics(options);
     yield* traffic.metrics(maxTopics);
     for (const source of [requests, led, lag, moves]) yield* source.metrics();
     if (guard) yield* folderMetrics(guard, resources);

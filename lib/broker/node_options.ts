@@ -15,9 +15,10 @@ import type { Instruments } from "./instruments.ts";
 import type { BatchThread } from "./partitions/batch_thread.ts";
 import type { Cluster } from "./partitions/cluster_view.ts";
 import { RemoteReader } from "../storage/remote/remote_reader.ts";
+import type { FairShares } from "./fair_shares.ts";
 
 /** The environment of a cluster node. Simulations supply their own. */
-export interface ClusterNodeOptions {
+export interface ClusterNodeOptions extends FairShares {
   readonly disk: Disk;
   /** The same as `disk`, unless a simulation does without the guard. */
   readonly guard?: GuardedDisk;

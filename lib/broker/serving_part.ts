@@ -1,5 +1,4 @@
 /** The last part of a broker: it connects the listeners to the request handlers. */
-import { Yielder } from "../base/async/yielding.ts";
 import type { Part } from "../base/lifecycle.ts";
 import type { MetricExport } from "../base/observability/metric_export.ts";
 import type { ConfigStore } from "../cluster/broker_config_store.ts";
@@ -30,6 +29,7 @@ import type { SharedUsage } from "./workers/shared_usage.ts";
 import { closeIfVolumeHangs } from "./handlers/shared/routing.ts";
 import { snapshotPart } from "./snapshot_part.ts";
 import type { ObjectStores } from "./backup_part.ts";
+import { elementLimit } from "./fair_shares.ts";
 
 /** How long requests in flight may take to finish when the broker stops. */
 const FINISH_MS = 5000;
@@ -60,7 +60,7 @@ export function servingPart(
 ): Part {
   const { clusterId, folders, configStore, quotaStore, aclStore, authentication } = serving;
   const { listeners, counters, exported, usage } = serving;
-  const { disk, guard, clock, random, logger, config, batchThread, authorizer, instruments } = options;
+  const { disk, guard, clock, random, logger, config, batchThread, authorizer, instruments, memory, yielder } = options;
   const { partitions, links, membership: session } = node;
   const { nodeId } = session;
   const quotas = new ClientQuotas({ clock, config, table: () => quotaStore.table, sharedBucket: usage?.bucket });
@@ -102,15 +102,19 @@ export function servingPart(
     handovers: new HandoverWaits({ nodeId, clock, session, partitions, cluster: node.cluster }),
     awaitedRetries: new AwaitedRetries(clock),
     batchThread,
-    yielder: new Yielder(),
-    fetchSessions: new FetchSessionCache(config.get("max.incremental.fetch.session.cache.slots"), random.next()),
+    yielder,
+    memory,
+    fetchSessions: new FetchSessionCache(
+      config.get("max.incremental.fetch.session.cache.slots"),
+      random.next(),
+      memory.fetchSessions,
+    ),
     listeners: listeners.map(({ info }) => info),
   };
   const handlers = handlersOf(broker).map((handler) => instruments?.wrap(handler, broker) ?? handler);
   const dispatcher = new Dispatcher(handlers, logger, {
-    isActive: () => quotas.has("request_percentage"),
-    nowMs: () => clock.monotonicMs(),
-    spent: (context, ms) => quotas.spent(context, ms),
+    ...{ clock, memory, yielder, maxElements: elementLimit(broker) },
+    meter: { isActive: () => quotas.has("request_percentage"), spent: (context, ms) => quotas.spent(context, ms) },
   });
   dispatcher.observer = measuring.requests;
   const registry = new ConnectionRegistry(

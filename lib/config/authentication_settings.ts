@@ -148,6 +148,11 @@ export const authenticationSettings = {
       null,
       "Listener at which other brokers reach this one. If unset, the first one.",
     ),
+    "max.failed.authentication.rate": int(
+      1,
+      atLeast(1),
+      "Wrong passwords per second that one address may send to a worker, on all ports, after ten times as many at once. Not a Kafka setting.",
+    ),
     "max.unauthenticated.connections": int(
       2048,
       atLeast(1),

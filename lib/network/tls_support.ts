@@ -4,3 +4,20 @@ import { TLSSocket } from "node:tls";
 
 /** False on Deno 2.6, whose `node:tls` cannot serve, nor check that an unvalidated server has its private key. */
 export const hasFullTls = "getPeerX509Certificate" in TLSSocket.prototype;
+
+/** Further certificates of a peer are ignored. */
+const MAX_CHAIN_LENGTH = 8;
+/** Parsing takes time in proportion to the size. Eight certificates with keys of 4,096 bits take 12 KB. */
+const MAX_CHAIN_BYTES = 16 * 1024;
+
+/**
+ * Returns the peer's certificates in DER, its own first. Unlike `getPeerCertificate`, this parses none of them.
+ * @throws {Error} if they are too large
+ */
+export function peerChain(socket: TLSSocket, maxBytes = MAX_CHAIN_BYTES): Uint8Array[] {
+  const all: Uint8Array[] = Reflect.get(socket, "_handle").getPeerCertificateChain()?.certificates ?? [];
+  const chain = all.slice(0, MAX_CHAIN_LENGTH);
+  const bytes = chain.reduce((sum, { length }) => sum + length, 0);
+  if (bytes > maxBytes) throw new Error(`the certificates take ${bytes} bytes, and ${maxBytes} are allowed`);
+  return chain;
+}

@@ -11,6 +11,7 @@ import { compileEncoder, type Encoder } from "./compile_encoder.ts";
 import { MalformedFrame } from "./malformed_frame.ts";
 import type { Message } from "./schema.ts";
 import { Writer } from "./writer.ts";
+import type { Cursor } from "./primitives.ts";
 
 export { MalformedFrame };
 
@@ -28,7 +29,7 @@ export function decode<Value, Input>(
   offset = 0,
 ): Value {
   const cursor = { position: offset };
-  const value = read(message, version, bytes, cursor);
+  const value = decodeAt(message, version, bytes, cursor);
   if (cursor.position !== bytes.length) {
     const left = bytes.length - cursor.position;
     throw new MalformedFrame(`${message.name} v${version}: ${left} bytes are left over`, cursor.position);
@@ -47,7 +48,7 @@ export function decodeFront<Value, Input>(
   bytes: Uint8Array,
   offset = 0,
 ): Value {
-  return read(message, version, bytes, { position: offset });
+  return decodeAt(message, version, bytes, { position: offset });
 }
 
 /**
@@ -96,11 +97,12 @@ export function prefixOf(bytes: Uint8Array): number {
   return bytes[0] << 8 | bytes[1];
 }
 
-function read<Value, Input>(
+/** Like {@link decodeFront}, from the position of a cursor. Updates the cursor. */
+export function decodeAt<Value, Input>(
   message: Message<Value, Input>,
   version: number,
   bytes: Uint8Array,
-  cursor: { position: number },
+  cursor: Cursor,
 ): Value {
   let decoder = message.decoders[version] as Decoder<Value> | undefined;
   if (decoder === undefined) {

@@ -47,6 +47,8 @@ export const MAX_REQUEST_ELEMENTS = 1 << 18;
  */
 const LONG_STRING_BYTES = 16_000;
 const LONG_STRING_ELEMENTS = 1024;
+/** A shorter string counts once for every 128 bytes, since responses repeat it. */
+const STRING_BITS = 7;
 /** Keys and messages repeat a name for each item under it. An item counts once for every this many characters. */
 const NAME_CHARS = 256;
 
@@ -143,8 +145,9 @@ class DecoderWriter {
       `"use strict";`,
       `return (bytes, view, cursor) => {`,
       `const end = view.byteLength; let p = cursor.position, elements = 0;`,
+      `const maxElements = cursor.maxElements ?? ${MAX_REQUEST_ELEMENTS};`,
       ...this.#lines,
-      `cursor.position = p;`,
+      `cursor.position = p; cursor.elements = elements;`,
       `return ${value};`,
       `};`,
     ].join("\n");
@@ -194,6 +197,7 @@ class DecoderWriter {
   #taggedFields(tagged: readonly { variable: string; member: MemberSpec }[], path: string): void {
     const left = this.#varint();
     const tag = this.#name("tag");
+    this.#count(left, JSON.stringify(path));
     this.#emit(`for (; ${left} > 0; ${left}--) {`);
     this.#emit(`let ${tag};`);
     this.#varint(tag);
@@ -283,8 +287,8 @@ class DecoderWriter {
   /** Emits code that counts `amount` towards the element limit, if that applies. */
   #count(amount: string, where: string): void {
     if (!this.#bounded) return;
-    this.#emit(`if ((elements += ${amount}) > ${MAX_REQUEST_ELEMENTS})`);
-    this.#emit(`  fail(p, ${where}, "too many elements: " + elements);`);
+    this.#emit(`if ((elements += ${amount}) > maxElements)`);
+    this.#emit(`  fail(p, ${where}, "too many elements: " + elements + ", allowed " + maxElements);`);
   }
 
   #lengthPrefixed(kind: ScalarKind, variable: string, path: string, nullable: boolean): void {
@@ -295,7 +299,9 @@ class DecoderWriter {
       this.#emit(`if (${length} > ${MAX_STRING_BYTES}) fail(p, ${where}, "string too long: " + ${length} + " bytes");`);
     }
     this.#emit(`if (${length} > end - p) fail(p, ${where}, ${length} + " bytes claimed, " + (end - p) + " left");`);
-    if (kind === "string") this.#count(`${length} > ${LONG_STRING_BYTES} ? ${LONG_STRING_ELEMENTS} : 0`, where);
+    if (kind === "string") {
+      this.#count(`${length} > ${LONG_STRING_BYTES} ? ${LONG_STRING_ELEMENTS} : ${length} >> ${STRING_BITS}`, where);
+    }
     const read = kind === "string"
       ? `readText(bytes, p, ${length})`
       : `bytes.${kind === "bytes" ? "slice" : "subarray"}(p, p + ${length})`;

@@ -7,6 +7,9 @@ import { Buffer } from "node:buffer";
 import { MalformedFrame } from "./malformed_frame.ts";
 import { ZERO_UUID } from "./schema.ts";
 
+/** No header has tagged fields yet, and skipping millions would hold up other clients. */
+const MAX_SKIPPED_FIELDS = 1024;
+
 /** The longest string that the protocol carries. */
 export const MAX_STRING_BYTES = 0x7fff;
 /** Strings up to this size are read in a loop, which is faster than calling TextDecoder. */
@@ -18,6 +21,10 @@ const hex = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(
 /** A read position, advanced by variable-length reads. */
 export interface Cursor {
   position: number;
+  /** Lowers the limit of elements. */
+  readonly maxElements?: number | undefined;
+  /** Set by a decoder: what the message counts towards the limit of elements. */
+  elements?: number;
 }
 
 /** Reads `length` bytes of UTF-8 at `position`. @throws {MalformedFrame} if the result could not be encoded again */
@@ -91,7 +98,9 @@ export function readVarint(view: DataView, cursor: Cursor): number {
  * @throws RangeError when the section is truncated.
  */
 export function skipTaggedFields(view: DataView, cursor: Cursor): void {
-  for (let left = readVarint(view, cursor); left > 0; left--) {
+  const count = readVarint(view, cursor);
+  if (count > MAX_SKIPPED_FIELDS) throw new MalformedFrame(`${count} tagged fields`, cursor.position);
+  for (let left = count; left > 0; left--) {
     readVarint(view, cursor);
     const size = readVarint(view, cursor);
     if (size > view.byteLength - cursor.position) {

@@ -109,3 +109,17 @@ Deno.test("A handshake in many pieces loses its priority, and gets no turn once 
   assert.equal(pieces, 19);
   assert.deepEqual(priorities, [false, ...Array(9).fill(true), ...Array(10).fill(false)]);
 });
+
+Deno.test("Costly steps end their turn, and do not make the next turn longer", async () => {
+  const clock = new SimulatedClock();
+  const pending = new PendingLogins(clock, 2048, 1024);
+  let steps = 0;
+  for (let count = 0; count < 100; count++) {
+    pending.turn({ clientHost: "a", close() {} }).then(() => (steps++, clock.advance(30)));
+  }
+  for (let turn = 1; turn <= 5; turn++) {
+    await yieldToEventLoop();
+    assert.equal(steps, turn);
+    clock.advance(100);
+  }
+});

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { Gateway } from "../../lib/admin/console/gateway/gateway.ts";
 import { BrokerConfig } from "../../lib/config/broker_config.ts";
+import { memoryBudget } from "../../lib/base/memory_budget.ts";
 
 Deno.test("Wrong passwords from one address do not keep another from logging in", async () => {
   const verdict = Promise.withResolvers<null>();
@@ -22,6 +23,7 @@ Deno.test("A request whose body arrives after its session was revoked is refused
   const proof = { principal: { id: "User:a", name: "a" }, isValid: () => isValid };
   const listener = { name: "PLAINTEXT", host: "localhost", port: 9092 };
   const broker = {
+    memory: memoryBudget(),
     ...{ listeners: [listener], advertised: [listener], secret: { derive: () => "key" } },
     authentication: { isSecured: true, httpLogin: () => proof, tlsOf() {} },
     authorizer: { audit: { loggedIn() {} }, accessOf: () => ({ allows: () => false }) },

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { startServed } from "./served.ts";
+import { avroDecoder } from "../../lib/admin/console/server/messages/avro.ts";
 
 const avro = (name: string, fields: object) =>
   JSON.stringify({ type: "record", name, fields: Object.entries(fields).map(([name, type]) => ({ name, type })) });
@@ -80,4 +81,13 @@ Deno.test("The console decodes Avro, Protobuf and JSON Schema through a registry
   }
   const found = await broker.search({ filterIn: "expression", filter: 'value.to.name == "Edam"' });
   assert.deepEqual(found.messages.map(({ offset }) => offset), [0, 1]);
+});
+
+Deno.test("A schema with nested defaults is bounded", () => {
+  let type: object = { type: "record", name: "R0", fields: [] };
+  for (let depth = 1; depth <= 26; depth++) {
+    const fields = [{ name: "a", type, default: {} }, { name: "b", type: `R${depth - 1}`, default: {} }];
+    type = { type: "record", name: `R${depth}`, fields };
+  }
+  assert.throws(() => avroDecoder([JSON.stringify(type)])(Buffer.alloc(0)), /more than \d+ items/);
 });

@@ -74,6 +74,10 @@ broker.session.timeout.ms:
   type: "int"
   wanted: "at least 100"
   least: 100
+client.memory.max.bytes:
+  type: "long"
+  wanted: "at least 1048576"
+  least: 1048576
 client.quota.callback.class:
   type: "class"
   wanted: "left out, because kaas supports only the default"
@@ -473,10 +477,18 @@ max.connections.per.ip:
   least: 0
 max.connections.per.ip.overrides:
   type: "string"
+max.failed.authentication.rate:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
 max.incremental.fetch.session.cache.slots:
   type: "int"
   wanted: "at least 0"
   least: 0
+max.request.elements:
+  type: "int"
+  wanted: "at least 4096"
+  least: 4096
 max.request.partition.size.limit:
   type: "int"
   wanted: "at least 1"

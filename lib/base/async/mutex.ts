@@ -32,6 +32,20 @@ export class Mutex {
   }
 }
 
+/** A {@link Mutex} at which keys take turns, so that a flood of operations delays only those of its own key. */
+export class FairMutex {
+  readonly #all = new Mutex();
+  readonly #byKey = new KeyedMutex();
+
+  isBusy(key: string): boolean {
+    return this.#byKey.isBusy(key);
+  }
+
+  run<T>(key: string, operation: () => T | Promise<T>): Promise<T> {
+    return this.#byKey.run(key, () => this.#all.run(operation));
+  }
+}
+
 /** A {@link Mutex} for each key. Idle keys take no memory. */
 export class KeyedMutex<Key = string> {
   readonly #mutexes = new Map<Key, Mutex>();

@@ -1,36 +1,88 @@
 /**
- * Yielding for long synchronous work caused by one client: a 100 KiB batch may decompress to 128 MiB, and a request may
- * contain a hundred of them. Callers await {@link Yielder.beforeNext} before each step. After a long step, other tasks and
- * socket events run first, and waiting callers resume one at a time.
+ * Shares the event loop among clients. Callers await {@link Yielder.beforeNext} before each step, and report its time.
+ *
+ * Work goes in rounds, with timers and socket events in between. A client gets one slice of each round, however many
+ * connections it has, and waiting clients take turns. A step cannot be interrupted. After a long step, its client rests,
+ * since an acknowledgement or the renewal of a session needs many rounds.
  */
-import { yieldToEventLoop } from "../clock.ts";
-import { Mutex } from "./mutex.ts";
 
-/** Longest run without yielding, in ms. */
-const LONG_MS = 5;
+import { currentClient } from "../client.ts";
+import { afterMicrotasks, sleep, systemClock, yieldToEventLoop } from "../clock.ts";
 
-/** Yields to the event loop whenever steps add up to a long run, as many small requests can. */
+/** The time of one client in a round, and of all clients together. */
+export const SLICE_MS = 10;
+const ROUND_MS = 2 * SLICE_MS;
+/** A client that has used this much of a round rests for half as long. */
+const LONG_MS = 50;
+const MAX_REST_MS = 100;
+
+/** The scheduler of one event loop. Costs two lookups for each step while nobody has to wait. */
 export class Yielder {
-  readonly #yieldToEventLoop: () => Promise<void>;
-  #workedMs = 0;
-  readonly #resuming = new Mutex();
+  /** How often a step had to wait. */
+  waits = 0;
+  /** The time that each client has used of this round. */
+  #spent = new Map<string, number>();
+  #roundMs = 0;
+  /** The client whose turn is next comes first. */
+  readonly #waiting = new Map<string, Set<() => void>>();
+  readonly #resting = new Set<string>();
+  /** Rests follow one another, so that the long steps of several clients do not. */
+  #rests = Promise.resolve();
+  #isServing = false;
 
-  constructor(yieldToOthers: () => Promise<void> = yieldToEventLoop) {
-    this.#yieldToEventLoop = yieldToOthers;
-  }
+  constructor(
+    private readonly yieldToOthers: () => Promise<void> = yieldToEventLoop,
+    private readonly rest: (ms: number) => Promise<void> = (ms) => sleep(systemClock, ms),
+  ) {}
 
-  /** Returns null if the next step may start now, or else a promise that resolves when it may. */
-  beforeNext(): Promise<void> | null {
-    if (this.#workedMs < LONG_MS) return null;
-    return this.#resuming.run(async () => {
-      await this.#yieldToEventLoop();
-      this.#workedMs = 0;
+  /** Returns null if the client's next step may start now, or else a promise that resolves when it may. */
+  beforeNext(client = currentClient()): Promise<void> | null {
+    if (this.#hasTime(client)) return null;
+    this.waits++;
+    return new Promise((resolve) => {
+      this.#waiting.set(client, (this.#waiting.get(client) ?? new Set<() => void>()).add(resolve));
+      void this.#serve();
     });
   }
 
   /** Records a step that took `ms`. */
-  worked(ms: number): void {
-    this.#workedMs += Math.max(0, ms);
+  worked(ms: number, client = currentClient()): void {
+    if (!(ms > 0)) return;
+    const spentMs = (this.#spent.get(client) ?? 0) + ms;
+    this.#spent.set(client, spentMs);
+    this.#roundMs += ms;
+    if (spentMs < LONG_MS || this.#resting.has(client)) return;
+    this.#resting.add(client);
+    this.#rests = this.#rests.then(async () => {
+      await this.rest(Math.min(spentMs / 2, MAX_REST_MS));
+      this.#resting.delete(client);
+      void this.#serve();
+    });
+  }
+
+  #hasTime(client: string): boolean {
+    return this.#roundMs < ROUND_MS && (this.#spent.get(client) ?? 0) < SLICE_MS && !this.#resting.has(client);
+  }
+
+  async #serve(): Promise<void> {
+    if (this.#isServing) return;
+    this.#isServing = true;
+    while (this.#waiting.keys().some((client) => !this.#resting.has(client))) {
+      await this.yieldToOthers();
+      this.#spent = new Map();
+      this.#roundMs = 0;
+      // A client that is put back comes up again in this loop, after the others.
+      for (const [client, steps] of this.#waiting) {
+        if (!this.#hasTime(client)) continue;
+        const [resume] = steps;
+        steps.delete(resume);
+        this.#waiting.delete(client);
+        if (steps.size > 0) this.#waiting.set(client, steps);
+        resume();
+        await afterMicrotasks();
+      }
+    }
+    this.#isServing = false;
   }
 }
 
@@ -52,7 +104,7 @@ export class YieldingItems {
       this.#begun += some.length;
       if (this.#begun >= AT_ONCE) {
         this.#begun = 0;
-        this.#yielder.worked(Infinity);
+        this.#yielder.worked(SLICE_MS);
       }
       const part = Promise.all(some.map(run));
       // A part may reject before it is awaited.

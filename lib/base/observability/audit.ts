@@ -2,12 +2,14 @@
  * The audit trail: log lines about who logged in, who was refused what, and who changed what. Each has the field
  * `audit` with its kind. Callers never pass passwords, tokens or the values of settings.
  *
- * Each kind has its own rate limit, so a flood of denials cannot hide a change. What is left out is counted.
+ * Each client has its own rate limit for each kind, so a flood hides neither a change nor what others do. What is left
+ * out is counted by client.
  */
 
 import type { Clock, Timer } from "../clock.ts";
 import type { Principal } from "../principal.ts";
 import type { LogFields, Logger } from "./logger.ts";
+import { clientOf } from "../client.ts";
 
 /** Each level includes those before it. */
 export const auditLevels = ["off", "denials", "changes", "all"] as const;
@@ -20,6 +22,10 @@ const kinds = {
 type Kind = keyof typeof kinds;
 
 const WINDOW_MS = 10_000;
+/** Once a window has the lines of this many busy clients, each further client gets one line. */
+const BUSY_CLIENTS = 10;
+/** Further clients of a window count as one. */
+const MAX_CLIENTS = 1000;
 /** Clients choose most of the texts. */
 const MAX_FIELD_LENGTH = 1000;
 
@@ -36,8 +42,8 @@ interface Window {
   readonly kind: Kind;
   readonly timer: Timer;
   readonly seen: Set<string>;
+  readonly shares: Map<string, { written: number; omitted: number }>;
   written: number;
-  omitted: number;
 }
 
 /** Writes the audit trail of one process, whatever its log level. */
@@ -67,6 +73,12 @@ export class Audit {
     this.#record("denial", message, actor, fields, rule);
   }
 
+  /** Counts a denial without looking at it. */
+  deniedAgain(actor: Actor): void {
+    const window = this.#windowFor("denial", actor);
+    if (window !== null) shareIn(window, actor).omitted++;
+  }
+
   /** Records a change that has been made, such as "topic created". */
   changed(message: string, actor: Actor, fields: LogFields = {}): void {
     this.#record("change", message, actor, fields);
@@ -77,21 +89,30 @@ export class Audit {
     for (const [name, window] of this.#windows) this.#close(name, window);
   }
 
-  #record(kind: Kind, message: string, actor: Actor, details: LogFields, rule?: () => string): void {
+  /** Counts an event. Returns null if its kind is not written. */
+  #windowFor(kind: Kind, actor: Actor): Window | null {
     this.counts[kind]++;
-    const { from, linesPerWindow } = kinds[kind];
-    if (this.#rank < auditLevels.indexOf(from)) return;
+    if (this.#rank < auditLevels.indexOf(kinds[kind].from)) return null;
     // Unauthenticated clients have a separate limit, so that their events cannot displace the events of users.
     const name = actor.principal ? kind : `unauthenticated ${kind}`;
-    const window = this.#windows.get(name) ?? this.#open(name, kind);
-    if (window.written >= linesPerWindow) return void window.omitted++;
+    return this.#windows.get(name) ?? this.#open(name, kind);
+  }
+
+  #record(kind: Kind, message: string, actor: Actor, details: LogFields, rule?: () => string): void {
+    const window = this.#windowFor(kind, actor);
+    if (window === null) return;
+    const [share, { linesPerWindow }] = [shareIn(window, actor), kinds[kind]];
+    if (share.written >= (window.written < BUSY_CLIENTS * linesPerWindow ? linesPerWindow : 1)) {
+      return void share.omitted++;
+    }
     const { principal, clientHost, clientId, listener } = actor;
     if (kind === "denial") {
       const key = `${message} ${principal?.id} ${clientHost} ${Object.values(details).map(shortened)}`;
-      if (window.seen.has(key)) return void window.omitted++;
+      if (window.seen.has(key)) return void share.omitted++;
       window.seen.add(key);
     }
     window.written++;
+    share.written++;
     const source = { principal: principal?.id, client: clientHost, listener: listener?.name, clientId };
     const fields = Object.entries({ audit: kind, ...source, ...details, rule: rule?.() })
       .map(([key, value]) => [key, shortened(value)]);
@@ -100,16 +121,26 @@ export class Audit {
 
   #open(name: string, kind: Kind): Window {
     const timer = this.clock.schedule(WINDOW_MS, () => this.#close(name, window));
-    const window: Window = { kind, timer, seen: new Set(), written: 0, omitted: 0 };
+    const window: Window = { kind, timer, seen: new Set(), shares: new Map(), written: 0 };
     this.#windows.set(name, window);
     return window;
   }
 
-  #close(name: string, { kind, timer, omitted }: Window): void {
+  #close(name: string, { kind, timer, shares }: Window): void {
     timer.cancel();
     this.#windows.delete(name);
-    if (omitted > 0) this.#logger.warn("audit events were left out", { audit: kind, events: omitted });
+    for (const [of, { omitted }] of shares) {
+      if (omitted > 0) {
+        this.#logger.warn("audit events were left out", { audit: kind, of: shortened(of), events: omitted });
+      }
+    }
   }
+}
+
+function shareIn({ shares }: Window, actor: Actor) {
+  const own = clientOf(actor);
+  const client = shares.size < MAX_CLIENTS || shares.has(own) ? own : "others";
+  return shares.get(client) ?? shares.set(client, { written: 0, omitted: 0 }).get(client)!;
 }
 
 function shortened(value: unknown): unknown {

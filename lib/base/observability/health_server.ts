@@ -6,6 +6,7 @@
 import { metricsResponse, type WorkerMetrics } from "./exposition.ts";
 import { type HttpOptions, HttpServer } from "./http_server.ts";
 import type { MetricSource } from "./metric.ts";
+import { isForeignHost, isLoopback } from "../ip_address.ts";
 
 /** The result of a check. `reasons` is empty if `ok`. */
 export interface HealthVerdict {
@@ -58,6 +59,8 @@ export function serveHealth(
   }
 
   async function answer(request: Request, clientHost: string): Promise<Response> {
+    // On other addresses, monitoring uses names that this process cannot know.
+    if (isLoopback(hostname) && isForeignHost(request.url)) return text(403, "unknown host name; use localhost");
     const { pathname, searchParams } = new URL(request.url);
     if (request.method !== "GET" && request.method !== "HEAD") {
       return text(405, "only GET and HEAD", { allow: "GET, HEAD" });

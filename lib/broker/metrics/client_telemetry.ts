@@ -16,6 +16,7 @@ import { crc32c } from "../../protocol/records/crc32c.ts";
 import { RecordsFault } from "../../protocol/records/fault.ts";
 import { type InputOf, type ValueOf, ZERO_UUID } from "../../protocol/schema.ts";
 import { type ClientSelectors, wantedFrom } from "./client_subscriptions.ts";
+import { FairCache } from "../../base/client.ts";
 
 /** Beyond this many clients, the least recently seen is evicted. */
 const MAX_INSTANCES = 16_384;
@@ -42,7 +43,7 @@ export interface ClientTelemetryOptions {
 
 /** The clients that push metrics to this broker. */
 export class ClientTelemetry {
-  readonly #instances = new Map<string, Instance>();
+  readonly #instances = new FairCache<Instance>(MAX_INSTANCES);
 
   constructor(private readonly options: ClientTelemetryOptions) {}
 
@@ -112,9 +113,7 @@ export class ClientTelemetry {
     if (instance?.subscriptionId !== subscriptionId) {
       instance = { subscriptionId, askAtMs: -Infinity, pushAtMs: -Infinity, hasTerminated: false };
     }
-    this.#instances.delete(instanceId);
     this.#instances.set(instanceId, instance);
-    if (this.#instances.size > MAX_INSTANCES) this.#instances.delete(this.#instances.keys().next().value!);
     return { instance, wanted, client };
   }
 }

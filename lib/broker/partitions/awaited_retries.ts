@@ -10,10 +10,11 @@ import type { Clock } from "../../base/clock.ts";
 import { MAX_TOPIC_NAME_LENGTH } from "../../cluster/topics/topic_name.ts";
 import { baseSequence, HEADER_BYTES, magic, producerEpoch, producerId } from "../../protocol/records/batch.ts";
 import type { PartitionLog } from "../../storage/partition_log.ts";
+import { FairCache } from "../../base/client.ts";
 
 /** The producers' default delivery timeout. After it, a producer gives up on the batch and continues. */
 const MEMORY_MS = 120_000;
-/** Maximum number of (partition, producer) entries. The latest are kept. */
+/** Maximum number of (partition, producer) entries. */
 const KEPT = 10_000;
 
 /** Identifies a batch by producer and sequence number. */
@@ -42,8 +43,8 @@ export function originOf(bytes: Uint8Array | null): BatchOrigin | null {
 
 /** The rejected batches that must be retried before their successors are accepted. */
 export class AwaitedRetries {
-  /** By partition and producer, oldest first. */
-  readonly #refused = new Map<string, RefusedBatch>();
+  /** By partition and producer. */
+  readonly #refused = new FairCache<RefusedBatch>(KEPT);
 
   constructor(private readonly clock: Pick<Clock, "monotonicMs">) {}
 
@@ -56,9 +57,7 @@ export class AwaitedRetries {
     // Keep the earliest batch, which may fail after its successors if it waited for a sync.
     const isKept = before !== undefined && before.untilMs > nowMs && before.producerEpoch >= batch.producerEpoch;
     if (isKept && !follows(before, batch)) return;
-    this.#refused.delete(key);
     this.#refused.set(key, { ...batch, untilMs: nowMs + MEMORY_MS });
-    if (this.#refused.size > KEPT) this.#refused.delete(this.#refused.keys().next().value!);
   }
 
   /** Returns whether a valid batch must wait for the retry of an earlier one. */

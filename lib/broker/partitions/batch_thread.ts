@@ -1,12 +1,13 @@
 /**
  * Work on the records inside batches: validation, recompression, conversion for old clients, search by time. A 100 KiB
  * batch may decompress to 128 MiB, which takes seconds. So anything larger than a usual batch runs on a helper thread,
- * one batch at a time, from a bounded queue.
+ * one batch at a time, and clients take turns. A client whose queued batches exceed its share of memory is
+ * disconnected and has to retry.
  *
  * Invariant: the result is the same on either thread.
  */
 
-import { Mutex } from "../../base/async/mutex.ts";
+import { FairMutex } from "../../base/async/mutex.ts";
 import { Thread } from "../../base/async/thread.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
 import { CloseConnection } from "../../network/server/handler.ts";
@@ -17,11 +18,11 @@ import { type Preparation, prepareBatch } from "../../protocol/records/prepare_b
 import { summarizeRecords } from "../../protocol/records/summary.ts";
 import { findByTime, type TimeQuery } from "../../protocol/records/time_lookup.ts";
 import { requireDescriptors } from "../../volume/disk/machine.ts";
+import { memoryBudget, MemoryPool } from "../../base/memory_budget.ts";
+import { currentClient } from "../../base/client.ts";
 
 /** Slightly more than the clients' default maximum batch size. */
 const USUAL_BYTES = 1024 * 1024 + 64 * 1024;
-/** Limit on the compressed bytes queued for the thread. Beyond it, the client is disconnected and has to retry. */
-const MAX_WAITING_BYTES = 64 * 1024 * 1024;
 /** The thread is terminated after being idle this long. */
 const IDLE_MS = 60_000;
 
@@ -53,22 +54,25 @@ export interface BatchThreadOptions {
   /** The program's main module, see {@link Thread}. If null, everything runs on the calling thread. */
   readonly module: string | null;
   readonly clock: Clock;
+  readonly memory?: MemoryPool;
 }
 
 /** Runs batch operations inline, or on the helper thread for large batches. */
 export class BatchThread {
   readonly #thread: Thread<BatchCall, string> | null;
   readonly #clock: Clock;
-  #waitingBytes = 0;
-  readonly #calls = new Mutex();
+  readonly #memory: MemoryPool;
+  #waiting = 0;
+  readonly #calls = new FairMutex();
   /** Number of calls to {@link close}. */
   #endings = 0;
   #idle: Timer | null = null;
 
-  constructor({ module, clock }: BatchThreadOptions) {
+  constructor({ module, clock, memory = memoryBudget().decompression }: BatchThreadOptions) {
     const errorOf = (message: string) => new Error(`on the batches thread: ${message}`);
     this.#thread = module === null ? null : new Thread({ name: "batches", module, requireDescriptors, errorOf });
     this.#clock = clock;
+    this.#memory = memory;
   }
 
   /**
@@ -101,13 +105,15 @@ export class BatchThread {
     isWanted: () => boolean,
   ): Promise<OutcomeOf<K>> {
     const bytes = parameters.reduce((sum: number, one) => sum + (one instanceof Uint8Array ? one.length : 0), 0);
-    if (this.#waitingBytes > 0 && this.#waitingBytes + bytes > MAX_WAITING_BYTES) {
+    const client = currentClient();
+    if (this.#calls.isBusy(client) && !this.#memory.admits(client, bytes)) {
       throw new CloseConnection("too many large batches queued for decompression");
     }
-    this.#waitingBytes += bytes;
+    this.#memory.charge(client, bytes);
+    this.#waiting++;
     this.#idle?.cancel();
     const endings = this.#endings;
-    return await this.#calls.run(async () => {
+    return await this.#calls.run(client, async () => {
       if (endings !== this.#endings) throw new Error("the batches thread was terminated");
       if (!isWanted()) throw new CloseConnection("request cancelled before its large batch was decompressed");
       // Posting a view would copy its whole buffer, which holds an entire frame.
@@ -116,8 +122,8 @@ export class BatchThread {
       if ("outcome" in sent) return sent.outcome as OutcomeOf<K>;
       return new RecordsFault(sent.fault.errorCode, sent.fault.message) as OutcomeOf<K>;
     }).finally(() => {
-      this.#waitingBytes -= bytes;
-      if (this.#calls.isIdle) this.#idle = this.#clock.schedule(IDLE_MS, () => thread.end());
+      this.#memory.charge(client, -bytes);
+      if (--this.#waiting === 0) this.#idle = this.#clock.schedule(IDLE_MS, () => thread.end());
     });
   }
 }

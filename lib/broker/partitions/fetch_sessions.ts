@@ -6,11 +6,14 @@
  * - An unknown session id (error 70) or a wrong epoch (71) is rejected, never echoed. So is a request that uses topic
  *   ids in a session with topic names, or vice versa (106).
  * - Ids can be guessed, so a session exists only for the principal that created it.
- * - The cache is bounded in sessions (`max.incremental.fetch.session.cache.slots`) and in partitions. The least
- *   recently used session is evicted if it has been idle for {@link EVICTION_MS} or the new session is larger.
+ * - The cache is bounded in sessions (`max.incremental.fetch.session.cache.slots`) and by the memory budget. The least
+ *   recently used session is evicted if it has been idle for {@link EVICTION_MS}. Otherwise the client with the most
+ *   sessions gives one up, or a larger session replaces the least recently used one of its own client.
  */
 import { ErrorCode } from "../../base/errors.ts";
 import { MAX_TOPIC_NAME_LENGTH } from "../../cluster/topics/topic_name.ts";
+import { currentClient } from "../../base/client.ts";
+import { memoryBudget } from "../../base/memory_budget.ts";
 
 /** The fetch parameters for one partition. Offsets are record offsets. */
 export interface FetchPartition {
@@ -30,8 +33,8 @@ export interface FetchPartition {
 }
 
 const EVICTION_MS = 120_000;
-/** Maximum number of partitions across all sessions; about 200 bytes each. */
-const MAX_HELD_PARTITIONS = 250_000;
+/** Approximate memory of a partition in a session. */
+const PARTITION_BYTES = 320;
 const NO_SESSION = 0;
 const FINAL_EPOCH = -1;
 const INITIAL_EPOCH = 0;
@@ -42,6 +45,7 @@ export class FetchSession {
   /** The epoch that the next request must carry. */
   epoch = 1;
   lastUsedMs: number;
+  readonly client = currentClient();
   readonly partitions = new Map<string, FetchPartition>();
 
   /** @param usesTopicIds whether its requests name topics by id; one session never mixes both */
@@ -75,11 +79,15 @@ export function sessionKey(
 export class FetchSessionCache {
   /** Least recently used first. */
   readonly #sessions = new Map<number, FetchSession>();
-  #heldPartitions = 0;
+  readonly #countByClient = new Map<string, number>();
   #nextId: number;
 
   /** @param seed a number in [0, 1) that picks the first id, so that the ids of an earlier process are unknown */
-  constructor(private readonly maxSessions: number, seed: number) {
+  constructor(
+    private readonly maxSessions: number,
+    seed: number,
+    private readonly memory = memoryBudget().fetchSessions,
+  ) {
     this.#nextId = 1 + Math.floor(seed * 0x7000_0000);
   }
 
@@ -125,6 +133,9 @@ export class FetchSessionCache {
       return { kind: "refused", errorCode: ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR };
     }
     this.#touch(session, nowMs);
+    if (!this.memory.admits(session.client, (requested.length - session.partitions.size) * PARTITION_BYTES)) {
+      return this.#drop(sessionId);
+    }
     const before = session.partitions.size;
     for (const wanted of requested) {
       const key = sessionKey(wanted);
@@ -141,19 +152,22 @@ export class FetchSessionCache {
     }
     for (const key of forgotten) session.partitions.delete(key);
     session.epoch = epoch === MAX_EPOCH ? 1 : epoch + 1;
-    this.#heldPartitions += session.partitions.size - before;
+    const growth = (session.partitions.size - before) * PARTITION_BYTES;
+    const fits = this.memory.admits(session.client, growth);
+    this.memory.charge(session.client, growth);
     if (session.partitions.size === 0) {
       this.#close(sessionId);
       return { kind: "full", session: null };
     }
-    if (this.#heldPartitions > MAX_HELD_PARTITIONS) {
-      this.#close(sessionId);
-      return { kind: "refused", errorCode: ErrorCode.FETCH_SESSION_ID_NOT_FOUND };
-    }
-    return { kind: "incremental", session };
+    return fits ? { kind: "incremental", session } : this.#drop(sessionId);
   }
 
-  /** Closes a session whose id was never sent to the client. */
+  #drop(id: number): SessionOutcome {
+    this.#close(id);
+    return { kind: "refused", errorCode: ErrorCode.FETCH_SESSION_ID_NOT_FOUND };
+  }
+
+  /** Closes a session without a request of its client. The response must have session id 0. */
   abandon(session: FetchSession): void {
     if (this.#sessions.get(session.id) === session) this.#close(session.id);
   }
@@ -165,28 +179,41 @@ export class FetchSessionCache {
     owner: string,
   ): FetchSession | null {
     if (this.maxSessions === 0) return null;
+    const [client, bytes] = [currentClient(), requested.length * PARTITION_BYTES];
     for (const { id, lastUsedMs } of this.#sessions.values()) {
-      if (this.#heldPartitions + requested.length <= MAX_HELD_PARTITIONS || nowMs - lastUsedMs < EVICTION_MS) break;
+      if (bytes <= this.memory.roomFor(client) || nowMs - lastUsedMs < EVICTION_MS) break;
       this.#close(id);
     }
-    if (this.#heldPartitions + requested.length > MAX_HELD_PARTITIONS) return null;
-    if (this.#sessions.size >= this.maxSessions && !this.#evict(requested.length, nowMs)) return null;
+    if (!this.memory.admits(client, bytes)) return null;
+    if (this.#sessions.size >= this.maxSessions && !this.#evict(client, requested.length, nowMs)) return null;
     const session = new FetchSession(this.#nextId, nowMs, usesTopicIds, owner);
     this.#nextId = this.#nextId === 0x7fff_ffff ? 1 : this.#nextId + 1;
     for (const partition of requested) session.partitions.set(sessionKey(partition), partition);
-    this.#heldPartitions += session.partitions.size;
+    this.#count(session, 1);
     this.#sessions.set(session.id, session);
     return session;
   }
 
   #close(id: number): void {
-    this.#heldPartitions -= this.#sessions.get(id)?.partitions.size ?? 0;
+    const session = this.#sessions.get(id);
+    if (session !== undefined) this.#count(session, -1);
     this.#sessions.delete(id);
   }
 
-  #evict(newcomerPartitions: number, nowMs: number): boolean {
-    const [oldest] = this.#sessions.values();
-    if (nowMs - oldest.lastUsedMs < EVICTION_MS && oldest.partitions.size >= newcomerPartitions) return false;
+  #count({ client, partitions }: FetchSession, step: 1 | -1): void {
+    this.memory.charge(client, step * partitions.size * PARTITION_BYTES);
+    const count = (this.#countByClient.get(client) ?? 0) + step;
+    if (count === 0) this.#countByClient.delete(client);
+    else this.#countByClient.set(client, count);
+  }
+
+  #evict(client: string, newcomerPartitions: number, nowMs: number): boolean {
+    const [greediest, most] = this.#countByClient.entries().reduce((a, b) => b[1] > a[1] ? b : a);
+    const payer = most > (this.#countByClient.get(client) ?? 0) + 1 ? greediest : client;
+    const isIdle = ({ lastUsedMs }: FetchSession) => nowMs - lastUsedMs >= EVICTION_MS;
+    const oldest = this.#sessions.values().find((one) => isIdle(one) || one.client === payer);
+    if (oldest === undefined) return false;
+    if (!isIdle(oldest) && payer === client && oldest.partitions.size >= newcomerPartitions) return false;
     this.#close(oldest.id);
     return true;
   }

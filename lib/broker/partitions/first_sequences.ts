@@ -4,13 +4,14 @@
  * never be appended.
  */
 import type { BatchOrigin } from "./awaited_retries.ts";
+import { FairCache } from "../../base/client.ts";
 
-/** Maximum number of (partition, producer) entries. The latest are kept. */
+/** Maximum number of (partition, producer) entries. */
 const KEPT = 10_000;
 
 /** The lowest sequence numbers that producers have sent to logs that do not know them. */
 export class FirstSequences {
-  readonly #lowest = new Map<string, BatchOrigin & { readonly startsAtZero: boolean }>();
+  readonly #lowest = new FairCache<BatchOrigin & { readonly startsAtZero: boolean }>(KEPT);
 
   /**
    * Records a transactional batch before it is verified.
@@ -22,7 +23,6 @@ export class FirstSequences {
     const isFirst = before === undefined || batch.producerEpoch > before.producerEpoch ||
       (batch.producerEpoch === before.producerEpoch && batch.baseSequence < before.baseSequence);
     if (isFirst) this.#lowest.set(key, { ...batch, startsAtZero: before?.startsAtZero ?? startsAtZero });
-    if (this.#lowest.size > KEPT) this.#lowest.delete(this.#lowest.keys().next().value!);
   }
 
   /** Returns whether a valid batch may be its producer's first in the log. */

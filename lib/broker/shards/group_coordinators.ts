@@ -96,6 +96,7 @@ function coordinatorOptions(options: GroupCoordinatorsOptions): Omit<Coordinator
   return {
     clock,
     random,
+    memory: options.memory,
     topics: topicViewOf(options),
     settings: (groupId) => groupId !== undefined && config.groupOverrides.has(groupId) ? settingsOf(groupId) : common,
     onProblem: (problem, error) => logger.error(problem, { error: errorText(error) }),

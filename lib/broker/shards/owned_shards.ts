@@ -9,6 +9,7 @@ import type { Session } from "../../cluster/membership/session.ts";
 import type { JournalOptions } from "../../storage/journal/journal.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { Witness } from "../../volume/state/witness.ts";
+import { MemoryPool } from "../../base/memory_budget.ts";
 
 /** The coordinator of one shard. It lists its contents as `Listing`s. */
 interface Coordinator<Listing> {
@@ -26,6 +27,7 @@ export interface OwnedShardsOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly session: Session;
+  readonly memory?: MemoryPool;
   readonly guard?: { isHung(directory: string): boolean } | undefined;
   /** Returns the folder of a shard's journal. */
   folderOf(shard: number): string;

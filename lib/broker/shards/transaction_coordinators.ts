@@ -39,6 +39,7 @@ function coordinatorOptions(options: TransactionCoordinatorsOptions): Omit<Trans
   const { clock, config, logger, producerIds, writeMarkers } = options;
   return {
     clock,
+    memory: options.memory,
     environment: { newProducerId: () => newProducerId(producerIds, logger), writeMarkers },
     settings: () => ({
       maxTimeoutMs: config.get("transaction.max.timeout.ms"),

@@ -44,6 +44,8 @@ import { groupRemoval } from "./group_store.ts";
 import { inOrder } from "./offset_ledger.ts";
 import { hasMembers } from "./offset_retention.ts";
 import type { CommittedOffsets } from "./offsets.ts";
+import { MemoryPool } from "../../base/memory_budget.ts";
+import { growthByHeartbeat, growthByJoin, growthBySync } from "./group_growth.ts";
 
 export type { OffsetCommit, OffsetToCommit } from "./group_offsets.ts";
 export type { GroupDescription } from "./group_descriptions.ts";
@@ -78,6 +80,7 @@ export interface CoordinatorOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly topics: TopicView;
+  readonly memory?: MemoryPool | undefined;
   /** Returns the settings in effect: for one group if it is named, otherwise the broker's. */
   settings(groupId?: string): GroupSettings;
   /** Called when the state cannot be loaded or has an invalid entry. */
@@ -110,6 +113,7 @@ export class GroupCoordinator {
       clock,
       random,
       topics,
+      memory: options.memory,
       sessionTimeoutMs: (groupId) => options.settings(groupId).consumer.sessionTimeoutMs,
       onProblem: (problem, error) => options.onProblem(problem, error),
     });
@@ -154,6 +158,9 @@ export class GroupCoordinator {
     if (memberId !== "" && isNew) {
       return Promise.resolve(refusedJoin(ErrorCode.UNKNOWN_MEMBER_ID, memberId));
     }
+    if (!this.#registry.memory.admits(present, growthByJoin(present, request))) {
+      return Promise.resolve(refusedJoin(ErrorCode.GROUP_MAX_SIZE_REACHED, memberId));
+    }
     const entry = this.#registry.getOrCreate(groupId);
     return new Promise((resolve) => {
       const reply = this.#registry.run(entry, (nowMs) => {
@@ -176,6 +183,9 @@ export class GroupCoordinator {
     const entry = this.#registry.get(groupId);
     const refused = this.#refusalFor(groupId) || (entry === undefined ? ErrorCode.UNKNOWN_MEMBER_ID : ErrorCode.NONE);
     if (refused !== ErrorCode.NONE || entry === undefined) return Promise.resolve(refusedSync(refused));
+    if (!this.#registry.memory.admits(entry, growthBySync(entry.group, request))) {
+      return Promise.resolve(refusedSync(ErrorCode.MESSAGE_TOO_LARGE));
+    }
     return new Promise((resolve) => {
       const reply = this.#registry.run(entry, (nowMs) => {
         const { group } = entry;
@@ -227,6 +237,12 @@ export class GroupCoordinator {
       offered: settings.consumer.assignors.filter((name) => assignors.has(name)),
     }) ?? this.#consumerRefusal(groupId);
     if (problem !== null) return refusedHeartbeat(problem);
+    const present = this.#registry.get(groupId)?.group;
+    if (!this.#registry.memory.admits(present, growthByHeartbeat(present, groupId, heartbeat))) {
+      return refusedHeartbeat(
+        refusal(ErrorCode.GROUP_MAX_SIZE_REACHED, "The client has used its share of the broker's memory."),
+      );
+    }
     const joins = heartbeat.memberEpoch === JOINING_EPOCH;
     const entry = joins ? this.#registry.getOrCreate(groupId) : this.#registry.get(groupId);
     if (entry === undefined) return refusedHeartbeat(noSuchGroup(groupId));

@@ -10,7 +10,7 @@ import type { TopicPartition } from "../../base/topic_partition.ts";
 import { markerRefusal, type SentMarker } from "../../protocol/records/control.ts";
 import type { JournalEntry } from "../../storage/journal/journal.ts";
 import { type GroupEntry, type GroupRegistry, MAX_WAITING_BYTES } from "./group_registry.ts";
-import { inOrder, type OffsetSelector } from "./offset_ledger.ts";
+import { inOrder, OffsetLedger, type OffsetSelector } from "./offset_ledger.ts";
 import { hasMembers, subscriptionsOf, topicsIn } from "./offset_retention.ts";
 import type { PartitionOffset } from "./offsets.ts";
 
@@ -96,6 +96,9 @@ export class GroupOffsets {
     const problem = commit.isRestored ? ErrorCode.NONE : this.#commitProblem(commit, taken);
     if (problem !== ErrorCode.NONE) return problem;
     if (bytes > MAX_WAITING_BYTES) return ErrorCode.INVALID_COMMIT_OFFSET_SIZE;
+    const present = this.#registry.get(groupId);
+    const growth = (present?.offsets ?? new OffsetLedger(groupId)).growthBy(taken, producerId);
+    if (!this.#registry.memory.admits(present, growth)) return ErrorCode.INVALID_COMMIT_OFFSET_SIZE;
     const entry = this.#registry.getOrCreate(groupId);
     if (producerId !== undefined) {
       void this.#save(this.#registry.producers.record(producerId, commit.producerEpoch ?? 0));

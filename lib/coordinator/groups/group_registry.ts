@@ -35,11 +35,15 @@ import { covers, Departures, hasMembers, toMonotonic, topicsIn } from "./offset_
 import type { PartitionOffset } from "./offsets.ts";
 import { hasOffsetsTopicRecord } from "./offsets_topic_records.ts";
 import { ProducerEpochs } from "./producer_epochs.ts";
+import { MemoryPool } from "../../base/memory_budget.ts";
+import { StateMemory } from "../state_memory.ts";
+import { actingFor, NO_CLIENT } from "../../base/client.ts";
 
 export interface GroupRegistryOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly topics: TopicView;
+  readonly memory?: MemoryPool | undefined;
   /** Returns the session timeout of consumer-protocol members, in ms. */
   sessionTimeoutMs(groupId: string): number;
   /** Called when the state cannot be loaded or has an invalid entry. */
@@ -66,6 +70,8 @@ const MAX_PREFIX_LENGTH = 10_000;
 export const MAX_WAITING_BYTES = 64 * 1024 * 1024;
 /** Approximate memory of a waiting change, excluding its entries. */
 const CHANGE_BYTES = 2048;
+/** Approximate memory of an empty group. */
+const GROUP_BYTES = 4096;
 
 /** The in-memory groups of one shard, backed by its journal. */
 export class GroupRegistry {
@@ -76,6 +82,7 @@ export class GroupRegistry {
   readonly producers: ProducerEpochs;
   /** The highest sequence number of any offset. */
   sequence = 0;
+  readonly memory: StateMemory;
   #waitingBytes = 0;
   #journal: Journal | null = null;
   #refusal: ErrorCode = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS;
@@ -84,6 +91,7 @@ export class GroupRegistry {
 
   constructor(options: GroupRegistryOptions) {
     this.#options = options;
+    this.memory = new StateMemory(options.memory);
     this.producers = new ProducerEpochs(options.clock, (producerId) => this.pendingIn.has(producerId));
   }
 
@@ -134,7 +142,10 @@ export class GroupRegistry {
       }
       for (const [groupId, stored] of consumers) this.#restoreConsumer(groupId, stored, nowMs);
       this.#refusal = ErrorCode.NONE;
-      for (const entry of this.#groups.values()) this.#arm(entry);
+      for (const entry of this.#groups.values()) {
+        actingFor(NO_CLIENT, () => this.#measure(entry));
+        this.#arm(entry);
+      }
     } catch (error) {
       this.#refusal = ErrorCode.COORDINATOR_NOT_AVAILABLE;
       this.#options.onProblem("group coordinator unavailable: group state cannot be read", error);
@@ -145,6 +156,7 @@ export class GroupRegistry {
   /** Fails pending requests, flushes changes and stops serving. */
   async stop(): Promise<void> {
     this.#refusal = ErrorCode.NOT_COORDINATOR;
+    this.memory.close();
     for (const { group, timer } of this.#groups.values()) {
       timer?.cancel();
       if (group.type === "classic") group.dissolve(ErrorCode.NOT_COORDINATOR);
@@ -178,7 +190,7 @@ export class GroupRegistry {
       groupId,
       group: new ClassicGroup(groupId, effects, this.#options.clock.wallMs()),
       effects,
-      offsets: new OffsetLedger(groupId),
+      offsets: new OffsetLedger(groupId, () => this.#refusal === ErrorCode.NONE && this.#measure(entry)),
       departures: new Departures(this.#options.clock),
       saving: null,
       isSaved: false,
@@ -237,6 +249,7 @@ export class GroupRegistry {
     const result = command(nowMs, wallMs);
     this.saveChanges(entry);
     this.afterCommand(entry, nowMs, wallMs);
+    this.#measure(entry);
     this.#arm(entry);
     return result;
   }
@@ -281,6 +294,7 @@ export class GroupRegistry {
       if (entry.group !== fresh || entry.isSaved || !isBlank(entry)) return;
       entry.timer?.cancel();
       this.#groups.delete(entry.groupId);
+      this.memory.set(entry, 0);
     };
     return this.append(inOrder([entry.offsets.delete((offsets) => offsets.all()), { entries, apply }]));
   }
@@ -291,6 +305,13 @@ export class GroupRegistry {
     const changes = entry.group.state.takeChanges();
     for (const topics of changes.unsubscribed) entry.departures.record(new Set(topics));
     this.save(entry, changeEntries(entry.group.state, changes));
+  }
+
+  #measure(entry: GroupEntry): void {
+    const { groupId, group, offsets } = entry;
+    if (this.#groups.get(groupId) !== entry) return;
+    const { bytes } = group.type === "classic" ? group : group.state;
+    this.memory.set(entry, GROUP_BYTES + 3 * groupId.length + bytes + offsets.bytes);
   }
 
   #read(entry: JournalEntry): StoredEntry | null {

@@ -8,7 +8,7 @@
 
 import type { JournalEntry } from "../../storage/journal/journal.ts";
 import { offsetEntry, offsetRemoval, pendingOffsetEntry, pendingOffsetRemoval } from "./group_store.ts";
-import { CommittedOffsets, isOlder, type PartitionOffset } from "./offsets.ts";
+import { CommittedOffsets, isOlder, memoryOfOffset, type PartitionOffset } from "./offsets.ts";
 
 /** A change that must be appended to the journal before the next one is made. */
 export interface OffsetChange {
@@ -31,7 +31,8 @@ export class OffsetLedger {
   /** Pending offsets whose tombstones are being written. */
   readonly #closing = new Set<PartitionOffset>();
 
-  constructor(readonly groupId: string) {}
+  /** @param resized called when {@link bytes} may have changed */
+  constructor(readonly groupId: string, private readonly resized: () => void = () => {}) {}
 
   get isEmpty(): boolean {
     return this.visible.isEmpty && this.isSettled;
@@ -40,6 +41,20 @@ export class OffsetLedger {
   /** Whether no commit is being written or waits for its transaction. */
   get isSettled(): boolean {
     return this.#writing.isEmpty && this.#pending.size === 0;
+  }
+
+  /** The approximate memory of all stages. */
+  get bytes(): number {
+    return this.#stages().reduce((sum, { bytes, size }) => sum + bytes + 2 * size * this.groupId.length, 0);
+  }
+
+  /** Returns by how much these offsets would raise {@link bytes} for good, or until their transaction ends. */
+  growthBy(offsets: readonly PartitionOffset[], producerId?: number): number {
+    const replaced = producerId === undefined ? this.visible : this.#pending.get(producerId);
+    return offsets.reduce((sum, one) => {
+      const before = replaced?.get(one.topic, one.partition);
+      return sum + Math.max(0, memoryOfOffset(one) - memoryOfOffset(before)) + (before ? 0 : 2 * this.groupId.length);
+    }, 0);
   }
 
   /** Whether a commit is being written. */
@@ -69,6 +84,7 @@ export class OffsetLedger {
 
   commit(offsets: readonly PartitionOffset[]): OffsetChange {
     for (const one of offsets) this.#writing.set(one);
+    this.resized();
     return {
       entries: offsets.values().map((one) => offsetEntry(this.groupId, one.topic, one.partition, one)),
       apply: () => {
@@ -76,6 +92,7 @@ export class OffsetLedger {
           this.visible.set(one);
           this.#writing.delete(one);
         }
+        this.resized();
       },
     };
   }
@@ -85,6 +102,7 @@ export class OffsetLedger {
     const pending = this.#pending.get(producerId) ?? new CommittedOffsets();
     for (const one of offsets) pending.set(one);
     if (!pending.isEmpty) this.#pending.set(producerId, pending);
+    this.resized();
     return { entries: offsets.values().map((one) => pendingOffsetEntry(this.groupId, producerId, one)), apply() {} };
   }
 
@@ -109,7 +127,10 @@ export class OffsetLedger {
   remove(offsets: readonly PartitionOffset[]): OffsetChange {
     return {
       entries: offsets.values().map(({ topic, partition }) => offsetRemoval(this.groupId, topic, partition)),
-      apply: () => offsets.forEach((one) => this.visible.delete(one)),
+      apply: () => {
+        for (const one of offsets) this.visible.delete(one);
+        this.resized();
+      },
     };
   }
 
@@ -128,6 +149,7 @@ export class OffsetLedger {
           this.#closing.delete(one);
         }
         if (pending?.isEmpty) this.#pending.delete(producerId);
+        this.resized();
       },
     };
   }

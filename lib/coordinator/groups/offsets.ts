@@ -29,9 +29,17 @@ export function isOlder(a: CommittedOffset, b: CommittedOffset): boolean {
   return a.sequence < b.sequence;
 }
 
+/** Returns the approximate memory of an offset with its journal entry, excluding the group id in the entry's key. */
+export function memoryOfOffset(offset: PartitionOffset | undefined): number {
+  return offset === undefined ? 0 : 512 + 2 * (offset.topic.length + offset.metadata.length);
+}
+
 /** Offsets by topic and partition. */
 export class CommittedOffsets {
   readonly #topics = new Map<string, Map<number, PartitionOffset>>();
+  size = 0;
+  /** See {@link memoryOfOffset}. */
+  bytes = 0;
 
   get isEmpty(): boolean {
     return this.#topics.size === 0;
@@ -48,6 +56,9 @@ export class CommittedOffsets {
   set(offset: PartitionOffset): void {
     let partitions = this.#topics.get(offset.topic);
     if (partitions === undefined) this.#topics.set(offset.topic, partitions = new Map());
+    const before = partitions.get(offset.partition);
+    if (before === undefined) this.size++;
+    this.bytes += memoryOfOffset(offset) - memoryOfOffset(before);
     partitions.set(offset.partition, offset);
   }
 
@@ -56,6 +67,8 @@ export class CommittedOffsets {
     const partitions = this.#topics.get(offset.topic);
     if (partitions?.get(offset.partition) !== offset) return;
     partitions.delete(offset.partition);
+    this.size--;
+    this.bytes -= memoryOfOffset(offset);
     if (partitions.size === 0) this.#topics.delete(offset.topic);
   }
 

@@ -33,6 +33,9 @@ import {
   type TransitionOutcome,
 } from "./transaction.ts";
 import { readTransaction, transactionEntry, transactionRemoval } from "./transaction_store.ts";
+import { MemoryPool } from "../../base/memory_budget.ts";
+import { StateMemory } from "../state_memory.ts";
+import { actingFor, NO_CLIENT } from "../../base/client.ts";
 
 /** Transaction settings, read on every use. */
 export interface TransactionSettings {
@@ -59,6 +62,7 @@ export interface TransactionCoordinatorOptions {
   /** Resolves when the journal's folder exists and is not otherwise in use in this process. */
   readonly ready?: Promise<void>;
   readonly clock: Clock;
+  readonly memory?: MemoryPool | undefined;
   readonly environment: TransactionEnvironment;
   settings(): TransactionSettings;
   /** Called when the state cannot be loaded, an entry is invalid, or marker writes keep failing. */
@@ -91,12 +95,15 @@ const MARKER_BACKOFF = { minMs: 50, maxMs: 2000 };
 const REPORTED_RETRIES = 4;
 /** Minimum interval between checks for timed-out transactions. */
 const MIN_CHECK_INTERVAL_MS = 20;
+/** Approximate memory of a transactional id, of a topic in its transaction, and of a partition. */
+const [ID_BYTES, TOPIC_BYTES, PARTITION_BYTES] = [1024, 512, 32];
 
 /** The transaction coordinator of one shard. */
 export class TransactionCoordinator {
   readonly #options: Omit<TransactionCoordinatorOptions, "journal">;
   readonly #coordinatorEpoch: number;
   readonly #entries = new Map<string, TransactionEntry>();
+  readonly #memory: StateMemory;
   readonly #stopping = new AbortController();
   #journal: Journal | null = null;
   #refusal: ErrorCode = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS;
@@ -112,6 +119,7 @@ export class TransactionCoordinator {
   constructor(options: Omit<TransactionCoordinatorOptions, "journal">);
   constructor(options: Omit<TransactionCoordinatorOptions, "journal"> & Partial<TransactionCoordinatorOptions>) {
     this.#options = options;
+    this.#memory = new StateMemory(options.memory);
     this.#coordinatorEpoch = options.journal?.epoch ?? -1;
     if (options.journal === undefined) this.#refusal = ErrorCode.NOT_COORDINATOR;
     this.loaded = options.journal === undefined ? Promise.resolve() : this.#load(options.journal);
@@ -133,6 +141,7 @@ export class TransactionCoordinator {
     await this.loaded;
     this.#refusal = ErrorCode.NOT_COORDINATOR;
     this.#stopping.abort();
+    this.#memory.close();
     this.#timeoutTimer?.cancel();
     this.#expiryTimer?.cancel();
     // A marker may wait for a hung partition. The next owner sends it again, under a higher epoch.
@@ -150,6 +159,7 @@ export class TransactionCoordinator {
     return await this.#withProducerId((freshId) => {
       let entry = this.#entries.get(transactionalId);
       if (entry === undefined) {
+        if (!this.#memory.admits(entry, ID_BYTES)) return Promise.resolve(refusedIdentity(ErrorCode.POLICY_VIOLATION));
         if (freshId === null) return null;
         entry = this.#register(new Transaction(transactionalId));
       }
@@ -173,6 +183,8 @@ export class TransactionCoordinator {
     if (refusal !== ErrorCode.NONE || entry === undefined) return refusal;
     const { clock } = this.#options;
     const { transaction } = entry;
+    const added = participants.filter(({ topic, partition }) => !transaction.partitions.get(topic)?.has(partition));
+    if (!this.#memory.admits(entry, added.length * PARTITION_BYTES)) return ErrorCode.COORDINATOR_NOT_AVAILABLE;
     const wasOngoing = transaction.state === "Ongoing";
     const outcome = transaction.add(producer, participants, clock.wallMs());
     if (outcome.kind === "refused") return outcome.errorCode;
@@ -234,6 +246,7 @@ export class TransactionCoordinator {
       if (entry.saving !== null || entry.finishing !== null) continue;
       if (!entry.transaction.isIdle || nowMs - entry.changedAtMs < idExpirationMs) continue;
       this.#entries.delete(id);
+      this.#memory.set(entry, 0);
       removals.push(transactionRemoval(id));
     }
     // A concurrent InitProducerId for such an id is appended after its tombstone.
@@ -282,7 +295,14 @@ export class TransactionCoordinator {
     return entry;
   }
 
+  #measure(entry: TransactionEntry): void {
+    const { transactionalId, partitions } = entry.transaction;
+    const bytes = partitions.values().reduce((sum, { size }) => sum + TOPIC_BYTES + size * PARTITION_BYTES, ID_BYTES);
+    this.#memory.set(entry, bytes + 3 * transactionalId.length);
+  }
+
   #save(entry: TransactionEntry): void {
+    this.#measure(entry);
     if (this.#journal === null) return;
     const saving = this.#journal.append([transactionEntry(entry.transaction)]).then(
       () => ErrorCode.NONE,
@@ -357,7 +377,7 @@ export class TransactionCoordinator {
       const journal = await Journal.open(options);
       for (const entry of journal.entries()) {
         const transaction = this.#read(entry);
-        if (transaction !== null) this.#register(transaction);
+        if (transaction !== null) actingFor(NO_CLIENT, () => this.#measure(this.#register(transaction)));
       }
       this.#journal = journal;
       // Confirm the session before sending markers: if it has ended, a successor may have loaded a different state.

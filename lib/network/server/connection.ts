@@ -16,6 +16,7 @@
  *   pending, or {@link MAX_UNWRITTEN_BYTES} of responses are unwritten. A request with a possibly large response starts
  *   only when no other response is pending.
  * - A client that exceeds a quota gets its response, but no further request starts until the throttle time has passed.
+ * - Time and memory are charged to the client (`lib/base/client.ts`), which waits when it has used its share.
  * - One write is in flight at a time. Responses that become ready meanwhile are batched into the next.
  */
 
@@ -29,6 +30,8 @@ import { FrameReader, SMALL_TLS_BUFFER_BYTES } from "./frame_reader.ts";
 import { CONNECTION_ENDS, type ConnectionState, type ListenerInfo } from "./handler.ts";
 import type { Login, TlsHandshake } from "./login.ts";
 import { dispose, MAX_UNWRITTEN_BYTES, ReplyBatches, ReplyQueue } from "./reply_queue.ts";
+import { ConnectionMemory } from "./connection_memory.ts";
+import { clientOf } from "../../base/client.ts";
 
 /** Maximum number of requests in flight per connection. */
 export const MAX_UNANSWERED = 100;
@@ -47,8 +50,6 @@ export const LAST_REPLIES_MS = 5000;
 const TURN_BYTES = 1 << 20;
 /** After this much, the next turn of the event loop restarts the count. */
 const WATCHED_BYTES = 32 * 1024;
-/** A connection also yields after its handlers have run this long. Small requests can be costly, and come in hundreds. */
-const TURN_MS = 20;
 
 /** The first two bytes that a TLS client sends. */
 const TLS_HANDSHAKE = 0x1603;
@@ -119,17 +120,18 @@ export class Connection implements ExchangeOwner {
   };
   readonly #socket: Socket;
   readonly #services: ConnectionServices;
+  readonly #memory: ConnectionMemory;
   readonly #reader: FrameReader;
   readonly #replies: ReplyQueue;
   readonly #closed = Promise.withResolvers<void>();
   #phase: "open" | "ended" | "finishing" | "closed" = "open";
   #abort: AbortController | null = null;
-  /** A request that waits until all earlier responses are written. Its frame is in use. */
+  /** A request that waits for its turn, or until all earlier responses are written. Its frame is in use. */
   #parked: { readonly exchange: Exchange; readonly frame: Uint8Array } | null = null;
   /** The request whose handler keeps the frame, so that no other may start. */
   #holder: Exchange | null = null;
-  /** The time spent in handlers since the connection last yielded. */
-  #workedMs = 0;
+  /** Whether the parked request waits for its turn, or has just got it. */
+  #turn: "awaited" | "granted" | null = null;
   #writing = false;
   #advanceQueued = false;
   #resumeReading: (() => void) | null = null;
@@ -147,10 +149,15 @@ export class Connection implements ExchangeOwner {
     this.clientHost = origin.clientHost;
     this.connectionState.clientPort = origin.clientPort;
     const login = this.connectionState.login = services.loginOf?.(this);
+    this.#memory = new ConnectionMemory(services.dispatcher.memory, services.clock, {
+      client: () => this.#client,
+      admits: (length) => login?.admitsFrame(length) ?? true,
+      granted: () => this.#resumeReading?.(),
+    });
     this.#reader = new FrameReader(
       services.maxRequestBytes,
       services.buffers,
-      login?.admitsFrame.bind(login),
+      this.#memory,
       socket.secure && SMALL_TLS_BUFFER_BYTES,
     );
     this.#replies = new ReplyQueue(services.dispatcher, services.batches);
@@ -169,12 +176,18 @@ export class Connection implements ExchangeOwner {
 
   /** Time of the last read or write, in monotonic ms; null while a request is pending or the client is throttled. */
   get idleSinceMs(): number | null {
-    return this.#replies.isPending || this.#holder !== null || this.#silence !== null ? null : this.#lastActivityMs;
+    const isWaiting = this.#silence !== null || this.#turn !== null || this.#memory.isWaiting;
+    return this.#replies.isPending || this.#holder !== null || isWaiting ? null : this.#lastActivityMs;
   }
 
   /** Bytes of unwritten responses and of request buffers. */
   get heldBytes(): { readonly replies: number; readonly requests: number } {
     return { replies: this.#replies.unwrittenBytes, requests: this.#reader.heldBytes };
+  }
+
+  get #client(): string {
+    const principal = this.connectionState.login?.principal ?? this.principal;
+    return clientOf({ principal, clientHost: principal.clientHost ?? this.clientHost });
   }
 
   /** Resolves when the connection is closed. */
@@ -191,7 +204,9 @@ export class Connection implements ExchangeOwner {
       this.#fail(error);
     }
     await this.#closed.promise;
+    if (this.#holder === null) this.#reader.done();
     this.#reader.dispose();
+    this.#memory.close();
   }
 
   /** Starts no further request, and closes once the pending responses are written, or after `withinMs`. */
@@ -199,6 +214,14 @@ export class Connection implements ExchangeOwner {
     if (this.#phase === "closed") return;
     this.#beginFinishing(withinMs);
     this.#advance();
+  }
+
+  /** Closes the connection if it has held memory for too long. */
+  closeIfOverdue(): void {
+    const reason = this.#memory.overdue(this.#reader.isReceiving);
+    if (reason === null) return;
+    this.#services.logger.warn("connection closed: it held memory for too long", { client: this.#client, reason });
+    this.close(reason);
   }
 
   /** Closes at once. */
@@ -261,7 +284,8 @@ export class Connection implements ExchangeOwner {
       // While finishing, input is read only to detect EOF, and discarded.
       const room = isFinishing ? discarded ??= new Uint8Array(4096) : this.#reader.room();
       if (room === null) {
-        if (this.connectionState.login?.isPending) return this.close("sent too much before logging in");
+        const isHeldUp = this.#turn !== null || this.#memory.isWaiting;
+        if (this.connectionState.login?.isPending && !isHeldUp) return this.close("sent too much before logging in");
         await new Promise<void>((resolve) => this.#resumeReading = resolve);
         continue;
       }
@@ -316,6 +340,7 @@ export class Connection implements ExchangeOwner {
     } catch (error) {
       return this.#fail(error);
     }
+    this.#memory.setUnwritten(this.#replies.unwrittenBytes);
     if (this.#phase === "finishing" && this.#holder === null && this.#replies.isEmpty) return this.close("finished");
     if (!this.#writing && this.#replies.hasGathered) void this.#writeAll();
     const resume = this.#resumeReading;
@@ -329,7 +354,7 @@ export class Connection implements ExchangeOwner {
       this.#beginFinishing(LAST_REPLIES_MS);
       return false;
     }
-    if (this.#workedMs >= TURN_MS) return false;
+    if (this.#turn === "awaited") return false;
     return this.#holder === null && this.#silence === null && this.#replies.unanswered < MAX_UNANSWERED &&
       this.#replies.unwrittenBytes < MAX_UNWRITTEN_BYTES && this.#replies.pendingRequestBytes < MAX_PENDING_BYTES;
   }
@@ -366,34 +391,33 @@ export class Connection implements ExchangeOwner {
 
   #start(exchange: Exchange, frame: Uint8Array): boolean {
     if (exchange.state === "pending") {
-      if (exchange.handler.largeReplies && !this.#replies.isEmpty) {
+      if ((exchange.handler.largeReplies && !this.#replies.isEmpty) || !this.#takeTurn(exchange)) {
         this.#parked ??= { exchange, frame };
         return false;
       }
       this.#parked = null;
-      this.#run(exchange, frame);
+      this.#services.dispatcher.run(exchange, frame);
     }
+    exchange.requestBytes = frame.length;
     if (exchange.usesFrame) this.#holder = exchange;
     else this.#reader.done();
     if (exchange.state === "fatal") {
       this.#beginFinishing(LAST_REPLIES_MS);
       return false;
     }
-    exchange.requestBytes = frame.length;
     this.#replies.add(exchange);
     return true;
   }
 
-  #run(exchange: Exchange, frame: Uint8Array): void {
-    const { clock, dispatcher } = this.#services;
-    const startMs = clock.monotonicMs();
-    dispatcher.run(exchange, frame);
-    this.#workedMs += clock.monotonicMs() - startMs;
-    if (this.#workedMs < TURN_MS) return;
-    void yieldToEventLoop().then(() => {
-      this.#workedMs = 0;
+  /** Returns whether the request may run now. If not, the connection advances when it may. */
+  #takeTurn({ client }: Exchange): boolean {
+    const turn = this.#turn === "granted" ? null : this.#services.dispatcher.yielder.beforeNext(client);
+    this.#turn = turn && "awaited";
+    void turn?.then(() => {
+      this.#turn = "granted";
       this.#advance();
     });
+    return turn === null;
   }
 
   #refuseLength(claimedBytes: number): void {

@@ -178,11 +178,11 @@ export class ConnectionRegistry {
 
   #closeIdle(): void {
     const maxIdleMs = this.#limits.maxIdleMs();
-    if (maxIdleMs < 0) return;
-    const since = this.#services.clock.monotonicMs() - maxIdleMs;
+    const since = maxIdleMs < 0 ? -Infinity : this.#services.clock.monotonicMs() - maxIdleMs;
     for (const connection of this.#connections) {
       const { idleSinceMs } = connection;
       if (idleSinceMs !== null && idleSinceMs <= since) connection.close("idle for too long");
+      else connection.closeIfOverdue();
     }
   }
 }

@@ -10,14 +10,17 @@
  * - Trailing bytes after the body are ignored: librdkafka's Metadata request for all topics has some.
  * - If a handler fails, the response carries a top-level error code. If it has no such field, the connection is closed.
  *
- * Sockets, ordering, memory and bytes in flight are handled by the connection.
+ * Every API gets its fair share here. A handler runs for its client (`lib/base/client.ts`), who is charged for the time
+ * and for the decoded request. A large request is decoded, handled and encoded in separate turns.
+ *
+ * Sockets, ordering and bytes in flight are handled by the connection.
  */
 
-import type { Clock } from "../../base/clock.ts";
+import { afterMicrotasks, type Clock, systemClock } from "../../base/clock.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import type { Principal } from "../../base/principal.ts";
-import { decodeFront, encode, MalformedFrame } from "../../protocol/codec.ts";
+import { decodeAt, encode, MalformedFrame } from "../../protocol/codec.ts";
 import {
   parseRequestHeader,
   type RequestHeader,
@@ -36,15 +39,29 @@ import {
   CloseConnection,
   type ConnectionState,
   Later,
+  later,
   type ListenerInfo,
   Releasing,
   type Reply,
   type RequestContext,
 } from "./handler.ts";
 import type { SaslReply } from "./login.ts";
+import { Holding, type MemoryBudget, memoryBudget } from "../../base/memory_budget.ts";
+import { Yielder } from "../../base/async/yielding.ts";
+import { actingFor, clientOf } from "../../base/client.ts";
 
 /** Clients that have not logged in can cause log lines too. */
 const MAX_LOGGED_ID_LENGTH = 256;
+/** Approximate memory of an element of a request, with its part of the response. */
+const ELEMENT_BYTES = 384;
+/** Requests that take less memory never wait for it, so that heartbeats get through. */
+const UNCOUNTED_BYTES = 4096;
+/** A request is large if it takes this much memory, or if its frame, unless it has records, is this long. */
+const [LARGE_BYTES, LARGE_FRAME_BYTES] = [2 << 20, 128 << 10];
+/** Reserved for a possibly large response after a wait for memory, so that not all such waits end together. */
+const RESPONSE_BYTES = 1 << 20;
+/** A client that holds twice its share gets no response that takes more memory than this. */
+const SMALL_RESPONSE_BYTES = 64 << 10;
 
 /** An exchange's view of its connection. */
 export interface ExchangeOwner {
@@ -62,7 +79,6 @@ export interface ExchangeOwner {
 
 /** Sees each request that has reached its handler, when its response is encoded or turns out not to be needed. */
 export interface RequestObserver {
-  readonly clock: Pick<Clock, "monotonicMs">;
   answered(exchange: Exchange): void;
 }
 
@@ -70,7 +86,6 @@ export interface RequestObserver {
 export interface RequestMeter {
   /** Returns whether any client's time needs to be measured. */
   isActive(): boolean;
-  nowMs(): number;
   /** Records `ms` of processing time. Returns the client's throttle time in ms. */
   spent(context: RequestContext, ms: number): number;
 }
@@ -102,6 +117,12 @@ export class Exchange implements RequestContext {
   readonly clientId: string | null;
   readonly bodyOffset: number;
   readonly principal: Principal;
+  /** Who is charged; see `lib/base/client.ts`. */
+  readonly client: string;
+  /** The memory of the decoded request, until the response is encoded. Null if it is too little to count. */
+  memory: Holding | null = null;
+  /** Whose time the request takes. Large requests queue apart, so that the small ones of their client can pass. */
+  lane: string;
   /** Whether request and response are SASL tokens without a header. */
   isBareToken = false;
 
@@ -113,6 +134,7 @@ export class Exchange implements RequestContext {
     this.clientId = header.clientId;
     this.bodyOffset = header.bodyOffset;
     this.principal = owner.principal;
+    this.lane = this.client = clientOf(this);
   }
 
   get listener(): ListenerInfo {
@@ -140,17 +162,44 @@ export class Exchange implements RequestContext {
   }
 }
 
+/** What requests are measured with and charged to. By default, the dispatcher shares these with nobody. */
+export interface DispatcherOptions {
+  readonly clock?: Pick<Clock, "monotonicMs">;
+  readonly meter?: RequestMeter;
+  readonly memory?: MemoryBudget;
+  readonly yielder?: Yielder;
+  /** Returns how many elements a request may have, which bounds the time of one step. */
+  readonly maxElements?: (context: RequestContext) => number;
+}
+
+/** Tells a bad request from a {@link MalformedFrame} that its handler has run into. */
+class MalformedRequest extends Error {}
+
+interface Decoded {
+  readonly request: unknown;
+  /** Approximate memory until the response is encoded. */
+  readonly bytes: number;
+}
+
 /** Routes requests to their handlers. */
 export class Dispatcher {
   observer: RequestObserver | null = null;
   readonly #handlers: (AnyHandler | undefined)[] = [];
   readonly #logger: Logger;
-  readonly #meter: RequestMeter | null;
+  readonly #meter: RequestMeter | undefined;
+  readonly #clock: Pick<Clock, "monotonicMs">;
+  readonly #maxElements: DispatcherOptions["maxElements"];
+  readonly memory: MemoryBudget;
+  readonly yielder: Yielder;
 
-  constructor(handlers: readonly AnyHandler[], logger: Logger, meter: RequestMeter | null = null) {
+  constructor(handlers: readonly AnyHandler[], logger: Logger, options: DispatcherOptions = {}) {
     for (const handler of handlers) this.#handlers[handler.request.apiKey] = handler;
     this.#logger = logger;
-    this.#meter = meter;
+    this.#maxElements = options.maxElements;
+    this.#meter = options.meter;
+    this.#clock = options.clock ?? systemClock;
+    this.memory = options.memory ?? memoryBudget();
+    this.yielder = options.yielder ?? new Yielder();
   }
 
   readonly #headerVersionOf = (apiKey: number, apiVersion: number): RequestHeaderVersion => {
@@ -200,34 +249,20 @@ export class Dispatcher {
 
   /** Runs the handler of an exchange that {@link open} left pending. */
   run(exchange: Exchange, frame: Uint8Array): void {
-    if (this.observer !== null) exchange.startedMs = this.observer.clock.monotonicMs();
-    const meter = this.#meter;
-    if (meter === null || !meter.isActive() || isLoggingIn(exchange)) return this.#run(exchange, frame, null);
-    const startMs = meter.nowMs();
-    this.#run(exchange, frame, () => exchange.throttle(meter.spent(exchange, meter.nowMs() - startMs)));
-  }
-
-  /** Decodes and handles the request. Calls `measured` when the handler returns, possibly before it has a response. */
-  #run(exchange: Exchange, frame: Uint8Array, measured: (() => void) | null): void {
-    const { handler } = exchange;
-    let request: unknown;
-    try {
-      request = exchange.isBareToken
-        ? { authBytes: frame }
-        : decodeFront(handler.request, exchange.apiVersion, frame, exchange.bodyOffset);
-    } catch (error) {
-      if (!(error instanceof MalformedFrame)) return this.#fail(exchange, error);
-      this.#refuse("connection closed: malformed request", exchange, exchange.owner, handler.request, error.message);
-      exchange.state = "fatal";
-      return;
-    }
+    const startMs = this.#clock.monotonicMs();
+    if (this.observer !== null) exchange.startedMs = startMs;
     let outcome: Reply<unknown> | Promise<Reply<unknown>>;
     try {
-      outcome = handler.handle(request, exchange);
+      const isLong = frame.length > LARGE_FRAME_BYTES && !exchange.handler.hasRecords;
+      const decoded = isLong ? null : this.#decode(exchange, frame);
+      outcome = decoded !== null && decoded.bytes < LARGE_BYTES && this.#admits(exchange, decoded.bytes)
+        ? this.#handle(exchange, decoded.request)
+        : this.#runInTurns(exchange, frame, decoded?.bytes);
     } catch (error) {
       return this.#fail(exchange, error);
+    } finally {
+      this.#charge(exchange, startMs, exchange.client);
     }
-    measured?.();
     if (outcome instanceof Promise) {
       exchange.usesFrame = true;
       this.#await(exchange, outcome);
@@ -236,12 +271,112 @@ export class Dispatcher {
     }
   }
 
+  /** @throws {MalformedRequest} */
+  #decode(exchange: Exchange, frame: Uint8Array): Decoded {
+    const { handler, apiVersion, bodyOffset, isBareToken } = exchange;
+    if (isBareToken) return { request: { authBytes: frame }, bytes: 0 };
+    const maxElements = frame.length > UNCOUNTED_BYTES ? this.#maxElements?.(exchange) : undefined;
+    const cursor = { position: bodyOffset, elements: 0, maxElements };
+    try {
+      const request = decodeAt(handler.request, apiVersion, frame, cursor);
+      return { request, bytes: cursor.elements * ELEMENT_BYTES + (handler.hasRecords ? 0 : frame.length) };
+    } catch (error) {
+      throw error instanceof MalformedFrame ? new MalformedRequest(error.message) : error;
+    }
+  }
+
+  /** Charges for a decoded request if its client has room. */
+  #admits(exchange: Exchange, bytes: number): boolean {
+    const isCounted = bytes > UNCOUNTED_BYTES;
+    if (!isCounted && !exchange.handler.largeReplies) return true;
+    if (bytes > this.memory.responses.roomFor(exchange.client)) return false;
+    if (isCounted) (exchange.memory = new Holding(this.memory.responses)).resize(bytes, exchange.client);
+    return true;
+  }
+
+  #handle(exchange: Exchange, request: unknown): Reply<unknown> | Promise<Reply<unknown>> {
+    return actingFor(exchange.client, () => exchange.handler.handle(request, exchange));
+  }
+
+  /**
+   * Runs a request that is large, or has to wait for memory. While it waits, it takes no memory but its frame.
+   * @param knownBytes the memory of the decoded request, if that has been found out
+   */
+  async #runInTurns(exchange: Exchange, frame: Uint8Array, knownBytes?: number): Promise<Reply<unknown>> {
+    const { client, handler, connectionState: { waits } } = exchange;
+    exchange.lane = `large ${client}`;
+    let [bytes, request] = [knownBytes ?? 0, null as unknown];
+    if (knownBytes === undefined) {
+      await this.#inTurn(exchange, () => {
+        const decoded = this.#decode(exchange, frame);
+        if (this.#admits(exchange, bytes = decoded.bytes)) request = decoded.request;
+      });
+    }
+    if (request === null && !waits.isClosed) {
+      const memory = exchange.memory = new Holding(this.memory.responses);
+      const room = Promise.withResolvers<void>();
+      const wanted = bytes + (handler.largeReplies ? RESPONSE_BYTES : 0);
+      if (!memory.reserve(wanted, client, room.resolve)) await waits.until(room.promise);
+      request = await this.#inTurn(exchange, () => this.#decode(exchange, frame).request);
+    }
+    const reply = await this.#inTurn(exchange, () => {
+      const outcome = this.#handle(exchange, request);
+      // An asynchronous handler goes on before anything else can run.
+      const startMs = this.#clock.monotonicMs();
+      void afterMicrotasks().then(() => this.yielder.worked(this.#clock.monotonicMs() - startMs, exchange.lane));
+      return outcome;
+    });
+    // A long poll must not keep what was reserved for its response.
+    if (reply instanceof Later) exchange.memory?.resize(bytes, client);
+    return this.#encodedInTurn(exchange, reply);
+  }
+
+  #encodedInTurn(exchange: Exchange, reply: Reply<unknown>): Reply<unknown> {
+    if (reply instanceof Later) return later(reply.reply.then((settled) => this.#encodedInTurn(exchange, settled)));
+    const turn = reply === null ? null : this.yielder.beforeNext(exchange.lane);
+    return turn === null ? reply : later(turn.then(() => reply));
+  }
+
+  /** Runs a step when it is the request's turn. Resolves to null instead if the connection has closed. */
+  async #inTurn<T>(exchange: Exchange, step: () => T | Promise<T>): Promise<T | null> {
+    // The caller charges for its own step first.
+    await null;
+    const turn = this.yielder.beforeNext(exchange.lane);
+    if (turn !== null) await turn;
+    if (exchange.connectionState.waits.isClosed) return null;
+    const startMs = this.#clock.monotonicMs();
+    try {
+      return step();
+    } finally {
+      this.#charge(exchange, startMs, exchange.lane);
+    }
+  }
+
+  /** Charges the time since `startMs` to a lane, and to the client's quota. */
+  #charge(exchange: Exchange, startMs: number, lane: string): void {
+    const ms = this.#clock.monotonicMs() - startMs;
+    this.yielder.worked(ms, lane);
+    if (this.#meter?.isActive() && !isLoggingIn(exchange)) exchange.throttle(this.#meter.spent(exchange, ms));
+  }
+
   /** Writes the response frame of a ready exchange. On failure, writes nothing and returns false. */
   write(exchange: Exchange, writer: Writer): boolean {
+    const startMs = this.#clock.monotonicMs();
     const isWritten = this.#tryWrite(exchange, writer) ||
-      (this.#answerError(exchange, ErrorCode.UNKNOWN_SERVER_ERROR) && this.#tryWrite(exchange, writer));
+      (exchange.state === "ready" && this.#answerError(exchange, ErrorCode.UNKNOWN_SERVER_ERROR) &&
+        this.#tryWrite(exchange, writer));
     if (!Number.isNaN(exchange.startedMs)) this.observer?.answered(exchange);
+    this.yielder.worked(this.#clock.monotonicMs() - startMs, exchange.lane);
+    // The connection charges for the encoded response first. Waiting requests would otherwise take its room.
+    const { memory } = exchange;
+    if (memory !== null) queueMicrotask(() => memory.release());
     return isWritten;
+  }
+
+  /** Responses whose size nobody could foresee may become ready together, and take their client far beyond its share. */
+  #isExcessive({ client, memory }: Exchange, writer: Writer): boolean {
+    const { held, limitBytes } = this.memory.responses;
+    return writer.position > SMALL_RESPONSE_BYTES && (held.get(client) ?? 0) - (memory?.bytes ?? 0) > limitBytes;
   }
 
   #tryWrite(exchange: Exchange, writer: Writer): boolean {
@@ -253,11 +388,13 @@ export class Dispatcher {
         writeResponseHeader(writer, exchange.correlationId, responseHeaderVersion(response, responseVersion));
         encode(response, responseVersion, exchange.response, writer);
       }
+      if (this.#isExcessive(exchange, writer)) throw new CloseConnection("the client has too many unread responses");
       writer.endFrame();
       return true;
     } catch (error) {
       writer.abandonFrame();
-      this.#logger.error("cannot encode response", { ...described(exchange), error });
+      if (error instanceof CloseConnection) this.#fail(exchange, error);
+      else this.#logger.error("cannot encode response", { ...described(exchange), error });
       return false;
     }
   }
@@ -266,6 +403,7 @@ export class Dispatcher {
     if (reply instanceof Later) return this.#await(exchange, reply.reply);
     if (reply === null) {
       exchange.state = "silent";
+      exchange.memory?.release();
       this.observer?.answered(exchange);
     } else if (reply instanceof Releasing) {
       exchange.release = reply.release;
@@ -298,6 +436,13 @@ export class Dispatcher {
   }
 
   #fail(exchange: Exchange, error: unknown): void {
+    exchange.memory?.release();
+    if (error instanceof MalformedRequest) {
+      const { owner, handler } = exchange;
+      this.#refuse("connection closed: malformed request", exchange, owner, handler.request, error.message);
+      exchange.state = "fatal";
+      return;
+    }
     if (error instanceof CloseConnection) {
       this.#logger.info("connection closed", { ...described(exchange), error: error.message });
       exchange.state = "fatal";

@@ -35,7 +35,8 @@ export class FrameBuffers {
   /** Returns a buffer that is no longer in use to the pool. */
   give(buffer: Uint8Array): void {
     const { length } = buffer;
-    if (length > LARGEST_KEPT_BYTES) return;
+    // The budget counts the buffer as free from now on, so it cannot wait for the garbage collector.
+    if (length > LARGEST_KEPT_BYTES) return void (buffer.buffer as ArrayBuffer).transfer(0);
     if (this.#keptBytes + length > KEPT_BYTES) return add(this.#surplus, length, new WeakRef(buffer));
     this.#keptBytes += length;
     add(this.#free, length, buffer);
@@ -57,6 +58,11 @@ function add<T>(bySize: Map<number, T[]>, size: number, spare: T): void {
   const spares = bySize.get(size);
   if (spares === undefined) bySize.set(size, [spare]);
   else spares.push(spare);
+}
+
+/** Returns the memory that a frame of this length can take. The end of an unpooled buffer is never touched. */
+export function memoryOfFrame(bytes: number): number {
+  return bytes > LARGEST_KEPT_BYTES ? bytes : sizeFor(bytes);
 }
 
 function sizeFor(bytes: number): number {

@@ -6,13 +6,13 @@
  * as bytes arrive. A declared length is allocated up front only up to the largest frame this connection has completed.
  *
  * Invariants:
- * - A length is checked before memory is allocated for it.
+ * - A length is checked, and reserved in full, before memory is allocated for it. So a frame that has begun can end.
  * - A frame from `next` is unchanged until `done`, whatever is received in between.
  * - At most one large frame is in memory, and one small buffer besides that of the frame in use.
  */
 
 import { assert } from "../../base/errors.ts";
-import { type FrameBuffers, LARGEST_KEPT_BYTES } from "./frame_buffers.ts";
+import { type FrameBuffers, LARGEST_KEPT_BYTES, memoryOfFrame } from "./frame_buffers.ts";
 
 const LENGTH_BYTES = 4;
 const FIRST_BUFFER_BYTES = 8 * 1024;
@@ -30,6 +30,19 @@ interface LargeFrame {
   received: number;
 }
 
+/** What a reader asks before it takes memory. */
+export interface FrameAdmission {
+  /** Returns whether a frame of this length is allowed at all. */
+  admits(length: number): boolean;
+  /** Returns whether the small buffer may grow by `bytes`. */
+  mayGrow(bytes: number): boolean;
+  /** Returns whether a large frame can be received now. It then holds `bytes` until `release`. */
+  reserve(bytes: number): boolean;
+  release(): void;
+}
+
+const UNLIMITED: FrameAdmission = { admits: () => true, mayGrow: () => true, reserve: () => true, release() {} };
+
 /** The frame parser of one connection. */
 export class FrameReader {
   readonly #maxFrameBytes: number;
@@ -46,12 +59,12 @@ export class FrameReader {
   /** Size of the largest complete frame so far. */
   #provenBytes = 0;
 
-  /** `maxFrameBytes` is the maximum frame length, excluding the length prefix. `admits` can refuse shorter frames. */
+  /** `maxFrameBytes` is the maximum frame length, excluding the length prefix. */
   constructor(
     maxFrameBytes: number,
     buffers: FrameBuffers,
-    private readonly admits = (_length: number) => true,
-    private readonly maxSmallBytes = SMALL_BUFFER_BYTES,
+    private readonly admission = UNLIMITED,
+    private maxSmallBytes = SMALL_BUFFER_BYTES,
   ) {
     this.#maxFrameBytes = maxFrameBytes;
     this.#buffers = buffers;
@@ -62,16 +75,21 @@ export class FrameReader {
     return this.#refusedLength;
   }
 
+  /** Whether a large frame has begun, and has not arrived completely. */
+  get isReceiving(): boolean {
+    return this.#large !== null && this.#large.received < this.#large.length;
+  }
+
   /** Bytes of memory held for this connection. */
   get heldBytes(): number {
     const inUse = this.#inUse instanceof Uint8Array ? this.#inUse.length : 0;
     return this.#small.length + (this.#large?.buffer.length ?? 0) + inUse;
   }
 
-  /** Returns the buffer for the next read; null if frames must be consumed first, or no more are accepted. */
+  /** Returns the buffer for the next read; null if frames must be consumed first, memory is short, or no more are accepted. */
   room(): Uint8Array | null {
     if (this.#refusedLength !== null) return null;
-    if (this.#large === null && !(this.#inUse instanceof Uint8Array)) this.#beginLarge();
+    if (this.#large === null && !(this.#inUse instanceof Uint8Array) && !this.#beginLarge()) return null;
     const room = this.#large === null ? this.#smallRoom() : this.#largeRoom(this.#large);
     this.#offered = room === null ? 0 : room.length;
     return room;
@@ -86,7 +104,7 @@ export class FrameReader {
     }
     this.#end += bytes;
     // A read that filled the buffer suggests more data. A larger buffer needs fewer reads.
-    if (bytes === this.#offered && this.#small.length < this.maxSmallBytes) this.#moveSmall(this.#small.length * 2);
+    if (bytes === this.#offered) this.#growSmall();
   }
 
   /**
@@ -107,7 +125,7 @@ export class FrameReader {
     const available = this.#end - start;
     if (available < LENGTH_BYTES || this.#refusedLength !== null) return null;
     const length = this.#claimedLength();
-    if (length < 0 || length > this.#maxFrameBytes || !this.admits(length)) {
+    if (length < 0 || length > this.#maxFrameBytes || !this.admission.admits(length)) {
       this.#refusedLength = length;
       return null;
     }
@@ -119,13 +137,14 @@ export class FrameReader {
 
   /** Releases the frame from {@link next}. */
   done(): void {
-    if (this.#inUse instanceof Uint8Array) this.#buffers.give(this.#inUse);
+    if (this.#inUse instanceof Uint8Array) this.#free(this.#inUse);
     this.#inUse = null;
   }
 
   /** Returns pooled memory and closes the reader. No read may be in flight. A frame in use stays valid until `done`. */
   dispose(): void {
-    if (this.#large !== null) this.#buffers.give(this.#large.buffer);
+    if (this.#large !== null) this.#free(this.#large.buffer);
+    else if (!(this.#inUse instanceof Uint8Array)) this.admission.release();
     this.#large = null;
     this.#refusedLength ??= 0;
   }
@@ -141,12 +160,21 @@ export class FrameReader {
         this.#small.copyWithin(0, this.#start, this.#end);
         this.#end -= this.#start;
         this.#start = 0;
-      } else if (tail === 0) {
-        if (this.#small.length >= this.maxSmallBytes) return null;
-        this.#moveSmall(this.#small.length * 2);
       }
     }
     return this.#end === this.#small.length ? null : this.#small.subarray(this.#end);
+  }
+
+  #growSmall(): void {
+    const { length } = this.#small;
+    if (length >= this.maxSmallBytes) return;
+    if (this.admission.mayGrow(length)) this.#moveSmall(2 * length);
+    else this.maxSmallBytes = length;
+  }
+
+  #free(large: Uint8Array): void {
+    this.#buffers.give(large);
+    this.admission.release();
   }
 
   /** Switches to a new buffer. A frame in use keeps the old one. */
@@ -177,16 +205,20 @@ export class FrameReader {
     return small[start] << 24 | small[start + 1] << 16 | small[start + 2] << 8 | small[start + 3];
   }
 
-  /** Moves the next frame to its own buffer if it is incomplete and too long for the small one. */
-  #beginLarge(): void {
-    if (this.#end - this.#start < LENGTH_BYTES) return;
+  /** Moves the next frame to its own buffer if it is incomplete and too long for the small one. False if it must wait. */
+  #beginLarge(): boolean {
+    if (this.#end - this.#start < LENGTH_BYTES) return true;
     const length = this.#claimedLength();
-    if (LENGTH_BYTES + length <= this.maxSmallBytes || length > this.#maxFrameBytes || !this.admits(length)) return;
+    if (LENGTH_BYTES + length <= this.maxSmallBytes || length > this.#maxFrameBytes || !this.admission.admits(length)) {
+      return true;
+    }
     const received = this.#end - this.#start - LENGTH_BYTES;
-    if (received >= length) return;
+    if (received >= length) return true;
+    if (!this.admission.reserve(memoryOfFrame(length))) return false;
     const buffer = this.#buffers.take(length, Math.max(received * 2, this.#provenBytes));
     buffer.set(this.#small.subarray(this.#start + LENGTH_BYTES, this.#end));
     this.#start = this.#end;
     this.#large = { buffer, length, received };
+    return true;
   }
 }

@@ -72,6 +72,8 @@ export interface Handler<Req, Res> {
    * written, so that a connection holds one large reply at most.
    */
   readonly largeReplies?: boolean;
+  /** Whether most of a long request is records, which decoding does not copy. */
+  readonly hasRecords?: boolean;
   /** Whether this is an inter-broker API, which is not advertised to clients. */
   readonly betweenBrokers?: boolean;
   /** Returns whether ApiVersions lists the API for this client. Default: true. */

@@ -80,8 +80,3 @@ function endpointsOf(setting: string, entries: readonly string[], problems: stri
 function isWildcard(host: string): boolean {
   return host === "" || host === "0.0.0.0" || host === "::";
 }
-
-/** Returns whether only this machine can reach the host. */
-export function isLoopback(host: string): boolean {
-  return /^(localhost|127\.[\d.]+|::1)$/i.test(host);
-}

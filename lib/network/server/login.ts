@@ -33,6 +33,8 @@ export interface Login {
   readonly isAuthenticated: boolean;
   /** Whether the client has yet to log in before it is served. */
   readonly isPending: boolean;
+  /** Undefined until the client has logged in. */
+  readonly principal: Principal | undefined;
   /** Runs the TLS handshake and judges its outcome. Never rejects. */
   secure(handshake: TlsHandshake): Promise<void>;
   /** Returns whether a frame of this length may be received now. */

@@ -206,6 +206,8 @@ export class ReplyQueue {
 
 /** Releases the resources of a response that will not be sent. */
 export function dispose(exchange: Exchange): void {
+  // A handler that is still running keeps its request in memory.
+  if (exchange.state !== "pending") exchange.memory?.release();
   const { release } = exchange;
   exchange.release = null;
   release?.();

@@ -1,6 +1,6 @@
 /** Checks passwords against users and delegation tokens. An unknown name takes the same steps as a known one. */
 
-import { KeyedMutex, Mutex } from "../../base/async/mutex.ts";
+import { FairMutex } from "../../base/async/mutex.ts";
 import type { Clock } from "../../base/clock.ts";
 import { type Principal, userPrincipal } from "../../base/principal.ts";
 import {
@@ -52,9 +52,7 @@ export class Accounts {
   /** The key of fake salts. Salts that clients see must not differ between brokers or restarts. */
   saltKey: Uint8Array | string = randomText();
   /** Passwords are hashed one at a time, because hashing shares its threads with the volume. */
-  readonly #hashes = new Mutex();
-  /** Addresses take turns, so that a flood delays only its own. */
-  readonly #byHost = new KeyedMutex();
+  readonly #hashes = new FairMutex();
   #waitingHashes = 0;
 
   constructor(private readonly options: AccountsOptions) {}
@@ -114,12 +112,12 @@ export class Accounts {
   }
 
   #hash<T>(hash: () => Promise<T>, { clientHost, signal }: LoginAttempt): Promise<T> {
-    if (this.#waitingHashes >= MAX_WAITING_HASHES && this.#byHost.isBusy(clientHost)) {
+    if (this.#waitingHashes >= MAX_WAITING_HASHES && this.#hashes.isBusy(clientHost)) {
       throw new LoginFailure("too many log-ins at once");
     }
     this.#waitingHashes++;
     const unlessGone = () => signal?.aborted ? Promise.reject(new LoginFailure("the client left")) : hash();
-    return this.#byHost.run(clientHost, () => this.#hashes.run(unlessGone)).finally(() => this.#waitingHashes--);
+    return this.#hashes.run(clientHost, unlessGone).finally(() => this.#waitingHashes--);
   }
 
   #saltOf(mechanism: ScramMechanism, name: string) {

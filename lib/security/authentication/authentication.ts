@@ -10,7 +10,7 @@ import type { Login } from "../../network/server/login.ts";
 import { realDisk } from "../../volume/disk/real_disk.ts";
 import type { StateOptions } from "../../volume/state/state_file.ts";
 import { jaasOptions } from "../sasl/jaas.ts";
-import { credentialOf, fromBase64, isScramMechanism } from "../sasl/scram.ts";
+import { credentialOf, fromBase64, isScramMechanism, scramMechanismNames } from "../sasl/scram.ts";
 import {
   checkAuthorizationId,
   LoginFailure,
@@ -27,6 +27,7 @@ import type { OAuthValidator } from "./oauth.ts";
 import { PendingLogins } from "./pending_logins.ts";
 import { TokenStore } from "./token_store.ts";
 import { UserStore } from "./user_store.ts";
+import { FailedLogins } from "./failed_logins.ts";
 
 /** With the polling of files, a change reaches open connections within a second. */
 const RECHECK_MS = 250;
@@ -52,13 +53,15 @@ export class Authentication {
   readonly #oauth = new Map<ListenerSecurity, OAuthValidator>();
   readonly #revocable = new Set<ConnectionLogin>();
   readonly #accounts: Accounts;
+  readonly #failures: FailedLogins;
   readonly #timers: Timer[] = [];
 
   constructor(private readonly options: AuthenticationOptions) {
     const { config, clock } = options;
     const secretKey = config.get("delegation.token.secret.key");
     this.users = new UserStore(options);
-    this.tokens = secretKey ? new TokenStore(options, secretKey) : null;
+    this.tokens = secretKey ? new TokenStore(options, secretKey, (user) => this.#secretsOf(user)) : null;
+    this.#failures = new FailedLogins(clock, config.get("max.failed.authentication.rate"));
     this.#accounts = new Accounts({ clock, users: this.users, tokens: this.tokens });
     this.#securities = listenerSecurities(config);
     this.#listeners = new Map(this.#securities.map((security) => [security.name, this.#loginsOf(security)]));
@@ -153,7 +156,15 @@ export class Authentication {
     const enabled = new Set(listeners.flatMap(({ mechanisms }) => mechanisms));
     const scram = [...enabled].filter(isScramMechanism);
     const only = scram.length === 1 && !enabled.has("PLAIN") ? scram[0] : undefined;
-    return await this.#accounts.checkPassword(name, password, configured, { clientHost }, only);
+    return await this.#failures.attempt(
+      clientHost,
+      () => this.#accounts.checkPassword(name, password, configured, { clientHost }, only),
+    );
+  }
+
+  #secretsOf(user: string): string[] {
+    const stored = scramMechanismNames.flatMap((mechanism) => this.users.credential(user, mechanism)?.storedKey ?? []);
+    return [...new Set([...stored, ...this.#securities.flatMap((security) => configuredPasswords(security, user))])];
   }
 
   async #recheck(): Promise<void> {
@@ -177,6 +188,7 @@ export class Authentication {
         config.get("max.unauthenticated.connections"),
         security.get("sasl.server.max.receive.size"),
       ),
+      failures: this.#failures,
       revocable: this.#revocable,
       certify: (chain) => this.#certify(security, chain),
       exchange: (...given) => this.#exchange(security, ...given),

@@ -23,6 +23,7 @@ import { LoginFailure, type SaslExchange } from "../sasl/server.ts";
 import type { LoginAttempt, Proof } from "./accounts.ts";
 import { BROKER_MECHANISM } from "./cluster_secret.ts";
 import type { PendingLogins } from "./pending_logins.ts";
+import { FailedLogins } from "./failed_logins.ts";
 
 const LOGIN_APIS = [apiVersionsRequest, saslHandshakeRequest, saslAuthenticateRequest].map(({ apiKey }) => apiKey);
 /** A log-in takes five at most. */
@@ -37,6 +38,7 @@ export interface ListenerLogins {
   readonly audit: Audit;
   readonly security: ListenerSecurity;
   readonly pending: PendingLogins;
+  readonly failures: FailedLogins;
   /** The log-ins whose {@link ConnectionLogin.recheck} is called periodically. */
   readonly revocable: Set<ConnectionLogin>;
   /** Validates a client's certificates. @throws {Error} */
@@ -88,12 +90,16 @@ export class ConnectionLogin implements Login {
     return this.#attempt !== null && this.#attempt.isBare;
   }
 
+  get principal(): Principal | undefined {
+    return this.#session?.proof.principal;
+  }
+
   get isPending(): boolean {
     return this.#session === null;
   }
 
   get isAuthenticated(): boolean {
-    return this.#session !== null && this.#session !== ANONYMOUS_SESSION;
+    return this.#session !== null && this.#session !== ANONYMOUS_SESSION && this.#session.proof.isValid?.() !== false;
   }
 
   async secure(handshake: TlsHandshake): Promise<void> {
@@ -175,8 +181,13 @@ export class ConnectionLogin implements Login {
       await this.#turn();
       const message = new TextDecoder().decode(token);
       const applicant = { clientHost: this.connection.clientHost, signal: this.#closed.signal };
-      attempt.steps ??= this.shared.exchange(mechanism, message, this.#serverCertificate, applicant);
-      const step = await attempt.steps.next(message);
+      const steps = attempt.steps ??= this.shared.exchange(mechanism, message, this.#serverCertificate, applicant);
+      // Keys cannot be guessed, and a client that is in must not be put out by its neighbor's failures.
+      const isExempt = mechanism === BROKER_MECHANISM || mechanism === "OAUTHBEARER" ||
+        this.principal?.byToken === false;
+      const next = () => steps.next(message);
+      const step = await (isExempt ? next() : this.shared.failures.attempt(applicant.clientHost, next, ({ done }) =>
+        done!));
       return step.done ? success(step.value.reply, this.#accept(mechanism, step.value.proof)) : success(step.value, 0);
     } catch (error) {
       await this.#fail(error instanceof LoginFailure ? error : new LoginFailure(errorText(error)));
@@ -280,7 +291,7 @@ export class ConnectionLogin implements Login {
 
   #actor(): Actor {
     const { clientHost, listener } = this.connection;
-    return { clientHost, listener, principal: this.#session?.proof.principal };
+    return { clientHost, listener, principal: this.principal };
   }
 }
 

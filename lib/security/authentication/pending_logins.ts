@@ -1,6 +1,7 @@
 /** Bounds what the clients of one listener can cost before they have logged in. */
 
-import { type Clock, nextTurn, sleep } from "../../base/clock.ts";
+import { afterMicrotasks, type Clock, nextTurn, sleep } from "../../base/clock.ts";
+import { SLICE_MS } from "../../base/async/yielding.ts";
 
 /** Enough for all but an unusually large OAuth token. Frame and length prefix fit the connection's own buffer. */
 const SMALL_FRAME_BYTES = 16 * 1024 - 4;
@@ -79,12 +80,15 @@ export class PendingLogins {
       // Most later steps are cheap, so two count as one.
       const continuing = this.#continuing.keys().take(2 * steps).toArray();
       const beginning = this.#beginning.keys().take(steps - (continuing.length >> 1));
+      const endMs = this.clock.monotonicMs() + SLICE_MS;
       for (const connection of [...continuing, ...beginning]) {
         this.#progressed(connection);
         this.#release(connection);
+        await afterMicrotasks();
+        if (this.clock.monotonicMs() >= endMs) break;
       }
       const startMs = this.clock.monotonicMs();
-      // The steps must end before the rest begins. Otherwise its timer is due at once, and no socket is polled.
+      // A timer that is set in the same iteration as the steps is due at once, and no socket is polled.
       await nextTurn();
       await sleep(this.clock, PAUSE_MS);
       steps = Math.min(Math.floor((this.clock.monotonicMs() - startMs) / MS_PER_STEP) || 1, MAX_STEPS_PER_TURN);

@@ -1,6 +1,9 @@
 /**
  * Stores delegation tokens (KIP-48) in `DATA/__cluster/tokens.json`. A token's password is the HMAC of its id under
  * `delegation.token.secret.key`, and is not stored. Principals are `User:NAME`, and times are wall-clock ms.
+ *
+ * A token holds only while its owner and requester have the passwords that they had at its creation. So deleting a user
+ * ends the tokens in the same step, whichever tool does it, and a new user of that name does not inherit them.
  */
 
 import type { Buffer } from "node:buffer";
@@ -18,6 +21,8 @@ const tokenSchema = z.object({
   expiresMs: z.number(),
   /** The latest expiry that a renewal can set. */
   maxMs: z.number(),
+  /** Keyed hashes of the credentials that the token depends on. */
+  credentials: z.array(z.string()).optional(),
 });
 const fileSchema = z.looseObject({ version: z.literal(1), tokens: z.array(tokenSchema) });
 
@@ -25,8 +30,10 @@ export type DelegationToken = z.infer<typeof tokenSchema>;
 
 const NO_TOKENS: z.infer<typeof fileSchema> = { version: 1, tokens: [] };
 
-/** About 1,400 tokens. Creating one's own takes no right, so no owner may fill the file. */
+/** About 1,100 tokens. Creating one's own takes no right, so no owner may fill the file. */
 const MAX_CHARACTERS_PER_OWNER = 256 * 1024;
+
+const MAX_RENEWERS = 100;
 
 /** An expired token is still known for this long, which is the interval of Kafka's sweep. */
 const KEPT_MS = 3_600_000;
@@ -36,7 +43,12 @@ export class TokenStore {
   readonly file: StateFile<typeof NO_TOKENS>;
   #byId = new Map<string, { readonly token: DelegationToken; readonly fingerprint: string }>();
 
-  constructor(options: StateOptions, private readonly secretKey: string) {
+  /** @param secretsOf returns texts that change when a password of the user does */
+  constructor(
+    options: StateOptions,
+    private readonly secretKey: string,
+    private readonly secretsOf: (user: string) => string[],
+  ) {
     this.file = new StateFile(options, {
       name: "tokens.json",
       isPrivate: true,
@@ -50,18 +62,27 @@ export class TokenStore {
     });
   }
 
-  /** Returns all tokens, including expired ones. */
+  /** Returns all tokens, including expired and revoked ones. */
   all(): DelegationToken[] {
     return Array.from(this.#byId.values(), ({ token }) => token);
   }
 
+  /** Returns a token unless it is revoked. */
   get(id: string): DelegationToken | undefined {
-    return this.#byId.get(id)?.token;
+    const token = this.#byId.get(id)?.token;
+    if (!token?.credentials?.length) return token;
+    const present = this.#credentialsOf(token);
+    return token.credentials.every((one) => present.includes(one)) ? token : undefined;
+  }
+
+  #credentialsOf({ owner, requester }: DelegationToken): string[] {
+    return [...new Set([owner, requester])].flatMap((id) => this.secretsOf(id.slice("User:".length)))
+      .map((secret) => hmac("SCRAM-SHA-256", this.secretKey, secret).toString("base64", 0, 12));
   }
 
   withHmac(hmac: Uint8Array): DelegationToken | undefined {
     const wanted = fingerprintOf(hmac);
-    return this.#byId.values().find(({ fingerprint }) => fingerprint === wanted)?.token;
+    return this.get(this.#byId.values().find(({ fingerprint }) => fingerprint === wanted)?.token.id ?? "");
   }
 
   hmacOf(id: string): Buffer {
@@ -69,10 +90,14 @@ export class TokenStore {
   }
 
   /** Adds a token and removes expired ones, early if their room is needed. Resolves to null when that is durable. */
-  add(token: DelegationToken): Promise<Refusal | null> {
-    return this.alter(() => {
+  async add(given: DelegationToken): Promise<Refusal | null> {
+    if (given.renewers.length > MAX_RENEWERS) return refuse(ErrorCode.POLICY_VIOLATION, "too many renewers");
+    const token = { ...given, credentials: this.#credentialsOf(given) };
+    return await this.alter(() => {
       for (const keptMs of [KEPT_MS, 0]) {
-        const tokens = [...this.all().filter(({ expiresMs }) => expiresMs + keptMs > token.issuedMs), token];
+        const isKept = ({ id, owner, expiresMs }: DelegationToken) =>
+          expiresMs + keptMs > token.issuedMs && (keptMs > 0 || owner !== token.owner || this.get(id) !== undefined);
+        const tokens = [...this.all().filter(isKept), token];
         const own = tokens.filter(({ owner }) => owner === token.owner);
         if (JSON.stringify(own).length <= MAX_CHARACTERS_PER_OWNER) return tokens;
       }

@@ -55,13 +55,33 @@ export function superUsersOf(text: string | null): string[] {
 export class AclTable {
   /** By resource pattern, then by principal. */
   readonly #rules = new Map<string, Map<string, Rule[]>>();
+  /** Longest first. */
   readonly #prefixLengths: ReadonlySet<number>;
+  /** The names and prefixes of all ACLs. */
+  readonly #names: ReadonlySet<string>;
+  /** For each prefix, the first name without an ACL of its own that had this prefix as its longest. */
+  readonly #representatives = new Map<string, string>();
 
   constructor(readonly acls: readonly Acl[], private readonly policy: AclPolicy) {
     for (const [key, same] of Map.groupBy(acls, ({ type, patternType, name }) => patternKey(type, patternType, name))) {
       this.#rules.set(key, Map.groupBy(same.map(ruleOf), ({ acl }) => acl.principal));
     }
-    this.#prefixLengths = new Set(acls.filter((acl) => acl.patternType === "prefix").map(({ name }) => name.length));
+    this.#prefixLengths = new Set(
+      acls.filter((acl) => acl.patternType === "prefix").map(({ name }) => name.length).sort((a, b) => b - a),
+    );
+    this.#names = new Set(acls.map(({ name }) => name));
+  }
+
+  /** Returns a name that matches the same ACLs. There are at most twice as many such names as ACLs, plus one. */
+  representativeOf(name: string): string {
+    if (this.#names.has(name)) return name;
+    let prefix = "";
+    for (const length of this.#prefixLengths) {
+      if (!this.#names.has(name.slice(0, length))) continue;
+      prefix = name.slice(0, length);
+      break;
+    }
+    return this.#representatives.get(prefix) ?? this.#representatives.set(prefix, name).get(prefix)!;
   }
 
   /** Returns the bit set of the operations that are allowed on a resource. */

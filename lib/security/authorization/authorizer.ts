@@ -17,6 +17,10 @@ import { type AclPolicy, AclTable, EVERY_OPERATION, type Subject, superUsersOf }
 /** Clients choose the names, so the cache starts anew when it has about this size. */
 const MAX_CACHE_BYTES = 32 << 20;
 const ENTRY_BYTES = 64;
+/** Further denials of one request are only counted. */
+const AUDITED_PER_REQUEST = 1000;
+/** A subject with this many cached names gets no more, so that made-up names cost neither time nor the cache of others. */
+const MAX_CACHED_NAMES = 16_384;
 const LOOPBACK = /^(127\.|::1$)/;
 
 const denials: Record<ResourceKind, ErrorCode> = {
@@ -87,8 +91,11 @@ export class Authorizer {
     const known = decisions[type] ??= new Map<string, number>();
     let operations = known.get(name);
     if (operations === undefined) {
-      known.set(name, operations = this.#table.operations(decisions.subject, type, name));
-      this.#cacheBytes += ENTRY_BYTES + 2 * name.length;
+      const key = known.size < MAX_CACHED_NAMES ? name : this.#table.representativeOf(name);
+      operations = known.get(key);
+      if (operations !== undefined) return operations;
+      known.set(key, operations = this.#table.operations(decisions.subject, type, key));
+      this.#cacheBytes += ENTRY_BYTES + 2 * key.length;
     }
     return operations;
   }
@@ -108,6 +115,8 @@ export class Authorizer {
 
 /** What one caller may do. For the cluster, the resource name can be left out. */
 export class Access {
+  #denials = 0;
+
   constructor(private readonly authorizer: Authorizer, private readonly caller: Caller, private readonly api: string) {}
 
   /** Decides an operation that the caller has asked for. A denial goes to the audit trail. */
@@ -169,6 +178,10 @@ export class Access {
   /** Audits a denial. Returns whether the operation goes ahead anyway. */
   #deny(operation: AclOperation, resource: ResourceKind, name: string, isTrial: boolean): boolean {
     const { authorizer: { audit, table }, caller, api } = this;
+    if (++this.#denials > AUDITED_PER_REQUEST) {
+      audit.deniedAgain(caller);
+      return isTrial;
+    }
     const subject = { principal: caller.principal.id, host: caller.clientHost };
     const rule = () => table.explain(subject, operation, resource, name).rule;
     audit.denied(

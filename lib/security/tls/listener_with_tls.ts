@@ -5,22 +5,14 @@
 
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket as TcpSocket } from "node:net";
-import {
-  createSecureContext,
-  type DetailedPeerCertificate,
-  type SecureContext,
-  type SecureVersion,
-  TLSSocket,
-} from "node:tls";
+import { createSecureContext, type SecureContext, type SecureVersion, TLSSocket } from "node:tls";
 import type { AcceptedSocket, Acceptor, ListenerAddress } from "../../network/server/listener.ts";
 import { listenOn } from "../../network/server/listener_sockets.ts";
 import type { TlsHandshake, TlsSession } from "../../network/server/login.ts";
 import { StreamSocket } from "../../network/stream_socket.ts";
-import { hasFullTls } from "../../network/tls_support.ts";
+import { hasFullTls, peerChain } from "../../network/tls_support.ts";
 import type { ListenerTls } from "./listener_tls.ts";
 
-/** Further certificates of a client are ignored. */
-const MAX_CHAIN_LENGTH = 8;
 /** Sockets that may wait for the broker to start. */
 const MAX_WAITING = 4096;
 /** All sockets of this thread read into these. Each chunk is passed on before the next is read. */
@@ -152,12 +144,8 @@ class Handshakes {
       throw new Error(`${standardName} is not in ssl.cipher.suites`);
     }
     // A session resumed from another listener can bring certificates that this listener has not asked for.
-    let next = security.clientAuth === "none" ? null : socket.getPeerCertificate(true);
-    const chain = new Set<DetailedPeerCertificate>();
-    for (; next?.raw && !chain.has(next) && chain.size < MAX_CHAIN_LENGTH; next = next.issuerCertificate) {
-      chain.add(next);
-    }
-    return { clientChain: Array.from(chain, ({ raw }) => raw), serverName: socket.servername || null };
+    const clientChain = security.clientAuth === "none" ? [] : peerChain(socket);
+    return { clientChain, serverName: socket.servername || null };
   }
 }
 

@@ -19,6 +19,7 @@ import type { Replacer } from "../disk/json_file.ts";
 import { folderOf, replaceFiles } from "../disk/atomic_replace.ts";
 import { listIfExists } from "../disk/list_if_exists.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
+import { currentClient } from "../../base/client.ts";
 
 /** The folder in the data folder whose content awaits removal. */
 export const DELETED_FOLDER = ".deleted";
@@ -26,6 +27,8 @@ export const DELETED_FOLDER = ".deleted";
 export const DEFAULT_CHANGE_TIMEOUT_MS = 30_000;
 /** Most changes that run under one claim. After them, other processes get their turn. */
 const CHANGES_PER_CLAIM = 64;
+/** Changes with the same key run one after the other, so a client gets only this many of them into one claim. */
+const REPEATS_PER_CLAIM = 4;
 const MIN_POLL_MS = 2;
 const MAX_POLL_MS = 100;
 
@@ -79,6 +82,7 @@ interface LockClaim {
 
 interface WaitingChange {
   readonly key: string;
+  readonly client: string;
   readonly timeout: Timer;
   /** Runs the change and passes on its outcome. Never rejects. */
   run(claim: LockClaim): Promise<void>;
@@ -94,7 +98,8 @@ interface Progress {
 /** One process's access to the lock. */
 export class ChangeLock {
   readonly #folder: string;
-  readonly #waiting = new Set<WaitingChange>();
+  /** By client. The client whose turn is next comes first. */
+  readonly #waiting = new Map<string, Set<WaitingChange>>();
   #progress = new Map<string, Progress>();
   #serving: Promise<void> | null = null;
 
@@ -110,15 +115,17 @@ export class ChangeLock {
    */
   run<T>(key: string, change: (fence: ChangeFence) => Promise<T>, timeoutMs = DEFAULT_CHANGE_TIMEOUT_MS): Promise<T> {
     const { clock } = this.options;
+    const client = currentClient();
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     return new Promise((resolve, reject) => {
       const waiting: WaitingChange = {
         key,
+        client,
         timeout: clock.schedule(Math.max(0, timeoutMs), () => this.#fail([waiting])),
         run: (claim) => Promise.resolve(this.#fence(claim, deadlineMs)).then(change).then(resolve, reject),
         reject,
       };
-      this.#waiting.add(waiting);
+      this.#waiting.set(client, (this.#waiting.get(client) ?? new Set<WaitingChange>()).add(waiting));
       this.#serving ??= this.#serve();
     });
   }
@@ -134,7 +141,7 @@ export class ChangeLock {
 
   /** Fails the changes that wait. Resolves when the lock is released. */
   async stop(): Promise<void> {
-    this.#fail(this.#waiting);
+    this.#fail(this.#waiting.values().flatMap((own) => own));
     await this.#serving;
   }
 
@@ -144,7 +151,7 @@ export class ChangeLock {
         const path = await this.#acquire();
         if (path !== null) await this.#runWaiting({ path, renames: 0 });
       } catch (error) {
-        this.#fail(this.#waiting, error);
+        this.#fail(this.#waiting.values().flatMap((own) => own), error);
       }
     }
     this.#serving = null;
@@ -158,7 +165,8 @@ export class ChangeLock {
   }
 
   #dequeue(change: WaitingChange): void {
-    this.#waiting.delete(change);
+    const own = this.#waiting.get(change.client);
+    if (own?.delete(change) && own.size === 0) this.#waiting.delete(change.client);
     change.timeout.cancel();
   }
 
@@ -222,12 +230,25 @@ export class ChangeLock {
     return [...live.keys()];
   }
 
+  /** Takes the changes for one claim out of the queue. Clients take turns, and each client's changes keep their order. */
+  #nextChanges(): WaitingChange[] {
+    const changes: WaitingChange[] = [];
+    // A client that is put back comes up again in this loop, after the others.
+    for (const [client, own] of this.#waiting) {
+      const [next] = own;
+      if (changes.filter((one) => one.client === client && one.key === next.key).length === REPEATS_PER_CLAIM) continue;
+      this.#dequeue(next);
+      if (this.#waiting.delete(client)) this.#waiting.set(client, own);
+      if (changes.push(next) === CHANGES_PER_CLAIM) break;
+    }
+    return changes;
+  }
+
   /** Runs the next changes and releases the lock. Changes that hang are fenced and left behind. */
   async #runWaiting(claim: LockClaim): Promise<void> {
     const { clock, expiryMs } = this.options;
-    const changes = this.#waiting.values().take(CHANGES_PER_CLAIM).toArray();
+    const changes = this.#nextChanges();
     const mutex = new KeyedMutex();
-    for (const change of changes) this.#dequeue(change);
     const running = Promise.all(changes.map((change) => mutex.run(change.key, () => change.run(claim))));
     for (let renames = -1; renames !== claim.renames;) {
       renames = claim.renames;

@@ -52,6 +52,7 @@ export class SecuredBroker implements AsyncDisposable {
         "ssl.truststore.location": pki.path("ca.crt"),
         "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
         "connection.failed.authentication.delay.ms": "1",
+        "max.failed.authentication.rate": "10000",
         "audit.log.level": "all",
         "log.dir.ballast.bytes": "65536",
         ...settings,

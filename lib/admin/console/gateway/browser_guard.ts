@@ -1,5 +1,7 @@
 /** Keeps other web pages away from the console, including pages that are open in the user's own browser. */
 
+import { isForeignHost } from "../../../base/ip_address.ts";
+
 /** Sent with every response. Trusted Types make the browser refuse to turn any text into markup. */
 export const protectiveHeaders = {
   "content-security-policy":
@@ -14,9 +16,8 @@ export const protectiveHeaders = {
 
 /** Returns why a request is refused, or null. `names` are the console's own host names, in lower case. */
 export function foreignRequest({ method, headers, url }: Request, names: readonly string[]): string | null {
-  const { host, hostname: name = "", pathname: path } = URL.parse(url) ?? {};
-  // DNS rebinding needs a name that the attacker controls. An address cannot be rebound.
-  if (!/^(localhost|\d+(\.\d+){3}|\[[\da-f:.]+\])$/.test(name) && !names.includes(name)) {
+  const { host, pathname: path } = URL.parse(url) ?? {};
+  if (isForeignHost(url, names)) {
     return "the console does not know this host name; allow it with --console-host";
   }
   // Other sites may link to the console. Opening it changes nothing.

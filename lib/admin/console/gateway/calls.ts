@@ -40,6 +40,8 @@ export interface Reply {
   readonly type: string;
   readonly body: string | Uint8Array<ArrayBuffer>;
   readonly stream?: number;
+  /** The memory of the stream, if that is known. */
+  readonly heldBytes?: number;
   /** For the audit trail: the input of a change, as JSON without anything that was ignored. */
   readonly input?: string;
 }

@@ -15,11 +15,22 @@ import { foreignRequest, protectiveHeaders } from "./browser_guard.ts";
 import { type Home, jsonReply, type Reply, type Task } from "./calls.ts";
 import { Sessions } from "./sessions.ts";
 import type { ConsoleSettings, HostSettings } from "./settings.ts";
+import { KeyedMutex } from "../../../base/async/mutex.ts";
+import { Holding } from "../../../base/memory_budget.ts";
+import { clientOf } from "../../../base/client.ts";
+import { systemClock, type Timer } from "../../../base/clock.ts";
 
 const IDLE_MS = 300_000;
 const MAX_BODY_BYTES = 4 << 20;
 const BODY_MS = 30_000;
 const MAX_AT_ONCE = 64;
+/** A stream is cancelled if the browser takes nothing for this long. */
+const UNREAD_MS = 60_000;
+/** What a search is charged, and the room that opening a message needs. */
+const READING_BYTES = 3 << 20;
+/** A parsed body takes several times its size. A small body is not counted. */
+const [BODY_FACTOR, SMALL_BODY_BYTES] = [8, 16 << 10];
+const NO_ROOM = jsonReply({ error: "too many searches and downloads are running" }, 503);
 
 /** Operations that work on the volume, where no request handler checks rights. With their entries in the audit trail. */
 const onVolume = new Map([
@@ -39,6 +50,10 @@ export class Gateway {
   });
   /** The operations of each user and the log-ins of each address, so that nobody crowds out another. */
   readonly #running = new Map<string, number>();
+  /** A small batch can hold a huge message, so a client opens one message at a time. */
+  readonly #opening = new KeyedMutex();
+  /** The memory of each response that the browser has yet to take. */
+  readonly #streams = new Map<number, Holding>();
   readonly #hosts: readonly string[];
   /** The HTTP authentication schemes that stand for the listeners' mechanisms. */
   readonly #schemes: readonly string[];
@@ -81,7 +96,20 @@ export class Gateway {
     if (name === "logout") return jsonReply(this.#sessions.close(token));
     const principal = this.#principalOf(token);
     if (principal === null) return this.#logInFirst();
-    return this.#limited(`operations ${principal.id}`, () => this.#operate(name, request, token, clientHost));
+    const client = clientOf({ principal, clientHost });
+    return this.#limited(`operations ${client}`, async () => {
+      const pool = this.broker.memory.console;
+      const memory = new Holding(pool);
+      const admits = (size: number) => {
+        if (size <= SMALL_BODY_BYTES) return true;
+        const fits = size <= MAX_BODY_BYTES && pool.admits(client, size * BODY_FACTOR - memory.bytes);
+        if (fits) memory.resize(size * BODY_FACTOR, client);
+        return fits;
+      };
+      return await this.#operate(name, await bodyOf(request, admits), token, clientHost).finally(() =>
+        memory.release()
+      );
+    });
   }
 
   #logInFirst(): Reply {
@@ -113,9 +141,8 @@ export class Gateway {
     return jsonReply(this.#sessions.open(proof));
   }
 
-  async #operate(name: string, request: Request, token: string, clientHost: string): Promise<Reply> {
+  async #operate(name: string, body: string | null, token: string, clientHost: string): Promise<Reply> {
     const { authentication, authorizer } = this.broker;
-    const body = await bodyOf(request);
     if (body === null) return jsonReply({ error: "the request is too large or too slow" }, 413);
     const home = await this.#home();
     // A client can hold its body back until its session or its rights have been revoked.
@@ -126,9 +153,26 @@ export class Gateway {
       return jsonReply({ error: "you may not alter the cluster" }, 403);
     }
     const who = { user: authentication.isSecured ? principal.name : null, clientHost };
-    const reply = await this.#call({ kind: "operation", name, body, who, home });
+    const client = clientOf({ principal, clientHost });
+    const run = () => this.#withinBudget({ kind: "operation", name, body, who, home }, client);
+    const reply = await (name === "message" ? this.#opening.run(client, run) : run());
     const change = onVolume.get(name);
     if (change && reply.status === 200) access.changed(change, { request: reply.input ?? "" });
+    return reply;
+  }
+
+  /** Runs an operation, and charges for its response. A message is not even read unless there is room. */
+  async #withinBudget(task: Task & { kind: "operation" }, client: string): Promise<Reply> {
+    const pool = this.broker.memory.console;
+    if (task.name === "message" && !pool.admitsBriefly(client, READING_BYTES)) return NO_ROOM;
+    const reply = await this.#call(task);
+    const { stream, heldBytes = READING_BYTES } = reply;
+    if (stream === undefined) return reply;
+    if (!pool.admitsBriefly(client, Math.min(heldBytes, READING_BYTES))) {
+      await this.#call({ kind: "cancel", stream });
+      return NO_ROOM;
+    }
+    this.#streams.set(stream, new Holding(pool)).get(stream)!.resize(heldBytes, client);
     return reply;
   }
 
@@ -156,13 +200,23 @@ export class Gateway {
   /** Fetches pieces as fast as the browser takes them, and only while the session lasts. */
   #pieces(stream: number, token: string): ReadableStream<Uint8Array> {
     const ask = (kind: "next" | "cancel") => this.#call({ kind, stream }).catch(() => null);
+    let unread: Timer | undefined;
+    const end = () => {
+      unread?.cancel();
+      this.#streams.get(stream)?.release();
+      if (this.#streams.delete(stream) && this.#thread.isRunning) void ask("cancel");
+    };
     return new ReadableStream({
       pull: async (controller) => {
-        const reply = await ask(this.#principalOf(token) === null ? "cancel" : "next");
+        unread?.cancel();
+        unread = systemClock.schedule(UNREAD_MS, end);
+        const reply = this.#streams.has(stream) && this.#principalOf(token) !== null ? await ask("next") : null;
         if (reply?.body) controller.enqueue(Buffer.from(reply.body));
-        if (reply?.stream === undefined) controller.close();
+        if (reply?.stream !== undefined) return;
+        end();
+        controller.close();
       },
-      cancel: () => void (this.#thread.isRunning && ask("cancel")),
+      cancel: end,
     });
   }
 
@@ -176,13 +230,13 @@ export class Gateway {
   }
 }
 
-async function bodyOf(request: Request): Promise<string | null> {
+async function bodyOf(request: Request, admits: (size: number) => boolean): Promise<string | null> {
   const chunks: Uint8Array[] = [];
   let size = 0;
   const sink = new WritableStream<Uint8Array>({
     write(chunk) {
       size += chunk.length;
-      if (size > MAX_BODY_BYTES) throw new RangeError();
+      if (!admits(size)) throw new RangeError();
       chunks.push(chunk);
     },
   });

@@ -6,6 +6,7 @@ import type { RunningBroker } from "../../../broker/start_broker.ts";
 import { listenerSecurities, type ListenerSecurity } from "../../../config/listener_security.ts";
 import type { Gateway } from "./gateway.ts";
 import { type ConsoleSettings, DEFAULT_ADDRESS, type HostSettings } from "./settings.ts";
+import { isLoopback } from "../../../base/ip_address.ts";
 
 /** A browser opens up to six. */
 const MAX_CONNECTIONS = 256;
@@ -41,7 +42,7 @@ function listen(
   logger: Logger,
 ): RunningConsole {
   const { hostname, port: wantedPort } = settings.address ?? DEFAULT_ADDRESS;
-  const isLocal = /^(localhost|127\.[\d.]+|::1)$/i.test(hostname);
+  const isLocal = isLoopback(hostname);
   const tls = isLocal ? undefined : broker.authentication.tlsOf(loginListeners.find(({ hasTls }) => hasTls)?.name);
   let gateway: Promise<Gateway> | undefined;
   const onError = (error: unknown) => {

@@ -65,13 +65,13 @@ async function* searchStream(visitor: Visitor, input: unknown): AsyncGenerator<s
 async function operate({ name, body, who, home }: Task & { kind: "operation" }, id: number): Promise<Reply> {
   const visitor = Visitor.of(who, home);
   if (name === "search") {
-    return streams.start(id, who.user, "text/event-stream", searchStream(visitor, JSON.parse(body)));
+    return streams.start(id, "text/event-stream", searchStream(visitor, JSON.parse(body)));
   }
   const operation = operations.get(name);
   if (operation === undefined) return jsonReply({ error: "there is no such operation" }, 404);
   if (operation.isChange && home.isReadOnly) return jsonReply({ error: "this console is read-only" }, 403);
   const input = operation.input.parse(JSON.parse(body)) as never;
-  const reply = await streams.json(id, who.user, await visitor.use((client) => operation.run(input, client, visitor)));
+  const reply = await streams.json(id, await visitor.use((client) => operation.run(input, client, visitor)));
   return operation.isChange ? { ...reply, input: JSON.stringify(input) } : reply;
 }
 

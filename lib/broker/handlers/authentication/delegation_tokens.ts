@@ -114,6 +114,7 @@ export function describeDelegationTokenHandler(
         access.holds("DescribeTokens", "user", token.owner);
       const tokens = store.all()
         .filter((token) => (wanted === null || holdersOf(token).some((id) => wanted.has(id))) && isVisible(token))
+        .filter(({ id }) => store.get(id) !== undefined)
         .map((token) => ({
           ...partiesOf(token),
           issueTimestamp: token.issuedMs,
@@ -145,7 +146,9 @@ async function expireIn(
     if (token === undefined) return refuse(ErrorCode.DELEGATION_TOKEN_NOT_FOUND, "no such token");
     const isTooLate = periodMs >= 0 && token.expiresMs <= nowMs;
     // As in Kafka, having requested a token is not enough, and for a renewal the time is checked first.
-    if (![token.owner, ...token.renewers].includes(context.principal.id) && !(isRenewal && isTooLate)) {
+    // Unlike in Kafka, an administrator may expire any token.
+    const isHolder = [token.owner, ...token.renewers].includes(context.principal.id);
+    if (!isHolder && !(isRenewal ? isTooLate : access.holds("Alter", "cluster"))) {
       return refuse(ErrorCode.DELEGATION_TOKEN_OWNER_MISMATCH, "not a renewer");
     }
     if (isTooLate) return refuse(ErrorCode.DELEGATION_TOKEN_EXPIRED, "expired");

@@ -36,6 +36,7 @@ import {
   topicOf,
 } from "./fetch_reading.ts";
 import { type WaitedFor, waitForBytes } from "./fetch_wait.ts";
+import { clientOf } from "../../../base/client.ts";
 
 type FetchRequest = ValueOf<typeof fetchRequest>;
 type FetchResponse = InputOf<typeof fetchResponse>;
@@ -48,6 +49,10 @@ const READ_COMMITTED = 1;
 const LEADER_HINTS_SINCE = 16;
 /** First version whose clients know KAFKA_STORAGE_ERROR. */
 const STORAGE_ERROR_SINCE = 6;
+/** Each response of a session repeats its unknown and forbidden partitions. A session with more of these ends. */
+const MAX_REFUSED_IN_SESSION = 100;
+/** Responses shrink as their client's memory runs out, down to this size. */
+const MIN_RESPONSE_BYTES = 1 << 20;
 
 export function fetchHandler(broker: Broker): CheckingHandler<FetchRequest, FetchResponse> {
   return {
@@ -99,6 +104,7 @@ class Fetching {
         request.maxBytes,
         broker.config.get("fetch.max.bytes"),
         broker.quotas.maxFetchBytes(context),
+        Math.max(Math.floor(broker.memory.responses.roomFor(clientOf(context)) / 2), MIN_RESPONSE_BYTES),
       ),
       isolation: request.isolationLevel === READ_COMMITTED ? "readCommitted" : "readUncommitted",
       signal: context.signal,
@@ -159,9 +165,12 @@ class Fetching {
   }
 
   reply(reading: FetchReading): Reply<FetchResponse> {
-    const { session } = this.session;
-    const throttleMs = this.broker.quotas.fetching(this.context, reading.bytes);
-    if (throttleMs > 0) {
+    let { session } = this.session;
+    // Long polls and conversions of one client can end together, after each has found room.
+    const isExcessive = reading.bytes > MIN_RESPONSE_BYTES &&
+      this.broker.memory.responses.roomFor(clientOf(this.context)) < 0;
+    const throttleMs = isExcessive ? 0 : this.broker.quotas.fetching(this.context, reading.bytes);
+    if (throttleMs > 0 || isExcessive) {
       // As in Kafka, a throttled fetch returns no records and creates no session.
       reading.release();
       this.context.throttle(throttleMs);
@@ -172,6 +181,10 @@ class Fetching {
       if (partition !== null) this.broker.traffic.of(partition.topic).fetched(errorCode, records.length);
     }
     const parts = this.session.kind === "incremental" ? reading.parts.filter(hasChanges) : reading.parts;
+    if (session !== null && reading.unknown > MAX_REFUSED_IN_SESSION) {
+      this.broker.fetchSessions.abandon(session);
+      session = null;
+    }
     if (session !== null) remember(session, parts, this.session.kind === "incremental");
     const response = replyOf(ErrorCode.NONE, session?.id ?? 0, topicsOf(parts, this.context.apiVersion));
     const nodeEndpointsOf = nodeEndpoints(this.broker, this.context, parts);

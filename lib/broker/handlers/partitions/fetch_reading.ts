@@ -26,6 +26,8 @@ export const TOPIC_IDS_SINCE = 13;
 
 /** Their first blocks take half of the cache of remote blocks. */
 const PREFETCHED_PARTITIONS = 32;
+/** Conversion takes no further batch once it has grown the records by this much. */
+const MAX_GROWTH_BYTES = 16 << 20;
 
 export const noLeader = { leaderId: -1, leaderEpoch: -1 } as const;
 const noDivergence = { epoch: -1, endOffset: -1 } as const;
@@ -251,7 +253,7 @@ async function convert(
 ): Promise<Uint8Array | RecordsFault> {
   const sets: Uint8Array[] = [];
   const isWanted = () => !signal.aborted;
-  for (let at = 0, end; at < batches.length; at = end) {
+  for (let at = 0, bytes = 0, end; at < batches.length && bytes <= batches.length + MAX_GROWTH_BYTES; at = end) {
     end = at + sizeInBytes(batches, at);
     const turn = yielder.beforeNext();
     if (turn !== null) await turn;
@@ -259,8 +261,10 @@ async function convert(
     const outcome = batchThread.run("downConvert", [batches.subarray(at, end), magic, fromOffset], isWanted);
     yielder.worked(clock.monotonicMs() - startMs);
     const set = await outcome;
-    if (set instanceof Uint8Array) sets.push(set);
-    else if (sets.every(({ length }) => length === 0)) return set;
+    if (set instanceof Uint8Array) {
+      sets.push(set);
+      bytes += set.length;
+    } else if (sets.every(({ length }) => length === 0)) return set;
     else break;
   }
   return concatenate(sets);

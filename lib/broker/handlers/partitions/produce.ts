@@ -80,6 +80,7 @@ export function produceHandler(broker: Broker): CheckingHandler<ProduceRequest, 
   return {
     request: produceRequest,
     response: produceResponse,
+    hasRecords: true,
     handle: (request, context, access) => new Production(broker, firstSequences, request, context, access).run(),
   };
 }

@@ -39,6 +39,7 @@ import { Snapshots } from "../../snapshots/snapshots.ts";
 import { TopicRecovery } from "../../snapshots/topic_recovery.ts";
 import { Jobs } from "../../snapshots/jobs.ts";
 import type { Backups } from "../../backup/backups.ts";
+import type { MemoryBudget } from "../../../base/memory_budget.ts";
 
 /** The state and services of the running broker. */
 export interface Broker {
@@ -87,6 +88,7 @@ export interface Broker {
   readonly batchThread: BatchThread;
   /** Yields to the event loop between long synchronous tasks. */
   readonly yielder: Yielder;
+  readonly memory: MemoryBudget;
   /** Notifications from other brokers about changes on the volume. */
   readonly heartbeats: Pick<Heartbeats, "answer">;
   readonly fetchSessions: FetchSessionCache;

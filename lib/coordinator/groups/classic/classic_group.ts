@@ -87,6 +87,11 @@ export class ClassicGroup {
     if (rebalances) this.#startRound(nowMs, wallMs);
   }
 
+  /** The approximate memory of the members and reserved ids. */
+  get bytes(): number {
+    return this.#members.bytes + this.#pending.bytes + 2 * (this.protocolType?.length ?? 0);
+  }
+
   /** Whether the group has neither members nor reserved member ids. */
   get isIdle(): boolean {
     return this.state === "Empty" && this.#pending.size === 0;
@@ -333,7 +338,7 @@ export class ClassicGroup {
   #startRound(nowMs: number, wallMs: number): void {
     if (this.state !== "PreparingRebalance") {
       for (const member of this.members.values()) {
-        if (this.state === "CompletingRebalance") member.assignment = NO_BYTES;
+        if (this.state === "CompletingRebalance") this.#members.assign(member, NO_BYTES);
         if (member.sync === null) continue;
         this.#answers.refuseSync(member, ErrorCode.REBALANCE_IN_PROGRESS);
         this.#wakeBy(member.renewSession(nowMs));
@@ -402,7 +407,9 @@ export class ClassicGroup {
   #assign(assignments: SyncRequest["assignments"], nowMs: number): void {
     const byMember = new Map(assignments.map(({ memberId, assignment }) => [memberId, assignment]));
     this.state = "Stable";
-    for (const member of this.members.values()) member.assignment = byMember.get(member.memberId)?.slice() ?? NO_BYTES;
+    for (const member of this.members.values()) {
+      this.#members.assign(member, byMember.get(member.memberId)?.slice() ?? NO_BYTES);
+    }
     this.effects.save();
     for (const member of this.members.values()) {
       const answer = member.sync;
@@ -445,6 +452,6 @@ function disagree(a: string | null, b: string | null): boolean {
   return a !== null && b !== null && a !== b;
 }
 
-function bytesIn(assignments: SyncRequest["assignments"]): number {
+export function bytesIn(assignments: SyncRequest["assignments"]): number {
   return assignments.reduce((sum, { assignment }) => sum + assignment.length, 0);
 }

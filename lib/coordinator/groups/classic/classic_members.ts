@@ -13,6 +13,18 @@ export class ClassicMembers {
   /** Number of members that support each protocol, by protocol name. */
   readonly #protocolCounts = new Map<string, number>();
   #metadataBytes = 0;
+  #assignmentBytes = 0;
+
+  /** Approximate memory, with the copy in the journal. */
+  get bytes(): number {
+    return this.byId.size * MEMBER_BYTES + 2 * (this.#metadataBytes + this.#assignmentBytes);
+  }
+
+  /** Sets the assignment of a member that has entered. */
+  assign(member: GroupMember, assignment: Uint8Array): void {
+    this.#assignmentBytes += assignment.length - member.assignment.length;
+    member.assignment = assignment;
+  }
 
   /** Returns the total bytes of protocol names and metadata if `metadata` replaced `member`. */
   bytesWith(metadata: MemberMetadata, member: GroupMember | undefined): number {
@@ -36,11 +48,13 @@ export class ClassicMembers {
   enter(member: GroupMember): void {
     const { memberId, metadata } = member;
     this.byId.set(memberId, member);
+    this.#assignmentBytes += member.assignment.length;
     if (metadata.instanceId !== null) this.#byInstance.set(metadata.instanceId, memberId);
     this.#count(metadata, 1);
   }
 
-  drop({ memberId, metadata }: GroupMember): void {
+  drop({ memberId, metadata, assignment }: GroupMember): void {
+    this.#assignmentBytes -= assignment.length;
     this.byId.delete(memberId);
     if (metadata.instanceId !== null) this.#byInstance.delete(metadata.instanceId);
     this.#count(metadata, -1);
@@ -90,8 +104,17 @@ export class ClassicMembers {
 /** Approximate memory of a protocol with an empty name and no metadata. */
 const PROTOCOL_BYTES = 128;
 
+const MEMBER_BYTES = 1024;
+
+/** Returns the approximate memory of a member without an assignment. */
+export function memoryOfClassic(metadata: Parameters<typeof metadataBytes>[0]): number {
+  return MEMBER_BYTES + 2 * metadataBytes(metadata);
+}
+
 /** Counts names too, because they are retained as long as the metadata. */
-function metadataBytes({ protocols, clientId, instanceId }: MemberMetadata): number {
+function metadataBytes(
+  { protocols, clientId, instanceId }: Pick<MemberMetadata, "protocols" | "clientId" | "instanceId">,
+): number {
   const idLength = clientId.length + (instanceId?.length ?? 0);
   return protocols.reduce((sum, { name, metadata }) => sum + PROTOCOL_BYTES + name.length + metadata.length, idLength);
 }

@@ -2,10 +2,13 @@
 
 /** Maximum number of reserved ids. Beyond it, the oldest is dropped. */
 const MAX_IDS = 10_000;
+const ID_BYTES = 128;
 
 /** The reserved ids of one group, each with its expiry time. */
 export class ReservedMemberIds {
   readonly #expiries = new Map<string, number>();
+  /** Approximate memory. */
+  bytes = 0;
 
   get size(): number {
     return this.#expiries.size;
@@ -19,16 +22,18 @@ export class ReservedMemberIds {
   }
 
   add(id: string, expiryMs: number): void {
-    if (this.#expiries.size >= MAX_IDS) this.#expiries.delete(this.#expiries.keys().next().value!);
+    if (this.#expiries.size >= MAX_IDS) this.delete(this.#expiries.keys().next().value!);
     this.#expiries.set(id, expiryMs);
+    this.bytes += ID_BYTES + id.length;
   }
 
   /** Removes the id. Returns whether it was reserved. */
   delete(id: string): boolean {
+    if (this.#expiries.has(id)) this.bytes -= ID_BYTES + id.length;
     return this.#expiries.delete(id);
   }
 
   expire(nowMs: number): void {
-    for (const [id, expiryMs] of this.#expiries) if (expiryMs <= nowMs) this.#expiries.delete(id);
+    for (const [id, expiryMs] of this.#expiries) if (expiryMs <= nowMs) this.delete(id);
   }
 }

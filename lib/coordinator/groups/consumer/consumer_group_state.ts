@@ -20,6 +20,7 @@ import {
   type ConsumerMetadata,
   type Current,
   JOINING_EPOCH,
+  memoryOfConsumer,
   NOTHING_YET,
   sameMetadata,
   sameSubscription,
@@ -29,6 +30,9 @@ import { reconcile, revokeUnsubscribed } from "./reconciliation.ts";
 import { SubscribedTopics } from "./subscribed_topics.ts";
 import { overlap, samePartitions, type TopicPartitions } from "./topic_partitions.ts";
 import type { TopicView } from "./topic_view.ts";
+
+/** Approximate memory of an assigned partition. */
+const PARTITION_BYTES = 128;
 
 /** Assignors by the names that members may ask for. */
 export const assignors: ReadonlyMap<string, Assignor> = new Map([
@@ -76,6 +80,7 @@ export class ConsumerGroupState {
   readonly members = new Map<string, ConsumerMember>();
   /** How many members speak the classic protocol. */
   classicCount = 0;
+  #memberBytes = 0;
   readonly #byInstance = new Map<string, string>();
   /** The member that owns, or may still own, each partition. */
   readonly #owners = new Map<string, Map<number, string>>();
@@ -200,7 +205,9 @@ export class ConsumerGroupState {
     if (metadata.instanceId !== before.instanceId) {
       this.#nameInstance(member.memberId, before.instanceId, metadata.instanceId);
     }
+    this.#count(member, -1);
     member.metadata = metadata;
+    this.#count(member, 1);
     this.#changes.metadata.add(member);
     // What a regex matches also depends on the ACLs of the host.
     const isSame = sameSubscription(before, metadata) &&
@@ -361,9 +368,19 @@ export class ConsumerGroupState {
     return owner !== undefined && owner !== memberId;
   }
 
+  /** The approximate memory of the members and their partitions. */
+  get bytes(): number {
+    return this.#owners.values().reduce((sum, { size }) => sum + size * PARTITION_BYTES, this.#memberBytes);
+  }
+
+  #count({ memberId, metadata }: ConsumerMember, step: 1 | -1): void {
+    this.#memberBytes += step * memoryOfConsumer(this.groupId, memberId, metadata);
+  }
+
   #put(member: ConsumerMember): void {
     const { memberId, metadata } = member;
     this.members.set(memberId, member);
+    this.#count(member, 1);
     this.#changes.removed.delete(memberId);
     this.#nameInstance(memberId, null, metadata.instanceId);
     if (metadata.classic !== null) this.classicCount++;
@@ -375,6 +392,7 @@ export class ConsumerGroupState {
     const { memberId, metadata } = member;
     this.#disown(member);
     this.members.delete(memberId);
+    this.#count(member, -1);
     this.#nameInstance(memberId, metadata.instanceId, null);
     if (metadata.classic !== null) this.classicCount--;
     this.#lists = null;

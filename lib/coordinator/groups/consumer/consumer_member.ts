@@ -2,6 +2,7 @@
 
 import type { MemberProtocol } from "../classic/group_member.ts";
 import { NO_PARTITIONS, type PartitionEpochs, type TopicPartitions } from "./topic_partitions.ts";
+import { memoryOfClassic } from "../classic/classic_members.ts";
 
 /**
  * A member's progress towards its target assignment:
@@ -91,6 +92,20 @@ export class ConsumerMember {
   get dueMs(): number {
     return Math.min(this.sessionEndMs, this.rebalanceDueMs);
   }
+}
+
+/** Returns the approximate memory of a member with its three journal entries, excluding its partitions. */
+export function memoryOfConsumer(
+  groupId: string,
+  memberId: string,
+  { clientId, instanceId, rackId, regex, topicNames, classic }: Pick<
+    ConsumerMetadata,
+    "clientId" | "instanceId" | "rackId" | "regex" | "topicNames" | "classic"
+  >,
+): number {
+  const texts = [rackId, regex, ...topicNames].reduce((sum, text) => sum + 64 + 3 * (text?.length ?? 0), 0);
+  const keys = 3 * (512 + 2 * (groupId.length + memberId.length));
+  return keys + texts + memoryOfClassic({ clientId, instanceId, protocols: classic?.protocols ?? [] });
 }
 
 /** Whether the subscriptions are equal. */

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Yielder, YieldingItems } from "../../../../lib/base/async/yielding.ts";
+import { SLICE_MS, Yielder, YieldingItems } from "../../../../lib/base/async/yielding.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { fetchRequest, fetchResponse } from "../../../../lib/protocol/messages/fetch.ts";
 import { produceRequest, produceResponse } from "../../../../lib/protocol/messages/produce.ts";
@@ -10,7 +10,7 @@ import { batchOf, fetchOf } from "../../../support/brokers/wire_broker.ts";
 Deno.test("Short work does not yield until it adds up to a long run", async () => {
   let turns = 0;
   const work = new Yielder(() => Promise.resolve(void turns++));
-  work.worked(4);
+  work.worked(SLICE_MS - 1);
   assert.equal(work.beforeNext(), null);
   work.worked(1);
   await work.beforeNext();
@@ -21,13 +21,37 @@ Deno.test("Short work does not yield until it adds up to a long run", async () =
 Deno.test("Of several that wait one goes on at a time, each after a turn of its own", async () => {
   const log: string[] = [];
   const work = new Yielder(() => Promise.resolve(void log.push("turn")));
-  work.worked(100);
+  work.worked(SLICE_MS);
   await Promise.all(["a", "b", "c"].map(async (name) => {
     await work.beforeNext();
     log.push(name);
-    work.worked(100);
+    work.worked(SLICE_MS);
   }));
   assert.deepEqual(log, ["turn", "a", "turn", "b", "turn", "c"]);
+});
+
+Deno.test("A client with many waiting steps delays another by one of them", async () => {
+  const log: string[] = [];
+  const work = new Yielder(() => Promise.resolve());
+  work.worked(2 * SLICE_MS, "a");
+  await Promise.all([..."aaaab"].map(async (client) => {
+    await work.beforeNext(client);
+    log.push(client);
+    work.worked(2 * SLICE_MS, client);
+  }));
+  assert.equal(log.join(""), "abaaa");
+});
+
+Deno.test("After a long step its client rests, and others do not", async () => {
+  const rest = Promise.withResolvers<void>();
+  const work = new Yielder(() => Promise.resolve(), () => rest.promise);
+  work.worked(500, "greedy");
+  let hasResumed = false;
+  const resumed = work.beforeNext("greedy")!.then(() => hasResumed = true);
+  for (let round = 0; round < 5; round++, work.worked(SLICE_MS, "modest")) await work.beforeNext("modest");
+  assert.equal(hasResumed, false);
+  rest.resolve();
+  await resumed;
 });
 
 /** Notes `count` whenever others have their turn. */
@@ -85,7 +109,7 @@ Deno.test("An item that fails before the last one has begun fails them all, once
 function countTurns(broker: SimulatedBroker): { turns: number } {
   const count = { turns: 0 };
   const yielder = new Yielder(() => Promise.resolve(void count.turns++));
-  yielder.worked = () => Yielder.prototype.worked.call(yielder, Infinity);
+  yielder.worked = () => Yielder.prototype.worked.call(yielder, SLICE_MS);
   (broker.broker as { yielder: Yielder }).yielder = yielder;
   return count;
 }

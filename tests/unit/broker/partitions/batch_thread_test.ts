@@ -9,6 +9,7 @@ import { Compression, compressionOf } from "../../../../lib/protocol/records/bat
 import { RecordsFault } from "../../../../lib/protocol/records/fault.ts";
 import { buildBatch, recordsOf } from "../../../../lib/protocol/records/record.ts";
 import { produceRules } from "../../protocol/records/golden.ts";
+import { MemoryPool } from "../../../../lib/base/memory_budget.ts";
 
 const MODULE = new URL("../../../support/processes/thread.ts", import.meta.url).href;
 const { nowMs } = produceRules;
@@ -22,7 +23,7 @@ function packed(compression: Compression, { lastKey = "c" as string | null } = {
 }
 
 async function withWork(run: (work: BatchThread) => Promise<void>, module: string | null = MODULE): Promise<void> {
-  const work = new BatchThread({ module, clock: systemClock });
+  const work = new BatchThread({ module, clock: systemClock, memory: new MemoryPool(128 << 20) });
   try {
     await run(work);
   } finally {

@@ -5,6 +5,8 @@ import {
   FetchSessionCache,
   sessionKey,
 } from "../../../../lib/broker/partitions/fetch_sessions.ts";
+import { actingFor } from "../../../../lib/base/client.ts";
+import { MemoryPool } from "../../../../lib/base/memory_budget.ts";
 
 function wanted(partition: number, fetchOffset = 0): FetchPartition {
   return {
@@ -78,11 +80,12 @@ Deno.test("A full cache keeps its busy sessions and gives up idle ones", () => {
   assert.equal(cache.open(first.id, 1, [], [], 200_000).kind, "refused");
 });
 
-Deno.test("The partitions of all sessions together are bounded", () => {
+Deno.test("The partitions of the sessions of one client are bounded", () => {
   const cache = new FetchSessionCache(1000, 0);
   const many = (n: number) => Array.from({ length: n }, (_, partition) => wanted(partition));
-  assert(created(cache, many(200_000)) !== null);
-  assert.equal(created(cache, many(100_000)), null);
+  assert(created(cache, many(100_000)) !== null);
+  assert.equal(created(cache, many(50_000)), null);
+  assert(actingFor("other", () => created(cache, many(50_000))) !== null);
 });
 
 Deno.test("The epoch wraps from the largest int32 to 1", () => {
@@ -109,8 +112,18 @@ Deno.test("No session keeps a name that is too long for a topic", () => {
 });
 
 Deno.test("Idle sessions give up their partitions to a new one", () => {
-  const cache = new FetchSessionCache(10, 0.5);
-  created(cache, Array.from({ length: 250_000 }, (_, partition) => wanted(partition)));
+  const cache = new FetchSessionCache(10, 0.5, new MemoryPool(64_000));
+  created(cache, Array.from({ length: 100 }, (_, partition) => wanted(partition)));
   assert.equal(created(cache, [wanted(0)], 1000), null);
   assert.notEqual(created(cache, [wanted(0)], 3_600_000), null);
+});
+
+Deno.test("A client that has taken all slots gives them up to others, and takes none of theirs", () => {
+  const cache = new FetchSessionCache(4, 0);
+  const create = (client: string, size = 1) =>
+    actingFor(client, () => created(cache, Array.from({ length: size }, (_, at) => wanted(at))));
+  for (let count = 0; count < 4; count++) create("greedy");
+  const { id } = create("modest")!;
+  for (let size = 2; size < 10; size++) create("greedy", size);
+  assert.equal(cache.open(id, 1, [], [], 0).kind, "incremental");
 });

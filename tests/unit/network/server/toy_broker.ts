@@ -21,6 +21,7 @@ import { fetchRequest, fetchResponse } from "../../../../lib/protocol/messages/f
 import { heartbeatRequest, heartbeatResponse } from "../../../../lib/protocol/messages/heartbeat.ts";
 import { produceRequest, produceResponse } from "../../../../lib/protocol/messages/produce.ts";
 import { type InputOf, type ValueOf, ZERO_UUID } from "../../../../lib/protocol/schema.ts";
+import type { MemoryBudget } from "../../../../lib/base/memory_budget.ts";
 
 export type HeartbeatRequest = ValueOf<typeof heartbeatRequest>;
 export type HeartbeatResponse = InputOf<typeof heartbeatResponse>;
@@ -80,7 +81,7 @@ export function toyHandlers(toys: Toys, handled: RequestContext[] = []): AnyHand
   const handlers = [
     { request: heartbeatRequest, response: heartbeatResponse, handle: toys.heartbeat ?? ((request) => beat(request)) },
     { request: fetchRequest, response: fetchResponse, largeReplies: true, handle: toys.fetch ?? (() => fetched(0)) },
-    { request: produceRequest, response: produceResponse, handle: toys.produce ?? (() => null) },
+    { request: produceRequest, response: produceResponse, hasRecords: true, handle: toys.produce ?? (() => null) },
   ] satisfies AnyHandler[];
   return [...handlers, apiVersionsHandler(handlers, [])].map(noting);
 }
@@ -88,7 +89,8 @@ export function toyHandlers(toys: Toys, handled: RequestContext[] = []): AnyHand
 /** Starts a toy broker; it is gone when it is disposed of. */
 export function toyBroker(
   toys: Toys = {},
-  { limits = {}, maxRequestBytes = 104_857_600 }: {
+  { limits = {}, maxRequestBytes = 104_857_600, memory }: {
+    readonly memory?: MemoryBudget;
     readonly limits?: Partial<ConnectionLimits>;
     readonly maxRequestBytes?: number;
   } = {},
@@ -96,7 +98,7 @@ export function toyBroker(
   const clock = new SimulatedClock();
   const { logged, logger } = loggedLines();
   const handled: RequestContext[] = [];
-  const dispatcher = new Dispatcher(toyHandlers(toys, handled), logger);
+  const dispatcher = new Dispatcher(toyHandlers(toys, handled), logger, { clock, memory });
   const services = connectionServices({ dispatcher, clock, logger, maxRequestBytes });
   const registry = new ConnectionRegistry(services, { ...noLimits, ...limits });
   const address = { name: "TOY", hostname: "127.0.0.1", port: 0, advertisedHost: "toy.example", advertisedPort: null };

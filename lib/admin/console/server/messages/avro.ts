@@ -72,11 +72,6 @@ class Decimal extends avro.types.LogicalType {
     const digits = `${units}`.replace(/\d+/, (all) => all.padStart(scale + 1, "0"));
     return scale === 0 ? digits : `${digits.slice(0, -scale)}.${digits.slice(-scale)}`;
   }
-
-  /** Only called to copy a field's default, which decoding never uses. */
-  override _toValue(): Buffer {
-    return Buffer.alloc(Object(this.underlyingType).size ?? 0);
-  }
 }
 
 function plain(value: unknown): unknown {
@@ -90,7 +85,9 @@ function plain(value: unknown): unknown {
 export function avroDecoder(schemas: readonly string[]): (data: Buffer) => string {
   const typeHook = (schema: unknown) => (Object(schema).type ?? schema) === "long" ? long : undefined;
   const options = { registry: {}, typeHook, logicalTypes: { decimal: Decimal } };
-  const type = schemas.map((schema) => avro.Type.forSchema(JSON.parse(schema), options)).at(-1)!;
+  // Decoding never uses defaults, and compiling nested defaults takes exponential memory.
+  const parse = (schema: string) => JSON.parse(schema, (key, value) => key === "default" ? undefined : value);
+  const type = schemas.map((schema) => avro.Type.forSchema(parse(schema), options)).at(-1)!;
   return (data) => {
     itemsLeft = MAX_ITEMS;
     return exactJson(plain(type.fromBuffer(data)));

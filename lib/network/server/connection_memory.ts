@@ -1,0 +1,86 @@
+/** What one connection holds of the memory budget, and for how long it may. */
+
+import { Holding, type MemoryBudget } from "../../base/memory_budget.ts";
+import type { Clock } from "../../base/clock.ts";
+import type { FrameAdmission } from "./frame_reader.ts";
+
+/** How long a client may take to send a large request. Clients themselves give up after 30 s by default. */
+export const FRAME_TIMEOUT_MS = 60_000;
+/** How long a request may stay unfinished, or a response unread, while other requests wait for its memory. */
+export const CONTENDED_TIMEOUT_MS = 10_000;
+/** Smaller responses go straight into the socket's buffer, and are not worth counting. */
+const UNCOUNTED_BYTES = 4096;
+
+interface Owner {
+  client(): string;
+  admits(length: number): boolean;
+  /** Called when a frame that had to wait can be received. */
+  granted(): void;
+}
+
+export class ConnectionMemory implements FrameAdmission {
+  readonly #buffer: Holding;
+  readonly #frame: Holding;
+  readonly #unwritten: Holding;
+  /** In monotonic ms. */
+  #frameSinceMs = 0;
+  #unwrittenSinceMs = 0;
+
+  constructor(private readonly budget: MemoryBudget, private readonly clock: Clock, private readonly owner: Owner) {
+    this.#buffer = new Holding(budget.connections);
+    this.#frame = new Holding(budget.requests);
+    this.#unwritten = new Holding(budget.responses);
+  }
+
+  /** Whether a frame waits for room. */
+  get isWaiting(): boolean {
+    return this.#frame.isWaiting;
+  }
+
+  admits(length: number): boolean {
+    return this.owner.admits(length);
+  }
+
+  mayGrow(bytes: number): boolean {
+    const client = this.owner.client();
+    if (bytes > this.budget.connections.roomFor(client)) return false;
+    this.#buffer.resize(this.#buffer.bytes + bytes, client);
+    return true;
+  }
+
+  reserve(bytes: number): boolean {
+    this.#frameSinceMs = this.clock.monotonicMs();
+    return this.#frame.reserve(bytes, this.owner.client(), this.owner.granted);
+  }
+
+  release(): void {
+    this.#frame.release();
+  }
+
+  /** Sets the bytes of the responses that are encoded and not yet written. */
+  setUnwritten(bytes: number): void {
+    const counted = bytes > UNCOUNTED_BYTES ? bytes : 0;
+    const before = this.#unwritten.bytes;
+    if (counted === before) return;
+    if (before === 0 || counted < before) this.#unwrittenSinceMs = this.clock.monotonicMs();
+    this.#unwritten.resize(counted, this.owner.client());
+  }
+
+  /** Returns why the connection has to give up its memory, or null. @param isUnfinished whether the frame is incomplete */
+  overdue(isUnfinished: boolean): string | null {
+    const { requests, responses } = this.budget;
+    const [nowMs, client] = [this.clock.monotonicMs(), this.owner.client()];
+    const frameMs = isUnfinished && this.#frame.bytes > 0 ? nowMs - this.#frameSinceMs : 0;
+    if (frameMs >= FRAME_TIMEOUT_MS || (frameMs >= CONTENDED_TIMEOUT_MS && requests.isBlockedBy(client))) {
+      return "did not finish its request";
+    }
+    const unreadMs = this.#unwritten.bytes > 0 ? nowMs - this.#unwrittenSinceMs : 0;
+    return unreadMs >= CONTENDED_TIMEOUT_MS && responses.isBlockedBy(client) ? "did not read its response" : null;
+  }
+
+  /** Frees all but the frame, which a handler may still use. */
+  close(): void {
+    this.#buffer.release();
+    this.#unwritten.release();
+  }
+}

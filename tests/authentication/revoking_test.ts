@@ -1,0 +1,108 @@
+/** What ends a thief's access, and what slows a guesser. */
+
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { freePort } from "../support/processes/ports.ts";
+import { until } from "../support/processes/broker_process.ts";
+import { getsIn, loggedIn, scram } from "../support/security/sasl_steps.ts";
+import { PASSWORD, SecuredBroker, securityTest } from "../support/security/secured_broker.ts";
+import { LooseClient } from "../support/clients/loose_client.ts";
+import { FailedLogins } from "../../lib/security/authentication/failed_logins.ts";
+import { LoginFailure } from "../../lib/security/sasl/server.ts";
+import { SimulatedClock } from "../simulation/machine/simulated_clock.ts";
+import { yieldToEventLoop } from "../../lib/base/clock.ts";
+import { RawClient } from "../support/clients/raw_client.ts";
+
+const SASL = "SASL_PLAINTEXT";
+
+securityTest("Revoking", async (pki, t) => {
+  const [health, web] = [freePort(), freePort()];
+  await using broker = await SecuredBroker.start(pki, [SASL], {
+    "delegation.token.secret.key": PASSWORD,
+    "authorizer.class.name": "StandardAuthorizer",
+    "super.users": "User:ANONYMOUS;User:root",
+    "max.failed.authentication.rate": "1",
+    "health.listen": `127.0.0.1:${health}`,
+    "console.listen": `127.0.0.1:${web}`,
+  });
+  for (const name of ["root", "eve"]) await broker.createUser(name);
+  const call = async (user: string, api: string, fields: object) => {
+    using client = await LooseClient.connect(broker.ports[SASL], user, PASSWORD);
+    return await client.call(api, fields);
+  };
+  const endings = {
+    async "an administrator expires it"(hmac: Uint8Array) {
+      const expire = async (user: string) =>
+        (await call(user, "ExpireDelegationToken", { hmac, expiryTimePeriodMs: -1 })).errorCode;
+      assert.deepEqual([await expire("eve"), await expire("root")], [63, 0]);
+    },
+    async "its user is deleted, also if the name comes back"() {
+      await broker.admin("users delete alice");
+      await broker.createUser("alice");
+    },
+    "its user's password changes": () =>
+      broker.admin(`users set-password alice --password-file ${pki.write("other", "other")}`),
+  };
+  for (const [how, end] of Object.entries(endings)) {
+    await t.step(`a token ends when ${how}`, async () => {
+      const { tokenId, hmac } = await call("alice", "CreateDelegationToken", {});
+      const token = { ...scram(tokenId, Buffer.from(hmac).toString("base64")), isDelegationToken: true };
+      using thief = await loggedIn(broker.connect(SASL), token);
+      await end(hmac);
+      assert.ok(!await getsIn(broker.connect(SASL), token));
+      await thief.closedByBroker();
+      assert.deepEqual((await call("root", "DescribeDelegationToken", { owners: null })).tokens, []);
+    });
+  }
+  await t.step("names do not act on the administrator's terminal", async () => {
+    const groupId = "a\x1b[2J\nb\x9b\u202e";
+    const join = () =>
+      call("root", "JoinGroup", { groupId, sessionTimeoutMs: 60_000, protocolType: "x", protocols: [{}] });
+    await until(async () => (await join()).memberId !== "", "the group");
+    assert.ok((await broker.admin("groups list")).out.includes(String.raw`a\u001b[2J\u000ab\u009b\u202e`));
+    assert.ok((await broker.admin("groups list --json")).out.includes(String.raw`a\u001b[2J\nb\u009b\u202e`));
+  });
+  await t.step("the health port on loopback checks Host", async () => {
+    for (const [host, status] of [["evil.example", 403], ["localhost", 401], ["127.0.0.1:1", 401]]) {
+      using client = await RawClient.connect(health);
+      await client.sendBytes(Buffer.from(`GET /partitions HTTP/1.1\r\nHost: ${host}\r\nConnection: close\r\n\r\n`));
+      assert.match(await new Response(client.connection.readable).text(), new RegExp(`^HTTP/1.1 ${status}`));
+    }
+  });
+  await t.step("guessing is limited on every port", async () => {
+    const headers = { authorization: `Basic ${btoa("root:guess")}`, "content-type": "application/json" };
+    const guess = async (localAddress: string, url: string, method: string) => {
+      using client = Deno.createHttpClient({ localAddress });
+      await (await fetch(url, { client, method, headers })).text();
+    };
+    await Promise.all(
+      Array.from({ length: 50 }, () => [
+        getsIn(broker.connect(SASL), { ...scram("root", "guess"), mechanism: "PLAIN" }),
+        guess("127.0.0.2", `http://127.0.0.1:${health}/metrics`, "GET"),
+        guess("127.0.0.3", `http://127.0.0.1:${web}/api/login`, "POST"),
+      ]).flat(),
+    );
+    for (const host of [1, 2, 3]) await broker.logged(new RegExp(`127.0.0.${host}.*too many failed log-ins`));
+  });
+});
+
+Deno.test("A guesser learns one verdict a second, right or wrong, and other addresses do not wait", async () => {
+  const clock = new SimulatedClock();
+  const failures = new FailedLogins(clock, 1);
+  const told: string[] = [];
+  const attempt = (host: string, isRight: boolean) =>
+    failures.attempt(host, () => isRight ? Promise.resolve("right") : Promise.reject(new LoginFailure("wrong")))
+      .catch(({ message }) => message).then((verdict) => told.push(verdict));
+  const toldWithin = async (ms: number) => {
+    await yieldToEventLoop();
+    clock.advance(ms);
+    await yieldToEventLoop();
+    return told.splice(0);
+  };
+  for (let count = 0; count < 100; count++) attempt("a", count === 12 || count === 99);
+  attempt("b", true);
+  assert.deepEqual((await toldWithin(0)).sort(), ["right", ...new Array(11).fill("wrong")]);
+  assert.deepEqual(await toldWithin(1000), ["wrong"]);
+  assert.deepEqual((await toldWithin(1000)).sort(), ["right", "wrong"]);
+  assert.deepEqual((await toldWithin(3000)).filter((one) => !one.startsWith("too many")), ["wrong", "wrong", "wrong"]);
+});

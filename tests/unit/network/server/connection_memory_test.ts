@@ -1,0 +1,48 @@
+/** Connections and the memory budget. */
+
+import assert from "node:assert/strict";
+import { until } from "../../../support/processes/broker_process.ts";
+import { fetched, fetchOf, heartbeat, produceOf, toyBroker } from "./toy_broker.ts";
+import { memoryBudget } from "../../../../lib/base/memory_budget.ts";
+import { CONTENDED_TIMEOUT_MS, FRAME_TIMEOUT_MS } from "../../../../lib/network/server/connection_memory.ts";
+import { produceRequest } from "../../../../lib/protocol/messages/produce.ts";
+import { fetchRequest, fetchResponse } from "../../../../lib/protocol/messages/fetch.ts";
+import { heartbeatRequest, heartbeatResponse } from "../../../../lib/protocol/messages/heartbeat.ts";
+import { requestFrame } from "../../../support/clients/raw_client.ts";
+
+const MIB = 1 << 20;
+const frame = requestFrame(produceRequest, 9, produceOf(0, 200_000), { correlationId: 1 });
+
+Deno.test("An unfinished request has a deadline, which is short if another request waits for its memory", async () => {
+  const memory = memoryBudget(undefined, MIB / 2);
+  await using broker = toyBroker({}, { memory });
+  for (const isContended of [false, true]) {
+    const slow = await broker.connect();
+    await slow.sendBytes(frame.subarray(0, 1000));
+    await until(() => memory.requests.usedBytes > 0, "the reservation");
+    if (isContended) {
+      void (await broker.connect()).sendBytes(frame);
+      await until(() => memory.requests.shortages > 0, "the wait");
+    }
+    assert.equal(broker.handled.length, 0);
+    broker.clock.advance(isContended ? 2 * CONTENDED_TIMEOUT_MS : FRAME_TIMEOUT_MS);
+    await slow.closedByBroker();
+    await until(() => memory.requests.usedBytes === 0, "the release");
+  }
+  assert.equal(broker.handled.length, 1);
+});
+
+Deno.test("Unread responses hold up the further fetches of their client for a while, and not its heartbeats", async () => {
+  const memory = memoryBudget(32 * MIB);
+  await using broker = toyBroker({ fetch: ({ maxBytes }) => fetched(maxBytes) }, { memory });
+  const [deaf, waiting, beating] = [await broker.connect(), await broker.connect(), await broker.connect()];
+  await deaf.send(fetchRequest, 12, fetchOf(48 * MIB));
+  await until(() => memory.responses.usedBytes > 0, "the response");
+  const fetching = waiting.call(fetchRequest, fetchResponse, 12, fetchOf(1));
+  await until(() => memory.responses.shortages > 0, "the wait");
+  await beating.call(heartbeatRequest, heartbeatResponse, 4, heartbeat("1"));
+  assert.equal(broker.handled.length, 2);
+  broker.clock.advance(CONTENDED_TIMEOUT_MS);
+  await fetching;
+  await until(() => memory.responses.usedBytes === 0, "the release");
+});

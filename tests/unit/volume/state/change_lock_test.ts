@@ -1,0 +1,22 @@
+/** Clients take turns at the change lock. */
+
+import assert from "node:assert/strict";
+import { actingFor } from "../../../../lib/base/client.ts";
+import { systemClock } from "../../../../lib/base/clock.ts";
+import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
+import { stateOptions } from "../../../support/brokers/cluster_state.ts";
+
+Deno.test("A flood of changes, such as token renewals, does not hold up an administrator", async () => {
+  const dataFolder = await Deno.makeTempDir();
+  const { lock } = stateOptions({ disk: realDisk, clock: systemClock, dataFolder });
+  for (const keyOf of [() => "tokens", (at: number) => `topic ${at}`]) {
+    let done = 0;
+    const change = (client: string, key: string) =>
+      actingFor(client, () => lock.run(key, () => Promise.resolve(done++)));
+    const flood = Array.from({ length: 200 }, (_, at) => change("User:nobody", keyOf(at)));
+    assert.ok(await change("User:admin", "tokens") <= 1);
+    await Promise.all(flood);
+  }
+  await lock.stop();
+  await Deno.remove(dataFolder, { recursive: true });
+});
