@@ -25,6 +25,7 @@ COPY --from=build --chown=65532:65532 /build/data /data
 COPY --from=build --chown=65532:65532 /build/data /var/lib/kafka/data
 COPY --from=build --chown=65532:65532 /build/data /tmp/kraft-combined-logs
 COPY --from=build --chown=65532:65532 /build/data /tmp/kafka-logs
+COPY --from=build --chown=65532:65532 /build/data /bitnami/kafka
 USER 65532:65532
 VOLUME /data
 # Kafka, and where --health-listen belongs.

@@ -27,13 +27,15 @@ import { ownNames } from "./setting_names.ts";
 import { gatherSettings, reportKafkaSettings, withSettingOptions } from "./start_options.ts";
 import { adviceIfFull } from "../lib/volume/isolation/ballast.ts";
 import { dataFoldersOf } from "../lib/config/data_folder_settings.ts";
+import { refuseIfSecured } from "./secure/settings.ts";
 
 /** Creates the command. It calls `endWith` if the broker does not stop cleanly. */
 export function brokerCommand(context: CommandContext, endWith: EndWith) {
   const command = new Command("broker")
     .description("Serve Kafka clients. A single broker is a complete system.")
-    .usage("[--data DIR] [--listen [NAME=]HOST:PORT]... [--set NAME=VALUE]...");
+    .usage("[--secure] [--data DIR] [--listen [NAME=]HOST:PORT]... [--set NAME=VALUE]...");
   return withSettingOptions(command, ownNames)
+    .option("--secure", "TLS, log-ins and ACLs, with an administrator and a client file (environment: KAAS_SECURE)")
     .addHelpText(
       "after",
       `
@@ -42,7 +44,8 @@ log.retention.ms is KAAS_LOG_RETENTION_MS, or else KAFKA_LOG_RETENTION_MS. A fil
 SIGTERM or SIGINT stops the broker cleanly; another signal, a second or more later, exits immediately.`,
     )
     .action(async (flags: Record<string, unknown>) => {
-      const settings = await gatherSettings(flags, context);
+      const secure = flags.secure === true || !/^(false|0|)$/i.test(context.environment.KAAS_SECURE ?? "");
+      const settings = await gatherSettings({ ...flags, secure }, context);
       if (isControllerOnly(settings.config)) return await runController(settings, null, context);
       const clean = await serve(settings, context);
       if (!clean) endWith(exitCode.failure);
@@ -61,7 +64,10 @@ async function serve(settings: StartSettings, context: CommandContext): Promise<
   let broker: RunningBroker;
   try {
     const { healthAddress } = settings;
-    const config = withWorkerCount(settings.config, navigator.hardwareConcurrency);
+    const config = withWorkerCount(
+      await unlessStopped(secured(settings, context), stopSignal),
+      navigator.hardwareConcurrency,
+    );
     const setup = { module: Deno.mainModule, log, environment: context.environment };
     const workers = config.workers > 1 ? await loadWorkers(config, setup) : undefined;
     const otlp = otlpSettingsOf(context.environment, logger);
@@ -77,7 +83,12 @@ async function serve(settings: StartSettings, context: CommandContext): Promise<
   const webConsole = startConsole(broker, settings, logger);
   sayStarted(broker, settings, logger, webConsole?.url);
   if (terminal.outIsTerminal && settings.logFormat !== "json") {
-    const served = { ...broker, dataFolder: settings.dataFolder, consoleUrl: webConsole?.url ?? null };
+    const served = {
+      ...broker,
+      dataFolder: settings.dataFolder,
+      consoleUrl: webConsole?.url ?? null,
+      clientFile: settings.clientFile,
+    };
     terminal.out(`\n${greeting(served, context.environment)}\n`);
   }
   const superseded = broker.superseded.then((reason) => ({ reason }));
@@ -96,6 +107,18 @@ async function serve(settings: StartSettings, context: CommandContext): Promise<
   }
   logger.info("stopped");
   return true;
+}
+
+/** Returns the settings, completed by the set-up of `--secure`. @throws {Error} */
+async function secured(
+  { config, dataFolder, clientFile }: StartSettings,
+  context: CommandContext,
+): Promise<BrokerConfig> {
+  if (clientFile !== undefined) {
+    return await (await import("./secure/setup.ts")).setUpSecurity(context, config, dataFolder);
+  }
+  await refuseIfSecured(config, dataFolder);
+  return config;
 }
 
 async function loadWorkers(config: BrokerConfig, setup: WorkerSetup) {
@@ -119,6 +142,7 @@ function sayStarted(
       .join(","),
     ...openListenersWarning(broker, settings),
     data: settings.dataFolder,
+    ...settings.clientFile && { clientFile: settings.clientFile },
     ...(broker.healthPort === null ? {} : { health: broker.healthPort }),
     ...consoleUrl && { console: consoleUrl },
     topics: broker.topicCount,

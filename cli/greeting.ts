@@ -8,6 +8,8 @@ export interface Served {
   readonly topicCount: number;
   readonly dataFolder: string;
   readonly consoleUrl: string | null;
+  /** The administrator's file, with `--secure`. */
+  readonly clientFile?: string | undefined;
 }
 
 /** Returns three lines. */
@@ -18,7 +20,10 @@ export function greeting(served: Served, environment: Readonly<Record<string, st
   const kaas = Deno.mainModule.endsWith(".ts") ? "deno task" : environment.npm_command ? "npx kaas" : "kaas";
   const target = addresses[0] === "localhost:9092" ? "demo" : `demo --bootstrap ${addresses[0]}`;
   const data = `${counted(served.topicCount, "topic")} in ${served.dataFolder}`;
+  const next = served.clientFile === undefined
+    ? `echo hello | ${kaas} produce ${target}; ${kaas} consume ${target}`
+    : `${kaas} admin users create alice --produce demo --consume demo --client-file alice.properties --command-config ${served.clientFile}`;
   return `kaas ${version} serves Kafka clients on ${addresses.join(", ")}, with ${data}. Ctrl-C stops it.\n` +
     `Console:  ${served.consoleUrl ?? "off"}\n` +
-    `Try:      echo hello | ${kaas} produce ${target}; ${kaas} consume ${target}\n`;
+    `Try:      ${next}\n`;
 }

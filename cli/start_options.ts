@@ -4,12 +4,13 @@ import { type Command, Option } from "@commander-js/extra-typings";
 import { UsageError } from "../lib/base/command_errors.ts";
 import { errorText, type Logger } from "../lib/base/observability/logger.ts";
 import { isProperties } from "../lib/config/properties.ts";
-import { resolveSettings, type StartSettings } from "./broker_settings.ts";
+import { providedValues, resolveSettings, type StartSettings } from "./broker_settings.ts";
 import type { CommandContext } from "./command_context.ts";
 import type { GivenSettings } from "./config_file.ts";
 import { imageSecrets } from "./kafka/image_secrets.ts";
 import { propertiesSettings } from "./kafka/kafka_settings.ts";
 import { environmentName, type OwnName, ownNames } from "./setting_names.ts";
+import { BITNAMI_FOLDERS, bitnamiSettings } from "./kafka/bitnami.ts";
 
 /** Adds a flag for each of these short names, plus `--set` and `--config`. */
 export function withSettingOptions<C extends Command>(command: C, names: readonly OwnName[]): C {
@@ -47,14 +48,16 @@ export async function gatherSettings(
   const path = (flags.config as string | undefined) ?? (context.environment.KAAS_CONFIG || undefined);
   const isContainer = flags.container === true;
   const mounted = isContainer && path === undefined ? await readMounted(context) : null;
-  const settings = resolveSettings({
+  const sources = {
     isContainer,
-    secrets: isContainer ? await imageSecrets(context) : [],
+    isSecure: flags.secure === true,
+    secrets: [...await imageSecrets(context), ...await bitnamiSettings(context, isContainer)],
     flags: Object.fromEntries(ownNames.map(({ name }) => [name, flags[camelCase(name)] as string[] | undefined])),
     set: (flags.set as string[] | undefined) ?? [],
     environment: context.environment,
     file: path === undefined ? mounted : await readConfig(path, flags.config !== undefined, context),
-  });
+  };
+  const settings = resolveSettings({ ...sources, provided: await providedValues(sources, context) });
   if ("problems" in settings) throw new UsageError(settings.problems);
   return settings;
 }
@@ -69,16 +72,18 @@ export function reportKafkaSettings({ ignored, kafkaVariables }: StartSettings, 
   };
 }
 
-/** Where Kafka's image looks for a configuration file. */
-const MOUNTED_FILE = "/mnt/shared/config/server.properties";
+/** Where the images of Apache and Bitnami look for a configuration file. */
+const MOUNTED_FILES = ["/mnt/shared", ...BITNAMI_FOLDERS].map((folder) => `${folder}/config/server.properties`);
 
 async function readMounted(context: CommandContext): Promise<GivenSettings | null> {
-  try {
-    return propertiesSettings(MOUNTED_FILE, await context.readTextFile(MOUNTED_FILE));
-  } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return null;
-    throw new UsageError([`cannot read ${MOUNTED_FILE}: ${errorText(error)}`]);
+  for (const path of MOUNTED_FILES) {
+    try {
+      return propertiesSettings(path, await context.readTextFile(path));
+    } catch (error) {
+      if (!(error instanceof Deno.errors.NotFound)) throw new UsageError([`cannot read ${path}: ${errorText(error)}`]);
+    }
   }
+  return null;
 }
 
 function camelCase(name: string): string {

@@ -4,12 +4,13 @@ import { type Command, InvalidArgumentError } from "@commander-js/extra-typings"
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 import { KafkaError } from "../../lib/base/errors.ts";
 import { exactJson, type Int64 } from "../../lib/base/int64.ts";
-import type { HostAndPort } from "../../lib/base/ip_address.ts";
+import { formatAddress, type HostAndPort } from "../../lib/base/ip_address.ts";
 import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import type { CommandContext } from "../command_context.ts";
 import { type Column, textTable } from "../text_table.ts";
 import type { KubeSelection } from "./kube_bootstrap.ts";
-import { addLoginOptions, connectorOf, type LoginOptions } from "./login.ts";
+import { addLoginOptions, clientFileOf, loginOf, type LoginOptions } from "./login.ts";
+import type { ClientSettings } from "../../lib/admin/operations/security.ts";
 
 /** Options of every command that connects to brokers. */
 export interface ConnectedOptions extends KubeSelection, LoginOptions {
@@ -40,19 +41,20 @@ export function connected<Args extends unknown[], Opts extends Record<string, un
   return result;
 }
 
-/** Runs `run` with a client of the cluster that the options name. */
+/** Runs `run` with a client of the cluster that the options name, and with the settings of that client. */
 export async function withCluster<T>(
   context: CommandContext,
   options: ConnectedOptions,
-  run: (client: ClusterClient) => Promise<T>,
+  run: (client: ClusterClient, settings: ClientSettings) => Promise<T>,
 ): Promise<T> {
   const timeoutMs = (options.timeout ?? DEFAULT_TIMEOUT_S) * 1000;
-  const bootstrap = await bootstrapOf(context, options, timeoutMs);
-  const connect = await connectorOf(context, options);
+  const file = await clientFileOf(context, options);
+  const bootstrap = await bootstrapOf(context, options, timeoutMs, file["bootstrap.servers"]?.replace(/\w+:\/\//g, ""));
+  const { settings, connect } = await loginOf(context, options, file);
   await context.giveUp("env", "write", "sys");
   const client = new ClusterClient({ bootstrap, timeoutMs, connect });
   try {
-    return await run(client);
+    return await run(client, { ...settings, "bootstrap.servers": bootstrap.map(formatAddress).join() });
   } catch (error) {
     throw error instanceof KafkaError ? new CommandFailure(error.message) : error;
   } finally {
@@ -69,6 +71,7 @@ async function bootstrapOf(
   context: CommandContext,
   options: ConnectedOptions,
   timeoutMs: number,
+  inFile: string | undefined,
 ): Promise<readonly HostAndPort[]> {
   const { bootstrap } = options;
   if (asksKubernetes(options)) {
@@ -81,7 +84,7 @@ async function bootstrapOf(
   }
   const { KAAS_BOOTSTRAP } = context.environment;
   const source = bootstrap === undefined && KAAS_BOOTSTRAP ? "KAAS_BOOTSTRAP" : "--bootstrap";
-  const given = bootstrap ?? (KAAS_BOOTSTRAP || DEFAULT_BOOTSTRAP);
+  const given = bootstrap ?? (KAAS_BOOTSTRAP || inFile || DEFAULT_BOOTSTRAP);
   return given.split(",").map((text) => hostAndPort(text.trim(), source));
 }
 

@@ -9,6 +9,7 @@ import { parseProperties } from "../../lib/config/properties.ts";
 import type { Connect } from "../../lib/network/client/connection.ts";
 import type { CommandContext } from "../command_context.ts";
 import { processTerminal } from "../terminal.ts";
+import { ConfigProviders } from "../../lib/config/config_providers.ts";
 
 /** Flag, description and environment variable of each option. */
 const loginFlags = {
@@ -37,28 +38,53 @@ export function addLoginOptions(command: { addOption(option: Option): unknown })
 }
 
 /** Reads what the options name, and asks for a password that is missing. @throws {UsageError} */
-export async function connectorOf(context: CommandContext, options: LoginOptions): Promise<Connect | undefined> {
+export async function loginOf(
+  context: CommandContext,
+  options: LoginOptions,
+  file: ClientSettings,
+): Promise<{ settings: ClientSettings; connect?: Connect }> {
   try {
-    const settings = await settingsOf(context, options);
-    if (settings["security.protocol"] === "PLAINTEXT") return undefined;
+    const settings = await settingsOf(context, options, file);
+    if (settings["security.protocol"] === "PLAINTEXT") return { settings };
     const { secureConnector } = await import("../../lib/admin/operations/security.ts");
-    return await secureConnector(settings);
+    return { settings, connect: await secureConnector(settings) };
   } catch (error) {
     throw new UsageError([`cannot log in: ${errorText(error, { forPeople: true })}`]);
   }
 }
 
-async function settingsOf({ environment }: CommandContext, options: LoginOptions): Promise<ClientSettings> {
+/** Reads the `client.properties` that the options name, and fills in its placeholders. @throws {UsageError} */
+export async function clientFileOf({ environment }: CommandContext, options: LoginOptions): Promise<ClientSettings> {
+  const path = options.commandConfig?.toString() ?? environment.KAAS_CLIENT_CONFIG;
+  const settings: ClientSettings = {};
+  try {
+    const all = parseProperties(path ? await Deno.readTextFile(path) : "");
+    const providers = new ConfigProviders((name) => all.get(name)?.value, {
+      environment,
+      readTextFile: Deno.readTextFile,
+    });
+    for (const [name, { value }] of all) {
+      settings[name] = await providers.fill(value, /password|secret|jaas/.test(name));
+    }
+  } catch (error) {
+    throw new UsageError([`cannot use ${path}: ${errorText(error, { forPeople: true })}`]);
+  }
+  return settings;
+}
+
+async function settingsOf(
+  { environment }: CommandContext,
+  options: LoginOptions,
+  file: ClientSettings,
+): Promise<ClientSettings> {
   const given = (name: keyof LoginOptions) =>
     (options[name] ?? environment[`KAAS_CLIENT_${loginFlags[name][2]}`])?.toString() || undefined;
-  const [file, user, passwordFile, tokenFile] = [
-    given("commandConfig"),
+  const [user, passwordFile, tokenFile] = [
     given("username"),
     given("loginPasswordFile"),
     given("tokenFile"),
   ];
-  const settings: ClientSettings = {};
-  for (const [name, { value }] of parseProperties(file ? await Deno.readTextFile(file) : "")) settings[name] = value;
+  const settings = { ...file };
   const overrides = {
     "sasl.mechanism": given("saslMechanism") ?? (tokenFile && !options.username ? "OAUTHBEARER" : undefined),
     "sasl.username": user,

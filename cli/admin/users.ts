@@ -2,7 +2,7 @@
 
 import { Command } from "@commander-js/extra-typings";
 import type { CommandContext } from "../command_context.ts";
-import { connected } from "./connected.ts";
+import { collect, connected } from "./connected.ts";
 
 export function usersCommand(context: CommandContext) {
   const actions = () => import("./actions/users_actions.ts");
@@ -17,7 +17,17 @@ export function usersCommand(context: CommandContext) {
   return new Command("users")
     .description("Manage the users that log in with SCRAM or PLAIN.")
     .addCommand(command("list", "List users.").action(async (options) => (await actions()).list(context, options)))
-    .addCommand(withPassword("create", "Create a user."))
+    .addCommand(
+      withPassword("create", "Create a user, optionally with rights and a client file.")
+        .option("--produce <TOPIC>", "may write to this topic, which is created if missing (repeatable)", collect)
+        .option("--consume <TOPIC>", "may read this topic, which is created if missing (repeatable)", collect)
+        .option(
+          "--group <GROUP>",
+          "may use this group, or * (repeatable; default for --consume: NAME and NAME.*)",
+          collect,
+        )
+        .option("--client-file <FILE>", "write the user's client.properties; the password is random by default"),
+    )
     .addCommand(
       withPassword("set-password", "Change a user's password, and end the user's connections and delegation tokens."),
     )

@@ -18,6 +18,15 @@ export async function withVolumeState<T>(
 ): Promise<T> {
   await context.giveUp("env", "net");
   await checkFormat(dataFolder);
+  return await withState(context, dataFolder, run);
+}
+
+/** Like {@link withVolumeState}, for a process that goes on afterwards. @throws {CommandFailure} */
+export async function withState<T>(
+  context: CommandContext,
+  dataFolder: string,
+  run: (state: StateOptions) => Promise<T>,
+): Promise<T> {
   const [disk, clock, random] = [realDisk, systemClock, systemRandom];
   const logger = createLogger({ level: "warn", format: "text", clock, write: context.terminal.err });
   const expiryMs = BrokerConfig.of().get("broker.session.timeout.ms");

@@ -1,4 +1,4 @@
-/** The variables with which Kafka's image is told about key stores, their passwords, and a JAAS file. */
+/** The variables with which the images of Apache and Confluent are told about key stores, their passwords, and a JAAS file. */
 
 import type { CommandContext } from "../command_context.ts";
 import type { GivenSetting } from "../config_file.ts";
@@ -24,15 +24,18 @@ export async function imageSecrets(
 }
 
 /** Returns the settings for a JAAS file. A section LISTENER.KafkaServer replaces KafkaServer for that listener. */
-function* jaasSettings(text: string): Iterable<[name: string, entry: string | undefined]> {
+function* jaasSettings(text: string): Iterable<[name: string, entry: string]> {
   const tokens = (text.match(/"(?:\\.|[^"\\])*"|\/\/[^\n]*|\/\*.*?\*\/|[^\s{};="/]+|\S/gs) ?? [])
     .filter((token) => !/^\/[/*]/.test(token));
   for (const [at, token] of tokens.entries()) {
     const [name, listener] = /^(?:(.+)\.)?KafkaServer$/.exec(token) ?? [];
     if (name === undefined || tokens[at + 1] !== "{") continue;
-    const entry = plainModuleOf(tokens.slice(at, tokens.indexOf("}", at)));
+    const section = tokens.slice(at, tokens.indexOf("}", at));
+    // Another vendor's module decides in its own way who gets in.
+    if (listener === undefined && !section.some((one) => /\.(Plain|Scram|OAuthBearer)LoginModule$/.test(one))) continue;
+    const entry = plainModuleOf(section) ?? NO_USERS;
     if (listener === undefined) yield ["sasl.jaas.config", entry];
-    else yield [`listener.name.${listener}.plain.sasl.jaas.config`, entry ?? NO_USERS];
+    else yield [`listener.name.${listener}.plain.sasl.jaas.config`, entry];
   }
 }
 

@@ -2,6 +2,9 @@
 
 import type { GivenSetting } from "../config_file.ts";
 import type { Target } from "../setting_names.ts";
+import { isForBitnami } from "./bitnami.ts";
+import { listenerSecurities, ListenerSecurity } from "../../lib/config/listener_security.ts";
+import { BrokerConfig } from "../../lib/config/broker_config.ts";
 
 /** What the sources have said. */
 export interface GivenValues {
@@ -12,6 +15,26 @@ export interface GivenValues {
   readonly isContainer: boolean;
 }
 
+/** Settings that Kafka has replaced by others. */
+const renamed: Readonly<Record<string, readonly Target[]>> = {
+  "log.message.timestamp.difference.max.ms": [
+    "log.message.timestamp.before.max.ms",
+    "log.message.timestamp.after.max.ms",
+  ],
+};
+
+/** Returns the listeners that the sources name so far. */
+export function givenListeners(given: GivenValues["given"]): ListenerSecurity[] {
+  const text = (name: Target) => given.get(name)?.texts.join();
+  return listenerSecurities(
+    BrokerConfig.of().with({
+      "listeners": text("listeners") ?? text("advertised.listeners"),
+      "listener.security.protocol.map": text("listener.security.protocol.map"),
+      "controller.listener.names": text("controller.listener.names"),
+    }),
+  );
+}
+
 /** Returns the defaults, and the foreign settings that went into them. */
 export function impliedSettings(
   { given, foreign, environment, isContainer }: GivenValues,
@@ -20,7 +43,7 @@ export function impliedSettings(
   const used: GivenSetting[] = [];
   const imply = (name: Target, value: string, where = used.at(-1)?.where ?? "--container") =>
     settings.push({ name, values: [value], where });
-  /** Reads one of the settings that preceded `listeners`, until Kafka 2.8. */
+  /** Reads a foreign setting, such as those that preceded `listeners` until Kafka 2.8. */
   const old = (name: string) => {
     const form = name.endsWith("port") ? /^\d+$/ : /./;
     const setting = foreign.find((one) => one.name === name && form.test(one.values[0]));
@@ -31,6 +54,19 @@ export function impliedSettings(
   if (isContainer) imply("log.dirs", "/data");
   if (isContainer && environment.CLUSTER_ID) imply("cluster.id", environment.CLUSTER_ID, "CLUSTER_ID");
 
+  for (const [name, successors] of Object.entries(renamed)) {
+    const setting = foreign.find((one) => one.name === name);
+    if (setting !== undefined) used.push(setting);
+    for (const successor of setting ? successors : []) imply(successor, setting!.values[0]);
+  }
+  if (isForBitnami(environment)) {
+    // That image asks for certificates by default. A SASL_SSL listener does so only if the variable is set.
+    const asked = old("tls.client.auth");
+    for (const { name, hasTls, hasSasl } of givenListeners(given)) {
+      if (!hasTls || (asked === undefined && (hasSasl || given.has("ssl.client.auth")))) continue;
+      imply(`listener.name.${name}.ssl.client.auth`, asked ?? "required", "KAFKA_TLS_CLIENT_AUTH");
+    }
+  }
   const listeners = given.get("listeners")?.texts.join();
   const advertised = given.get("advertised.listeners");
   if (listeners === undefined && advertised?.where.startsWith("KAFKA_")) {

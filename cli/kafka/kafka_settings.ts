@@ -1,14 +1,16 @@
 /**
- * Settings that were written for Apache Kafka: `server.properties`, and the `KAFKA_*` variables of its image.
+ * Settings that were written for Apache Kafka: `server.properties`, and the `KAFKA_*` variables of its images.
  *
  * Kafka starts in spite of names that it does not know, and real configurations are full of them. So kaas reports such
  * a name and starts too, unless the cluster would be less protected without the setting.
  */
 
 import { parseProperties } from "../../lib/config/properties.ts";
-import { isBrokerSettingName } from "../../lib/config/settings.ts";
+import { brokerSettings, editDistance, isBrokerSettingName } from "../../lib/config/settings.ts";
 import type { GivenSetting, GivenSettings } from "../config_file.ts";
 import { explainUnknown, meaningOf } from "../setting_names.ts";
+import { isProviderSetting } from "../../lib/config/config_providers.ts";
+import { ListenerSecurity } from "../../lib/config/listener_security.ts";
 
 /** Parses a properties file. `path` is used only in messages. */
 export function propertiesSettings(path: string, text: string): GivenSettings {
@@ -27,7 +29,12 @@ export function kafkaVariables(environment: Readonly<Record<string, string>>): G
   const all: GivenSetting[] = [];
   for (const [variable, value] of Object.entries(environment).sort()) {
     if (!variable.startsWith("KAFKA_") || serviceLink.test(`${variable}=${value}`)) continue;
-    const name = variable.slice("KAFKA_".length).toLowerCase().replace(/_{1,3}/g, ({ length }) => "._-"[length - 1]);
+    // Bitnami's image has its own prefix, which wins.
+    if (environment[variable.replace("KAFKA_", "KAFKA_CFG_")]) continue;
+    const name = variable.replace(/^KAFKA_(CFG_)?/, "").toLowerCase().replace(
+      /_{1,3}/g,
+      ({ length }) => "._-"[length - 1],
+    );
     if (value === "") continue;
     all.push({ name, values: [value.trim()], where: variable });
   }
@@ -36,7 +43,14 @@ export function kafkaVariables(environment: Readonly<Record<string, string>>): G
 }
 
 function split(all: readonly GivenSetting[], isKnown: (name: string) => boolean): GivenSettings {
-  const { settings = [], foreign = [] } = Object.groupBy(all, ({ name }) => isKnown(name) ? "settings" : "foreign");
+  const current = all.map((one) => ({
+    ...one,
+    name: one.name.replace(/^(delegation\.token)\.master\.key$/, "$1.secret.key"),
+  }));
+  const { settings = [], foreign = [] } = Object.groupBy(
+    current,
+    ({ name }) => isKnown(name) || isProviderSetting(name) ? "settings" : "foreign",
+  );
   return { settings, foreign, problems: [] };
 }
 
@@ -55,17 +69,17 @@ const harmless: Reasons = [
 ];
 
 /** Values that name Kafka's default implementation, which kaas follows. */
-const standard = /^(PKIX|org\.apache\.kafka\.[\w.]+\.Default\w+)$/;
+const standard = /^(PKIX|SunX509|SunJSSE|org\.apache\.kafka\.[\w.]+\.Default\w+)$/;
 
 /** Explanations for the settings that Kafka has removed, and for variables that are not settings. */
 const reasons: Reasons = [
   ...harmless,
-  [/^cfg\./, "only Bitnami's image has such names; remove CFG_"],
+  [/^(inter\.broker|controller)\.(user|password)(\.file)?$/, "brokers log in with a secret on the volume"],
+  [/^client\.listener\.name$/, "all listeners serve clients"],
   [/^(advertised\.)?(port|host\.name)$/, "listeners and advertised.listeners replace it"],
   [/^zookeeper\./, "kaas needs no ZooKeeper; brokers form a cluster by sharing a data folder"],
   [/^inter\.broker\.protocol\.version$/, "brokers need no common protocol version"],
   [/^log\.message\.(format\.version|downconversion\.enable)$/, "records are stored in format 2, for all clients"],
-  [/^log\.message\.timestamp\.difference\./, "set log.message.timestamp.before.max.ms and .after.max.ms instead"],
   [/^(broker\.id\.generation\.enable|reserved\.broker\.max\.id)$/, "a broker without node.id chooses its own id"],
   [/^controlled\.shutdown\.(max\.retries|retry\.backoff\.ms)$/, "a stopping broker hands over for up to a minute"],
   [/^leader\.imbalance\.per\.broker\./, "the controller keeps the leaders balanced"],
@@ -73,7 +87,10 @@ const reasons: Reasons = [
   [/^quota\.(producer|consumer)\.default$/, "set default quotas with kafka-configs instead"],
   [/^control\.plane\./, "the controller reaches the brokers through the data folder"],
   [/^password\.encoder\./, "it encrypts what Kafka stores in ZooKeeper"],
-  [/^opts$/, "kaas does not run on a JVM; only the image reads a JAAS file, for its PLAIN users"],
+  [
+    /^opts$/,
+    "kaas does not run on a JVM; a JAAS file must be readable, and have a KafkaServer section for PLAIN, SCRAM or OAUTHBEARER",
+  ],
   [/(^|\.)(opts|jmx|log4j)(\.|$)/, "kaas does not run on a JVM"],
 ];
 
@@ -82,11 +99,28 @@ export function explainForeign(name: string): string {
   return reasons.find(([names]) => names.test(name))?.[1] ?? explainUnknown(name);
 }
 
-const accessControl = /^(authorizer\.|principal\.builder\.|config\.providers$)/;
+/** These protect a cluster whatever its listeners are: rights, limits on clients, and other vendors' security. */
+const alwaysProtective =
+  /^(authorizer\.|principal\.builder\.|config\.providers\.|quota\.\w+\.default$|listener\.name\..+\.max\.connection|ldap\.|client\.(users|passwords)|confluent\.(authorizer|security|schema\.validation)\.)/;
+/** The settings of kaas whose loss by a typing error would open the cluster, or lose records. */
+const guarded = Object.keys(brokerSettings).filter((name) =>
+  /^(authorizer\.|ssl\.client\.auth|sasl\.enabled|listener|log\.(dirs|retention\.\w+|cleanup\.policy)$|offsets\.retention\.minutes|(delete\.topic|auto\.create\.topics)\.enable)/
+    .test(name)
+);
+const MAX_TYPING_ERRORS = 2;
 const listenerSecurity = /^(listener\.name\..+\.)?(ssl|sasl|security|principal|delegation|connections\.max\.reauth)\./;
 
-/** Returns whether a setting may protect the cluster. `isSecured` says whether some listener uses TLS or SASL. */
-export function isProtective({ name, values }: GivenSetting, isSecured: boolean): boolean {
-  if (values[0] === "" || standard.test(values[0]) || harmless.some(([names]) => names.test(name))) return false;
-  return accessControl.test(name) || (isSecured && listenerSecurity.test(name));
+/** Returns whether a setting that kaas does not know may protect access to a cluster with these listeners, or its data. */
+export function isProtective({ name, values: [value] }: GivenSetting, listeners: readonly ListenerSecurity[]): boolean {
+  if (value === "" || standard.test(value) || harmless.some(([names]) => names.test(name))) return false;
+  if (name === "opts") return value.includes("java.security.auth.login.config") && listeners.some(lacksJaas);
+  // Brokers have no such settings of topics, and their own defaults would delete the records.
+  if (/^(log\.)?retention\.\w+$|^cleanup\.policy$/.test(name) || alwaysProtective.test(name)) return true;
+  return guarded.some((known) => editDistance(name, known) <= MAX_TYPING_ERRORS) ||
+    (listenerSecurity.test(name) && listeners.some(({ protocol }) => protocol !== "PLAINTEXT"));
+}
+
+/** A JAAS file may also be meant only for ZooKeeper. */
+function lacksJaas(listener: ListenerSecurity): boolean {
+  return listener.mechanisms.some((mechanism) => !listener.get("sasl.jaas.config", mechanism));
 }

@@ -3,7 +3,7 @@
 import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { errorText } from "../../lib/base/observability/logger.ts";
 import { DiskError } from "../../lib/volume/disk/disk.ts";
-import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import { keepOwnerOf, realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { requireKnownFormat, UnknownFormatError } from "../../lib/volume/state/format_version.ts";
 import type { CommandContext } from "../command_context.ts";
 
@@ -17,10 +17,11 @@ export async function dataFolderOf(
   return folder;
 }
 
-/** Refuses a data folder of an unknown format. @throws {CommandFailure} */
+/** Refuses a data folder of an unknown format. What the command writes later keeps the owner. @throws {CommandFailure} */
 export async function checkFormat(dataFolder: string): Promise<void> {
   try {
     await requireKnownFormat(realDisk, dataFolder);
+    await keepOwnerOf(dataFolder);
   } catch (error) {
     if (!(error instanceof UnknownFormatError || error instanceof DiskError)) throw error;
     throw new CommandFailure(errorText(error, { forPeople: true }));

@@ -81,7 +81,11 @@ const listenerSettings = named({
     type: "class" as const,
   },
   "sasl.server.max.receive.size": int(524288, atLeast(1), "Maximum size of a request before the client has logged in."),
-  "ssl.cipher.suites": list([], null, "If not empty, a connection that negotiates another cipher suite is closed."),
+  "ssl.cipher.suites": list(
+    [],
+    null,
+    "If not empty, only the TLS versions of these suites are offered, and a client that prefers another suite is refused.",
+  ),
   "ssl.client.auth": string(
     "none",
     oneOf("none", "requested", "required"),
@@ -91,7 +95,11 @@ const listenerSettings = named({
     null,
     "File of certificate revocation lists, PEM or DER. Reloaded when it changes. Not a Kafka setting.",
   ),
-  "ssl.enabled.protocols": list(["TLSv1.2", "TLSv1.3"], someOf("TLSv1.2", "TLSv1.3"), "Allowed versions of TLS."),
+  "ssl.enabled.protocols": list(
+    ["TLSv1.2", "TLSv1.3"],
+    someOf("TLSv1.2", "TLSv1.3", "TLSv1.1", "TLSv1", "SSLv3", "SSLv2Hello"),
+    "Allowed versions of TLS. As in current Java, those before 1.2 are never used.",
+  ),
   "ssl.key.password": password("Password of an encrypted PEM key, or of the key in a JKS file."),
   "ssl.keystore.certificate.chain": password("The broker's certificate chain as PEM text, instead of a file."),
   "ssl.keystore.key": password("The broker's private key as PEM text, instead of a file."),
@@ -161,6 +169,9 @@ export const authenticationSettings = {
     ),
     "sasl.mechanism.controller.protocol": string("GSSAPI", null, bySecret, accepted),
     "sasl.mechanism.inter.broker.protocol": string("GSSAPI", null, bySecret, accepted),
+    "sasl.users": password(
+      'Additional users for SCRAM and PLAIN, as user_NAME="PASSWORD" options. A stored user of that name wins. Not a Kafka setting.',
+    ),
     "security.inter.broker.protocol": string(
       "PLAINTEXT",
       oneOf("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"),

@@ -127,6 +127,19 @@ export function securityProblems(config: BrokerConfig): string[] {
   if (listeners.length > 0 && interBrokerListener(config) === undefined) {
     problems.push(`inter.broker.listener.name: expected ${listeners.map(({ name }) => name).join(" or ")}`);
   }
+  if (config.get("sasl.users") && !listeners.some(({ hasSasl }) => hasSasl)) {
+    problems.push("sasl.users: no listener asks for a password; check listeners and listener.security.protocol.map");
+  }
+  const secured = listeners.filter(({ hasTls }) => hasTls);
+  const isUndecided = ({ name, hasSasl }: ListenerSecurity) =>
+    hasSasl && !config.scoped.get(scopeOf(name))?.has("ssl.client.auth");
+  if (config.get("ssl.client.auth") === "required" && secured.length > 0 && secured.every(isUndecided)) {
+    problems.push(
+      `ssl.client.auth: no listener would ask for certificates, since SASL_SSL ignores it, as in Kafka; set listener.name.${
+        secured[0].name.toLowerCase()
+      }.ssl.client.auth to required or none`,
+    );
+  }
   for (const [scope, values] of config.scoped) {
     if (config.get("controller.listener.names").some((name) => `${scope}.`.startsWith(scopeOf(name, "")))) continue;
     for (const name of values.keys().filter((name) => !listeners.some((listener) => listener.uses(scope, name)))) {

@@ -5,6 +5,11 @@ import { TLSSocket } from "node:tls";
 /** False on Deno 2.6, whose `node:tls` cannot serve, nor check that an unvalidated server has its private key. */
 export const hasFullTls = "getPeerX509Certificate" in TLSSocket.prototype;
 
+/** How to get a certificate that works everywhere. */
+export const REISSUE_ADVICE = "make a new one with kaas admin certificates create DIR --host HOST, or with " +
+  "openssl req -x509 -newkey rsa:2048 -noenc -CA ca.crt -CAkey ca.key -days 365 -subj /CN=HOST " +
+  "-addext subjectAltName=DNS:HOST -addext basicConstraints=CA:FALSE -keyout new.key -out new.crt";
+
 /** Further certificates of a peer are ignored. */
 const MAX_CHAIN_LENGTH = 8;
 /** Parsing takes time in proportion to the size. Eight certificates with keys of 4,096 bits take 12 KB. */

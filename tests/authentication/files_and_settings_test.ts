@@ -8,7 +8,6 @@ import { listenerSecurities } from "../../lib/config/listener_security.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { listenWithTls } from "../../lib/security/tls/listener_with_tls.ts";
 import { silentLogger } from "../../lib/base/observability/logger.ts";
-import { membersOf, parseDer, toDer, toPem } from "../../lib/security/tls/der.ts";
 import { ListenerTls } from "../../lib/security/tls/listener_tls.ts";
 import { revokedIds } from "../../lib/security/tls/certificates.ts";
 import { certificatesIn, identityIn, storeAsPem } from "../../lib/security/tls/key_stores.ts";
@@ -17,6 +16,7 @@ import { installedFolder } from "../support/clients/toolchain.ts";
 import { until } from "../support/processes/broker_process.ts";
 import { PASSWORD, securityTest } from "../support/security/secured_broker.ts";
 import { run } from "../unit/cli/support.ts";
+import { REISSUE_ADVICE } from "../../lib/network/tls_support.ts";
 
 securityTest("Key stores are read in every format, and bad ones are refused", (pki) => {
   const read = (file: string, password = PASSWORD) =>
@@ -114,20 +114,31 @@ securityTest("kaas admin certificates makes what openssl accepts, and shows prin
   assert.match(await certificates("show", pki.path("own/bob.pem"), "--rules", "RULE:CN=(.*)/$1/U"), /User:BOB +CN=bob/);
 });
 
-securityTest("Brokers are not reached at a version 1 certificate, which anybody could present", async (pki) => {
-  // Later releases of openssl cannot make version 1. Nobody checks this signature.
-  const certificate = parseDer(certificatesIn(pki.read("broker.crt"))[0].der);
-  const fields = membersOf(membersOf(certificate)[0]);
-  fields.shift();
-  fields.pop();
-  const config = BrokerConfig.of({
-    "listeners": "SSL://:1,SASL_SSL://:2",
-    "ssl.keystore.location": pki.write("old.pem", toPem("CERTIFICATE", toDer(certificate)) + pki.read("broker.key")),
-  });
-  const environment = { disk: realDisk, clock: systemClock, logger: silentLogger };
-  const [forBrokers, forClients] = listenerSecurities(config);
-  await assert.rejects(ListenerTls.load(forBrokers, environment), /version 3/);
-  await ListenerTls.load(forClients, environment);
+securityTest("Keys and TLS settings that cannot work are refused at the start, with a way out", async (pki) => {
+  pki.openssl("dsaparam -out parameters 1024");
+  const load = (settings: Record<string, string>) => {
+    const config = BrokerConfig.of({
+      "listeners": "SSL://:1",
+      "ssl.keystore.location": pki.path("broker.pem"),
+      ...settings,
+    });
+    return ListenerTls.load(listenerSecurities(config)[0], {
+      disk: realDisk,
+      clock: systemClock,
+      logger: silentLogger,
+    });
+  };
+  await assert.rejects(load({ "ssl.enabled.protocols": "TLSv1,TLSv1.1" }), /needs TLSv1.2 or TLSv1.3/);
+  await assert.rejects(
+    load({ "ssl.cipher.suites": "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256" }),
+    /needs one of TLS_ECDHE_ECDSA/,
+  );
+  for (const key of ["rsa:1024", "dsa:parameters", "ec -pkeyopt ec_paramgen_curve:secp256k1"]) {
+    pki.issue("broker", { key });
+    await assert.rejects(load({}), /openssl req/, key);
+  }
+  pki.openssl(REISSUE_ADVICE.split("openssl ")[1]);
+  await load({ "ssl.keystore.location": pki.path("new.crt"), "ssl.keystore.key.location": pki.path("new.key") });
 });
 
 securityTest("A TLS handshake waits for a turn whenever the client has sent something", async (pki) => {

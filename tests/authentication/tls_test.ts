@@ -21,8 +21,18 @@ function issueClients(pki: Pki): Record<string, boolean> {
   pki.issue("other", { issuer: "other", subject: "/CN=ca", extensions: AUTHORITY });
   pki.issue("middle", { key: "rsa:2048", extensions: ["basicConstraints=CA:TRUE,pathlen:0"] });
   pki.issue("low", { issuer: "middle", extensions: AUTHORITY });
-  pki.issue("narrow", { extensions: [...AUTHORITY, "nameConstraints=permitted;DNS:example.org"] });
-  const good = { chained: { issuer: "middle" }, sha384: { signing: "-sha384" }, edwards: { key: "ed25519" } };
+  pki.issue("narrow", {
+    extensions: [
+      ...AUTHORITY,
+      "nameConstraints=permitted;DNS:example.org,permitted;IP:10.0.0.0/255.0.0.0,excluded;DNS:bad.example.org",
+    ],
+  });
+  const good = {
+    chained: { issuer: "middle" },
+    sha384: { signing: "-sha384" },
+    edwards: { key: "ed25519" },
+    permitted: { issuer: "narrow", extensions: ["subjectAltName=DNS:a.example.org,IP:10.0.0.1"] },
+  };
   const bad = {
     mallory: { issuer: "other", subject: "/CN=alice" },
     selfSigned: { issuer: "selfSigned", subject: "/CN=alice" },
@@ -34,13 +44,12 @@ function issueClients(pki: Pki): Record<string, boolean> {
     notSigning: { extensions: ["keyUsage=keyEncipherment"] },
     critical: { extensions: ["1.2.3.4=critical,ASN1:NULL"] },
     unmapped: { subject: "/O=nobody" },
-    version1: { extensions: [] },
+    outOfRange: { issuer: "narrow", extensions: ["subjectAltName=DNS:a.example.org,IP:11.0.0.1"] },
+    excluded: { issuer: "narrow", extensions: ["subjectAltName=DNS:a.bad.example.org"] },
   };
   const all = Object.entries({ ...good, ...bad });
   for (const [name, options] of all) pki.issue(name, options);
-  // Later releases of openssl cannot make version 1.
-  const version1 = !pki.openssl("x509 -text -in version1.crt").includes("Version: 1");
-  return { ...Object.fromEntries(all.map(([name]) => [name, name in good])), alice: true, version1 };
+  return { ...Object.fromEntries(all.map(([name]) => [name, name in good])), alice: true };
 }
 
 securityTest("Client certificates", async (pki, t) => {

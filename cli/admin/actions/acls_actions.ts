@@ -148,7 +148,7 @@ function filtersOf(options: AclOptions, common: AclFilter): AclFilter[] {
   );
 }
 
-function aclTable(acls: readonly Acl[]): string {
+export function aclTable(acls: readonly Acl[]): string {
   const rows = acls.map((
     acl,
   ) => [acl.principal, acl.permission, acl.type, acl.patternType, acl.name, acl.operation, acl.host]);

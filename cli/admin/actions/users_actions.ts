@@ -6,10 +6,32 @@ import type { CommandContext } from "../../command_context.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 import { askPassword, readPassword } from "../login.ts";
 import { withVolumeState } from "../volume_state.ts";
+import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
+import { clientProperties, type ClientSettings } from "../../../lib/admin/operations/security.ts";
+import { stopOnFailure } from "../../../lib/base/lifecycle.ts";
+import { aclTable } from "./acls_actions.ts";
+import { type Acl, WILDCARD } from "../../../lib/security/authorization/acl.ts";
+import { topicNameProblem } from "../../../lib/cluster/topics/topic_name.ts";
+import { servedAcls } from "../../../lib/admin/operations/acls.ts";
+import { createTopicsRequest, createTopicsResponse } from "../../../lib/protocol/messages/create_topics.ts";
+import { ErrorCode } from "../../../lib/base/errors.ts";
+import { Refused } from "../../../lib/network/client/refused.ts";
+import { errorText } from "../../../lib/base/observability/logger.ts";
+import { randomText } from "../../../lib/security/sasl/scram.ts";
 
 interface UserOptions extends ConnectedOptions {
   readonly data?: string;
   readonly passwordFile?: string;
+  readonly produce?: string[];
+  readonly consume?: string[];
+  readonly group?: string[];
+  readonly clientFile?: string;
+}
+
+/** The connection of a command without `--data`. */
+interface Session {
+  readonly client: ClusterClient;
+  readonly settings: ClientSettings;
 }
 
 export function list(context: CommandContext, options: UserOptions): Promise<void> {
@@ -31,15 +53,34 @@ export function setPassword(
   isNew: boolean,
 ): Promise<void> {
   if (user === "" || user.startsWith("User:")) throw new UsageError(["NAME: expected a name without User:"]);
-  return withUsers(context, options, async (users) => {
+  const { clientFile } = options;
+  const acls = aclsOf(user, options);
+  if (options.data !== undefined && (acls.length > 0 || clientFile !== undefined)) {
+    throw new UsageError(["--data: --produce, --consume, --group and --client-file need a running broker"]);
+  }
+  const giveUp: CommandContext["giveUp"] = (...rights) =>
+    context.giveUp(...rights.filter((one) => one !== "write" || clientFile === undefined));
+  return withUsers({ ...context, giveUp }, options, async (users, session) => {
     if (users.mechanisms.has(user) === isNew) {
       throw new CommandFailure(
         isNew ? `user ${user} exists; set-password changes the password` : `there is no user ${user}`,
       );
     }
     const password = await newPassword(user, options);
-    await storePassword(users, user, password);
-    say(context, options, { user }, () => `${isNew ? "Created user" : "Changed the password of"} ${user}.\n`);
+    if (clientFile !== undefined) await writeClientFile(clientFile, session!, user, password);
+    // The user comes last, so that the command can be repeated after a failure.
+    await stopOnFailure({ stop: async () => void (clientFile && await Deno.remove(clientFile)) }, async () => {
+      if (acls.length > 0) await grant(session!, acls);
+      await storePassword(users, user, password);
+    });
+    say(
+      context,
+      options,
+      { user, clientFile, ...acls.length > 0 && { acls } },
+      () =>
+        `${isNew ? "Created user" : "Changed the password of"} ${user}.\n` + (acls.length > 0 ? aclTable(acls) : "") +
+        (clientFile === undefined ? "" : `Log in with --command-config ${clientFile}\n`),
+    );
   });
 }
 
@@ -52,8 +93,68 @@ export function remove(context: CommandContext, options: UserOptions, user: stri
   });
 }
 
-async function newPassword(user: string, { passwordFile }: UserOptions): Promise<string> {
+function aclsOf(user: string, { produce = [], consume = [], group }: UserOptions): Acl[] {
+  const allow = (
+    operation: Acl["operation"],
+    type: Acl["type"],
+    name: string,
+    patternType: Acl["patternType"] = "literal",
+  ): Acl => (
+    { principal: `User:${user}`, host: WILDCARD, permission: "Allow", operation, type, name, patternType }
+  );
+  const problems = [...produce, ...consume].flatMap((topic) => topicNameProblem(topic) ?? []);
+  if (user === WILDCARD) problems.push("NAME: * stands for everybody");
+  if (problems.length > 0) throw new UsageError(problems);
+  const ownGroups = consume.length > 0
+    ? [allow("Read", "group", user), allow("Read", "group", `${user}.`, "prefix")]
+    : [];
+  return [
+    ...produce.map((topic) => allow("Write", "topic", topic)),
+    ...consume.map((topic) => allow("Read", "topic", topic)),
+    ...group?.map((name) => allow("Read", "group", name)) ?? ownGroups,
+  ];
+}
+
+/** Creates the ACLs, and those of their topics that are missing. @throws {Refused} */
+async function grant({ client }: Session, acls: readonly Acl[]): Promise<void> {
+  await servedAcls(client).create(acls);
+  const names = new Set(acls.filter(({ type }) => type === "topic").map(({ name }) => name));
+  const { topics } = await client.controller(createTopicsRequest, createTopicsResponse, {
+    topics: Array.from(
+      names,
+      (name) => ({ name, numPartitions: -1, replicationFactor: -1, assignments: [], configs: [] }),
+    ),
+    timeoutMs: client.timeoutMs,
+  });
+  const failed = topics.find(({ errorCode }) =>
+    errorCode !== ErrorCode.NONE && errorCode !== ErrorCode.TOPIC_ALREADY_EXISTS
+  );
+  if (failed !== undefined) throw new Refused(`topic ${failed.name}`, failed.errorCode, failed.errorMessage);
+}
+
+/** Writes a new file with which the user reaches the same listener as this command. @throws {CommandFailure} */
+async function writeClientFile(path: string, { settings }: Session, user: string, password: string): Promise<void> {
+  const protocol = settings["security.protocol"]!;
+  if (!protocol.startsWith("SASL")) {
+    throw new CommandFailure("--client-file: connect to a listener that asks for a password");
+  }
+  const { trustedCertificates } = await import("../../../lib/admin/operations/client_tls.ts");
+  const authorities = (await trustedCertificates(settings)).map(({ pem }) => pem).join("");
+  const text = clientProperties({
+    bootstrap: settings["bootstrap.servers"]!,
+    hasTls: protocol.endsWith("SSL"),
+    authorities,
+    user,
+    password,
+  });
+  await Deno.writeTextFile(path, text, { createNew: true, mode: 0o600 }).catch((error) => {
+    throw new CommandFailure(`cannot create ${path}: ${errorText(error, { forPeople: true })}`);
+  });
+}
+
+async function newPassword(user: string, { passwordFile, clientFile }: UserOptions): Promise<string> {
   if (passwordFile !== undefined) return await readPassword(passwordFile);
+  if (clientFile !== undefined) return randomText();
   const password = await askPassword(`New password of ${user}`, "--password-file");
   if (password !== await askPassword("Again", "--password-file")) throw new CommandFailure("the passwords differ");
   return password;
@@ -62,9 +163,9 @@ async function newPassword(user: string, { passwordFile }: UserOptions): Promise
 function withUsers(
   context: CommandContext,
   options: UserOptions,
-  run: (users: Users) => void | Promise<void>,
+  run: (users: Users, session?: Session) => void | Promise<void>,
 ): Promise<void> {
   return options.data === undefined
-    ? withCluster(context, options, async (client) => run(await servedUsers(client)))
+    ? withCluster(context, options, async (client, settings) => run(await servedUsers(client), { client, settings }))
     : withVolumeState(context, options.data, async (state) => run(await storedUsers(state)));
 }

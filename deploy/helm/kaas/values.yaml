@@ -11,6 +11,14 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
+# TLS, SCRAM log-ins and ACLs, with the administrator CLUSTER-admin. Without it, whoever reaches the brokers may do
+# everything. Implies brokersBy: operator, so choose it at the installation.
+secure: false
+
+# The KafkaUsers whose Secrets the controller may manage, and the Secrets that they take passwords from; "*" for every
+# Secret of the namespace. If null: "*" if one of listeners has authentication by password or certificate, or else none.
+userSecrets: null
+
 # Who makes the brokers: "chart" (a StatefulSet of this release) or "operator" (a KafkaCluster that the controller follows).
 # It cannot be changed by an upgrade.
 brokersBy: chart

@@ -77,7 +77,7 @@ export async function importKafka(options: ImportOptions): Promise<ImportReport>
 }
 
 async function assertEmpty({ disk, dataFolder }: ImportOptions, marker?: string): Promise<void> {
-  if ((await listIfExists(disk, dataFolder)).some(({ name }) => name !== "lost+found" && name !== marker)) {
+  if ((await listIfExists(disk, dataFolder)).some(({ name }) => name !== marker)) {
     throw new ImportError(`${dataFolder} is not empty; an import makes a new data folder`);
   }
 }

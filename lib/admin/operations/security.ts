@@ -16,37 +16,41 @@ const TOKEN_TIMEOUT_MS = 15_000;
 export async function secureConnector(settings: ClientSettings): Promise<Connect> {
   const protocol = (settings["security.protocol"] ?? "PLAINTEXT").toUpperCase();
   if (!/^(SASL_)?(PLAINTEXT|SSL)$/.test(protocol)) throw new Error(`security.protocol ${protocol} is not known`);
-  const tls = protocol.endsWith("SSL") ? await tlsOf(settings) : null;
+  const tls = protocol.endsWith("SSL") ? await (await import("./client_tls.ts")).tlsConnector(settings) : null;
   const credentials = protocol.startsWith("SASL") ? saslOf(settings) : undefined;
-  return async ({ host, port }) => ({
-    socket: await (tls ? Deno.connectTls({ ...tls, hostname: host, port }) : connectTcp({ host, port })),
+  return async (address, signal) => ({
+    socket: await (tls ?? connectTcp)(address, signal),
     hasTls: tls !== null,
     logIn: credentials && (async (exchange) => await authenticate(exchange, await credentials())),
   });
 }
 
-async function tlsOf(settings: ClientSettings) {
-  const { certificatesIn, identityIn, storeAsPem } = await import("../../security/tls/key_stores.ts");
-  const read = async <T>(store: string, inline: string[], parse: (pem: string) => T) => {
-    const own = (...names: string[]) => names.flatMap((name) => settings[`ssl.${store}.${name}`] || []);
-    const paths = own("location", "key.location");
-    try {
-      const files = await Promise.all(paths.map((path) => Deno.readFile(path)));
-      const texts = paths.length > 0
-        ? files.map((file) => storeAsPem(file, own("password")[0] ?? null))
-        : own(...inline);
-      return texts.length > 0 ? parse(texts.join("\n")) : undefined;
-    } catch (cause) {
-      throw new Error(`cannot use the ${[store, ...paths].join(" ")}`, { cause });
-    }
-  };
-  const password = settings["ssl.key.password"] ?? null;
-  const identity = await read("keystore", ["certificate.chain", "key"], (pem) => identityIn(pem, password, Date.now()));
-  return {
-    caCerts: (await read("truststore", ["certificates"], certificatesIn))?.map(({ pem }) => pem),
-    ...identity && { cert: identity.cert, key: identity.key },
-    unsafelyDisableHostnameVerification: settings["ssl.endpoint.identification.algorithm"] === "",
-  };
+/** Returns a `client.properties` for kaas and for Java clients, which needs no other file. */
+export function clientProperties(
+  { bootstrap, hasTls, authorities, user, password }: {
+    bootstrap: string;
+    hasTls: boolean;
+    authorities: string;
+    user: string;
+    password: string | null;
+  },
+): string {
+  const login = `username=${JSON.stringify(user)} password=${JSON.stringify(password)}`;
+  const entries = Object.entries({
+    "bootstrap.servers": bootstrap,
+    "security.protocol": hasTls ? "SASL_SSL" : "SASL_PLAINTEXT",
+    "sasl.mechanism": "SCRAM-SHA-512",
+    "sasl.jaas.config": password && `org.apache.kafka.common.security.scram.ScramLoginModule required ${login};`,
+    "ssl.truststore.type": authorities && "PEM",
+    "ssl.truststore.certificates": authorities.trim(),
+  });
+  // Java reads the file as ISO 8859-1.
+  const escaped = (value: string) =>
+    value.replaceAll("\\", "\\\\").replaceAll("\n", "\\n\\\n  ").replace(
+      /[^\n -~]/g,
+      (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, "0")}`,
+    );
+  return entries.map(([name, value]) => value ? `${name}=${escaped(value)}\n` : "").join("");
 }
 
 /** The result is called for each log-in, since tokens expire. */

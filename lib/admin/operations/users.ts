@@ -36,6 +36,7 @@ export interface Users {
 /** Sets a password for all SCRAM mechanisms. @throws {UsageError | CommandFailure} */
 export async function storePassword(users: Users, user: string, password: string): Promise<void> {
   if (password === "") throw new UsageError(["the password is empty"]);
+  if (/^\$\{.*\}$/.test(password)) throw new UsageError(["the password is a placeholder that was not filled in"]);
   if (saslPrep(password) !== password) {
     throw new UsageError(["the password has characters that only some clients normalize (SASLprep); choose another"]);
   }

@@ -7,6 +7,7 @@
  */
 
 import { finishesWithin, sleep, systemClock } from "../clock.ts";
+import { stopOnFailure } from "../lifecycle.ts";
 
 /** The pause after a failure to accept, for example for lack of descriptors. */
 const RETRY_MS = 100;
@@ -19,7 +20,12 @@ export interface HttpOptions {
   readonly port: number;
   readonly maxConnections: number;
   /** The current key pair. Without it, the server speaks plain HTTP. */
-  readonly tls?: { readonly identity: Deno.TlsCertifiedKeyPem; onRenewal(listener: () => void): void } | undefined;
+  readonly tls?: {
+    readonly identity: Deno.TlsCertifiedKeyPem;
+    /** If set, takes the place of the runtime's TLS. Returns the plain side of a socket. */
+    readonly decrypt?: ((socket: Deno.Conn) => Promise<Deno.Conn>) | undefined;
+    onRenewal(listener: () => void): void;
+  } | undefined;
   answer(request: Request, clientHost: string): Promise<Response>;
   /** Returns the response to a request whose `answer` has failed. */
   onError(error: unknown): Response;
@@ -76,7 +82,7 @@ export class HttpServer {
 
   #listen(port: number) {
     const { hostname, tls } = this.options;
-    if (tls === undefined) return Deno.listen({ hostname, port });
+    if (tls === undefined || tls.decrypt) return Deno.listen({ hostname, port });
     const { cert, key } = tls.identity;
     return Deno.listenTls({ hostname, port, cert, key, alpnProtocols: ["h2", "http/1.1"] });
   }
@@ -90,7 +96,12 @@ export class HttpServer {
     const { signal } = this.#stop;
     while (!signal.aborted) {
       try {
-        this.#serve(await (this.#listener ??= this.#listen(this.port)).accept());
+        const decrypt = this.options.tls?.decrypt;
+        const socket = await (this.#listener ??= this.#listen(this.port)).accept();
+        this.#serve(
+          decrypt ? await stopOnFailure({ stop: () => socket.close() }, () => decrypt(socket)) : socket,
+          socket.remoteAddr,
+        );
       } catch (error) {
         const wasUnbound = error instanceof Deno.errors.BadResource;
         if (!wasUnbound) await sleep(systemClock, RETRY_MS, signal).catch(() => {});
@@ -98,11 +109,11 @@ export class HttpServer {
     }
   }
 
-  #serve(socket: Deno.Conn<Deno.NetAddr>): void {
+  #serve(socket: Deno.Conn, { hostname }: Deno.NetAddr): void {
     const { maxConnections, answer, onError } = this.options;
     const connections = this.#connections;
     if (connections.size >= maxConnections) this.#evict([...connections], () => 1);
-    const clientHost = socket.remoteAddr.hostname.replace(/^::ffff:(?=\d+\.)/, "");
+    const clientHost = hostname.replace(/^::ffff:(?=\d+\.)/, "");
     const closing = new AbortController();
     const server = serveSocket(
       socket,

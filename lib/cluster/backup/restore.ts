@@ -100,7 +100,7 @@ async function skipProducerIds({ disk, random }: RestoreOptions, folder: string)
 
 /** Returns what an unfinished restore has left beside its marker. @throws {CommandFailure} if there is anything else */
 async function requireEmpty({ disk, dataFolder }: RestoreOptions): Promise<string[]> {
-  const names = (await listIfExists(disk, dataFolder)).map(({ name }) => name).filter((name) => name !== "lost+found");
+  const names = (await listIfExists(disk, dataFolder)).map(({ name }) => name);
   // A broker may have started just before the marker appeared.
   const isUnfinished = names.includes(UNFINISHED_RESTORE) && !await exists(disk, brokersFolder(dataFolder));
   if (names.length === 0 || isUnfinished) return names.filter((name) => name !== UNFINISHED_RESTORE);

@@ -1,10 +1,11 @@
 /**
  * Topic name validation. Kafka's rules: 1 to 249 characters from a–z, A–Z, 0–9, `.`, `_` and `-`, but not `.` or `..`.
  * Names that differ only in `.` versus `_` cannot coexist, because their metrics would collide. The names of kaas's own
- * folders are also rejected.
+ * folders, and those of storage systems, are also rejected.
  */
 
 import { ErrorCode, type Refusal, refuse } from "../../base/errors.ts";
+import { isForeignEntry } from "../../volume/disk/foreign_entries.ts";
 
 /** Longest topic name, in ASCII characters. */
 export const MAX_TOPIC_NAME_LENGTH = 249;
@@ -26,7 +27,7 @@ export function topicNameProblem(name: string): string | null {
   if (!/^[a-zA-Z0-9._-]+$/.test(name)) {
     return `the topic name ${JSON.stringify(name)} has characters other than a-z, A-Z, 0-9, ".", "_" and "-"`;
   }
-  if (RESERVED.test(name)) return `the name ${name} is reserved`;
+  if (RESERVED.test(name) || isForeignEntry(name)) return `the name ${name} is reserved`;
   return null;
 }
 

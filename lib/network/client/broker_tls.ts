@@ -1,10 +1,14 @@
-/** Opens a TLS connection to another broker. */
+/** Opens TLS connections to brokers, for callers that judge the certificate themselves. */
 
 import { once } from "node:events";
-import { connect } from "node:tls";
+import { connect, type ConnectionOptions } from "node:tls";
 import { BROKER_SERVER_NAME, UntrustedBroker } from "../server/login.ts";
 import { StreamSocket } from "../stream_socket.ts";
-import { hasFullTls } from "../tls_support.ts";
+import { hasFullTls, peerChain, REISSUE_ADVICE } from "../tls_support.ts";
+import { createConnection } from "node:net";
+import { Duplex } from "node:stream";
+import type { HostAndPort } from "../../base/ip_address.ts";
+import { isVersion3, Transcript } from "../key_proof.ts";
 
 /**
  * The log-in that follows depends on the certificate (see `cluster_secret.ts`), so it suffices that the other side has
@@ -19,19 +23,63 @@ export async function connectToBroker(
   authorities: readonly string[] | null,
   signal: AbortSignal,
 ) {
+  const { socket, chain } = await connectWithProof({ host, port, servername: BROKER_SERVER_NAME }, authorities, signal);
+  return { socket, serverCertificate: chain[0] };
+}
+
+/**
+ * Connects to a server that proves to have the key of the first certificate in `chain`. Nothing else is checked, except
+ * on Deno 2.6; see {@link connectToBroker}.
+ * @throws {UntrustedBroker | Error}
+ */
+export async function connectWithProof(
+  options: ConnectionOptions & HostAndPort,
+  authorities: readonly string[] | null,
+  signal: AbortSignal,
+) {
   const trust = hasFullTls || authorities === null
     ? { rejectUnauthorized: false }
     : { rejectUnauthorized: true, ca: [...authorities], checkServerIdentity: () => undefined };
-  const stream = connect({ host, port, servername: BROKER_SERVER_NAME, ...trust });
+  const first = await handshake({ ...options, ...trust }, signal);
+  if (authorities === null || isVersion3(first.chain[0])) return first;
+  first.socket.close();
+  if (!hasFullTls) throw new UntrustedBroker();
+  const transcript = new Transcript();
+  const socket = recordedSocket(options, transcript);
+  const second = await handshake({ ...options, ...trust, socket, maxVersion: "TLSv1.2" }, signal).catch(() => null);
+  if (second !== null && transcript.proves("server", second.chain[0])) return second;
+  second?.socket.close();
+  socket.destroy();
+  throw new Error(`the certificate is of X.509 version 1, and its key was not proved in TLS 1.2; ${REISSUE_ADVICE}`);
+}
+
+async function handshake(options: ConnectionOptions, signal: AbortSignal) {
+  const stream = connect(options);
   const socket = new StreamSocket(stream.setNoDelay(true));
   try {
     await once(stream, "secureConnect", { signal });
+    const chain = hasFullTls ? peerChain(stream, Infinity) : [new Uint8Array(stream.getPeerCertificate()?.raw ?? [])];
     // After a failed handshake, Deno 2.6 reports a connection without a certificate.
-    const raw = stream.getPeerCertificate()?.raw;
-    if (!raw?.length) throw new UntrustedBroker();
-    return { socket, serverCertificate: new Uint8Array(raw) };
+    if (!chain[0]?.length) throw new UntrustedBroker();
+    return { socket, chain, suite: hasFullTls ? stream.getCipher().standardName : "" };
   } catch (error) {
     socket.close();
     throw error;
   }
+}
+
+function recordedSocket(address: HostAndPort, transcript: Transcript): Duplex {
+  const tcp = createConnection(address.port, address.host).setNoDelay(true);
+  const recorded = new Duplex({
+    read() {},
+    write(bytes, _encoding, done) {
+      transcript.record("client", bytes);
+      tcp.write(bytes, done);
+    },
+  });
+  tcp.on("data", (bytes: Uint8Array) => {
+    transcript.record("server", bytes);
+    recorded.push(bytes);
+  }).on("error", () => tcp.destroy()).on("close", () => recorded.push(null));
+  return recorded.on("close", () => tcp.destroy());
 }

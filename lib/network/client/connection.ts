@@ -229,6 +229,8 @@ export class Connection {
     for (let filled = 0; filled < length;) {
       const read = await this.#transport!.socket.read(bytes.subarray(filled)).catch((error) => {
         if (error instanceof Deno.errors.UnexpectedEof || error instanceof Deno.errors.ConnectionReset) return null;
+        // In TLS 1.3, a client learns only now that its certificate was refused.
+        if (this.#responseCount === 0 && /alert|ECONNRESET|is closed$/i.test(error.message)) return null;
         throw error;
       });
       if (read === null) throw new ConnectionFailure(`${this.address} closed the connection${this.#hint()}`);

@@ -16,6 +16,7 @@ import {
   saslPrep,
   type ScramCredential,
   type ScramMechanism,
+  scramMechanismNames,
 } from "../sasl/scram.ts";
 import { LoginFailure, type ScramAccount } from "../sasl/server.ts";
 import type { TokenStore } from "./token_store.ts";
@@ -54,18 +55,34 @@ export class Accounts {
   /** Passwords are hashed one at a time, because hashing shares its threads with the volume. */
   readonly #hashes = new FairMutex();
   #waitingHashes = 0;
+  /** The users of `sasl.users`, by mechanism and name. */
+  readonly #configured = new Map<string, ScramCredential>();
 
   constructor(private readonly options: AccountsOptions) {}
 
+  /** Adds a user from the settings. {@link saltKey} must be set. */
+  async configure(name: string, password: string): Promise<void> {
+    for (const mechanism of scramMechanismNames) {
+      const salted = await saltPassword(mechanism, password, this.#saltOf(mechanism, name));
+      this.#configured.set(`${mechanism} ${name}`, credentialOf(mechanism, salted));
+    }
+  }
+
+  /** Returns a user's credential: the stored one if the user has any, or else the one from the settings. */
+  credential(name: string, mechanism: ScramMechanism): ScramCredential | null {
+    const { users } = this.options;
+    if (scramMechanismNames.some((one) => users.credential(name, one))) return users.credential(name, mechanism);
+    return this.#configured.get(`${mechanism} ${name}`) ?? null;
+  }
+
   /** Returns the account of a user. */
   user(mechanism: ScramMechanism, given: string): ScramAccount<Proof> {
-    const { users } = this.options;
     const prepared = saslPrep(given);
-    const name = users.credential(given, mechanism) === null ? prepared : given;
+    const name = this.credential(given, mechanism) === null ? prepared : given;
     const madeUp = this.#madeUp(mechanism, prepared);
-    const credential = users.credential(name, mechanism);
+    const credential = this.credential(name, mechanism);
     if (credential === null) return { credential: madeUp, proof: null };
-    const isValid = () => users.credential(name, mechanism)?.storedKey === credential.storedKey;
+    const isValid = () => this.credential(name, mechanism)?.storedKey === credential.storedKey;
     return { credential, proof: { principal: userPrincipal(name), isValid } };
   }
 

@@ -74,9 +74,14 @@ export class Authentication {
 
   /** Reads users, tokens and keys, and starts to follow them. @throws {Error} if the volume cannot be used */
   async start(): Promise<void> {
-    const { clock, logger, secret, tls } = this.options;
+    const { clock, logger, config, secret, tls } = this.options;
     await Promise.all([this.users.reload(), this.tokens?.file.load()]);
     if (this.#securities.some(({ hasSasl }) => hasSasl)) this.#accounts.saltKey = await secret.derive("salts");
+    for (const [option, password] of jaasOptions(config.get("sasl.users") ?? "")) {
+      if (option.startsWith("user_") && password !== "") {
+        await this.#accounts.configure(option.slice("user_".length), password);
+      }
+    }
     for (const security of this.#securities) {
       if (security.hasTls && security.clientAuth === "none" && security.get("ssl.client.auth") !== "none") {
         logger.warn("ssl.client.auth applies to a SASL_SSL listener only if set for it by name", {
@@ -163,7 +168,9 @@ export class Authentication {
   }
 
   #secretsOf(user: string): string[] {
-    const stored = scramMechanismNames.flatMap((mechanism) => this.users.credential(user, mechanism)?.storedKey ?? []);
+    const stored = scramMechanismNames.flatMap((mechanism) =>
+      this.#accounts.credential(user, mechanism)?.storedKey ?? []
+    );
     return [...new Set([...stored, ...this.#securities.flatMap((security) => configuredPasswords(security, user))])];
   }
 

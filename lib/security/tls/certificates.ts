@@ -1,5 +1,5 @@
 /**
- * Validates client certificates (RFC 5280). The runtime's verdict cannot be used: it ignores revocation lists, and
+ * Validates certificates (RFC 5280). The runtime's verdict cannot be used: it ignores revocation lists, and
  * accepts a session that was established at another listener.
  */
 
@@ -7,6 +7,8 @@ import { Buffer } from "node:buffer";
 import { X509Certificate } from "node:crypto";
 import { type Asn1, contentOf, hasTag, membersOf, oidOf, parseDer, pemBlocks, toDer, toPem } from "./der.ts";
 import { commonNameOf, distinguishedName } from "./principal_names.ts";
+import { isVersion3 } from "../../network/key_proof.ts";
+import { meetsConstraints } from "./certificate_names.ts";
 
 const KEY_USAGE = "2.5.29.15";
 const ALTERNATIVE_NAMES = "2.5.29.17";
@@ -14,9 +16,9 @@ const BASIC_CONSTRAINTS = "2.5.29.19";
 const NAME_CONSTRAINTS = "2.5.29.30";
 const POLICIES = "2.5.29.32";
 const EXTENDED_KEY_USAGE = "2.5.29.37";
-const UNDERSTOOD = [KEY_USAGE, ALTERNATIVE_NAMES, BASIC_CONSTRAINTS, POLICIES, EXTENDED_KEY_USAGE];
-/** Client authentication, and any purpose. */
-const CLIENT_PURPOSES = ["1.3.6.1.5.5.7.3.2", "2.5.29.37.0"];
+const UNDERSTOOD = [KEY_USAGE, ALTERNATIVE_NAMES, BASIC_CONSTRAINTS, NAME_CONSTRAINTS, POLICIES, EXTENDED_KEY_USAGE];
+const PURPOSES = { client: "1.3.6.1.5.5.7.3.2", server: "1.3.6.1.5.5.7.3.1", any: "2.5.29.37.0" };
+type Role = "client" | "server";
 /** RSA with MD2, MD5 and SHA-1, and ECDSA with SHA-1. */
 const WEAK_SIGNATURES = ["1.2.840.113549.1.1.2", "1.2.840.113549.1.1.4", "1.2.840.113549.1.1.5", "1.2.840.10045.4.1"];
 const DIGITAL_SIGNATURE = 0x80;
@@ -36,17 +38,22 @@ export class Certificate {
   readonly publicKey: Buffer;
   readonly #native: X509Certificate;
   readonly isVersion3: boolean;
+  /** The runtime does not check the key of a peer whose certificate it cannot parse, and anybody can encode one anew. */
+  readonly #isCanonical: boolean;
   readonly #signatureAlgorithm: string;
   readonly #extensions = new Map<string, { readonly isCritical: boolean; readonly der: Buffer }>();
 
   /** @throws {Error} if the certificate is malformed */
   constructor(readonly der: Uint8Array) {
-    const fields = membersOf(membersOf(parseDer(der))[0]);
-    const version = hasTag(fields[0], 0) ? contentOf(membersOf(fields.shift())[0]).toString("hex") : "00";
+    const whole = parseDer(der);
+    const [signed, outerAlgorithm, signature, ...extra] = membersOf(whole);
+    const fields = membersOf(signed).filter((field) => !hasTag(field, 0));
     const [serial, algorithm, issuer, , subject, publicKey, ...rest] = fields;
     this.pem = toPem("CERTIFICATE", der);
     this.#native = new X509Certificate(this.pem);
-    this.isVersion3 = version === "02";
+    this.isVersion3 = isVersion3(der);
+    this.#isCanonical = extra.length === 0 && toDer(whole).equals(der) &&
+      toDer(outerAlgorithm).equals(toDer(algorithm)) && hasTag(signature, "BITSTRING") && contentOf(signature)[0] === 0;
     this.#signatureAlgorithm = oidOf(membersOf(algorithm)[0]);
     this.subject = distinguishedName(subject);
     this.commonName = commonNameOf(subject);
@@ -74,20 +81,34 @@ export class Certificate {
     }
   }
 
-  /** Returns why this certificate is not valid at `depth` of a client's chain, where 0 is the leaf; or null. */
-  problemAt(depth: number, isTrusted: boolean): string | null {
-    // For a version 1 certificate, the runtime does not check that the client has the key.
-    if (!this.isVersion3) return isTrusted && depth > 0 ? null : "is not of X.509 version 3";
-    if (!isTrusted && WEAK_SIGNATURES.includes(this.#signatureAlgorithm)) return "has a weak signature";
+  /** The subject's alternative names. */
+  get alternativeNames(): Asn1[] {
+    const extension = this.#extensions.get(ALTERNATIVE_NAMES);
+    return extension ? membersOf(parseDer(extension.der)) : [];
+  }
+
+  /** Returns whether this authority's name constraints allow a certificate below it. */
+  permits(other: Certificate): boolean {
+    const extension = this.#extensions.get(NAME_CONSTRAINTS);
+    return extension === undefined || meetsConstraints(other, parseDer(extension.der));
+  }
+
+  /** Returns why this certificate is not valid at `depth` of a chain, where 0 is the leaf; or null. */
+  problemAt(depth: number, isTrusted: boolean, role: Role): string | null {
+    if (depth === 0 && !this.#isCanonical) return "is not in DER";
+    if (!this.isVersion3 && isTrusted) return null;
+    if (!isTrusted && WEAK_SIGNATURES.includes(this.#signatureAlgorithm)) {
+      return "has a weak signature; sign it again with openssl x509 -req -sha256";
+    }
     for (const [type, { isCritical }] of this.#extensions) {
-      if (type === NAME_CONSTRAINTS || (isCritical && !UNDERSTOOD.includes(type))) {
+      if (isCritical && !UNDERSTOOD.includes(type)) {
         return `has the unsupported extension ${type}`;
       }
     }
     const [usage, purposes, constraints] = [KEY_USAGE, EXTENDED_KEY_USAGE, BASIC_CONSTRAINTS]
       .map((type) => this.#extensions.get(type)).map((extension) => extension && parseDer(extension.der));
-    if (purposes && !membersOf(purposes).some((purpose) => CLIENT_PURPOSES.includes(oidOf(purpose)))) {
-      return "is not for clients";
+    if (purposes && !membersOf(purposes).some((purpose) => [PURPOSES[role], PURPOSES.any].includes(oidOf(purpose)))) {
+      return `is not for ${role}s`;
     }
     if (usage && !(contentOf(usage)[1] & (depth === 0 ? DIGITAL_SIGNATURE : CERTIFICATE_SIGNING))) {
       return "may not sign";
@@ -107,11 +128,16 @@ export interface Trust {
 }
 
 /**
- * Returns the path from a client's certificate, the first of `presented`, to a trusted certificate. The path continues
+ * Returns the path from a peer's certificate, the first of `presented`, to a trusted certificate. The path continues
  * through trusted certificates, so that revoking any of them counts.
  * @throws {Error} with the reason, if there is no valid path
  */
-export function verifiedPath(presented: readonly Certificate[], trust: Trust, nowMs: number): Certificate[] {
+export function verifiedPath(
+  presented: readonly Certificate[],
+  trust: Trust,
+  nowMs: number,
+  role: Role = "client",
+): Certificate[] {
   const candidates = [...trust.authorities, ...presented].filter((one) => one.isValidAt(nowMs));
   const path: Certificate[] = [];
   for (let next: Certificate | undefined = presented[0]; next !== undefined;) {
@@ -120,9 +146,13 @@ export function verifiedPath(presented: readonly Certificate[], trust: Trust, no
     const problem = trust.revoked.has(certificate.id)
       ? "is revoked"
       : certificate.isValidAt(nowMs)
-      ? certificate.problemAt(path.length, isTrusted)
+      ? certificate.problemAt(path.length, isTrusted, role)
       : "has expired or is not valid yet";
     if (problem !== null) throw new Error(`certificate ${certificate.subject} ${problem}`);
+    const outside = path.find((below) => !certificate.permits(below));
+    if (outside) {
+      throw new Error(`certificate ${outside.subject} has a name that ${certificate.subject} may not certify`);
+    }
     path.push(certificate);
     if (isTrusted && certificate.issuer === certificate.subject) break;
     next = candidates.find((one) =>

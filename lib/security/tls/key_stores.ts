@@ -8,18 +8,22 @@ import { createPrivateKey, createPublicKey, type KeyObject } from "node:crypto";
 import { Certificate } from "./certificates.ts";
 import { parseDer, pemBlocks, toDer, toPem } from "./der.ts";
 import type { KeyPair } from "./issuing.ts";
+import { MIN_RSA_BITS } from "../../network/key_proof.ts";
+import { REISSUE_ADVICE } from "../../network/tls_support.ts";
 
 /** A key pair that has been checked. */
 export interface Identity extends KeyPair {
   readonly certificate: Certificate;
+  /** As in the names of cipher suites. */
+  readonly keyType: "RSA" | "ECDSA";
 }
 
 /** The first bytes of Java's own formats. */
 const Magic = { jks: "feedfeed", jceks: "cececece" };
 /** The label for a key of a JKS file that is still encrypted. */
 const JKS_KEY = "JKS PRIVATE KEY";
-/** The runtime fails every handshake with a shorter key. */
-const MIN_RSA_BITS = 2048;
+/** The curves with which the runtime can sign. */
+const CURVES = /^(prime256v1|secp384r1|secp521r1|p-?(256|384|521))$/i;
 
 /** Returns the content of a store as PEM. @throws {Error} */
 export function storeAsPem(file: Uint8Array, password: string | null): string {
@@ -82,8 +86,13 @@ export function certificatesIn(pem: string): Certificate[] {
 export function identityIn(pem: string, keyPassword: string | null, nowMs: number): Identity {
   const certificates = certificatesIn(pem);
   const key = privateKeyIn(pem, keyPassword);
-  if (key.asymmetricKeyType === "rsa" && key.asymmetricKeyDetails!.modulusLength! < MIN_RSA_BITS) {
-    throw new Error(`the key has fewer than ${MIN_RSA_BITS} bits`);
+  const type = key.asymmetricKeyType;
+  const isUsable = type === "ed25519" || (type === "ec" && CURVES.test(key.asymmetricKeyDetails!.namedCurve!)) ||
+    (type === "rsa" && key.asymmetricKeyDetails!.modulusLength! >= MIN_RSA_BITS);
+  if (!isUsable) {
+    throw new Error(
+      `the key is not RSA of ${MIN_RSA_BITS} bits or more, EC on a NIST curve, or Ed25519; ${REISSUE_ADVICE}`,
+    );
   }
   const publicKey = createPublicKey(key).export({ type: "spki", format: "der" });
   const certificate = certificates.find((one) => one.publicKey.equals(publicKey));
@@ -91,6 +100,7 @@ export function identityIn(pem: string, keyPassword: string | null, nowMs: numbe
   if (!certificate.isValidAt(nowMs)) throw new Error("the certificate has expired or is not valid yet");
   return {
     certificate,
+    keyType: type === "rsa" ? "RSA" : "ECDSA",
     cert: [...new Set([certificate, ...certificates].map((one) => one.pem))].join(""),
     key: key.export({ type: "pkcs8", format: "pem" }).toString(),
   };
@@ -108,6 +118,8 @@ function privateKeyIn(pem: string, password: string | null): KeyObject {
       toPem("PRIVATE KEY", toDer(forge.pki.decryptPrivateKeyInfo(parseDer(block.der), password ?? ""))),
     );
   } catch {
-    throw new Error("the private key is malformed, or ssl.key.password is wrong");
+    throw new Error(
+      `ssl.key.password is wrong, or the private key is malformed or of an unsupported type; for the latter, ${REISSUE_ADVICE}`,
+    );
   }
 }

@@ -6,12 +6,15 @@
 import { Buffer } from "node:buffer";
 import { Mutex } from "../../base/async/mutex.ts";
 import type { Clock } from "../../base/clock.ts";
-import { errorText, type Logger } from "../../base/observability/logger.ts";
+import { errorText, type LogFields, type Logger } from "../../base/observability/logger.ts";
 import type { ListenerSecurity } from "../../config/listener_security.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
 import { Certificate, isStillTrusted, revokedIds, trustedPart, verifiedPath } from "./certificates.ts";
 import { certificatesIn, type Identity, identityIn, storeAsPem } from "./key_stores.ts";
 import { type PrincipalMapper, principalMapper } from "./principal_names.ts";
+import { TlsPolicy } from "./tls_policy.ts";
+import { hasFullTls, REISSUE_ADVICE } from "../../network/tls_support.ts";
+import { decrypted } from "./https_bridge.ts";
 
 export interface TlsEnvironment {
   readonly disk: Pick<Disk, "readFile">;
@@ -39,8 +42,9 @@ interface Source {
 }
 
 export class ListenerTls {
-  /** Both are replaced, never changed. */
+  /** These are replaced, never changed. */
   identity!: Identity;
+  policy!: TlsPolicy;
   authorities: readonly Certificate[] = [];
   revoked: ReadonlySet<string> = new Set();
   readonly #sources: Source[];
@@ -73,7 +77,27 @@ export class ListenerTls {
     const tls = new ListenerTls(security, environment, validatesBrokers);
     const problems = await tls.reload();
     if (problems.length > 0) throw new Error(problems.join("; "));
+    const { policy: { unwanted, versions }, identity } = tls;
+    const warn = (message: string, fields: LogFields) =>
+      environment.logger.warn(message, { listener: security.name, ...fields });
+    if (unwanted.length > 0) {
+      warn(
+        "ssl.cipher.suites cannot steer the choice: clients that prefer these suites are refused; list the suites, or restrict the clients too",
+        { suites: unwanted.join() },
+      );
+    }
+    if (!identity.certificate.isVersion3 && versions.minVersion === "TLSv1.3") {
+      warn("other brokers and kaas commands need TLS 1.2 to verify a certificate of X.509 version 1", {
+        advice: REISSUE_ADVICE,
+      });
+    }
     return tls;
+  }
+
+  /** See `HttpOptions.tls`. Undefined if the runtime's HTTPS server can do all that the settings ask. */
+  get decrypt(): ((socket: Parameters<typeof decrypted>[0]) => ReturnType<typeof decrypted>) | undefined {
+    if (this.identity.certificate.isVersion3 && !this.policy.isRestricted) return undefined;
+    return (socket) => decrypted(socket, this.identity, this.policy);
   }
 
   /** The certificates of both stores, in PEM. */
@@ -141,12 +165,13 @@ export class ListenerTls {
           ? [security.get("ssl.keystore.certificate.chain"), security.get("ssl.keystore.key")]
           : files.map((file) => storeAsPem(file, security.get("ssl.keystore.password")));
         const identity = identityIn(texts.join("\n"), security.get("ssl.key.password"), clock.wallMs());
-        // The runtime would not check that whoever presents such a certificate to a broker has the key.
-        if (security.isInterBroker && !identity.certificate.isVersion3) {
-          throw new Error(
-            "the inter-broker listener needs a certificate of X.509 version 3; issue it with a subjectAltName",
-          );
+        const policy = new TlsPolicy(security.get("ssl.enabled.protocols"), security.get("ssl.cipher.suites"), [
+          identity.keyType,
+        ]);
+        if (!identity.certificate.isVersion3 && !hasFullTls) {
+          throw new Error(`a certificate of X.509 version 1 needs Deno 2.9; ${REISSUE_ADVICE}`);
         }
+        this.policy = policy;
         this.identity = identity;
         for (const listener of this.#renewalListeners) listener();
       },

@@ -109,8 +109,7 @@ export async function referencesOfStubs(disk: ReadOnlyDisk, dataFolders: readonl
   const visit = async (folder: string, entries: readonly Entry[]): Promise<void> => {
     for (const { name, isFolder } of entries) {
       const path = `${folder}/${name}`;
-      // Only root may read lost+found.
-      if (isFolder && name !== "lost+found") {
+      if (isFolder) {
         await visit(path, await disk.list(path).catch(ignoreGone) ?? []);
       }
       const stub = !isFolder && name.endsWith(".remote") && await readStub(disk, path).catch(ignoreGone);

@@ -5,6 +5,7 @@
  * - No descriptor leaks: a call that returns no handle leaves nothing open, whatever failed.
  * - Short reads and writes are continued. A read ends early only at the end of the file.
  * - Every failure is a {@link DiskError}, with its kind derived from errno and the original error as `cause`.
+ * - Only the owner and the group get rights to new files and folders, as far as the umask allows.
  * - No NFS delegation is kept; see `nfs_delegations.ts`.
  *
  * Deno resolves paths and closes descriptors on the calling thread, also a duplicate after each read, write and sync.
@@ -21,23 +22,34 @@ import { type Disk, DiskError, type Entry, type FileHandle, type FileStat, type 
 import { asDiskError, systemCodeOf } from "./system_errors.ts";
 import { type FileSystem, fileSystemOf } from "./file_system.ts";
 import { openUndelegated, readUndelegated, returnDelegation } from "./nfs_delegations.ts";
-import { basename } from "node:path";
+import { basename, dirname } from "node:path";
 import { isTemporaryName } from "../../partition_state.ts";
+import { VolumeOwner } from "./volume_owner.ts";
+import { isForeignEntry } from "./foreign_entries.ts";
+import { stopOnFailure } from "../../base/lifecycle.ts";
 
 const OPEN_OPTIONS: Readonly<Record<OpenMode, Deno.OpenOptions>> = {
   read: { read: true },
   write: { read: true, write: true },
-  create: { read: true, write: true, createNew: true },
+  create: { read: true, write: true, createNew: true, mode: 0o660 },
   "create-private": { read: true, write: true, createNew: true, mode: 0o600 },
 };
 
 /** A temporary file's name is unique. On NFS, O_EXCL would cost a SETATTR, and read access a DELEGRETURN. */
-const TEMPORARY: Deno.OpenOptions = { write: true, create: true };
+const TEMPORARY: Deno.OpenOptions = { write: true, create: true, mode: 0o660 };
 
 /** A file that is replaced while it is being read can be gone from an NFS server before the READ. */
 const STALE_READS = 5;
 
 const IS_WINDOWS = Deno.build.os === "windows";
+
+/** Set in commands only. */
+let owner: VolumeOwner | null = null;
+
+/** From now on, what this process creates on the volume belongs to the brokers' user; see `volume_owner.ts`. */
+export async function keepOwnerOf(dataFolder: string): Promise<void> {
+  owner = await VolumeOwner.of(dataFolder);
+}
 
 /** By device number. */
 const fileSystems = new Map<number, FileSystem>();
@@ -66,6 +78,7 @@ export async function openFile(path: string, mode: OpenMode, writesInline = fals
     }
     const file = await Deno.open(path, mode === "create" && isTemporaryName(basename(path)) ? TEMPORARY : options);
     if (found?.isOnNfs && !options.createNew) await returnDelegation(path, found.mode);
+    if (owner && options.createNew) await stopOnFailure({ stop: () => file.close() }, () => owner!.adopt(path));
     return new RealFileHandle(path, file, writesInline);
   } catch (error) {
     throw asDiskError("open", path, error);
@@ -167,6 +180,7 @@ export const realDisk: Disk = {
     const entries: Entry[] = [];
     try {
       for await (const { name, isFile, isDirectory } of Deno.readDir(path)) {
+        if (isForeignEntry(name)) continue;
         entries.push(isFile || isDirectory ? { name, isFile, isFolder: isDirectory } : await entryByStat(path, name));
       }
     } catch (error) {
@@ -206,7 +220,7 @@ export const realDisk: Disk = {
 
   async makeFolder(path: string, options?: { parents?: boolean }): Promise<void> {
     try {
-      await Deno.mkdir(path, { recursive: options?.parents ?? true });
+      await makeFolder(path, options?.parents ?? true);
     } catch (error) {
       throw asDiskError("make folder", path, error);
     }
@@ -214,6 +228,7 @@ export const realDisk: Disk = {
 
   async rename(from: string, to: string): Promise<void> {
     try {
+      if (owner) await owner.inherit(from, to);
       await (IS_WINDOWS ? renameWhenClosed(from, to) : Deno.rename(from, to));
     } catch (error) {
       throw asDiskError("rename", from, error);
@@ -226,7 +241,9 @@ export const realDisk: Disk = {
 
   async remove(path: string, options: { recursive?: boolean } = {}): Promise<void> {
     try {
-      await Deno.remove(path, { recursive: options.recursive ?? false });
+      await Deno.remove(path, { recursive: options.recursive ?? false }).catch((error) =>
+        removeIfListedEmpty(path, error)
+      );
     } catch (error) {
       throw asDiskError("remove", path, error);
     }
@@ -261,6 +278,23 @@ export const realDisk: Disk = {
     }
   },
 };
+
+async function makeFolder(path: string, recursive: boolean): Promise<void> {
+  if (owner && recursive) {
+    if ((await Deno.stat(path).catch(() => null))?.isDirectory) return;
+    if (dirname(path) !== path) await makeFolder(dirname(path), true);
+  }
+  await Deno.mkdir(path, { recursive, mode: 0o770 });
+  if (owner) await owner.adopt(path);
+}
+
+/** After a failed removal: removes a folder that has only foreign entries. @throws `error` otherwise */
+async function removeIfListedEmpty(path: string, error: unknown): Promise<void> {
+  const entries = systemCodeOf(error) === "ENOTEMPTY" ? await Array.fromAsync(Deno.readDir(path)) : [];
+  if (entries.length === 0 || !entries.every(({ name }) => isForeignEntry(name))) throw error;
+  for (const { name } of entries) await Deno.remove(`${path}/${name}`, { recursive: true });
+  await Deno.remove(path);
+}
 
 /** Windows refuses a rename while a reader, such as a virus scanner, has a file open. This tries for about a second. */
 function renameWhenClosed(from: string, to: string): Promise<void> {

@@ -2,6 +2,8 @@
 
 import assert from "node:assert/strict";
 import { isAvailable, succeeds } from "../processes/programs.ts";
+import { X509Certificate } from "node:crypto";
+import { membersOf, parseDer, toDer, toPem } from "../../../lib/security/tls/der.ts";
 
 export const hasOpenssl = () => isAvailable("openssl", succeeds("openssl", "version"));
 
@@ -49,6 +51,19 @@ export class Pki implements Disposable {
     const extended = extensions.length > 0 ? ["-extfile", this.write("extensions", extensions.join("\n"))] : [];
     const own = this.openssl(`x509 -req -in request ${signer} ${signing}`, ...extended);
     this.write(`${name}.crt`, own + (issuer === name || issuer === "ca" ? "" : this.read(`${issuer}.crt`)));
+    this.write(`${name}.pem`, this.read(`${name}.crt`) + this.read(`${name}.key`));
+  }
+
+  /** Like {@link issue} by `ca`, but of X.509 version 1, which openssl no longer makes since 3.2. */
+  issueVersion1(name: string, options: { subject?: string; key?: string } = {}): void {
+    this.issue(name, options);
+    const whole = parseDer(new X509Certificate(this.read(`${name}.crt`)).raw);
+    const [signed, , signature] = membersOf(whole);
+    signed.value = membersOf(signed).slice(1, -1);
+    Deno.writeFileSync(this.path("signed"), toDer(signed));
+    this.openssl("dgst -sha256 -sign ca.key -out signature signed");
+    signature.value = `\0${String.fromCharCode(...Deno.readFileSync(this.path("signature")))}`;
+    this.write(`${name}.crt`, toPem("CERTIFICATE", toDer(whole)));
     this.write(`${name}.pem`, this.read(`${name}.crt`) + this.read(`${name}.key`));
   }
 

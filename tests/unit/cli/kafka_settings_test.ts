@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import type { StartSettings } from "../../../cli/broker_settings.ts";
 import type { CommandContext } from "../../../cli/command_context.ts";
 import { gatherSettings } from "../../../cli/start_options.ts";
-import { ListenerSecurity } from "../../../lib/config/listener_security.ts";
+import { listenerSecurities, ListenerSecurity } from "../../../lib/config/listener_security.ts";
 import { isProperties, parseProperties } from "../../../lib/config/properties.ts";
 import { planListeners } from "../../../lib/network/server/listener_plan.ts";
 import { jaasOptions } from "../../../lib/security/sasl/jaas.ts";
@@ -59,7 +59,7 @@ const shares = "share.coordinator.state.topic.replication.factor=1 share.coordin
 
 for (
   const [version, own, expected] of [
-    ["0.10", `${zooKeeper} port=9192 advertised.host.name=k quota.producer.default=1`, ":9192 > k:9192"],
+    ["0.10", `${zooKeeper} port=9192 advertised.host.name=k`, ":9192 > k:9192"],
     [
       "2.8",
       `${zooKeeper} inter.broker.protocol.version=2.8 log.message.format.version=2.8`,
@@ -113,7 +113,7 @@ Deno.test("Without KAFKA_LISTENERS, a broker listens on the ports that it advert
 });
 
 Deno.test("A security setting that kaas cannot obey stops the start, and its value is not shown", async () => {
-  for (const name of ["ssl.engine.factory.class", "listener.name.in.sasl.other", "config.providers"]) {
+  for (const name of ["ssl.engine.factory.class", "listener.name.in.sasl.other", "config.providers.a.param.other"]) {
     const problems = await problemsOf(fromFile(`listeners=SASL_PLAINTEXT://:1\n${name}=hidden`));
     assert.ok(problems.some((problem) => problem.startsWith(`f.yaml:2: ${name}`)), name);
     assert.doesNotMatch(problems.join(), /hidden/);
@@ -184,4 +184,119 @@ Deno.test("A variable for a key store overrides the file, but KAFKA_LOG_DIR does
   assert.deepEqual(kafkaVariables.unused, ["KAFKA_LOG_DIR"]);
   assert.equal((await fromFile("data: /volume", { KAFKA_LOG_DIR: "/var/log" })).dataFolder, "/volume");
   assert.equal((await fromFile("log.dir=/file", { KAFKA_LOG_DIR: "/variable" })).dataFolder, "/variable");
+});
+
+Deno.test("Limits, and misspelled settings for access or retention, stop the start of an open broker too", async () => {
+  const names =
+    "authoriser.class.name log.retention.hour log.retention.days cleanup.policy quota.producer.default listener.name.a.max.connections listener.security.protocol.maps";
+  for (const name of names.split(" ")) {
+    assert.match((await problemsOf(fromFile(`${name}=1`))).join(), /cannot obey/, name);
+  }
+  const sasl = { KAFKA_LISTENERS: "SASL_SSL://:1", KAFKA_SSL_KEYSTORE_LOCATION: "a" };
+  const cases = [
+    [{ ...sasl, KAFKA_OPTS: "-Djava.security.auth.login.config=/missing" }, /JAAS file must be readable/],
+    [{ ...sasl, KAFKA_SSL_CLIENT_AUTH: "required" }, /set listener.name.sasl_ssl.ssl.client.auth/],
+    [{ KAFKA_CLIENT_USERS: "a", KAFKA_CLIENT_PASSWORDS: "b" }, /no listener asks for a password/],
+    [{ ...sasl, KAFKA_CLIENT_USERS: "a,b", KAFKA_CLIENT_PASSWORDS: "c" }, /one password for each/],
+  ] as const;
+  for (const [environment, problem] of cases) assert.match((await problemsOf(inImage(environment))).join(), problem);
+});
+
+Deno.test("Settings that Kafka has renamed are obeyed", async () => {
+  const { config, ignored } = await fromFile(
+    "log.message.timestamp.difference.max.ms=5\ndelegation.token.master.key=k",
+  );
+  assert.deepEqual([
+    config.get("log.message.timestamp.before.max.ms"),
+    config.get("delegation.token.secret.key"),
+    ignored,
+  ], [5, "k", []]);
+});
+
+Deno.test("Bitnami's certificates, password files and data folder are found, and its default asks for certificates", async () => {
+  const certs = "/opt/bitnami/kafka/config/certs";
+  const environment = {
+    KAFKA_CFG_LISTENERS: "SSL://:1,SASL_SSL://:2",
+    KAFKA_LISTENERS: "PLAINTEXT://:3",
+    KAFKA_CERTIFICATE_PASSWORD_FILE: "/word",
+    ...{ KAFKA_INTER_BROKER_USER: "root", KAFKA_INTER_BROKER_PASSWORD: 'a"b' },
+  };
+  const files = {
+    "/word": "secret\n",
+    "/bitnami": "",
+    [`${certs}/kafka.keystore.jks`]: "",
+    [`${certs}/kafka.truststore.jks`]: "",
+  };
+  const { config, ignored, dataFolder } = await inImage(environment, files);
+  assert.deepEqual([ignored, dataFolder], [[], "/bitnami/kafka/data"]);
+  assert.deepEqual([config.get("ssl.keystore.location"), config.get("ssl.truststore.password")], [
+    `${certs}/kafka.keystore.jks`,
+    "secret",
+  ]);
+  assert.equal(jaasOptions(config.get("sasl.users")!).get("user_root"), 'a"b');
+  const asked = async (more: Texts) =>
+    listenerSecurities((await inImage({ ...environment, ...more }, files)).config).map((one) => one.clientAuth).join();
+  assert.equal(await asked({}), "required,none");
+  assert.equal(await asked({ KAFKA_TLS_CLIENT_AUTH: "required", KAFKA_TLS_SSL_CLIENT_AUTH: "none" }), "none,required");
+});
+
+const providers = [
+  "config.providers=env,file,dir",
+  ...Object.entries({ env: "EnvVar", file: "File", dir: "Directory" })
+    .map(([name, kind]) =>
+      `config.providers.${name}.class=org.apache.kafka.common.config.provider.${kind}ConfigProvider`
+    ),
+];
+
+Deno.test("Kafka's providers fill in variables, entries of files and files in a folder", async () => {
+  const lines = [
+    "ssl.keystore.password=${env:STOREPASS}",
+    "num.partitions=${file:/s/all:count}",
+    'sasl.jaas.config=M required user_a="${dir:/s:a}";',
+    "ssl.principal.mapping.rules=RULE:(?<n>.*)/${n}/",
+  ];
+  const files = { f: [...providers, ...lines].join("\n"), "/s/all": "count=7", "/s/a": "$&${x}" };
+  const { config, ignored } = await gather({ config: "f" }, { STOREPASS: "secret" }, files);
+  assert.deepEqual([config.get("ssl.keystore.password"), config.get("num.partitions"), ignored], ["secret", 7, []]);
+  assert.equal(config.get("sasl.jaas.config"), 'M required user_a="$&${x}";');
+});
+
+Deno.test("A placeholder that is not resolved is never a password", async () => {
+  const cases = [
+    ["${env:PW}", [], /\$\{env:PW\} is not resolved; replace it/],
+    ["${hidden}", providers, /\$\{…\} is not resolved/],
+    ["${env:OTHER}", providers, /not set/],
+    ["${file:/none:a}", providers, /cannot be read/],
+    ["${env:PW}", [...providers, "config.providers.env.param.allowlist.pattern=P"], /excludes/],
+    ["${dir:/s:../secret}", [...providers, "config.providers.dir.param.allowed.paths=/s"], /excludes/],
+    ["${env:PW}", [...providers, "config.providers.env.class=com.example.Vault"], /must be Kafka's/],
+  ] as const;
+  for (const [placeholder, more, problem] of cases) {
+    const text = [`sasl.jaas.config=M required user_admin="${placeholder}";`, ...more].join("\n");
+    assert.match((await problemsOf(fromFile(text, { PW: "x" }))).join(), problem);
+  }
+  await problemsOf(
+    gather({}, { KAFKA_OPTS: "-Djava.security.auth.login.config=/j" }, {
+      "/j": 'KafkaServer { a.PlainLoginModule required user_a="${pw}"; };',
+    }),
+  );
+});
+
+Deno.test("--secure closes every listener, or names the setting that keeps one open", async () => {
+  const { config } = await gather(
+    { secure: true, listen: ["localhost:1", "OUTER=:2"], set: ["super.users=User:b"] },
+    {},
+  );
+  assert.deepEqual(listenerSecurities(config).map(({ protocol }) => protocol), ["SASL_SSL", "SASL_SSL"]);
+  assert.equal(config.get("super.users"), "User:admin;User:b");
+  for (
+    const setting of [
+      "listeners=SASL_PLAINTEXT://:1",
+      "listeners=SSL://:1",
+      "authorizer.class.name=",
+      "listener.security.protocol.map=PLAINTEXT:PLAINTEXT",
+    ]
+  ) {
+    assert.match((await problemsOf(gather({ secure: true, set: [setting] }, {}))).join(), /--secure/);
+  }
 });

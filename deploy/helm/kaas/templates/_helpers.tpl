@@ -3,6 +3,22 @@
 {{- default .Release.Name .Values.clusterName -}}
 {{- end -}}
 
+{{- define "kaas.brokersBy" -}}
+{{- if .Values.secure }}operator{{ else }}{{ .Values.brokersBy }}{{ end -}}
+{{- end -}}
+
+{{/* The listeners and the authorization in effect, as YAML. */}}
+{{- define "kaas.access" -}}
+{{- $listeners := default list .Values.listeners }}
+{{- $authorization := default dict .Values.authorization }}
+{{- if .Values.secure }}
+{{- $listeners = default (list (dict "name" "tls" "port" 9092 "tls" true "authentication" (dict "type" "scram-sha-512"))) $listeners }}
+{{- $superUsers := append (default list $authorization.superUsers) (printf "%s-admin" (include "kaas.cluster" .)) }}
+{{- $authorization = dict "type" "simple" "superUsers" $superUsers }}
+{{- end }}
+{{- toYaml (dict "listeners" $listeners "authorization" $authorization) }}
+{{- end -}}
+
 {{- define "kaas.image" -}}
 {{ .Values.image.repository }}:{{ default .Chart.AppVersion .Values.image.tag }}{{ with .Values.image.digest }}@{{ . }}{{ end }}
 {{- end -}}

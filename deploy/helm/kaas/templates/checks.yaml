@@ -1,6 +1,6 @@
 {{- /* Refuses what values.schema.json cannot, before anything is changed. Renders nothing. */}}
 {{- $cluster := include "kaas.cluster" . }}
-{{- $isOperated := eq .Values.brokersBy "operator" }}
+{{- $isOperated := eq (include "kaas.brokersBy" .) "operator" }}
 
 {{- /* Names of Services, and a label of each pod, are made of the name, and have at most 63 characters. */}}
 {{- $longest := ternary 40 45 $isOperated }}
@@ -11,7 +11,7 @@
 {{- if .Release.IsUpgrade }}
   {{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-broker" $cluster) }}
   {{- if and $set (eq $isOperated (hasKey (dig "metadata" "labels" dict $set) "helm.sh/chart")) }}
-    {{- fail (printf "brokersBy: cannot be changed to %s by an upgrade, because all brokers must stop; run helm uninstall, wait until the pods are gone, then helm install with the new value; the claim, topics and users are kept" .Values.brokersBy) }}
+    {{- fail (printf "brokersBy: cannot be changed to %s by an upgrade (secure implies operator), because all brokers must stop; run helm uninstall, wait until the pods are gone, then helm install with the new value; the claim, topics and users are kept" (include "kaas.brokersBy" .)) }}
   {{- end }}
   {{- $controller := lookup "apps/v1" "Deployment" .Release.Namespace (printf "%s-controller" $cluster) }}
   {{- range dig "spec" "template" "spec" "volumes" list $controller }}
@@ -87,6 +87,19 @@
 
 {{- if and .Values.authorization (not $isOperated) }}
   {{- fail "authorization: needs brokersBy=operator, like the listeners at which users log in" }}
+{{- end }}
+
+{{- if and .Values.secure .Values.listeners }}
+  {{- $hasScram := false }}
+  {{- range .Values.listeners }}
+    {{- if not (and .tls .authentication) }}
+      {{- fail (printf "listeners: %s needs tls and authentication, because secure is set" .name) }}
+    {{- end }}
+    {{- $hasScram = or $hasScram (eq .authentication.type "scram-sha-512") }}
+  {{- end }}
+  {{- if not $hasScram }}
+    {{- fail "listeners: one needs the authentication scram-sha-512 for the administrator, because secure is set" }}
+  {{- end }}
 {{- end }}
 
 {{- with .Values.listeners }}

@@ -60,7 +60,7 @@ spec:
             {{- range $name, $value := pick (default dict .Values.broker.settings) "broker.session.timeout.ms" "cluster.id" "default.replication.factor" "num.partitions" }}
             - {{ printf "--set=%s=%s" $name (include "kaas.settingText" $value) | quote }}
             {{- end }}
-            {{- if eq .Values.brokersBy "chart" }}
+            {{- if eq (include "kaas.brokersBy" .) "chart" }}
             - --topic-deletion-policy={{ default "Delete" (.Values.topicOperator).deletionPolicy }}
             {{- if (.Values.topicOperator).createResources }}
             - --create-topic-resources

@@ -14,7 +14,7 @@ spec:
   selector:
     matchLabels:
       {{- include "kaas.selector" (list . "controller") | nindent 6 }}
-{{- if eq .Values.brokersBy "chart" }}
+{{- if eq (include "kaas.brokersBy" .) "chart" }}
 ---
 # Nodes are drained one broker at a time, as roll-outs go.
 apiVersion: policy/v1

@@ -1,4 +1,4 @@
-{{- if eq .Values.brokersBy "operator" }}
+{{- if eq (include "kaas.brokersBy" .) "operator" }}
 {{- $cluster := include "kaas.cluster" . -}}
 # The controller makes StatefulSet, Services and PodDisruptionBudget of it.
 apiVersion: kaas.dev/v1alpha1
@@ -47,7 +47,8 @@ spec:
   {{- if not (has $value (list false "Delete")) }}{{ $_ := set $topics $name $value }}{{ end }}
   {{- end }}
   {{- $template := include "kaas.clusterTemplate" . | fromYaml }}
-  {{- include "kaas.compact" (dict "backup" (include "kaas.compact" .Values.backup | fromYaml) "listeners" .Values.listeners "authorization" .Values.authorization "topicOperator" $topics "template" $template) | indent 2 }}
+  {{- $access := include "kaas.access" . | fromYaml }}
+  {{- include "kaas.compact" (dict "backup" (include "kaas.compact" .Values.backup | fromYaml) "listeners" $access.listeners "authorization" $access.authorization "topicOperator" $topics "template" $template) | indent 2 }}
 {{- end }}
 
 {{/* The KafkaCluster's spec.template. */}}

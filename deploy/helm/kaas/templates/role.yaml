@@ -1,4 +1,22 @@
 {{- $cluster := include "kaas.cluster" . -}}
+{{- /* The Secrets that the controller reads, those that it also updates, and those of users. */}}
+{{- $read := list }}
+{{- $updated := list }}
+{{- $ofUsers := default list .Values.userSecrets }}
+{{- range (include "kaas.access" . | fromYaml).listeners }}
+  {{- if .tls }}
+    {{- $updated = list (printf "%s-broker-certificates" $cluster) }}
+    {{- $read = concat $read (list (printf "%s-cluster-ca" $cluster) (printf "%s-cluster-ca-cert" $cluster) (dig "configuration" "brokerCertChainAndKey" "secretName" "" .)) }}
+  {{- end }}
+  {{- $login := dig "authentication" "type" "" . }}
+  {{- if eq $login "tls" }}
+    {{- $read = concat $read (list (printf "%s-clients-ca" $cluster) (printf "%s-clients-ca-cert" $cluster)) }}
+  {{- end }}
+  {{- if and $.Values.listeners (kindIs "invalid" $.Values.userSecrets) (not (has $login (list "" "oauth"))) }}
+    {{- $ofUsers = list "*" }}
+  {{- end }}
+{{- end }}
+{{- if .Values.secure }}{{ $updated = append $updated (printf "%s-admin" $cluster) }}{{ end -}}
 # What the controller asks of the Kubernetes API, and no more.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -20,10 +38,25 @@ rules:
   - apiGroups: [kaas.dev]
     resources: [kafkatopics]
     verbs: [get, list, watch, create, update, delete]
+  {{- if has "*" $ofUsers }}
   # Passwords and certificates of users and brokers. Let nothing else that is secret live in this namespace.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, create, update, delete]
+  {{- else if or $updated $ofUsers }}
+  # Passwords and certificates of users and brokers, by name.
+  - apiGroups: [""]
+    resources: [secrets]
+    verbs: [create]
+  {{- range $verbs, $names := dict "get" $read "get, update" $updated "get, update, delete" $ofUsers }}
+  {{- if $names }}
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: {{ compact $names | uniq | toJson }}
+    verbs: [{{ $verbs }}]
+  {{- end }}
+  {{- end }}
+  {{- end }}
   # Users: only their status is written.
   - apiGroups: [kaas.dev]
     resources: [kafkausers]
@@ -67,7 +100,7 @@ subjects:
   - kind: ServiceAccount
     name: {{ $cluster }}-controller
     namespace: {{ quote .Release.Namespace }}
-{{- if eq .Values.brokersBy "operator" }}
+{{- if eq (include "kaas.brokersBy" .) "operator" }}
 ---
 # What the controller needs besides to make brokers of a KafkaCluster. Who may make StatefulSets may run pods with any of the
 # namespace's Secrets: let nothing else that is secret live there.

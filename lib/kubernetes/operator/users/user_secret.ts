@@ -5,7 +5,7 @@
 
 import { randomText } from "../../../security/sasl/scram.ts";
 import { type KeyPair, toPkcs12 } from "../../../security/tls/issuing.ts";
-import type { KubeObject } from "../../api.ts";
+import { KubeError, type KubeObject } from "../../api.ts";
 import { secrets, type UserSpec } from "../shared/kinds.ts";
 import type { OperatorContext } from "../shared/operator_context.ts";
 import { belongsTo, dataOf, secretData, SecretError, Secrets, secretText } from "../shared/secrets.ts";
@@ -27,10 +27,15 @@ export async function reconcileSecret(
 ): Promise<string | null> {
   const { name } = user.metadata;
   const store = new Secrets(context);
-  const present = await store.get(name);
+  const needsNone = authentication === undefined || authentication.type === "tls-external";
+  const present = await store.get(name).catch((error) => {
+    if (!(error instanceof KubeError) || error.status !== 403) throw error;
+    if (needsNone) return null;
+    throw new SecretError(`the controller may not read the Secret ${name}; add it to the chart's userSecrets`);
+  });
   const isForeign = present !== null && !belongsTo(present, user);
   const { labels, annotations } = template?.secret?.metadata ?? {};
-  if (authentication === undefined || authentication.type === "tls-external") {
+  if (needsNone) {
     if (present !== null && !isForeign) await context.api.delete(secrets, name, { uid: present.metadata.uid });
     return null;
   }

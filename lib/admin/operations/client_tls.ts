@@ -1,0 +1,144 @@
+/**
+ * TLS for commands. The runtime's own client comes first: it is the fastest, and knows the public authorities. What it
+ * refuses and Java accepts, such as a self-signed certificate or one with only a common name, is verified here instead.
+ */
+
+import { rootCertificates } from "node:tls";
+import { CommandFailure } from "../../base/command_errors.ts";
+import { formatAddress, type HostAndPort, parseAddress } from "../../base/ip_address.ts";
+import { connectWithProof } from "../../network/client/broker_tls.ts";
+import { hasFullTls, REISSUE_ADVICE } from "../../network/tls_support.ts";
+import { UntrustedBroker } from "../../network/server/login.ts";
+import { Certificate, verifiedPath } from "../../security/tls/certificates.ts";
+import { hostNamesOf, isForHost } from "../../security/tls/certificate_names.ts";
+import { certificatesIn, identityIn, storeAsPem } from "../../security/tls/key_stores.ts";
+import { TlsPolicy } from "../../security/tls/tls_policy.ts";
+import type { Socket } from "../../network/server/connection.ts";
+
+type Settings = Readonly<Record<string, string | undefined>>;
+
+/** Reads the files that the settings name, and returns how to connect. @throws {Error} without quoting a secret */
+export async function tlsConnector(
+  settings: Settings,
+): Promise<(address: HostAndPort, signal: AbortSignal) => Promise<Socket>> {
+  const listOf = (text = "") => text.split(/\s*,\s*/).filter(Boolean);
+  const policy = new TlsPolicy(
+    listOf(settings["ssl.enabled.protocols"] ?? "TLSv1.2,TLSv1.3"),
+    listOf(settings["ssl.cipher.suites"]),
+  );
+  const password = settings["ssl.key.password"] ?? null;
+  const identity = await readStore(
+    settings,
+    "keystore",
+    ["certificate.chain", "key"],
+    (pem) => identityIn(pem, password, Date.now()),
+  );
+  const trusted = await trustedCertificates(settings);
+  const [own, caCerts] = [identity && { cert: identity.cert, key: identity.key }, trusted.map(({ pem }) => pem)];
+  const checksHost = settings["ssl.endpoint.identification.algorithm"] !== "";
+  const hasVersion1 = identity?.certificate.isVersion3 === false;
+  if (!hasFullTls && hasVersion1) throw new Error(`a certificate of X.509 version 1 needs Deno 2.9; ${REISSUE_ADVICE}`);
+  if (!hasFullTls && policy.isRestricted) throw new Error("ssl.cipher.suites and ssl.enabled.protocols need Deno 2.9");
+  // Brokers can check the key of a version 1 certificate only in TLS 1.2.
+  const versions = { ...policy.versions, ...hasVersion1 && { maxVersion: policy.versions.minVersion } };
+  let isRuntimeEnough = !policy.isRestricted && !hasVersion1;
+
+  const connect = async ({ host, port }: HostAndPort, signal: AbortSignal): Promise<Socket> => {
+    if (isRuntimeEnough) {
+      const socket = await Deno.connectTls({
+        ...own,
+        caCerts,
+        hostname: host,
+        port,
+        unsafelyDisableHostnameVerification: !checksHost,
+      });
+      const error = await socket.handshake().then(() => null, (error: Error) => error);
+      if (error === null) return socket;
+      socket.close();
+      if (!/invalid peer certificate/.test(error.message)) throw error;
+    }
+    const servername = parseAddress(host) === null ? host : undefined;
+    const { socket, chain, suite } = await connectWithProof(
+      { host, port, servername, ...own, ...versions },
+      caCerts,
+      signal,
+    );
+    try {
+      policy.check(suite);
+      verifyServer(chain.map((der) => new Certificate(der)), trusted, checksHost ? host : null);
+    } catch (error) {
+      socket.close();
+      throw new CommandFailure(`cannot trust ${formatAddress({ host, port })}: ${(error as Error).message}`);
+    }
+    isRuntimeEnough = false;
+    return socket;
+  };
+  return (address, signal) => connect(address, signal).catch((error) => Promise.reject(explained(error, address)));
+}
+
+/** Returns the certificates of the trust store. @throws {Error} */
+export async function trustedCertificates(settings: Settings): Promise<Certificate[]> {
+  return await readStore(settings, "truststore", ["certificates"], certificatesIn) ?? [];
+}
+
+/** @throws {Error} that says what to change */
+function verifyServer(chain: readonly Certificate[], trusted: readonly Certificate[], host: string | null): void {
+  const isIssuedByTrusted = trusted.some(({ subject }) =>
+    chain.some((one) => one.issuer === subject || one.subject === subject)
+  );
+  try {
+    // Deno 2.6 shows only the first certificate, but has checked the chain.
+    if (hasFullTls) {
+      const authorities = isIssuedByTrusted ? trusted : rootCertificates.flatMap(certificatesIn);
+      verifiedPath(chain, { authorities, revoked: new Set() }, Date.now(), "server");
+    }
+  } catch (error) {
+    const { message } = error as Error;
+    throw new Error(
+      `${message}${
+        message.endsWith("trusted authority") ? `; give the certificate of ${chain[0].issuer} with --tls-ca` : ""
+      }`,
+    );
+  }
+  if (host === null || isForHost(chain[0], host)) return;
+  throw new Error(
+    `its certificate is for ${
+      hostNamesOf(chain[0]).join(", ") || "other addresses"
+    }; use and advertise such a name, or ${
+      REISSUE_ADVICE.replaceAll("HOST", host).replace("DNS", parseAddress(host) === null ? "DNS" : "IP")
+    }`,
+  );
+}
+
+/** Replaces the runtime's words for a failed handshake. */
+function explained(error: Error, address: HostAndPort): Error {
+  const fatal = (why: string) => new CommandFailure(`no TLS connection to ${formatAddress(address)}: ${why}`);
+  const text = `${Reflect.get(error, "code")} ${error.message}`;
+  if (error instanceof CommandFailure) return error;
+  if (error instanceof UntrustedBroker || /invalid peer certificate/.test(text)) {
+    return fatal(
+      `its certificate is not trusted; give its authority with --tls-ca. A certificate that is an authority itself, or of X.509 version 1, needs Deno 2.9, or else ${REISSUE_ADVICE}`,
+    );
+  }
+  if (/X\.509/.test(text)) return fatal(error.message);
+  if (/alert|incompatible|protocol.?version/i.test(text)) {
+    return fatal("the broker refused the handshake; check --tls-cert, ssl.enabled.protocols and ssl.cipher.suites");
+  }
+  if (/ECONNREFUSED/.test(text)) return new Error("connection refused");
+  const isCutOff = /eof|ECONNRESET|corrupt|wrong version|disconnected/i.test(text);
+  return isCutOff
+    ? new Error("it ended the TLS handshake; does it use TLS, and accept this client certificate?")
+    : error;
+}
+
+async function readStore<T>(settings: Settings, store: string, inline: string[], parse: (pem: string) => T) {
+  const own = (...names: string[]) => names.flatMap((name) => settings[`ssl.${store}.${name}`] || []);
+  const paths = own("location", "key.location");
+  try {
+    const files = await Promise.all(paths.map((path) => Deno.readFile(path)));
+    const texts = paths.length > 0 ? files.map((file) => storeAsPem(file, own("password")[0] ?? null)) : own(...inline);
+    return texts.length > 0 ? parse(texts.join("\n")) : undefined;
+  } catch (cause) {
+    throw new Error(`cannot use the ${[store, ...paths].join(" ")}`, { cause });
+  }
+}

@@ -1,0 +1,75 @@
+/**
+ * Kafka's configuration providers (KIP-297, KIP-421): `${NAME:KEY}` or `${NAME:PATH:KEY}` in a value stands for a
+ * variable, an entry of a properties file, or a file in a folder. Unlike in Kafka, what cannot be resolved is an error.
+ */
+
+import { join, resolve, sep } from "node:path";
+import { parseProperties } from "./properties.ts";
+
+const PLACEHOLDER = /\$\{[^}]*\}/g;
+/** Strimzi had its own class for variables before Kafka did. */
+const CLASS =
+  /^(?:org\.apache\.kafka\.common\.config\.provider\.|io\.strimzi\.kafka\.)?(EnvVar|File|Directory)ConfigProvider$/;
+
+/** Returns whether a setting configures the providers themselves. */
+export function isProviderSetting(name: string): boolean {
+  return /^config\.providers(\..+\.(class|param\.(allowlist\.pattern|allowed\.paths)))?$/.test(name);
+}
+
+/** Returns the placeholders in a value. Only in a secret does `${NAME}` count: mapping rules use that form too. */
+export function placeholdersIn(value: string, isSecret: boolean): string[] {
+  return (value.match(PLACEHOLDER) ?? []).filter((one) => isSecret || one.includes(":"));
+}
+
+export interface ProviderSources {
+  readonly environment: Readonly<Record<string, string>>;
+  readonly readTextFile: (path: string) => Promise<string>;
+}
+
+export class ConfigProviders {
+  /** @param settingOf returns a setting for which {@link isProviderSetting} holds */
+  constructor(
+    private readonly settingOf: (name: string) => string | undefined,
+    private readonly sources: ProviderSources,
+  ) {}
+
+  /** Replaces the placeholders in a value. @throws {Error} that quotes no part of a secret */
+  async fill(value: string, isSecret: boolean): Promise<string> {
+    const found = new Map<string, string>();
+    for (const placeholder of placeholdersIn(value, isSecret)) found.set(placeholder, await this.#lookUp(placeholder));
+    return value.replace(PLACEHOLDER, (placeholder) => found.get(placeholder) ?? placeholder);
+  }
+
+  async #lookUp(placeholder: string): Promise<string> {
+    const [, name, path = "", key] = /^\$\{([^:]*):(?:(.*):)?(.*)\}$/s.exec(placeholder) ?? [];
+    if (!this.settingOf("config.providers")?.split(",").some((one) => one.trim() === name)) {
+      const shown = /^(env|file|dir|directory)$/.test(name) ? placeholder : "${…}";
+      throw new Error(`${shown} is not resolved; replace it, or name its provider in config.providers`);
+    }
+    const own = (setting: string) => this.settingOf(`config.providers.${name}.${setting}`);
+    const kind = CLASS.exec(own("class") ?? "")?.[1];
+    const fail = (why: string): never => {
+      throw new Error(`${placeholder} is not resolved: ${why}`);
+    };
+    if (kind === undefined) {
+      fail(
+        `config.providers.${name}.class must be Kafka's EnvVarConfigProvider, FileConfigProvider or DirectoryConfigProvider`,
+      );
+    }
+    if (kind === "EnvVar") {
+      if (!new RegExp(`^(?:${own("param.allowlist.pattern") ?? ".*"})$`).test(key)) {
+        fail("allowlist.pattern excludes it");
+      }
+      return Object.hasOwn(this.sources.environment, key)
+        ? this.sources.environment[key]
+        : fail("the variable is not set");
+    }
+    const file = kind === "File" ? resolve(path) : resolve(path, key);
+    const isAllowed = (own("param.allowed.paths") || undefined)?.split(",").some((one) =>
+      (file + sep).startsWith(join(resolve(one.trim()), sep))
+    );
+    if (isAllowed === false) fail("allowed.paths excludes it");
+    const text = await this.sources.readTextFile(file).catch(() => fail(`${file} cannot be read`));
+    return kind === "File" ? parseProperties(text).get(key)?.value ?? fail("the file has no such entry") : text;
+  }
+}
