@@ -21,7 +21,7 @@ import { type BackupSummary, REQUESTS_AT_ONCE, summarySchema } from "../../../li
 import { type Stores, StoreWork } from "../../../lib/storage/backup/store_work.ts";
 import { ignoreLost } from "../../../lib/storage/remote/object_store.ts";
 import { DiskError } from "../../../lib/volume/disk/disk.ts";
-import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
+import { keepOwnerOf, realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { ProgressBar, withProgress } from "../../progress_bar.ts";
 import { sizeText, timeText } from "../../text_table.ts";
@@ -101,6 +101,7 @@ export async function restore(context: CommandContext, url: string | undefined, 
     report = await withJob(context, options, (client, show) => restoreBackedUpTopic(client, order, show));
   } else if (url !== undefined && data !== undefined && (topic ?? options.as ?? options.bootstrap) === undefined) {
     const dataFolder = resolve(data).replaceAll(sep, "/");
+    await keepOwnerOf(dataFolder);
     report = await withStores(
       context,
       options,

@@ -719,6 +719,8 @@ sasl.server.max.receive.size:
   type: "int"
   wanted: "at least 1"
   least: 1
+sasl.users:
+  type: "password"
 security.inter.broker.protocol:
   type: "string"
   wanted: "one of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL"
@@ -765,8 +767,8 @@ ssl.crl.location:
   type: "string"
 ssl.enabled.protocols:
   type: "list"
-  wanted: "a list of words out of TLSv1.2, TLSv1.3"
-  words: ["TLSv1.2", "TLSv1.3"]
+  wanted: "a list of words out of TLSv1.2, TLSv1.3, TLSv1.1, TLSv1, SSLv3, SSLv2Hello"
+  words: ["TLSv1.2", "TLSv1.3", "TLSv1.1", "TLSv1", "SSLv3", "SSLv2Hello"]
 ssl.endpoint.identification.algorithm:
   type: "string"
 ssl.key.password:

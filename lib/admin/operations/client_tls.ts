@@ -125,7 +125,7 @@ function explained(error: Error, address: HostAndPort): Error {
     return fatal("the broker refused the handshake; check --tls-cert, ssl.enabled.protocols and ssl.cipher.suites");
   }
   if (/ECONNREFUSED/.test(text)) return new Error("connection refused");
-  const isCutOff = /eof|ECONNRESET|corrupt|wrong version|disconnected/i.test(text);
+  const isCutOff = /eof|end of file|ECONNRESET|corrupt|wrong version|disconnected/i.test(text);
   return isCutOff
     ? new Error("it ended the TLS handshake; does it use TLS, and accept this client certificate?")
     : error;

@@ -40,7 +40,7 @@ export type LockOutcome = "locked" | "held" | "unsupported";
 /** Locks the file at `path` (created if missing) until exit or {@link unlock}. Waits for a holder for `waitMs`. */
 export async function lockForLife(path: string, waitMs: number): Promise<LockOutcome> {
   // Lock files are opened write-only, which gets no NFS delegation.
-  const file = await Deno.open(path, { write: true, create: true }).catch(() => null);
+  const file = await Deno.open(path, { write: true, create: true, mode: 0o660 }).catch(() => null);
   if (file === null) return "unsupported";
   const locking = file.lock(true).then(() => "locked" as const, () => "unsupported" as const);
   const outcome = await within(systemClock, waitMs, locking, "held");
@@ -88,7 +88,7 @@ export type LockFinding = "exclusive" | "shared" | "unsupported";
 export async function probeLocks(path: string, otherPath: string): Promise<LockFinding> {
   const opened: Deno.FsFile[] = [];
   try {
-    opened.push(await Deno.open(path, { write: true, create: true }));
+    opened.push(await Deno.open(path, { write: true, create: true, mode: 0o660 }));
     opened.push(await Deno.open(otherPath, { write: true }));
   } catch (error) {
     for (const file of opened) file.close();
