@@ -138,7 +138,7 @@ async function writeClientFile(path: string, { settings }: Session, user: string
   if (!protocol.startsWith("SASL")) {
     throw new CommandFailure("--client-file: connect to a listener that asks for a password");
   }
-  const { trustedCertificates } = await import("../../../lib/admin/operations/client_tls.ts");
+  const { trustedCertificates } = await import("../../../lib/security/tls/client_tls.ts");
   const authorities = (await trustedCertificates(settings)).map(({ pem }) => pem).join("");
   const text = clientProperties({
     bootstrap: settings["bootstrap.servers"]!,

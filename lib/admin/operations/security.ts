@@ -16,7 +16,9 @@ const TOKEN_TIMEOUT_MS = 15_000;
 export async function secureConnector(settings: ClientSettings): Promise<Connect> {
   const protocol = (settings["security.protocol"] ?? "PLAINTEXT").toUpperCase();
   if (!/^(SASL_)?(PLAINTEXT|SSL)$/.test(protocol)) throw new Error(`security.protocol ${protocol} is not known`);
-  const tls = protocol.endsWith("SSL") ? await (await import("./client_tls.ts")).tlsConnector(settings) : null;
+  const tls = protocol.endsWith("SSL")
+    ? await (await import("../../security/tls/client_tls.ts")).tlsConnector(settings)
+    : null;
   const credentials = protocol.startsWith("SASL") ? saslOf(settings) : undefined;
   return async (address, signal) => ({
     socket: await (tls ?? connectTcp)(address, signal),

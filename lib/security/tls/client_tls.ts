@@ -9,10 +9,10 @@ import { formatAddress, type HostAndPort, parseAddress } from "../../base/ip_add
 import { connectWithProof } from "../../network/client/broker_tls.ts";
 import { hasFullTls, REISSUE_ADVICE } from "../../network/tls_support.ts";
 import { UntrustedBroker } from "../../network/server/login.ts";
-import { Certificate, verifiedPath } from "../../security/tls/certificates.ts";
-import { hostNamesOf, isForHost } from "../../security/tls/certificate_names.ts";
-import { certificatesIn, identityIn, storeAsPem } from "../../security/tls/key_stores.ts";
-import { TlsPolicy } from "../../security/tls/tls_policy.ts";
+import { Certificate, verifiedPath } from "./certificates.ts";
+import { hostNamesOf, isForHost } from "./certificate_names.ts";
+import { certificatesIn, identityIn, storeAsPem } from "./key_stores.ts";
+import { TlsPolicy } from "./tls_policy.ts";
 import type { Socket } from "../../network/server/connection.ts";
 
 type Settings = Readonly<Record<string, string | undefined>>;
