@@ -47,13 +47,13 @@ const loads: Record<string, (broker: BesiegedBroker) => Promise<unknown>> = {
   "60 DescribeGroups of 260,000 names": (broker) => broker.flood("nobody", 60, tooManyGroups),
   "60 DescribeGroups of 32,000 names": (broker) => broker.flood("nobody", 60, manyGroups),
   "18 unfinished requests of 100 MiB": (broker) => unfinishedRequests(broker, () => pause(3000)),
-  "a message of 31 MiB, opened 64 times": hugeMessages,
+  "a message of 31 MiB, opened 64 times at once and 5 times in turn": (broker) => hugeMessages(broker, 5),
   "1,000 renewals of a token": tokenRenewals,
-  "10 batches of 127 MiB of zeros, converted for an old client that does not read": (broker) =>
+  "10 batches of 127 MiB of zeros, converted for an old client": (broker) =>
     broker.as("tenant", 10, async ({ raw }) => {
       await new WireClient(raw).produce("t", bomb, { version: 9 });
-      await raw.send(fetchRequest, 3, fetchOf("t", 0, 3));
-      await pause(5000);
+      await raw.send(fetchRequest, 3, fetchOf("t", 0, 3, { partitionMaxBytes: 1 }));
+      await raw.connection.read(new Uint8Array(1));
     }),
 };
 for (const kind of Object.keys(stateRequests)) {

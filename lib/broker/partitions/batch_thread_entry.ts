@@ -2,6 +2,7 @@
 
 import { type FromThread, textOfFailure } from "../../base/async/thread.ts";
 import { answerBatchCall, type BatchCall } from "./batch_thread.ts";
+import { collectIfGrown } from "../../base/observability/garbage.ts";
 
 /** The thread's global scope. */
 declare const self: {
@@ -12,6 +13,7 @@ declare const self: {
 /** Serves calls from the main thread until this thread is terminated. */
 export function serveBatchWork(): void {
   self.onmessage = ({ data }) => {
+    collectIfGrown();
     try {
       self.postMessage({ id: data.id, value: answerBatchCall(data) });
     } catch (error) {

@@ -170,13 +170,14 @@ export function bombOf(bytes: number): Uint8Array {
   });
 }
 
-/** Opens a message of 31 MiB in the console 64 times, and reads none. Resolves to the statuses. */
-export async function hugeMessages(broker: BesiegedBroker): Promise<number[]> {
+/** Opens a message of 31 MiB in the console 64 times, and reads none; then reads it `reads` times. Resolves to the first statuses. */
+export async function hugeMessages(broker: BesiegedBroker, reads = 0): Promise<number[]> {
   const { baseOffset: offset } = await new WireClient(broker.admin.raw).produce("t", bombOf(31 << 20), { version: 9 });
   const { body: token } = await broker.process.call("login", {}, { authorization: `Basic ${btoa("tenant:secret")}` });
   const open = () => broker.process.post("message", { topic: "t", partition: 0, offset }, { "kaas-token": token });
   const responses = await Promise.all(Array.from({ length: 64 }, open));
   await Promise.all(responses.map(({ body }) => body!.cancel()));
+  for (let count = 0; count < reads; count++) await (await open()).body!.pipeTo(new WritableStream());
   return responses.map(({ status }) => status);
 }
 

@@ -18,6 +18,7 @@ import { transactions } from "./operations/transactions.ts";
 import { Streams } from "./streams.ts";
 import { Visitor } from "./visitor.ts";
 import { backup } from "./operations/backup.ts";
+import { collectIfGrown } from "../../../base/observability/garbage.ts";
 
 declare const self: {
   onmessage(event: MessageEvent<Task & { id: number }>): void;
@@ -76,6 +77,7 @@ async function operate({ name, body, who, home }: Task & { kind: "operation" }, 
 }
 
 async function answer(task: Task & { id: number }): Promise<Reply> {
+  collectIfGrown();
   switch (task.kind) {
     case "file": {
       const file = await webFile(task.path);
