@@ -33,7 +33,7 @@ export const backupSettings = named({
     atLeast(1),
     "Interval between sweeps of the store. An object is deleted when two sweeps in a row have found no use for it.",
   ),
-  "backup.request.timeout.ms": int(30000, atLeast(1), "How long the store may take for one request of up to 8 MiB."),
+  "backup.request.timeout.ms": int(30000, atLeast(1), "How long the store may take for one request of up to 4 MiB."),
   "remote.fetch.max.wait.ms": int(
     500,
     atLeast(1),

@@ -20,6 +20,7 @@ import {
   valuesOf,
   write,
 } from "./support.ts";
+import { OBJECT_BYTES } from "../../lib/storage/backup/object_writer.ts";
 
 const onRequest = { "backup.interval.ms": 0, "remote.log.manager.task.interval.ms": 50 };
 const sweeping = { "backup.retention.ms": 0, "backup.sweep.interval.ms": 1 };
@@ -77,7 +78,7 @@ backupTest("A backup uploads only what is new, and a restore reads only what is 
 
   // The end of a segment that was still growing is served without the 16 MiB in front of it.
   const earlier = await restored({}, `${store.url} --backup ${first.id}`);
-  for (const path of pathsIn(store.path, OBJECT)) if (Deno.statSync(path).size === 8 << 20) Deno.removeSync(path);
+  for (const path of pathsIn(store.path, OBJECT)) if (Deno.statSync(path).size === OBJECT_BYTES) Deno.removeSync(path);
   assert.deepEqual(await valuesOf(earlier, "t", 19), ["t"]);
 });
 

@@ -10,16 +10,29 @@ import { fetchRequest, fetchResponse } from "../../lib/protocol/messages/fetch.t
 import { s3Store } from "../../lib/storage/remote/s3_store.ts";
 import { fetchedValues, WireClient } from "../support/brokers/wire_broker.ts";
 import { RawClient } from "../support/clients/raw_client.ts";
-import { s3Keys, S3Server, s3Tool } from "../support/processes/s3_server.ts";
-import { admin, temporaryFolder, tiered, tryAdmin, untilLocalFrom, valuesOf, write } from "./support.ts";
+import { roleServices, S3Server, s3Tool } from "../support/processes/s3_server.ts";
+import { admin, assertRefused, temporaryFolder, tiered, tryAdmin, untilLocalFrom, valuesOf, write } from "./support.ts";
 import { installedFolder } from "../support/clients/toolchain.ts";
+import { startCommand } from "../support/clients/record_commands.ts";
+import { hasOpenssl, Pki } from "../support/security/pki.ts";
 
 const ACCOUNTS = 6;
+const noKeys = {
+  AWS_ACCESS_KEY_ID: "",
+  AWS_PROFILE: "",
+  AWS_CONFIG_FILE: "/dev/null",
+  AWS_SHARED_CREDENTIALS_FILE: "/dev/null",
+};
 
 Deno.test("With SeaweedFS", { ignore: s3Tool("weed") === null || installedFolder("kcat") === null }, async (t) => {
   await using s3 = await S3Server.start();
   await t.step("the sums agree after the volume is lost, and the group goes on", () => drill(s3));
   await t.step("credentials come from web identity, container and instance roles", () => roles(s3));
+  await t.step({
+    name: "each worker reaches the store and STS over HTTPS",
+    ignore: !hasOpenssl(),
+    fn: () => overTls(s3),
+  });
   await t.step("a listing has several pages, and a refusal is not a missing object", () => requests(s3));
   await t.step("producers go on while the store hangs or is dead", () => trouble(s3));
 });
@@ -136,49 +149,47 @@ async function drill({ url, environment }: S3Server): Promise<void> {
   await restored.bookings(2 * (ranges[0].first + ranges[1].first), "audit");
 }
 
-/** AWS's services for credentials are played by a local server. The broker has its usual permissions. */
+/** The broker has its usual permissions. */
 async function roles({ url, endpoint }: S3Server): Promise<void> {
-  using folder = temporaryFolder();
-  Deno.writeTextFileSync(`${folder.path}/token`, "the-token");
-  const granted = {
-    AccessKeyId: s3Keys.accessKeyId,
-    SecretAccessKey: s3Keys.secretAccessKey,
-    Token: "",
-    Expiration: "2999-01-01T00:00:00Z",
-  };
-  const asked: string[] = [];
-  await using aws = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, async (request) => {
-    asked.push(`${request.url} ${await request.text()}`);
-    if (request.url.endsWith("/role")) return Response.json(granted);
-    if (request.method !== "POST") return new Response("role");
-    const element = (text: string, name: string) => `<${name}>${text}</${name}>`;
-    const fields = Object.entries(granted).map(([name, text]) => element(text, name)).join("");
-    return new Response(
-      ["Credentials", "AssumeRoleWithWebIdentityResult", "AssumeRoleWithWebIdentityResponse"].reduce(element, fields),
-    );
-  });
-  const address = `http://127.0.0.1:${aws.addr.port}`;
-  const ways: Record<string, Record<string, string>> = {
-    "WebIdentityToken=the-token": {
-      AWS_WEB_IDENTITY_TOKEN_FILE: `${folder.path}/token`,
-      AWS_ROLE_ARN: "arn:aws:iam::1:role/kaas",
-      AWS_ENDPOINT_URL_STS: address,
-    },
-    "/container/role": { AWS_CONTAINER_CREDENTIALS_FULL_URI: `${address}/container/role` },
-    "/security-credentials/role": { AWS_EC2_METADATA_SERVICE_ENDPOINT: address },
-  };
-  const none = {
-    AWS_ACCESS_KEY_ID: "",
-    AWS_PROFILE: "",
-    AWS_CONFIG_FILE: "/dev/null",
-    AWS_SHARED_CREDENTIALS_FILE: "/dev/null",
-  };
+  await using aws = roleServices();
+  const { ways, asked } = aws;
   for (const [sign, variables] of Object.entries(ways)) {
-    const environment = { ...none, AWS_ENDPOINT_URL_S3: endpoint, ...variables };
+    const environment = { ...noKeys, AWS_ENDPOINT_URL_S3: endpoint, ...variables };
     const broker = await startBroker({ environment, settings: { "backup.url": `${url}/roles` } });
     await admin("backup run", broker).finally(() => broker.stop());
     assert.ok(asked.at(-1)!.includes(sign), asked.join("\n"));
   }
+}
+
+async function overTls(s3: S3Server): Promise<void> {
+  using pki = new Pki();
+  await using cleanup = new AsyncDisposableStack();
+  const behindTls = (endpoint: string) => {
+    const proxy = cleanup.use(
+      Deno.listenTls({ hostname: "127.0.0.1", port: 0, cert: pki.read("broker.crt"), key: pki.read("broker.key") }),
+    );
+    void Array.fromAsync(proxy, async (front) => {
+      const back = await Deno.connect({ port: Number(new URL(endpoint).port) });
+      void Promise.allSettled([front.readable.pipeTo(back.writable), back.readable.pipeTo(front.writable)]);
+    }).catch(() => {});
+    return `https://localhost:${proxy.addr.port}`;
+  };
+  const environment = { ...s3.environment, AWS_ENDPOINT_URL: behindTls(s3.endpoint) };
+  const aws = cleanup.use(roleServices());
+  const role = { ...noKeys, ...aws.ways["WebIdentityToken=the-token"], AWS_ENDPOINT_URL_STS: behindTls(aws.address) };
+  await assertRefused(/certificate|issuer/i, `backup status ${s3.url}/tls`, { environment });
+  const options = {
+    workers: 2,
+    environment: { ...environment, ...role, DENO_CERT: pki.path("ca.crt") },
+    settings: { "backup.url": `${s3.url}/tls` },
+  };
+  const broker = cleanup.adopt(await startBroker(options), (one) => one.stop());
+  const lines = `${"x".repeat(500_000)}\n`.repeat(10);
+  await admin("topics create t --partitions 2", broker);
+  for (const partition of [0, 1]) await startCommand(broker.bootstrap, `produce t -p ${partition}`, [lines]).output();
+  await admin("backup run", broker);
+  await admin("restore --topic t --as u", broker);
+  assert.ok(await startCommand(broker.bootstrap, "consume u").output() === lines + lines);
 }
 
 async function requests({ url, environment }: S3Server): Promise<void> {
@@ -224,7 +235,7 @@ async function trouble(s3: S3Server): Promise<void> {
   const { responses } = await wire.client.call(fetchRequest, fetchResponse, 12, wire.fetchInput("t", { 0: 0, 1: 0 }));
   assert.deepEqual(responses[0].partitions.map(({ records }) => fetchedValues(records)), [[], ["local"]]);
   await s3.kill();
-  await produceUntil(/refused/);
+  await produceUntil(/refused/i);
   await until(async () => (await wire.fetch("t", 0)).errorCode === ErrorCode.KAFKA_STORAGE_ERROR, "a retriable error");
   await s3.restart();
   await untilLocalFrom(wire, "t", written.length - 1);

@@ -7,10 +7,10 @@ import type { ObjectStore } from "../remote/object_store.ts";
 import { SharedProgress } from "./progress.ts";
 
 /** The largest object. No upload needs several parts, so an interrupted upload leaves nothing hidden in a bucket. */
-export const OBJECT_BYTES = 8 << 20;
+export const OBJECT_BYTES = 4 << 20;
 /** Smaller extents share a pack of at most this size. */
 export const PACK_BYTES = 1 << 20;
-const UPLOADS_AT_ONCE = 4;
+const UPLOADS_AT_ONCE = 6;
 
 /** Fills a buffer completely. */
 type Fill = (into: Uint8Array) => void | Promise<void>;

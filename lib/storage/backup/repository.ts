@@ -3,7 +3,7 @@
  *
  *     backups/<id>.json    a backup: its time and its root tree; written last
  *     pins/<name>.json     a copy of such a file, which keeps the objects alive for a restored cluster
- *     data/<uuid>          up to 8 MiB of one file, or a *pack* of small extents
+ *     data/<uuid>          up to 4 MiB of one file, or a *pack* of small extents
  *
  * As in Git, a *tree* lists the files and trees of one folder, and backups share all that has not changed. A segment's
  * .log file is listed as its stub, so a restore only has to write out the trees' files.

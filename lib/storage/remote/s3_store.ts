@@ -23,7 +23,7 @@ export async function s3Store(url: string, environment: Environment, deadline: D
   const prefix = folders.map((folder) => `${folder}/`).join("");
   const region = environment.AWS_REGION || environment.AWS_DEFAULT_REGION || "us-east-1";
   const base = bucketAddress(bucket, region, environment.AWS_ENDPOINT_URL_S3 || environment.AWS_ENDPOINT_URL);
-  const credentials = await credentialsOf(environment, region);
+  const credentials = await credentialsOf(environment, region, deadline);
   const signing = { service: "s3", region, cache: new Map() };
 
   function request(method: string, key: string, { target = prefix + key, headers = {}, body }: RequestParts = {}) {
@@ -31,7 +31,7 @@ export async function s3Store(url: string, environment: Environment, deadline: D
     const attempt = async (signal: AbortSignal) => {
       const signer = new AwsV4Signer({ ...signing, ...await credentials(), method, url: `${base}/${target}`, headers });
       const signed = await signer.sign();
-      const response = await fetch(signed.url, { ...signed, body: body as BodyInit, signal, redirect: "manual" });
+      const response = await fetch(signed.url, { ...signed, body: body && lent(body), signal, redirect: "manual" });
       const bytes = await response.bytes();
       if (response.ok) return bytes;
       throw errorOf(name, response.status, decoder.decode(bytes));
@@ -88,6 +88,17 @@ interface RequestParts {
   readonly body?: Uint8Array;
 }
 
+/**
+ * Returns a view whose whole `slice` is `bytes` itself. Deno's `fetch` slices each body, and those copies took 170 MB
+ * until they were collected. A stream would lose its Content-Length, and `node:https` needs more permissions.
+ */
+function lent(bytes: Uint8Array): BodyInit {
+  function sameBytes(length: number) {
+    return length === bytes.length ? bytes : new Uint8Array(length);
+  }
+  return Object.assign(bytes.subarray() as Uint8Array<ArrayBuffer>, { constructor: { [Symbol.species]: sameBytes } });
+}
+
 function bucketAddress(bucket: string, region: string, endpoint: string | undefined): string {
   if (endpoint) return `${endpoint.replace(/\/+$/, "")}/${bucket}`;
   const host = `s3.${region}.amazonaws.com`;
@@ -109,14 +120,12 @@ function textsOf(xml: string, pattern: string): string[] {
   return Array.from(xml.matchAll(new RegExp(`<(?:${pattern})>([^<]*)<`, "g")), ([, text]) => text);
 }
 
-/** Without keys, AWS's chain applies: shared files, web identity, container and instance roles. It renews what expires. */
-async function credentialsOf(environment: Environment, region: string): Promise<Credentials> {
+async function credentialsOf(environment: Environment, region: string, { timeoutMs }: Deadline): Promise<Credentials> {
   const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey, AWS_SESSION_TOKEN } = environment;
   if (accessKeyId && secretAccessKey) {
     return () => Promise.resolve({ accessKeyId, secretAccessKey, sessionToken: AWS_SESSION_TOKEN });
   }
-  // The library reads this thread's `process.env` and the system's version, for which kaas has no permission.
+  // The library reads this thread's `process.env`, for which kaas has given up its permission.
   Object.defineProperty(process, "env", { value: { HOME: "/", ...environment } });
-  const { defaultProvider } = await import("@aws-sdk/credential-provider-node");
-  return defaultProvider({ clientConfig: { region, defaultUserAgentProvider: () => Promise.resolve([["kaas"]]) } });
+  return (await import("./aws_credentials.ts")).credentialChain(region, timeoutMs);
 }

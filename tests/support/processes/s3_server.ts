@@ -80,3 +80,40 @@ export class S3Server implements AsyncDisposable {
     await Deno.remove(this.folder, { recursive: true });
   }
 }
+
+/**
+ * Plays the services from which AWS's roles get credentials. `ways` has the variables of each kind of role, by a text that
+ * its last request in `asked` contains.
+ */
+export function roleServices() {
+  const tokenFile = Deno.makeTempFileSync();
+  Deno.writeTextFileSync(tokenFile, "the-token", { mode: 0o644 });
+  const granted = {
+    AccessKeyId: s3Keys.accessKeyId,
+    SecretAccessKey: s3Keys.secretAccessKey,
+    Token: "",
+    Expiration: "2999-01-01T00:00:00Z",
+  };
+  const asked: string[] = [];
+  const aws = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, async (request) => {
+    asked.push(`${request.url} ${await request.text()}`);
+    if (request.url.endsWith("/role")) return Response.json(granted);
+    if (request.method !== "POST") return new Response("role");
+    const element = (text: string, name: string) => `<${name}>${text}</${name}>`;
+    const fields = Object.entries(granted).map(([name, text]) => element(text, name)).join("");
+    return new Response(
+      ["Credentials", "AssumeRoleWithWebIdentityResult", "AssumeRoleWithWebIdentityResponse"].reduce(element, fields),
+    );
+  });
+  const address = `http://127.0.0.1:${aws.addr.port}`;
+  const ways: Record<string, Record<string, string>> = {
+    "WebIdentityToken=the-token": {
+      AWS_WEB_IDENTITY_TOKEN_FILE: tokenFile,
+      AWS_ROLE_ARN: "arn:aws:iam::1:role/kaas",
+      AWS_ENDPOINT_URL_STS: address,
+    },
+    "/container/role": { AWS_CONTAINER_CREDENTIALS_FULL_URI: `${address}/container/role` },
+    "/security-credentials/role": { AWS_EC2_METADATA_SERVICE_ENDPOINT: address },
+  };
+  return { address, ways, asked, [Symbol.asyncDispose]: () => aws.shutdown().then(() => Deno.remove(tokenFile)) };
+}

@@ -1,0 +1,20 @@
+/** AWS's chain of credentials: shared files, web identity, container and instance roles. The chain renews what expires. */
+
+import { defaultProvider } from "@aws-sdk/credential-provider-node";
+// The chain's own dynamic import of this CommonJS module finds no named exports in a bundle.
+import { getDefaultRoleAssumer, getDefaultRoleAssumerWithWebIdentity } from "@aws-sdk/nested-clients/sts";
+import { FetchHttpHandler } from "@smithy/fetch-http-handler";
+
+export function credentialChain(region: string, timeoutMs: number) {
+  // The default user agent and request handler need permissions that kaas does not have.
+  const clientConfig = {
+    region,
+    requestHandler: new FetchHttpHandler({ requestTimeout: timeoutMs }),
+    defaultUserAgentProvider: () => Promise.resolve<[string][]>([["kaas"]]),
+  };
+  return defaultProvider({
+    clientConfig,
+    roleAssumer: getDefaultRoleAssumer(clientConfig),
+    roleAssumerWithWebIdentity: getDefaultRoleAssumerWithWebIdentity(clientConfig),
+  });
+}
