@@ -1,6 +1,7 @@
 /** Backups, restores and tiering of one broker, with a folder as the store. */
 
 import assert from "node:assert/strict";
+import { cpSync } from "node:fs";
 import { until } from "../support/processes/broker_process.ts";
 import { damage } from "../unit/storage/support.ts";
 import { ErrorCode } from "../../lib/base/errors.ts";
@@ -219,6 +220,32 @@ backupTest("Clusters on one prefix leave each other alone, and a restored one be
   await copy.restart();
   assert.deepEqual(await valuesOf(copy, "t"), [..."abc"]);
   await untilLocalFrom(copy, "t", 2);
+});
+
+backupTest("A copy of a data folder leaves the repository, and keeps its tiered records", sweeping, async (setup) => {
+  const { wire, store, swept } = setup;
+  using folder = temporaryFolder();
+  await wire.createTopic("t", { ...tiered, "segment.bytes": "2500000" });
+  await write(wire, "t", "abc", 1e6);
+  await admin("backup run", wire);
+  await untilLocalFrom(wire, "t", 2);
+  await admin("snapshots create kept", wire);
+  await admin("topics delete t --purge --yes", wire);
+  await wire.restart(() => Promise.resolve(cpSync(wire.folder, folder.path, { recursive: true })));
+  await admin("backup run", wire);
+  await using copy = await WireBroker.start({
+    "backup.url": store.url,
+    ...onRequest,
+    ...sweeping,
+    "log.dir": folder.path,
+  });
+  await admin("backup run", copy);
+  assert.notEqual((await admin("backup status", copy)).url, (await admin("backup status", wire)).url);
+  await admin("snapshots delete kept --yes", wire);
+  await swept();
+  await admin("backup verify", wire);
+  await admin("topics clone t u --snapshot kept", copy);
+  assert.deepEqual(await valuesOf(copy, "u"), [..."abc"]);
 });
 
 backupTest("A compacted segment is not taken for its predecessor, and a restored topic is compacted", {

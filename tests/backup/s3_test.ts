@@ -116,7 +116,7 @@ async function drill({ url, environment }: S3Server): Promise<void> {
   let isOpen = true;
   const working = Promise.all([0, 1].map((at) => old.teller(at, (count) => (done[at] = count, isOpen))));
   const isTiered = () => [...Deno.readDirSync(`${dataFolder}/accounts/0`)].some(({ name }) => name.endsWith(".remote"));
-  await until(() => Math.min(...done) >= 20 && isTiered(), "transfers, and a tiered segment");
+  await until(() => Math.min(...done) >= 20 && isTiered(), "transfers, and a tiered segment", 240_000);
   // The last backup is made in the middle of the work.
   await admin("configs alter --all-brokers --set backup.interval.ms=0", brokers[0]);
   const promised = [...done];

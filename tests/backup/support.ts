@@ -1,7 +1,6 @@
 /** What the tests of backups share. */
 
 import assert from "node:assert/strict";
-import { readdirSync } from "node:fs";
 import { run } from "../unit/cli/support.ts";
 import { until } from "../support/processes/broker_process.ts";
 import { ErrorCode } from "../../lib/base/errors.ts";
@@ -31,9 +30,10 @@ export function temporaryFolder() {
   return { path, url: `file://${path}`, [Symbol.dispose]: () => Deno.removeSync(path, { recursive: true }) };
 }
 
-/** Returns the paths below `folder` that match. */
+/** Returns the paths of the files below `folder` that match. */
 export function pathsIn(folder: string, pattern: RegExp): string[] {
-  return readdirSync(folder, { recursive: true, encoding: "utf8" }).map((name) => `${folder}/${name}`)
+  return [...Deno.readDirSync(folder)]
+    .flatMap(({ name, isDirectory }) => isDirectory ? pathsIn(`${folder}/${name}`, pattern) : `${folder}/${name}`)
     .filter((path) => pattern.test(path) && !path.endsWith(".tmp")).sort();
 }
 

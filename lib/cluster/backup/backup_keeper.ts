@@ -16,7 +16,7 @@ import type { Clock, Random } from "../../base/clock.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import { BrokerConfig } from "../../config/broker_config.ts";
 import { SharedProgress } from "../../storage/backup/progress.ts";
-import { type Backup, backupKey, type BackupSummary } from "../../storage/backup/repository.ts";
+import { type Backup, backupKey, type BackupSummary, PINS_ALL } from "../../storage/backup/repository.ts";
 import type { Stores } from "../../storage/backup/store_work.ts";
 import { ignoreLost, StoreError } from "../../storage/remote/object_store.ts";
 import { type Disk, DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
@@ -80,9 +80,10 @@ export class BackupKeeper {
   /** Resolves to a backup that holds all that was acknowledged before the call: the latest, if nothing has changed. */
   backUp(progress: SharedProgress): Promise<BackupSummary> {
     const { stores, config, clock } = this.options;
-    return this.#fenced(async (state, save) => {
-      const url = repositoryUrl(config, state)!;
+    return this.#fenced(async (stored, save) => {
       // Comes first, so that a store that is away costs the cluster no snapshot.
+      const state = await this.#leaveIfShared(stored, save);
+      const url = repositoryUrl(config, state)!;
       const { backups, previous } = await this.#findLatest(url, state);
       const currentMs = clock.wallMs();
       const upload = await this.#upload(url, state, previous, progress);
@@ -111,8 +112,9 @@ export class BackupKeeper {
    * may miss a stub that is being renamed or written. Resolves to the number of deleted objects.
    */
   sweep(progress: SharedProgress): Promise<number> {
-    const { disk, stores, config, clock, dataFolders } = this.options;
-    return this.#fenced(async (state, save, fence) => {
+    const { disk, stores, config, clock, logger, dataFolders } = this.options;
+    return this.#fenced(async (stored, save, fence) => {
+      const state = await this.#leaveIfShared(stored, save);
       const url = repositoryUrl(config, state);
       // Backups also expire here, since a full store lets no new backup succeed.
       const backups = retainedBackups(state.backups, clock.wallMs(), config.get("backup.retention.ms"));
@@ -123,11 +125,17 @@ export class BackupKeeper {
         sweptMs: Math.max(clock.wallMs(), state.sweptMs + 1),
       });
       if (url !== null) await this.#deleteDiscarded(url, save);
-      const { unused, lost, urls } = await stores.survey(url, backups.map(({ id }) => id), dataFolders, progress);
+      const { unused, lost, urls, pinOfAll } = await stores.survey(
+        url,
+        backups.map(({ id }) => id),
+        dataFolders,
+        progress,
+      );
       if (lost.length > 0) await save({ lost: [...new Set([...state.lost, ...lost])] });
       if (unused === null) {
         throw new StoreError("damaged", `${url}/${lost[0]}`, "nothing is deleted while it is in use");
       }
+      if (pinOfAll) logger.warn("a pin keeps all unused objects", { pin: `${url}/${pinOfAll}` });
       const file = unusedFile(disk, dataFolders[0]);
       const before = new Set((await file.read()).value?.keys);
       const idlePins = state.pins.filter((pin) => !urls.has(pin.url));
@@ -140,6 +148,24 @@ export class BackupKeeper {
       }
       return doomed.length;
     });
+  }
+
+  /**
+   * Begins a new repository if the present one has a newer backup than this cluster has made: the data folder was copied
+   * or rolled back. A pin keeps the other cluster from deleting what this one's stubs need. Returns the state.
+   */
+  async #leaveIfShared(state: BackupState, save: Save): Promise<BackupState> {
+    const { stores, config, random, logger, clusterId } = this.options;
+    const url = repositoryUrl(config, state);
+    const isForeign = (id: string) => id > (state.backups.at(-1)?.id ?? "") && !state.discarded.includes(id);
+    if (url === null || !(await stores.ids(url)).some(isForeign)) return state;
+    // A deposed keeper would take its successor's backup for another cluster's.
+    await save({});
+    const pin = { url, key: `pins/${random.uuid()}${PINS_ALL}` };
+    await stores.touch(url, pin.key);
+    await save({ ...newBackupState(this.options, clusterId), currentMs: state.currentMs, pins: [...state.pins, pin] });
+    logger.warn("a copy of this cluster uses its repository; beginning a new one", { url });
+    return this.state!;
   }
 
   /** Takes a snapshot, uploads it and removes it. Resolves to null if the cluster has not changed. */

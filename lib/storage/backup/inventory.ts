@@ -6,7 +6,7 @@ import { type Extent, lengthOf, readExtent } from "../remote/extent.ts";
 import { isLost, type ObjectStore } from "../remote/object_store.ts";
 import { isStubName, readStub } from "../remote/stub.ts";
 import { SharedProgress } from "./progress.ts";
-import { backupKey, locationOf, Repository } from "./repository.ts";
+import { backupKey, locationOf, PINS_ALL, Repository } from "./repository.ts";
 
 const VERIFIED_AT_ONCE = 4;
 
@@ -74,6 +74,8 @@ export interface Survey {
   readonly unused: string[] | null;
   /** The keys of objects that are referred to, but missing or unreadable. */
   readonly lost: string[];
+  /** The key of a pin that keeps every object. */
+  readonly pinOfAll?: string | undefined;
 }
 
 /**
@@ -90,12 +92,17 @@ export async function survey(
   const inventory = new Inventory(repository, progress);
   const backups = [...new Set([...ids, ...await repository.ids()])].map(backupKey);
   // Listed second: a restore writes its pin before the backup expires.
-  const pins = (await store.list("pins/")).filter((name) => name.endsWith(".json")).map((name) => `pins/${name}`);
+  const listed = (await store.list("pins/")).map((name) => `pins/${name}`);
+  const [pins, pinOfAll] = [
+    listed.filter((key) => key.endsWith(".json")),
+    listed.find((key) => key.endsWith(PINS_ALL)),
+  ];
   const used = new Set<string>();
   for (const key of [...backups, ...pins]) for (const { extent } of await inventory.add(key)) used.add(extent.key);
   const present = new Set((await store.list("data/")).map((name) => `data/${name}`));
   return {
-    unused: inventory.losses.size > 0 ? null : [...present.difference(used).difference(keysOfStubs)],
+    unused: inventory.losses.size > 0 ? null : pinOfAll ? [] : [...present.difference(used).difference(keysOfStubs)],
+    pinOfAll,
     lost: [...inventory.losses.keys(), ...used.difference(present)],
   };
 }

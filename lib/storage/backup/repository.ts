@@ -3,6 +3,7 @@
  *
  *     backups/<id>.json    a backup: its time and its root tree; written last
  *     pins/<name>.json     a copy of such a file, which keeps the objects alive for a restored cluster
+ *     pins/<name>.all      empty; keeps all objects alive for a cluster that has left the repository
  *     data/<uuid>          up to 4 MiB of one file, or a *pack* of small extents
  *
  * As in Git, a *tree* lists the files and trees of one folder, and backups share all that has not changed. A segment's
@@ -22,6 +23,8 @@ import { type Stub, stubSchema } from "../remote/stub.ts";
 
 /** Requests for small extents that run at a time. */
 export const REQUESTS_AT_ONCE = 16;
+
+export const PINS_ALL = ".all";
 
 const nodeSchema = z.object({
   /** No name leads out of its folder. */

@@ -87,6 +87,11 @@ export class StoreWork {
     await repository.backup(key);
   }
 
+  /** Durably writes an empty object. */
+  async touch(url: string, key: string): Promise<void> {
+    await (await this.#open(url)).store.put(key, new Uint8Array(0));
+  }
+
   async delete(url: string, keys: readonly string[]): Promise<void> {
     const { store } = await this.#open(url);
     await mapLimited(keys, REQUESTS_AT_ONCE, (key) => store.delete(key));
