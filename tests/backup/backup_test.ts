@@ -83,6 +83,14 @@ backupTest("A backup uploads only what is new, and a restore reads only what is 
   assert.deepEqual(await valuesOf(earlier, "t", 19), ["t"]);
 });
 
+backupTest("The key of a secured cluster's authority is restored for its owner alone", {}, async (setup) => {
+  Deno.mkdirSync(`${setup.wire.folder}/__cluster/secure`);
+  Deno.writeTextFileSync(`${setup.wire.folder}/__cluster/secure/ca.pem`, "key");
+  await admin("backup run", setup.wire);
+  const { folder } = await setup.restored();
+  assert.equal(Deno.statSync(`${folder}/__cluster/secure/ca.pem`).mode! & 0o777, 0o600);
+});
+
 backupTest(
   "A damaged or missing object is named, never served, and replaced",
   {},

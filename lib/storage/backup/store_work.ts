@@ -2,7 +2,7 @@
 
 import { mapLimited } from "../../base/async/map_limited.ts";
 import type { Clock, Random } from "../../base/clock.ts";
-import { folderOf, writeSynced } from "../../volume/disk/atomic_replace.ts";
+import { writeSynced } from "../../volume/disk/atomic_replace.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
 import { compactJson } from "../../volume/disk/json_file.ts";
 import { type Extent, readExtent } from "../remote/extent.ts";
@@ -148,7 +148,7 @@ export class StoreWork {
 
   /**
    * Writes a folder's content, with stubs for the segments, into the existing `target`. Durable when it resolves.
-   * @param options `except` names a file to leave out; with `isPrivate`, only the owner may read the files directly in `target`
+   * @param options `except` names a file to leave out; with `isPrivate`, only the owner may read the files
    */
   async download(at: BackupPath, target: string, { except = "", isPrivate = false }): Promise<void> {
     const { disk } = this.machine;
@@ -163,7 +163,7 @@ export class StoreWork {
       }
       if (node.name === except) return;
       const bytes = isStubName(node.name) ? compactJson(await repository.stub(node)) : await repository.content(node);
-      await writeSynced(disk, path, { path, bytes, isPrivate: isPrivate && folderOf(path) === target });
+      await writeSynced(disk, path, { path, bytes, isPrivate });
     });
     await mapLimited(folders, REQUESTS_AT_ONCE, (folder) => disk.syncFolder(folder));
   }
