@@ -21,6 +21,7 @@ securityTest("Revoking", async (pki, t) => {
     "delegation.token.secret.key": PASSWORD,
     "authorizer.class.name": "StandardAuthorizer",
     "super.users": "User:ANONYMOUS;User:root",
+    "sasl.users": 'user_app="stolen"',
     "max.failed.authentication.rate": "1",
     "health.listen": `127.0.0.1:${health}`,
     "console.listen": `127.0.0.1:${web}`,
@@ -54,6 +55,11 @@ securityTest("Revoking", async (pki, t) => {
       assert.deepEqual((await call("root", "DescribeDelegationToken", { owners: null })).tokens, []);
     });
   }
+  await t.step("a deletion does not bring back the password of the settings", async () => {
+    await broker.createUser("app");
+    const { results } = await call("root", "AlterUserScramCredentials", { deletions: [{ name: "app", mechanism: 2 }] });
+    assert.match(results[0].errorMessage, /sasl.users/);
+  });
   await t.step("names do not act on the administrator's terminal", async () => {
     const groupId = "a\x1b[2J\nb\x9b\u202e";
     const join = () =>
@@ -75,13 +81,14 @@ securityTest("Revoking", async (pki, t) => {
       using client = Deno.createHttpClient({ localAddress });
       await (await fetch(url, { client, method, headers })).text();
     };
-    await Promise.all(
+    const outcomes = await Promise.all(
       Array.from({ length: 50 }, () => [
-        getsIn(broker.connect(SASL), { ...scram("root", "guess"), mechanism: "PLAIN" }),
+        getsIn(broker.connect(SASL), { ...scram("root", "guess"), mechanism: "PLAIN" }).catch(() => "disconnected"),
         guess("127.0.0.2", `http://127.0.0.1:${health}/metrics`, "GET"),
         guess("127.0.0.3", `http://127.0.0.1:${web}/api/login`, "POST"),
       ]).flat(),
     );
+    assert.ok(outcomes.includes("disconnected") && outcomes.includes(false));
     for (const host of [1, 2, 3]) await broker.logged(new RegExp(`127.0.0.${host}.*too many failed log-ins`));
   });
 });

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { kcat } from "../support/clients/kcat.ts";
-import { until } from "../support/processes/broker_process.ts";
+import { kaasCommand, until } from "../support/processes/broker_process.ts";
 import { freePort } from "../support/processes/ports.ts";
 import { succeeds } from "../support/processes/programs.ts";
 import { SecuredBroker, securityTest } from "../support/security/secured_broker.ts";
@@ -63,6 +63,12 @@ securityTest(
         } --tls-cert ${pki.path("old.pem")}`;
         assert.equal((await run(line.split(" "))).err, "");
       }
+    });
+    await t.step("no session is resumed by its ID, which a client learns before its key is proved", () => {
+      const output = pki.openssl(
+        `s_client -tls1_2 -no_ticket -reconnect -cert old.pem -connect ${broker.address("OLD")}`,
+      );
+      assert.deepEqual(new Set(output.match(/^(New|Reused)/gm)), new Set(["New"]));
     });
     await t.step("a client of TLS 1.3 gets in at its second attempt", async () => {
       assert.deepEqual([(await visit(["NEW"], "old")).served, (await visit(["NEW"], "old")).served], [false, true]);
@@ -176,6 +182,20 @@ securityTest("Old and hardened settings, and the usual certificates", async (pki
       await errorOf("NAMED", "ca.crt"),
       await errorOf("RSA", "rsa.crt"),
     ], ["", "", ""]);
+  });
+  await t.step("without a check of the host, commands trust no public authority", () => {
+    const file = pki.write("any-host.properties", "ssl.endpoint.identification.algorithm=");
+    // The runtime adds DENO_CERT to the public authorities.
+    const connects = (trusted: string) =>
+      succeeds(
+        "env",
+        `DENO_CERT=${pki.path("ca.crt")}`,
+        ...kaasCommand().slice(0, -1),
+        ...`admin topics list -b ${broker.address("RSA")} --command-config ${file} --tls-ca ${pki.path(trusted)}`.split(
+          " ",
+        ),
+      );
+    assert.deepEqual(["ca.crt", "own.crt"].map(connects), [true, false]);
   });
   await t.step("commands refuse the rest, and say what to change", async () => {
     const only13 = pki.write("client.properties", "ssl.enabled.protocols=TLSv1.3");

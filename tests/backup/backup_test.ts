@@ -85,10 +85,29 @@ backupTest("A backup uploads only what is new, and a restore reads only what is 
 
 backupTest("The key of a secured cluster's authority is restored for its owner alone", {}, async (setup) => {
   Deno.mkdirSync(`${setup.wire.folder}/__cluster/secure`);
-  Deno.writeTextFileSync(`${setup.wire.folder}/__cluster/secure/ca.pem`, "key");
+  for (const name of ["ca.pem", "admin.properties"]) {
+    Deno.writeTextFileSync(`${setup.wire.folder}/__cluster/secure/${name}`, "secret");
+  }
   await admin("backup run", setup.wire);
-  const { folder } = await setup.restored();
+  const folder = `${setup.store.path}/restored`;
+  await admin(`restore ${setup.store.url} --data ${folder}`);
   assert.equal(Deno.statSync(`${folder}/__cluster/secure/ca.pem`).mode! & 0o777, 0o600);
+  assert.deepEqual(pathsIn(folder, /admin.properties/), []);
+});
+
+backupTest("A restored cluster makes backups although the old repository has lost an object", {}, async (setup) => {
+  const { wire, store, restored } = setup;
+  using second = temporaryFolder();
+  await wire.createTopic("t");
+  await write(wire, "t", "abcdefg", 1e6);
+  await admin("backup run", wire);
+  Deno.removeSync(pathsIn(store.path, OBJECT).find((path) => Deno.statSync(path).size === OBJECT_BYTES)!);
+  const copy = await restored({ "backup.url": second.url, "backup.interval.ms": 0 });
+  await admin("backup run", copy);
+  await write(copy, "t", "h");
+  assert.ok((await admin("backup run", copy)).uploadedBytes < 10_000);
+  await assertRefused(/missing or damaged/, "backup status", copy);
+  assert.deepEqual(await valuesOf(await restored({}, second.url), "t", 6), [..."gh"]);
 });
 
 backupTest(
@@ -174,7 +193,11 @@ backupTest("A store that lies costs no local file, and one that is away stops no
   assert.equal((await wire.fetch("t", 0)).errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
   await admin("configs alter --topic t --set retention.ms=1", wire);
   await until(async () => (await wire.listOffset("t", -2)).offset === 4, "retention");
+  // An empty mount point.
   Deno.mkdirSync(store.path);
+  const [, url] = /(file:\S+) is unavailable: .*mount its volume/.exec((await tryAdmin("backup run", wire)).err)!;
+  Deno.mkdirSync(new URL(url));
+  await admin("backup run", wire);
 });
 
 backupTest(

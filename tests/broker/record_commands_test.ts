@@ -186,7 +186,7 @@ Deno.test("Completion knows commands, flags, and the cluster's topics, groups an
   await says("consume orders -g bell\x07");
   const cases = {
     "pro": "produce",
-    "admin topics de": "delete describe",
+    "admin topics de": "delete deleted describe",
     "consume --fo": "--follow --format",
     "consume -f '%k %v' ": "__consumer_offsets orders",
     "consume orders -g ": "billing",

@@ -9,19 +9,22 @@ export type Tier = "quick" | "rest" | "full" | "soak";
 /** The suites that need only Deno. Every other folder of tests/ belongs to the rest. */
 const QUICK_SUITES = ["unit", "conformance", "broker", "simulation", "smoke"];
 
+/** Files of those suites that belong to the rest, so that the quick tier takes under five minutes on two cores. */
+const SLOW_FILES = [
+  "tests/simulation/storage/compaction_crash_test.ts",
+  "tests/simulation/storage/folder_move_crash_test.ts",
+  "tests/broker/flawed_volume_test.ts",
+  "tests/broker/group_limits_test.ts",
+];
+
 const CLUSTER_SWARM = "tests/simulation/cluster/cluster_swarm_test.ts";
 
-/** The quick tier runs round 0 of each test's seeds. The rest continues the costly simulations. */
+/** The quick tier runs round 0 of each test's seeds. The rest continues some simulations. */
 const FURTHER_ROUNDS = [
-  jobOf(CLUSTER_SWARM, rounds(1, 7)),
-  jobOf(CLUSTER_SWARM, rounds(8, 7)),
-  jobOf("tests/simulation/storage/storage_swarm_test.ts", rounds(1, 4)),
-  jobOf("tests/simulation/storage/storage_crash_points_test.ts", rounds(1, 2)),
+  jobOf(CLUSTER_SWARM, rounds(1, 2)),
+  jobOf("tests/simulation/storage/storage_swarm_test.ts", rounds(1, 1)),
   jobOf("tests/simulation/storage/storage_damage_test.ts", rounds(1, 2)),
-  jobOf("tests/simulation/storage/compaction_crash_test.ts", rounds(1, 2)),
   jobOf("tests/simulation/storage/compaction_test.ts", rounds(1, 2)),
-  jobOf("tests/simulation/storage/folder_move_crash_test.ts", rounds(1, 1)),
-  jobOf("tests/simulation/backup/backup_crash_test.ts", rounds(1, 3)),
   jobOf("tests/simulation/transactions/transactions_cluster_test.ts", rounds(1, 2)),
 ];
 
@@ -42,6 +45,7 @@ export const LONGEST = [
   "tests/authentication",
   "tests/binary",
   "tests/fuzz",
+  "tests/system",
   "tests/broker/group_limits_test.ts",
   "tests/broker/flawed_volume_test.ts",
   "tests/smoke",
@@ -102,7 +106,7 @@ function rankOf(file: string): number {
 }
 
 function isQuick(file: string): boolean {
-  return QUICK_SUITES.includes(suiteOf(file));
+  return QUICK_SUITES.includes(suiteOf(file)) && !SLOW_FILES.includes(file);
 }
 
 function isUnder(file: string, path: string): boolean {

@@ -120,6 +120,22 @@ Deno.test("A name that was used again is given back only when asked, also withou
   await fails(wire, "snapshots create", /hard links/);
 });
 
+Deno.test("A restore to a time takes the topic that had the name then", async () => {
+  await using wire = await WireBroker.start();
+  const append = (value: string) => wire.append("t", { timestamp: Date.now(), records: [{ value }] }).then(moment);
+  await wire.createTopic("t");
+  const times = { "a": await append("a"), "a,b": await append("b") };
+  await wire.deleteTopic("t");
+  await wire.createTopic("t");
+  await append("namesake");
+  await ok(wire, "snapshots create");
+  await ok(wire, "topics undelete t --replace");
+  for (const [values, timeMs] of Object.entries(times)) {
+    await ok(wire, `topics restore t --to-datetime ${new Date(timeMs).toISOString()} --execute`);
+    assert.equal(await valuesOf(wire, "t"), values);
+  }
+});
+
 Deno.test("Deleted topics go when their time is up, or at once without a retention", async () => {
   await using wire = await WireBroker.start();
   for (const retentionMs of [1, 0]) {

@@ -234,8 +234,17 @@ export class TopicRecovery {
   async #snapshotFor({ topic, snapshot, timeMs }: CloneOrder): Promise<Snapshot | undefined> {
     if (snapshot !== null) return await this.snapshots.find(snapshot);
     if (timeMs < 0) return undefined;
-    return (await this.snapshots.store.list()).filter(isListed)
-      .find(({ takenMs, topics }) => takenMs > timeMs && topics.some(({ name }) => name === topic));
+    const { store } = this.snapshots;
+    for (const later of (await store.list()).filter((one) => isListed(one) && one.takenMs > timeMs)) {
+      const topicId = later.topics.find(({ name }) => name === topic)?.topicId;
+      if (topicId === undefined) continue;
+      if (topicId === this.context.topics.get(topic)?.topicId) return later;
+      // Another topic of this name may have been created only after that time.
+      for (const partition of await store.partitionsOf(later, topicId)) {
+        const { image, lastBatch } = await this.#imageAt(partition, timeMs, new Set());
+        if (lastBatch || image.logEndOffset > image.logStartOffset) return later;
+      }
+    }
   }
 
   async #imageAt({ index, image, prefix }: SnapshotPartition, timeMs: number, committing: ReadonlySet<number>) {

@@ -11,6 +11,7 @@
  * The store has no fence, so a deposed keeper may still delete. But it only deletes what a fenced write has given up.
  */
 
+import { fileURLToPath } from "node:url";
 import { Mutex } from "../../base/async/mutex.ts";
 import type { Clock, Random } from "../../base/clock.ts";
 import type { Logger } from "../../base/observability/logger.ts";
@@ -21,6 +22,7 @@ import type { Stores } from "../../storage/backup/store_work.ts";
 import { ignoreLost, StoreError } from "../../storage/remote/object_store.ts";
 import { type Disk, DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
+import { exists } from "../../volume/disk/exists.ts";
 import { Fence } from "../../volume/fence.ts";
 import { FORMAT_VERSION } from "../../volume/state/format_version.ts";
 import {
@@ -100,7 +102,7 @@ export class BackupKeeper {
       const { digest, lost } = upload ?? state;
       const kept = retainedBackups(backups, clock.wallMs(), config.get("backup.retention.ms"));
       const discarded = [...state.discarded, ...state.backups.filter((one) => !kept.includes(one)).map(({ id }) => id)];
-      await save({ backups: kept, discarded: discarded.slice(-MAX_DISCARDED), currentMs, digest, lost });
+      await save({ url, backups: kept, discarded: discarded.slice(-MAX_DISCARDED), currentMs, digest, lost });
       // The next sweep reports a failure.
       await this.#deleteDiscarded(url, save).catch(ignoreDiskError);
       return kept.at(-1)!;
@@ -158,7 +160,10 @@ export class BackupKeeper {
     const { stores, config, random, logger, clusterId } = this.options;
     const url = repositoryUrl(config, state);
     const isForeign = (id: string) => id > (state.backups.at(-1)?.id ?? "") && !state.discarded.includes(id);
-    if (url === null || !(await stores.ids(url)).some(isForeign)) return state;
+    if (url === null) return state;
+    const ids = await stores.ids(url);
+    if (ids.length === 0 && url === state.url) await this.#requireMounted(url);
+    if (!ids.some(isForeign)) return state;
     // A deposed keeper would take its successor's backup for another cluster's.
     await save({});
     const pin = { url, key: `pins/${random.uuid()}${PINS_ALL}` };
@@ -166,6 +171,16 @@ export class BackupKeeper {
     await save({ ...newBackupState(this.options, clusterId), currentMs: state.currentMs, pins: [...state.pins, pin] });
     logger.warn("a copy of this cluster uses its repository; beginning a new one", { url });
     return this.state!;
+  }
+
+  /** Objects that went into an empty mount point would be hidden by the next mount, and tiered records with them. */
+  async #requireMounted(url: string): Promise<void> {
+    if (!url.startsWith("file:") || await exists(this.options.disk, fileURLToPath(url))) return;
+    throw new StoreError(
+      "unavailable",
+      url,
+      "the folder is gone; mount its volume, or create the folder to begin anew",
+    );
   }
 
   /** Takes a snapshot, uploads it and removes it. Resolves to null if the cluster has not changed. */

@@ -16,6 +16,8 @@ const NEWEST_KEPT = 10;
 const stateSchema = z.object({
   /** The repository's name below `backup.url`. Random, since clusters may be configured with the same ID. */
   name: z.string(),
+  /** The repository's URL at the latest backup. */
+  url: z.string().optional(),
   /** Oldest first. The cluster deletes no backup that it has not listed here or in `discarded`. */
   backups: z.array(summarySchema),
   /** The IDs of backups to delete: those that have expired, and one that is being written. */

@@ -10,7 +10,7 @@ const TAKEN: Readonly<Record<string, RegExp>> = {
   "__cluster": /^(acls|balance|credentials|secret|tokens)\.json(\.copy)?$/,
   "__cluster/configs": /^[^.]/,
   "__cluster/producer_ids": /^[^.]/,
-  "__cluster/secure": /^[^.]/,
+  "__cluster/secure": /^ca\.(pem|crt)$/,
   "__cluster/witnesses": /^[^.].*\.json$/,
 };
 

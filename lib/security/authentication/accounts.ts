@@ -68,6 +68,10 @@ export class Accounts {
     }
   }
 
+  isConfigured(name: string): boolean {
+    return this.#configured.has(`${scramMechanismNames[0]} ${name}`);
+  }
+
   /** Returns a user's credential: the stored one if the user has any, or else the one from the settings. */
   credential(name: string, mechanism: ScramMechanism): ScramCredential | null {
     const { users } = this.options;

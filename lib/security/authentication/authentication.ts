@@ -52,7 +52,7 @@ export class Authentication {
   readonly #listeners: ReadonlyMap<string, ListenerLogins>;
   readonly #oauth = new Map<ListenerSecurity, OAuthValidator>();
   readonly #revocable = new Set<ConnectionLogin>();
-  readonly #accounts: Accounts;
+  readonly accounts: Accounts;
   readonly #failures: FailedLogins;
   readonly #timers: Timer[] = [];
 
@@ -62,7 +62,7 @@ export class Authentication {
     this.users = new UserStore(options);
     this.tokens = secretKey ? new TokenStore(options, secretKey, (user) => this.#secretsOf(user)) : null;
     this.#failures = new FailedLogins(clock, config.get("max.failed.authentication.rate"));
-    this.#accounts = new Accounts({ clock, users: this.users, tokens: this.tokens });
+    this.accounts = new Accounts({ clock, users: this.users, tokens: this.tokens });
     this.#securities = listenerSecurities(config);
     this.#listeners = new Map(this.#securities.map((security) => [security.name, this.#loginsOf(security)]));
   }
@@ -76,10 +76,10 @@ export class Authentication {
   async start(): Promise<void> {
     const { clock, logger, config, secret, tls } = this.options;
     await Promise.all([this.users.reload(), this.tokens?.file.load()]);
-    if (this.#securities.some(({ hasSasl }) => hasSasl)) this.#accounts.saltKey = await secret.derive("salts");
+    if (this.#securities.some(({ hasSasl }) => hasSasl)) this.accounts.saltKey = await secret.derive("salts");
     for (const [option, password] of jaasOptions(config.get("sasl.users") ?? "")) {
       if (option.startsWith("user_") && password !== "") {
-        await this.#accounts.configure(option.slice("user_".length), password);
+        await this.accounts.configure(option.slice("user_".length), password);
       }
     }
     for (const security of this.#securities) {
@@ -163,13 +163,13 @@ export class Authentication {
     const only = scram.length === 1 && !enabled.has("PLAIN") ? scram[0] : undefined;
     return await this.#failures.attempt(
       clientHost,
-      () => this.#accounts.checkPassword(name, password, configured, { clientHost }, only),
+      () => this.accounts.checkPassword(name, password, configured, { clientHost }, only),
     );
   }
 
   #secretsOf(user: string): string[] {
     const stored = scramMechanismNames.flatMap((mechanism) =>
-      this.#accounts.credential(user, mechanism)?.storedKey ?? []
+      this.accounts.credential(user, mechanism)?.storedKey ?? []
     );
     return [...new Set([...stored, ...this.#securities.flatMap((security) => configuredPasswords(security, user))])];
   }
@@ -219,7 +219,7 @@ export class Authentication {
     serverCertificate: Uint8Array | null,
     applicant: LoginAttempt,
   ): SaslExchange<Proof> {
-    const accounts = this.#accounts;
+    const { accounts } = this;
     if (mechanism === BROKER_MECHANISM) {
       return yield* scramExchange(BROKER_SCRAM, first, async (name) => ({
         credential: credentialOf(BROKER_SCRAM, await this.options.secret.brokerKey(serverCertificate)),

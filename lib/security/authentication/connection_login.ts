@@ -23,7 +23,7 @@ import { LoginFailure, type SaslExchange } from "../sasl/server.ts";
 import type { LoginAttempt, Proof } from "./accounts.ts";
 import { BROKER_MECHANISM } from "./cluster_secret.ts";
 import type { PendingLogins } from "./pending_logins.ts";
-import { FailedLogins } from "./failed_logins.ts";
+import { FailedLogins, TooManyFailures } from "./failed_logins.ts";
 
 const LOGIN_APIS = [apiVersionsRequest, saslHandshakeRequest, saslAuthenticateRequest].map(({ apiKey }) => apiKey);
 /** A log-in takes five at most. */
@@ -191,7 +191,8 @@ export class ConnectionLogin implements Login {
       return step.done ? success(step.value.reply, this.#accept(mechanism, step.value.proof)) : success(step.value, 0);
     } catch (error) {
       await this.#fail(error instanceof LoginFailure ? error : new LoginFailure(errorText(error)));
-      if (attempt.isBare) this.connection.close("authentication failed");
+      // Clients try again after a disconnect, but take SASL_AUTHENTICATION_FAILED as final.
+      if (attempt.isBare || error instanceof TooManyFailures) this.connection.close("authentication failed");
       return refusal(
         ErrorCode.SASL_AUTHENTICATION_FAILED,
         `Authentication failed: invalid credentials for ${mechanism}`,

@@ -2,7 +2,7 @@
  * Limits the guessing of passwords from each address, on all ports together.
  *
  * Once an address has failed too often, all its verdicts are delayed. A right password waits as long as a wrong one, or
- * the delay would tell them apart. Where the delay would get too long, every password counts as wrong.
+ * the delay would tell them apart. Where the delay would get too long, no password gets a verdict.
  */
 
 import { type Clock, sleep } from "../../base/clock.ts";
@@ -13,6 +13,9 @@ import { LoginFailure } from "../sasl/server.ts";
 const BURST_MS = 10_000;
 const MAX_DELAY_MS = 5000;
 const MAX_ADDRESSES = 10_000;
+
+/** A log-in that was not judged. */
+export class TooManyFailures extends LoginFailure {}
 
 export class FailedLogins {
   /** When the failures of each address are paid off, in monotonic ms. */
@@ -49,6 +52,6 @@ export class FailedLogins {
 
   async #refuse(): Promise<never> {
     await sleep(this.clock, MAX_DELAY_MS);
-    throw new LoginFailure("too many failed log-ins from this address");
+    throw new TooManyFailures("too many failed log-ins from this address");
   }
 }

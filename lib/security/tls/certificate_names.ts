@@ -30,9 +30,9 @@ export function isForHost(certificate: Named, host: string): boolean {
 }
 
 /** Returns whether all names are permitted and none is excluded. A constrained name of another kind never passes. */
-export function meetsConstraints(certificate: Named, constraints: Asn1): boolean {
+export function meetsConstraints(certificate: Named, constraints: Asn1, isServer: boolean): boolean {
   const { subject, alternativeNames } = certificate;
-  const hasHostNames = alternativeNames.some((one) => hasTag(one, Kind.dns));
+  const hasHostNames = isServer || alternativeNames.some((one) => hasTag(one, Kind.dns));
   /** Each name's kind, and whether the name is within a subtree; undefined if that is not known. */
   const names: [kind: number, isWithin: (base: Asn1) => boolean | undefined][] = [
     [Kind.directory, (base) => endsWithParts(subject, distinguishedName(membersOf(base)[0]))],

@@ -40,6 +40,8 @@ export class Certificate {
   readonly isVersion3: boolean;
   /** The runtime does not check the key of a peer whose certificate it cannot parse, and anybody can encode one anew. */
   readonly #isCanonical: boolean;
+  /** Whether it has the obsolete unique IDs. The runtime may not check the key of a certificate that it cannot parse. */
+  readonly #hasUniqueIds: boolean;
   readonly #signatureAlgorithm: string;
   readonly #extensions = new Map<string, { readonly isCritical: boolean; readonly der: Buffer }>();
 
@@ -54,6 +56,7 @@ export class Certificate {
     this.isVersion3 = isVersion3(der);
     this.#isCanonical = extra.length === 0 && toDer(whole).equals(der) &&
       toDer(outerAlgorithm).equals(toDer(algorithm)) && hasTag(signature, "BITSTRING") && contentOf(signature)[0] === 0;
+    this.#hasUniqueIds = rest.some((field) => !hasTag(field, 3));
     this.#signatureAlgorithm = oidOf(membersOf(algorithm)[0]);
     this.subject = distinguishedName(subject);
     this.commonName = commonNameOf(subject);
@@ -88,14 +91,15 @@ export class Certificate {
   }
 
   /** Returns whether this authority's name constraints allow a certificate below it. */
-  permits(other: Certificate): boolean {
+  permits(other: Certificate, isServer: boolean): boolean {
     const extension = this.#extensions.get(NAME_CONSTRAINTS);
-    return extension === undefined || meetsConstraints(other, parseDer(extension.der));
+    return extension === undefined || meetsConstraints(other, parseDer(extension.der), isServer);
   }
 
   /** Returns why this certificate is not valid at `depth` of a chain, where 0 is the leaf; or null. */
   problemAt(depth: number, isTrusted: boolean, role: Role): string | null {
     if (depth === 0 && !this.#isCanonical) return "is not in DER";
+    if (depth === 0 && this.#hasUniqueIds) return "has unique IDs, which RFC 5280 forbids; issue it again";
     if (!this.isVersion3 && isTrusted) return null;
     if (!isTrusted && WEAK_SIGNATURES.includes(this.#signatureAlgorithm)) {
       return "has a weak signature; sign it again with openssl x509 -req -sha256";
@@ -149,7 +153,7 @@ export function verifiedPath(
       ? certificate.problemAt(path.length, isTrusted, role)
       : "has expired or is not valid yet";
     if (problem !== null) throw new Error(`certificate ${certificate.subject} ${problem}`);
-    const outside = path.find((below) => !certificate.permits(below));
+    const outside = path.find((below, depth) => !certificate.permits(below, depth === 0 && role === "server"));
     if (outside) {
       throw new Error(`certificate ${outside.subject} has a name that ${certificate.subject} may not certify`);
     }

@@ -41,7 +41,9 @@ export async function tlsConnector(
   if (!hasFullTls && policy.isRestricted) throw new Error("ssl.cipher.suites and ssl.enabled.protocols need Deno 2.9");
   // Brokers can check the key of a version 1 certificate only in TLS 1.2.
   const versions = { ...policy.versions, ...hasVersion1 && { maxVersion: policy.versions.minVersion } };
-  let isRuntimeEnough = !policy.isRestricted && !hasVersion1;
+  // Anybody can get a public certificate for some name, so without a check of the host only the trust store counts.
+  const trustsPublic = checksHost || trusted.length === 0;
+  let isRuntimeEnough = trustsPublic && !policy.isRestricted && !hasVersion1;
 
   const connect = async ({ host, port }: HostAndPort, signal: AbortSignal): Promise<Socket> => {
     if (isRuntimeEnough) {
@@ -65,7 +67,7 @@ export async function tlsConnector(
     );
     try {
       policy.check(suite);
-      verifyServer(chain.map((der) => new Certificate(der)), trusted, checksHost ? host : null);
+      verifyServer(chain.map((der) => new Certificate(der)), trusted, trustsPublic, checksHost ? host : null);
     } catch (error) {
       socket.close();
       throw new CommandFailure(`cannot trust ${formatAddress({ host, port })}: ${(error as Error).message}`);
@@ -82,14 +84,19 @@ export async function trustedCertificates(settings: Settings): Promise<Certifica
 }
 
 /** @throws {Error} that says what to change */
-function verifyServer(chain: readonly Certificate[], trusted: readonly Certificate[], host: string | null): void {
+function verifyServer(
+  chain: readonly Certificate[],
+  trusted: readonly Certificate[],
+  trustsPublic: boolean,
+  host: string | null,
+): void {
   const isIssuedByTrusted = trusted.some(({ subject }) =>
     chain.some((one) => one.issuer === subject || one.subject === subject)
   );
   try {
     // Deno 2.6 shows only the first certificate, but has checked the chain.
     if (hasFullTls) {
-      const authorities = isIssuedByTrusted ? trusted : rootCertificates.flatMap(certificatesIn);
+      const authorities = isIssuedByTrusted || !trustsPublic ? trusted : rootCertificates.flatMap(certificatesIn);
       verifiedPath(chain, { authorities, revoked: new Set() }, Date.now(), "server");
     }
   } catch (error) {

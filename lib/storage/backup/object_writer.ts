@@ -57,13 +57,14 @@ export class ObjectWriter {
     if (this.#pack !== null && this.#pack.length + length > PACK_BYTES) this.#closePack();
     const pack = this.#pack ??= { key: this.#newKey(), bytes: new Uint8Array(PACK_BYTES), length: 0 };
     const position = pack.length;
-    const bytes = pack.bytes.subarray(position, pack.length += length);
+    const bytes = pack.bytes.subarray(position, position + length);
     await fill(bytes);
+    pack.length += length;
     return { key: pack.key, position, length, crcs: checksumsOf(bytes) };
   }
 
   #closePack(): void {
-    if (this.#pack !== null) this.#upload(this.#pack.key, this.#pack.bytes.subarray(0, this.#pack.length));
+    if (this.#pack?.length) this.#upload(this.#pack.key, this.#pack.bytes.subarray(0, this.#pack.length));
     this.#pack = null;
   }
 

@@ -11,7 +11,7 @@ import { mapLimited } from "../../base/async/map_limited.ts";
 import type { Random } from "../../base/clock.ts";
 import { DiskError, type FileHandle, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { blocksOf, type Extent, hasBlocks, lengthOf } from "../remote/extent.ts";
-import { ignoreLost } from "../remote/object_store.ts";
+import { ignoreLost, isLost } from "../remote/object_store.ts";
 import { RemoteReader } from "../remote/remote_reader.ts";
 import { isStubName, readStub, stubFile, stubPathOf } from "../remote/stub.ts";
 import { OBJECT_BYTES, ObjectWriter, PACK_BYTES } from "./object_writer.ts";
@@ -53,7 +53,7 @@ export interface UploadOptions {
 export class Upload {
   /** The size of all segments seen so far. */
   segmentBytes = 0;
-  /** The lost objects that hold tiered segments, of which the volume has no copy. */
+  /** The lost objects that hold tiered or restored segments, of which the volume has no copy. */
   readonly stillLost = new Set<string>();
   readonly #writer: ObjectWriter;
   readonly #begun = new Map<string, { readonly known: readonly Extent[]; readonly extents: Extent[] }>();
@@ -129,15 +129,25 @@ export class Upload {
       return await this.#store({ name: file.name, source }, Buffer.from(JSON.stringify(content)), previous);
     }
     progress.expect(source.size);
-    return await this.#segment(path, source, () => Promise.resolve(remote.open(file.path, stub)), previous);
+    return await this.#segment(
+      path,
+      source,
+      () => Promise.resolve(remote.open(file.path, stub)),
+      previous,
+      stub.extents,
+    );
   }
 
-  /** Uploads a segment's records, and returns the node of its stub. */
+  /**
+   * Uploads a segment's records, and returns the node of its stub.
+   * @param foreign the segment's extents, if it is read from another repository
+   */
   async #segment(
     path: string,
     { size, modifiedMs }: NonNullable<TreeNode["source"]>,
     open: () => Promise<FileHandle>,
     previous: TreeNode | undefined,
+    foreign?: readonly Extent[],
   ): Promise<TreeNode> {
     const { repository, progress, lost, unfinished } = this.options;
     this.segmentBytes += size;
@@ -157,8 +167,8 @@ export class Upload {
       const known = unfinished.get(path) ?? former?.extents ?? [];
       // Compaction gives another file the same name, and may even reuse the inode. A file itself only grows.
       const checked = blocksOf(known).slice(identity === previous?.source?.identity ? -1 : 0);
-      const isPrefix = lengthOf(known) <= size && await hasBlocks(file, checked);
-      const extents = await this.#extend(path, file, isPrefix ? known : [], size);
+      const isPrefix = lengthOf(known) <= size && (await hasBlocks(file, checked).catch(ignoreLost) ?? isSame);
+      const extents = await this.#extend(path, file, isPrefix ? known : [], size, foreign);
       const source = { size, modifiedMs, identity };
       const content = Buffer.from(JSON.stringify({ extents, modifiedMs }));
       return await this.#store({ name: basename(path), source }, content, former && previous);
@@ -168,7 +178,13 @@ export class Upload {
   }
 
   /** Returns extents for the first `size` bytes of `file`, which begins with the `known` extents. */
-  async #extend(path: string, file: FileHandle, known: readonly Extent[], size: number): Promise<Extent[]> {
+  async #extend(
+    path: string,
+    file: FileHandle,
+    known: readonly Extent[],
+    size: number,
+    foreign: readonly Extent[] = [],
+  ): Promise<Extent[]> {
     const { progress, lost } = this.options;
     // Small extents merge like the digits of a binary counter, so frequent backups leave only a few of them.
     const kept = [...known];
@@ -179,11 +195,18 @@ export class Upload {
     this.#begun.set(path, { known, extents });
     for (let start = 0; start < size;) {
       const old = kept.at(extents.length);
-      const length = old?.length ?? Math.min(OBJECT_BYTES, size - start);
+      const original = lengthOf(foreign.slice(0, extents.length)) === start ? foreign.at(extents.length) : undefined;
+      const length = (old ?? original)?.length ?? Math.min(OBJECT_BYTES, size - start);
       const fill = async (into: Uint8Array) => {
         if (await file.read(start, into) < length) throw new DiskError("io", "read", file.path);
       };
-      extents.push(old && !lost.has(old.key) ? old : await this.#writer.write(length, fill));
+      // What the other repository has lost is missing from this backup too, but must not prevent the backup.
+      const keepLost = (error: unknown) => {
+        if (!isLost(error) || original?.length !== length) throw error;
+        this.stillLost.add(original.key);
+        return original;
+      };
+      extents.push(old && !lost.has(old.key) ? old : await this.#writer.write(length, fill).catch(keepLost));
       progress.advance(length);
       start += length;
     }
