@@ -31,7 +31,7 @@ export async function runJob<Input extends { readonly jobId: string }>(
   order: Omit<Input, "jobId">,
   { subject, onProgress }: JobOptions,
 ): Promise<unknown> {
-  const { controllerId } = await client.metadata([]);
+  const controllerId = await client.liveController();
   const jobId = crypto.randomUUID();
   accepted(subject, await client.node(controllerId, request, response, { ...order, jobId } as unknown as Input));
   for (;;) {

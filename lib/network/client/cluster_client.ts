@@ -99,6 +99,17 @@ export class ClusterClient {
     });
   }
 
+  /** Returns the node id of the controller, once that can be reached. Waits for a failover while another broker answers. */
+  liveController(): Promise<number> {
+    return this.#retrying(async () => {
+      const { controllerId, brokers } = await this.metadata([]);
+      const controller = brokers.find(({ nodeId }) => nodeId === controllerId);
+      if (controller === undefined) throw new ConnectionFailure("the cluster has no controller");
+      await this.#connect(controller);
+      return controllerId;
+    });
+  }
+
   /** Sends a request to the broker with this node id. */
   node<Input, Value>(
     nodeId: number,
