@@ -6,7 +6,7 @@
  * disk.
  */
 
-/** Error codes of the Kafka protocol by name (Apache Kafka 4.3, `Errors`). */
+/** Error codes of the Kafka protocol by name (Apache Kafka 4.4, `Errors`). */
 export const ErrorCode = {
   UNKNOWN_SERVER_ERROR: -1,
   NONE: 0,
@@ -143,6 +143,9 @@ export const ErrorCode = {
   STREAMS_INVALID_TOPOLOGY_EPOCH: 131,
   STREAMS_TOPOLOGY_FENCED: 132,
   SHARE_SESSION_LIMIT_REACHED: 133,
+  GROUP_DELETION_FAILED: 134,
+  STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED: 135,
+  CONTROLLER_ID_NOT_REGISTERED: 136,
 } as const;
 
 /** Name of a Kafka error, such as `OFFSET_OUT_OF_RANGE`. */

@@ -18,7 +18,7 @@ import { secureConnector } from "../../lib/admin/operations/security.ts";
 import { systemClock } from "../../lib/base/clock.ts";
 
 const clients = [
-  "kafka-clients-4.3",
+  "kafka-clients-4.4",
   "kafka-clients-2.0",
   "confluent",
   "franz-go",
@@ -164,7 +164,7 @@ async function useOwnClient(broker: SecuredBroker, provider: Provider): Promise<
 async function reauthenticate(broker: SecuredBroker): Promise<void> {
   await using stack = new AsyncDisposableStack();
   const bootstrap = broker.address("BRIEF");
-  const java = stack.adopt(ClientProcess.start("kafka-clients-4.3", bootstrap)!, (client) => client.close());
+  const java = stack.adopt(ClientProcess.start("kafka-clients-4.4", bootstrap)!, (client) => client.close());
   const connect = await secureConnector({
     "security.protocol": "SASL_PLAINTEXT",
     "sasl.mechanism": "PLAIN",

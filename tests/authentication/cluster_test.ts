@@ -80,7 +80,7 @@ securityTest("Three brokers with TLS and SCRAM, under a transactional producer",
   await admin(`topics create orders --partitions ${PARTITIONS}`);
   const bootstrap = brokers.map((one) => one.address("SASL_SSL")).join();
   const config = javaSettings({ bootstrap, ca: pki.path("ca.crt"), ...scram() });
-  const java = stack.adopt(ClientProcess.start("kafka-clients-4.3", bootstrap)!, (client) => client.close());
+  const java = stack.adopt(ClientProcess.start("kafka-clients-4.4", bootstrap)!, (client) => client.close());
   // Each transaction needs calls between the brokers.
   const writing = java.write({ topic: "orders", partitions: PARTITIONS, transactionalId: "writer", config });
   const progress = (before = writing.events.length) => writing.until(() => writing.events.length > before);
@@ -152,7 +152,7 @@ securityTest("Three brokers with TLS and SCRAM, under a transactional producer",
       assert.deepEqual(read, acked.map((offset, round) => ({ offset, key: String(round) })));
     }));
   });
-}, "kafka-clients-4.3");
+}, "kafka-clients-4.4");
 
 securityTest("Who passes as a broker", async (pki, t) => {
   await using broker = await SecuredBroker.start(pki, ["SSL"], {

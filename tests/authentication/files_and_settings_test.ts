@@ -55,10 +55,10 @@ securityTest("A subject is spelled as Java spells it", (pki) => {
     '/CN=  #a=b\\+c<d>;"e"\\\\  /O=x#y',
   ];
   const all = subjects.map((subject) => (pki.issue("one", { subject }), pki.read("one.crt"))).join("");
-  const classes = `${installedFolder("kafka-clients-4.3")}/classes`;
+  const classes = `${installedFolder("kafka-clients-4.4")}/classes`;
   const java = pki.run("java", "-cp", classes, "kaas.tests.Subjects", pki.write("all", all));
   assert.equal(certificatesIn(all).map(({ subject }) => `${subject}\n`).join(""), java);
-}, "kafka-clients-4.3");
+}, "kafka-clients-4.4");
 
 Deno.test("The first mapping rule that matches the whole subject names the user", () => {
   const cases = [

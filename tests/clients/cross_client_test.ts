@@ -17,7 +17,7 @@ interface Client {
 
 const withoutZstd: readonly Codec[] = ["none", "gzip", "snappy", "lz4"];
 const clients: Client[] = [
-  { part: "kafka-clients-4.3" },
+  { part: "kafka-clients-4.4" },
   { part: "kafka-clients-2.0", codecs: withoutZstd },
   { part: "kafka-clients-0.10", codecs: withoutZstd, limits: { headers: false } },
   { part: "kafka-clients-0.9", codecs: withoutZstd, limits: { headers: false, timestamps: false } },

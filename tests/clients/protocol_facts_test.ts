@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { factsFile, generateFacts } from "../support/clients/protocol_facts.ts";
 import { installedFolder } from "../support/clients/toolchain.ts";
 
-const client = installedFolder("kafka-clients-4.3");
+const client = installedFolder("kafka-clients-4.4");
 
 Deno.test("The committed protocol facts are those of the kafka-clients jar", { ignore: client === null }, () => {
   assert.deepEqual(Deno.readTextFileSync(factsFile).split("\n"), generateFacts(client!).split("\n"));

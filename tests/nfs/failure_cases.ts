@@ -23,7 +23,7 @@ async function underLoad(cluster: LabCluster, fault: (progress: Progress) => Pro
     await cluster.createTopic(topic, partitions);
     await Promise.all(cluster.brokers.map((broker, partition) => cluster.move(topic, partition, broker)));
   }
-  const client = ClientProcess.start("kafka-clients-4.3", cluster.bootstrap)!;
+  const client = ClientProcess.start("kafka-clients-4.4", cluster.bootstrap)!;
   try {
     const config = {
       // Only a timeout tells a client that a machine has lost power.

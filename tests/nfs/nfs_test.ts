@@ -22,7 +22,7 @@ import { exitsWithoutVolume, survivesFullExport, survivesLossOf, survivesServerR
 type Cases = Record<string, (cluster: LabCluster) => Promise<void>>;
 
 const canRun = isAvailable("root on Debian, for the NFS lab,", Deno.uid() === 0 && succeeds("apt-get", "--version")) &&
-  clientCommand("kafka-clients-4.3") !== null;
+  clientCommand("kafka-clients-4.4") !== null;
 
 const settings = {
   "broker.session.timeout.ms": "12000",

@@ -5,7 +5,6 @@ import { aclToWire } from "../../../lib/security/authorization/acl_wire.ts";
 import { listenOn } from "../../../lib/network/server/listener_sockets.ts";
 import { aclOf, type Loose, LooseClient } from "../../support/clients/loose_client.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
-import { installedFolder } from "../../support/clients/toolchain.ts";
 import {
   brokerIsKaas,
   brokersAreOwned,
@@ -42,10 +41,7 @@ async function verdicts(apacheKafka: boolean): Promise<string[]> {
     },
   };
   const flags = six.map((address) => `--listen=SIX=${address}`);
-  const environment = {
-    JAVA_TOOL_OPTIONS: "-XX:TieredStopAtLevel=1",
-    KAFKA_LIBS: `${installedFolder("kafka-4.4")}/libs`,
-  };
+  const environment = { JAVA_TOOL_OPTIONS: "-XX:TieredStopAtLevel=1" };
   const options = { apacheKafka, port: ports[0], settings, flags, ...apacheKafka && { environment } };
   stack.adopt(await startBroker(options), (broker) => broker.stop());
   const clients = await Array.fromAsync(
@@ -73,8 +69,7 @@ async function verdicts(apacheKafka: boolean): Promise<string[]> {
   });
 }
 
-const ignore = !brokersAreOwned || !brokerIsKaas || lacksKafka("the comparison of hosts") ||
-  installedFolder("kafka-4.4") === null;
+const ignore = !brokersAreOwned || !brokerIsKaas || lacksKafka("the comparison of hosts");
 
 Deno.test("Hosts and CIDR ranges are accepted, allow and deny as in Apache Kafka 4.4", { ignore }, async () => {
   const kafka = await verdicts(true);

@@ -269,7 +269,7 @@ export async function createTopicByAnother(
   partitions = 1,
   configs: Record<string, string> = {},
 ): Promise<void> {
-  const client = ClientProcess.start("confluent", bootstrap) ?? ClientProcess.start("kafka-clients-4.3", bootstrap);
+  const client = ClientProcess.start("confluent", bootstrap) ?? ClientProcess.start("kafka-clients-4.4", bootstrap);
   if (!client) throw new Error(`no installed client can create the topic ${topic}`);
   await createTopic(client, topic, partitions, configs);
   await client.close();

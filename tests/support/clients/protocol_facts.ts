@@ -66,5 +66,5 @@ export function generateFacts(clientFolder: string): string {
 }
 
 if (import.meta.main) {
-  Deno.writeTextFileSync(factsFile, generateFacts(installedFolder("kafka-clients-4.3") ?? Deno.exit(2)));
+  Deno.writeTextFileSync(factsFile, generateFacts(installedFolder("kafka-clients-4.4") ?? Deno.exit(2)));
 }

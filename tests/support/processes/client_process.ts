@@ -141,7 +141,7 @@ export interface CopyCommand {
 
 /**
  * One producer that stays open and writes a record to each partition every few milliseconds, until it is stopped; the
- * first error that the client does not get over by itself ends it. Event: progress. kafka-clients 4.3 has it.
+ * first error that the client does not get over by itself ends it. Event: progress. kafka-clients 4.4 has it.
  */
 export interface WriteCommand {
   readonly topic: string;

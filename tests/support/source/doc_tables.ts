@@ -40,7 +40,7 @@ export function withCurrentTables(path: string): string {
 
 /** Each tested client, with the files in tests/clients that pin its versions. */
 const clients: readonly (readonly [name: string, language: string, ...manifests: string[]])[] = [
-  ["kafka-clients", "Java", "java/pom-0.9.xml", "java/pom-0.10.xml", "java/pom-2.0.xml", "java/pom-4.3.xml"],
+  ["kafka-clients", "Java", "java/pom-0.9.xml", "java/pom-0.10.xml", "java/pom-2.0.xml", "java/pom-4.4.xml"],
   ["kafka-streams", "Java", "java/pom-streams.xml"],
   ["kafka-tools", "Java", "java/pom-tools.xml"],
   ["confluent-kafka", "Python", "confluent/requirements.txt"],

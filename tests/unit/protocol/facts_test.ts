@@ -1,7 +1,7 @@
 /**
- * Holds every declared message against the facts of Apache Kafka 4.3, version by version and field by field.
+ * Holds every declared message against the facts of Apache Kafka 4.4, version by version and field by field.
  *
- * The versions below those that Kafka 4.3 knows are held by bytes instead, in `golden_test.ts`.
+ * The versions below those that Kafka 4.4 knows are held by bytes instead, in `golden_test.ts`.
  */
 
 import assert from "node:assert/strict";
@@ -25,7 +25,7 @@ interface Layout {
   readonly members: readonly Layout[] | null;
 }
 
-/** First versions of what Apache Kafka 3.9 served and 4.3 no longer does. */
+/** First versions of what Apache Kafka 3.9 served and 4.4 no longer does. */
 const OLDER_THAN_FACTS: Record<string, number> = {
   Produce: 0,
   Fetch: 0,
