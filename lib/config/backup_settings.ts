@@ -1,6 +1,6 @@
-/** Broker settings for backups and tiered storage. Credentials are no settings: they come from AWS's variables. */
+/** Broker settings for deleted topics, snapshots, backups and tiering. Credentials come from AWS's variables. */
 
-import { atLeast, boolean, int, long, matching, named, optionalString } from "./setting.ts";
+import { atLeast, between, boolean, int, list, long, matching, named, optionalString, orExactly } from "./setting.ts";
 
 /** Accepts the URL of an object store. */
 export const storeUrl = matching(
@@ -48,5 +48,27 @@ export const backupSettings = named({
     30000,
     atLeast(1),
     "Interval at which leaders move segments to or from the store.",
+  ),
+});
+
+export const snapshotSettings = named({
+  "delete.topic.retention.ms": long(
+    86_400_000,
+    atLeast(0),
+    "How long a deleted topic can be undeleted, unless its data folder fills up. 0 frees its space at once.",
+    dynamic,
+  ),
+  "snapshot.interval.ms": long(
+    0,
+    orExactly(0, atLeast(1000)),
+    "Time between scheduled snapshots; 0 for none.",
+    dynamic,
+  ),
+  "snapshot.retention.count": int(24, between(1, 1000), "How many scheduled snapshots are kept.", dynamic),
+  "snapshot.topics": list(
+    [],
+    null,
+    "The topics of scheduled snapshots: names, or prefixes that end in `*`. Empty for the whole cluster.",
+    dynamic,
   ),
 });

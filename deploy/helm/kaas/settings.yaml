@@ -262,6 +262,51 @@ group.min.session.timeout.ms:
   type: "int"
   wanted: "at least 1"
   least: 1
+group.share.assignment.interval.ms:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+group.share.assignors:
+  type: "list"
+  wanted: "a list of words out of simple"
+  words: ["simple"]
+group.share.heartbeat.interval.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+group.share.max.assignment.interval.ms:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+group.share.max.heartbeat.interval.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+group.share.max.session.timeout.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+group.share.max.size:
+  type: "int"
+  wanted: "from 1 to 1000"
+  least: 1
+  most: 1000
+group.share.min.assignment.interval.ms:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+group.share.min.heartbeat.interval.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+group.share.min.session.timeout.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+group.share.session.timeout.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
 health.anonymous.enable:
   type: "boolean"
 health.ssl.port:

@@ -25,6 +25,7 @@ const SOFTWARE = /^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$/;
 export function apiVersionsHandler(
   others: readonly Pick<AnyHandler, "request" | "betweenBrokers" | "isListedFor">[],
   features: readonly FinalizedFeature[],
+  self: { readonly clusterId: string; readonly nodeId: number },
 ): Handler<ApiVersionsRequest, ApiVersionsResponse> {
   const served = others.filter(({ betweenBrokers }) => betweenBrokers !== true);
   const apiKeysFor = (context: RequestContext) =>
@@ -49,11 +50,16 @@ export function apiVersionsHandler(
   return {
     request: apiVersionsRequest,
     response: apiVersionsResponse,
-    handle({ clientSoftwareName, clientSoftwareVersion }, context) {
+    handle({ clientSoftwareName, clientSoftwareVersion, clusterId, nodeId }, context) {
       const { apiVersion, connectionState } = context;
       const apiKeys = apiKeysFor(context);
       if (apiVersion < 3) return { ...answerToV3, apiKeys };
       if (!SOFTWARE.test(clientSoftwareName) || !SOFTWARE.test(clientSoftwareVersion)) return refusal;
+      if ((clusterId === null) !== (nodeId === -1)) return refusal;
+      // The address now belongs to another broker than the client's metadata says (KIP-1242).
+      if (clusterId !== null && (clusterId !== self.clusterId || nodeId !== self.nodeId)) {
+        return { ...refusal, errorCode: ErrorCode.REBOOTSTRAP_REQUIRED };
+      }
       connectionState.softwareName = clientSoftwareName;
       connectionState.softwareVersion = clientSoftwareVersion;
       return { ...apiVersion === 3 ? answerToV3 : answer, apiKeys };

@@ -98,6 +98,8 @@ import {
   runBackupHandler,
   verifyBackupHandler,
 } from "./snapshots/backup.ts";
+import { shareGroupHeartbeatHandler } from "./groups/share_group_heartbeat.ts";
+import { shareGroupDescribeHandler } from "./groups/share_group_describe.ts";
 
 /** Features whose levels the brokers of a cluster have agreed on. */
 const features: readonly FinalizedFeature[] = [
@@ -162,6 +164,8 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     guard(brokerHeartbeatHandler(broker), brokersOnly),
     guard(consumerGroupHeartbeatHandler(broker), onGroup("Read"), perItem),
     guard(consumerGroupDescribeHandler(broker), perItem),
+    guard(shareGroupHeartbeatHandler(broker), onGroup("Read"), perItem),
+    guard(shareGroupDescribeHandler(broker), perItem),
     guard(describeProducersHandler(broker), perItem),
     guard(describeTransactionsHandler(broker), perItem),
     guard(listTransactionsHandler(broker), perItem),
@@ -186,5 +190,5 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     guard(snapshotStepHandler(broker), brokersOnly),
     guard(restoreOffsetsHandler(broker), brokersOnly),
   ];
-  return [...handlers, guard(apiVersionsHandler(handlers, features), anyone)];
+  return [...handlers, guard(apiVersionsHandler(handlers, features, broker), anyone)];
 }

@@ -9,12 +9,12 @@ import { ANONYMOUS_PRINCIPAL, userPrincipal } from "../../base/principal.ts";
 import { groupShardOf } from "../../cluster/membership/shard_layout.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { groupSettingValue } from "../../config/group_config.ts";
-import type { TopicView } from "../../coordinator/groups/consumer/topic_view.ts";
+import type { TopicView } from "../../coordinator/groups/membership/topic_view.ts";
 import {
-  type ConsumerSettings,
   type CoordinatorOptions,
   GroupCoordinator,
   type GroupListing,
+  type GroupSettings,
 } from "../../coordinator/groups/coordinator.ts";
 import type { MigrationPolicy } from "../../coordinator/groups/group_migration.ts";
 import type { Authorizer } from "../../security/authorization/authorizer.ts";
@@ -23,6 +23,8 @@ import { OffsetsPartition } from "./offsets_partition.ts";
 import { OwnedShards, type OwnedShardsOptions } from "./owned_shards.ts";
 import { type Topic, Topics } from "../../cluster/topics/topic_registry.ts";
 import { DeletedTopics } from "../../cluster/topics/deleted_topics.ts";
+import type { ManagedType } from "../../coordinator/groups/group_types.ts";
+import type { MembershipSettings } from "../../coordinator/groups/membership/group_membership.ts";
 
 export interface GroupCoordinatorsOptions extends OwnedShardsOptions {
   readonly topics: Topics;
@@ -88,32 +90,39 @@ function coordinatorOptions(options: GroupCoordinatorsOptions): Omit<Coordinator
     offsetMetadataMaxBytes: config.get("offset.metadata.max.bytes"),
     offsetRetentionMs: config.get("offsets.retention.minutes") * 60_000,
     expiryIntervalMs: config.get("offsets.retention.check.interval.ms"),
-    consumer: consumerSettingsOf(config, groupId),
+    consumer: {
+      ...membershipSettingsOf("consumer", config, groupId),
+      isServed: config.get("group.coordinator.rebalance.protocols").includes("consumer"),
+      migrationPolicy: config.get("group.consumer.migration.policy").toLowerCase() as MigrationPolicy,
+    },
+    share: membershipSettingsOf("share", config, groupId),
   });
-  // Cache the defaults: every commit and heartbeat needs settings, and most groups have no overrides.
-  let common = settingsOf();
-  config.onChange(() => common = settingsOf());
+  // Every commit and heartbeat needs settings. All groups without overrides have the same.
+  let cache = new WeakMap<object, GroupSettings>();
+  config.onChange(() => cache = new WeakMap());
   return {
     clock,
     random,
     memory: options.memory,
     topics: topicViewOf(options),
-    settings: (groupId) => groupId !== undefined && config.groupOverrides.has(groupId) ? settingsOf(groupId) : common,
+    settings(groupId) {
+      const key = (groupId === undefined ? undefined : config.groupOverrides.get(groupId)) ?? config;
+      if (!cache.has(key)) cache.set(key, settingsOf(groupId));
+      return cache.get(key)!;
+    },
     onProblem: (problem, error) => logger.error(problem, { error: errorText(error) }),
   };
 }
 
-/** Returns the settings of the consumer protocol, with the overrides of the named group. */
-export function consumerSettingsOf(config: BrokerConfig, groupId?: string): ConsumerSettings {
+/** Returns the settings of a type of group, with the overrides of the named group. */
+function membershipSettingsOf(type: ManagedType, config: BrokerConfig, groupId?: string): MembershipSettings {
   const own = groupId === undefined ? undefined : config.groupOverrides.get(groupId);
   return {
-    isServed: config.get("group.coordinator.rebalance.protocols").includes("consumer"),
-    assignors: config.get("group.consumer.assignors"),
-    assignmentIntervalMs: groupSettingValue("consumer.assignment.interval.ms", own, config),
-    sessionTimeoutMs: groupSettingValue("consumer.session.timeout.ms", own, config),
-    heartbeatIntervalMs: groupSettingValue("consumer.heartbeat.interval.ms", own, config),
-    maxSize: config.get("group.consumer.max.size"),
-    migrationPolicy: config.get("group.consumer.migration.policy").toLowerCase() as MigrationPolicy,
+    assignors: config.get(`group.${type}.assignors`),
+    assignmentIntervalMs: groupSettingValue(`${type}.assignment.interval.ms`, own, config),
+    sessionTimeoutMs: groupSettingValue(`${type}.session.timeout.ms`, own, config),
+    heartbeatIntervalMs: groupSettingValue(`${type}.heartbeat.interval.ms`, own, config),
+    maxSize: config.get(`group.${type}.max.size`),
   };
 }
 

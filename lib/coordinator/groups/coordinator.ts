@@ -1,8 +1,8 @@
 /**
- * The entry point for group requests. Routes each request to its group, of either protocol, and migrates groups between
- * the protocols.
+ * The entry point for group requests. Routes each request to its group, of any type, and migrates groups between types.
  *
- * - An empty group takes the protocol of the first member that joins.
+ * - An empty group takes the protocol of the first member that joins, if either protocol is the classic one. Share
+ *   groups never change their type, nor do other groups become share groups.
  * - A classic consumer group is upgraded when a consumer-protocol member joins, and downgraded when the last such
  *   member leaves, if the migration policy allows it.
  */
@@ -15,22 +15,19 @@ import type { Journal, JournalOptions } from "../../storage/journal/journal.ts";
 import type { ClassicGroup } from "./classic/classic_group.ts";
 import type { GroupState, JoinRequest, LeavingMember, SyncRequest } from "./classic/classic_requests.ts";
 import { type JoinReply, refusedJoin, refusedSync, type SyncReply } from "./classic/replies.ts";
-import type { ConsumerGroup, ConsumerGroupRules } from "./consumer/consumer_group.ts";
-import { assignors, type ConsumerGroupPhase } from "./consumer/consumer_group_state.ts";
-import { type ConsumerHeartbeat, emptinessProblem, heartbeatProblem } from "./consumer/consumer_heartbeat.ts";
-import { JOINING_EPOCH } from "./consumer/consumer_member.ts";
+import { type ConsumerHeartbeat, heartbeatProblem } from "./consumer/consumer_heartbeat.ts";
 import {
   groupIsFull,
   type GroupRefusal,
   type HeartbeatReply,
   noSuchGroup,
-  notAConsumerGroup,
   refusal,
   refusedHeartbeat,
   unknownMember,
-} from "./consumer/consumer_replies.ts";
-import type { TopicView } from "./consumer/topic_view.ts";
-import { consumerGroupRemovals } from "./consumer_group_store.ts";
+  wrongGroupType,
+} from "./membership/replies.ts";
+import type { TopicView } from "./membership/topic_view.ts";
+import { membershipRemovals } from "./membership_store.ts";
 import {
   type ConsumerGroupDescription,
   describeClassic,
@@ -45,7 +42,12 @@ import { inOrder } from "./offset_ledger.ts";
 import { hasMembers } from "./offset_retention.ts";
 import type { CommittedOffsets } from "./offsets.ts";
 import { MemoryPool } from "../../base/memory_budget.ts";
-import { growthByHeartbeat, growthByJoin, growthBySync } from "./group_growth.ts";
+import { growthByJoin, growthBySync } from "./group_growth.ts";
+import type { GroupPhase, MembershipSettings } from "./membership/group_membership.ts";
+import { emptinessProblem, type HeartbeatContext, type MemberHeartbeat } from "./membership/heartbeat.ts";
+import { JOINING_EPOCH } from "./membership/member.ts";
+import { type AnyGroup, type GroupOfType, hasType, type ManagedType, newGroup } from "./group_types.ts";
+import { type ShareHeartbeat, shareHeartbeatProblem } from "./share/share_group.ts";
 
 export type { OffsetCommit, OffsetToCommit } from "./group_offsets.ts";
 export type { GroupDescription } from "./group_descriptions.ts";
@@ -58,18 +60,13 @@ export interface GroupSettings extends OffsetSettings {
   /** Null if it is not configured; see `initial_delay.ts`. */
   readonly initialDelayMs: number | null;
   readonly consumer: ConsumerSettings;
+  readonly share: MembershipSettings;
 }
 
 /** Settings of consumer-protocol groups. */
-export interface ConsumerSettings {
+export interface ConsumerSettings extends MembershipSettings {
   /** Whether the consumer protocol is enabled. */
   readonly isServed: boolean;
-  /** The assignors that members may request, the default first. */
-  readonly assignors: readonly string[];
-  readonly assignmentIntervalMs: number;
-  readonly sessionTimeoutMs: number;
-  readonly heartbeatIntervalMs: number;
-  readonly maxSize: number;
   readonly migrationPolicy: MigrationPolicy;
 }
 
@@ -90,9 +87,20 @@ export interface CoordinatorOptions {
 export interface GroupListing {
   readonly groupId: string;
   readonly protocolType: string;
-  readonly type: "classic" | "consumer";
-  readonly state: GroupState | ConsumerGroupPhase;
+  readonly type: AnyGroup["type"];
+  readonly state: GroupState | GroupPhase;
 }
+
+/** What differs between the heartbeats of the types of groups. */
+interface HeartbeatSteps<Type extends ManagedType, Reply> {
+  /** Returns by how many bytes the group would grow. */
+  growth(group: GroupOfType<Type>): number;
+  /** Replaces the entry's classic group by a group of the wanted type, or returns why not. */
+  convert(entry: GroupEntry, classic: ClassicGroup, nowMs: number): GroupRefusal | null;
+  handle(group: GroupOfType<Type>, context: HeartbeatContext<GroupSettings[Type]>): Reply;
+}
+
+const NOT_SAVED = refusedHeartbeat(refusal(ErrorCode.COORDINATOR_NOT_AVAILABLE, "The heartbeat could not be saved."));
 
 /** The group coordinator of one shard. */
 export class GroupCoordinator {
@@ -114,7 +122,7 @@ export class GroupCoordinator {
       random,
       topics,
       memory: options.memory,
-      sessionTimeoutMs: (groupId) => options.settings(groupId).consumer.sessionTimeoutMs,
+      sessionTimeoutMs: ({ groupId, type }) => options.settings(groupId)[type].sessionTimeoutMs,
       onProblem: (problem, error) => options.onProblem(problem, error),
     });
     this.#registry.afterCommand = (entry, nowMs, wallMs) => this.#downgradeIfDue(entry, nowMs, wallMs);
@@ -130,6 +138,11 @@ export class GroupCoordinator {
   /** NONE when requests are served. */
   get availability(): ErrorCode {
     return this.#registry.availability;
+  }
+
+  /** Returns the settings in effect for a group. */
+  settingsOf(groupId: string): GroupSettings {
+    return this.#options.settings(groupId);
   }
 
   /** See {@link GroupRegistry.journal}. */
@@ -154,7 +167,7 @@ export class GroupCoordinator {
     const { writability } = this.#registry;
     if (writability !== ErrorCode.NONE) return Promise.resolve(refusedJoin(writability, ""));
     const present = this.#registry.get(groupId)?.group;
-    const isNew = present === undefined || (present.type === "consumer" && present.isIdle);
+    const isNew = present === undefined || yieldsToClassic(present);
     if (memberId !== "" && isNew) {
       return Promise.resolve(refusedJoin(ErrorCode.UNKNOWN_MEMBER_ID, memberId));
     }
@@ -165,10 +178,11 @@ export class GroupCoordinator {
     return new Promise((resolve) => {
       const reply = this.#registry.run(entry, (nowMs) => {
         const group = this.#openToClassic(entry);
-        if (group.type === "consumer") {
+        if (group.type !== "classic") {
+          if (group.type !== "consumer") return refusedJoin(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, memberId);
           return settings.consumer.migrationPolicy === "disabled"
             ? refusedJoin(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
-            : group.classicMembers.join(request, rulesOf(settings), nowMs);
+            : group.classicMembers.join(request, settings.consumer, nowMs);
         }
         // The group exists from now on, even if this member is refused.
         this.#registry.saveExistence(entry);
@@ -190,6 +204,7 @@ export class GroupCoordinator {
       const reply = this.#registry.run(entry, (nowMs) => {
         const { group } = entry;
         if (group.type === "consumer") return group.classicMembers.sync(request, nowMs);
+        if (group.type !== "classic") return refusedSync(ErrorCode.UNKNOWN_MEMBER_ID);
         group.sync(request, resolve, nowMs);
       });
       if (reply !== undefined) entry.effects.answer(() => resolve(reply), (code) => resolve(refusedSync(code)));
@@ -202,8 +217,9 @@ export class GroupCoordinator {
     if (refused !== ErrorCode.NONE) return refused;
     if (entry === undefined) return ErrorCode.UNKNOWN_MEMBER_ID;
     return this.#registry.run(entry, (nowMs) => {
-      const group = entry.group.type === "classic" ? entry.group : entry.group.classicMembers;
-      return group.heartbeat(memberId, instanceId, generationId, nowMs);
+      const { group } = entry;
+      const members = group.type === "consumer" ? group.classicMembers : group.type === "classic" ? group : null;
+      return members?.heartbeat(memberId, instanceId, generationId, nowMs) ?? ErrorCode.UNKNOWN_MEMBER_ID;
     });
   }
 
@@ -216,13 +232,12 @@ export class GroupCoordinator {
     if (refused !== ErrorCode.NONE) return refused;
     const entry = this.#registry.get(groupId);
     if (entry === undefined) return members.map(() => ErrorCode.UNKNOWN_MEMBER_ID);
-    return this.#registry.run(
-      entry,
-      (nowMs, wallMs) =>
-        entry.group.type === "classic"
-          ? entry.group.leave(members, nowMs, wallMs)
-          : entry.group.classicMembers.leave(members, wallMs),
-    );
+    return this.#registry.run(entry, (nowMs, wallMs) => {
+      const { group } = entry;
+      if (group.type === "classic") return group.leave(members, nowMs, wallMs);
+      if (group.type === "consumer") return group.classicMembers.leave(members, wallMs);
+      return members.map(() => ErrorCode.UNKNOWN_MEMBER_ID);
+    });
   }
 
   /** Handles a ConsumerGroupHeartbeat. @param apiVersion the request version */
@@ -232,30 +247,54 @@ export class GroupCoordinator {
     apiVersion: number,
   ): HeartbeatReply | Promise<HeartbeatReply> {
     const settings = this.#options.settings(groupId);
-    const problem = this.#protocolRefusal() ?? emptinessProblem("GroupId", groupId) ?? heartbeatProblem(heartbeat, {
-      needsMemberId: apiVersion >= 1,
-      offered: settings.consumer.assignors.filter((name) => assignors.has(name)),
-    }) ?? this.#consumerRefusal(groupId);
+    const problem = this.#protocolRefusal("consumer") ?? emptinessProblem("GroupId", groupId) ??
+      heartbeatProblem(heartbeat, { needsMemberId: apiVersion >= 1, offered: settings.consumer.assignors });
     if (problem !== null) return refusedHeartbeat(problem);
+    return this.#memberHeartbeat("consumer", groupId, heartbeat, {
+      growth: (group) => group.growthByHeartbeat(heartbeat),
+      convert: (entry, classic, nowMs) =>
+        heartbeat.memberEpoch === JOINING_EPOCH
+          ? this.#openToConsumers(entry, classic, heartbeat, settings, nowMs)
+          : this.#refusalByClassic(classic, heartbeat, settings),
+      handle: (group, context) => group.heartbeat(heartbeat, context),
+    });
+  }
+
+  /** Handles a ShareGroupHeartbeat. */
+  shareHeartbeat(groupId: string, heartbeat: ShareHeartbeat): HeartbeatReply | Promise<HeartbeatReply> {
+    const problem = emptinessProblem("GroupId", groupId) ?? shareHeartbeatProblem(heartbeat);
+    if (problem !== null) return refusedHeartbeat(problem);
+    return this.#memberHeartbeat("share", groupId, heartbeat, {
+      growth: (group) => group.growthByHeartbeat(heartbeat),
+      convert: () => wrongGroupType(groupId, "share"),
+      handle: (group, context) => group.heartbeat(heartbeat, context),
+    });
+  }
+
+  /** Passes a valid heartbeat to its group, which a joining member creates. Answers once the changes are durable. */
+  #memberHeartbeat<Type extends ManagedType, Reply>(
+    type: Type,
+    groupId: string,
+    { memberEpoch }: MemberHeartbeat,
+    steps: HeartbeatSteps<Type, Reply>,
+  ): Reply | HeartbeatReply | Promise<Reply | HeartbeatReply> {
     const present = this.#registry.get(groupId)?.group;
-    if (!this.#registry.memory.admits(present, growthByHeartbeat(present, groupId, heartbeat))) {
+    const isMissing = present === undefined && memberEpoch !== JOINING_EPOCH;
+    const problem = this.#explainedRefusal(groupId) ?? (isMissing ? noSuchGroup(groupId) : null);
+    if (problem !== null) return refusedHeartbeat(problem);
+    const own = hasType(present, type) ? present : newGroup(type, groupId, this.#options);
+    if (!this.#registry.memory.admits(present, memberEpoch < 0 ? 0 : steps.growth(own))) {
       return refusedHeartbeat(
         refusal(ErrorCode.GROUP_MAX_SIZE_REACHED, "The client has used its share of the broker's memory."),
       );
     }
-    const joins = heartbeat.memberEpoch === JOINING_EPOCH;
-    const entry = joins ? this.#registry.getOrCreate(groupId) : this.#registry.get(groupId);
-    if (entry === undefined) return refusedHeartbeat(noSuchGroup(groupId));
-    return this.#registry.runSaved(
-      entry,
-      (nowMs, wallMs): HeartbeatReply => {
-        const group = joins ? this.#openToConsumers(entry, heartbeat, settings, nowMs) : entry.group;
-        if ("errorCode" in group) return refusedHeartbeat(group);
-        if (group.type === "classic") return refusedHeartbeat(this.#refusalByClassic(group, heartbeat, settings));
-        return group.heartbeat(heartbeat, rulesOf(settings), nowMs, wallMs);
-      },
-      refusedHeartbeat(refusal(ErrorCode.COORDINATOR_NOT_AVAILABLE, "The heartbeat could not be saved.")),
-    );
+    const entry = this.#registry.getOrCreate(groupId);
+    if (present === undefined) entry.group = own;
+    return this.#registry.runSaved(entry, (nowMs, wallMs) => {
+      const refused = entry.group.type === "classic" ? steps.convert(entry, entry.group, nowMs) : null;
+      if (!hasType(entry.group, type)) return refusedHeartbeat(refused ?? wrongGroupType(groupId, type));
+      return steps.handle(entry.group, { settings: this.#options.settings(groupId)[type], nowMs, wallMs });
+    }, NOT_SAVED);
   }
 
   /** Commits offsets. Resolves once durable, with one code per offset or one for the whole request. */
@@ -331,16 +370,15 @@ export class GroupCoordinator {
   list(): GroupListing[] {
     return Array.from(this.#registry.all(), ({ groupId, group }) => ({
       groupId,
-      protocolType: group.type === "consumer" ? CONSUMER_PROTOCOL_TYPE : group.protocolType ?? "",
+      protocolType: group.type === "classic" ? group.protocolType ?? "" : group.type,
       type: group.type,
-      state: stateOf(group),
+      state: group.type === "classic" ? group.state : group.phase,
     }));
   }
 
   /** Returns the number of members; 0 for an unknown group. */
   memberCount(groupId: string): number {
-    const group = this.#registry.get(groupId)?.group;
-    return (group?.type === "consumer" ? group.state : group)?.members.size ?? 0;
+    return this.#registry.get(groupId)?.group.members.size ?? 0;
   }
 
   /** Describes a classic group; undefined if there is none. Call only while {@link availability} is NONE. */
@@ -351,11 +389,17 @@ export class GroupCoordinator {
 
   /** Describes a consumer-protocol group, or returns an error. */
   describeConsumer(groupId: string): ConsumerGroupDescription | GroupRefusal {
-    const refused = this.#protocolRefusal() ?? this.#consumerRefusal(groupId);
+    const group = this.find("consumer", groupId);
+    return "errorCode" in group ? group : describeConsumer(group, this.#options.settings().consumer);
+  }
+
+  /** Returns a group for reading, or an error if this coordinator has no such group of this type. */
+  find<Type extends ManagedType>(type: Type, groupId: string): GroupOfType<Type> | GroupRefusal {
+    const refused = this.#protocolRefusal(type) ?? this.#explainedRefusal(groupId);
     if (refused !== null) return refused;
     const group = this.#registry.get(groupId)?.group;
-    if (group?.type !== "consumer") return group === undefined ? noSuchGroup(groupId) : notAConsumerGroup(groupId);
-    return describeConsumer(group, rulesOf(this.#options.settings()));
+    if (group === undefined) return noSuchGroup(groupId);
+    return hasType(group, type) ? group : wrongGroupType(groupId, type);
   }
 
   #refusalFor(groupId: string): ErrorCode {
@@ -367,54 +411,55 @@ export class GroupCoordinator {
     if (this.availability === ErrorCode.NONE) this.#offsets.start();
   }
 
-  #protocolRefusal(): GroupRefusal | null {
-    if (this.#options.settings().consumer.isServed) return null;
-    return refusal(ErrorCode.UNSUPPORTED_VERSION, "The consumer group protocol is disabled.");
+  #protocolRefusal(type: ManagedType): GroupRefusal | null {
+    if (type === "share" || this.#options.settings()[type].isServed) return null;
+    return refusal(ErrorCode.UNSUPPORTED_VERSION, `The ${type} group protocol is disabled.`);
   }
 
-  #consumerRefusal(groupId: string): GroupRefusal | null {
+  #explainedRefusal(groupId: string): GroupRefusal | null {
     const code = this.#refusalFor(groupId);
     if (code === ErrorCode.NONE) return null;
     return refusal(code, groupId === "" ? "GroupId can't be empty." : "The group coordinator is not available here.");
   }
 
   /** Returns the group for a joining classic member. An empty group is converted to the classic protocol. */
-  #openToClassic(entry: GroupEntry): ClassicGroup | ConsumerGroup {
-    if (entry.group.type === "consumer" && entry.group.isIdle) {
+  #openToClassic(entry: GroupEntry): AnyGroup {
+    if (yieldsToClassic(entry.group)) {
       this.#registry.removeFromJournal(entry);
       entry.group = this.#registry.newClassicGroup(entry);
     }
     return entry.group;
   }
 
-  /** Returns the group for a joining consumer-protocol member, upgraded if necessary, or an error. */
+  /** Upgrades a classic group for a joining consumer-protocol member, or returns an error. */
   #openToConsumers(
     entry: GroupEntry,
+    classic: ClassicGroup,
     { instanceId }: ConsumerHeartbeat,
     { consumer: { migrationPolicy, maxSize } }: GroupSettings,
     nowMs: number,
-  ): ConsumerGroup | GroupRefusal {
-    const { group: classic, groupId } = entry;
-    if (classic.type === "consumer") return classic;
-    const fresh = this.#registry.newConsumerGroup(groupId);
+  ): GroupRefusal | null {
+    const { groupId } = entry;
+    const fresh = newGroup("consumer", groupId, this.#options);
     // Reserved member ids do not block the conversion: either type of group accepts them.
     // As in Kafka, a group that still waits for one of them is upgraded, and keeps its generation.
     const isUpgradable = classic.state !== "Empty" && classic.protocolType === CONSUMER_PROTOCOL_TYPE &&
       mayUpgrade(migrationPolicy);
     if (classic.members.size === 0 && !isUpgradable) {
       this.#registry.removeFromJournal(entry);
-      return entry.group = fresh;
+      entry.group = fresh;
+      return null;
     }
-    if (!mayUpgrade(migrationPolicy)) return notAConsumerGroup(groupId);
+    if (!mayUpgrade(migrationPolicy)) return wrongGroupType(groupId, "consumer");
     const rejoins = instanceId !== null &&
       [...classic.members.values()].some(({ metadata }) => metadata.instanceId === instanceId);
     if (classic.members.size + (rejoins ? 0 : 1) > maxSize) return groupIsFull(maxSize);
     const group = upgraded(classic, fresh, nowMs);
-    if (group === null) return notAConsumerGroup(groupId);
+    if (group === null) return wrongGroupType(groupId, "consumer");
     entry.group = group;
     this.#registry.saveChanges(entry);
     this.#registry.save(entry, [groupRemoval(groupId)]);
-    return group;
+    return null;
   }
 
   /**
@@ -428,33 +473,25 @@ export class GroupCoordinator {
   ): GroupRefusal {
     const canJoin = memberEpoch > 0 && group.protocolType === CONSUMER_PROTOCOL_TYPE &&
       mayUpgrade(settings.consumer.migrationPolicy);
-    return canJoin ? unknownMember(memberId, group.groupId) : notAConsumerGroup(group.groupId);
+    return canJoin ? unknownMember(memberId, group.groupId) : wrongGroupType(group.groupId, "consumer");
   }
 
   /** Downgrades the group if only classic members are left and the settings allow it. */
   #downgradeIfDue(entry: GroupEntry, nowMs: number, wallMs: number): void {
-    const { group, groupId } = entry;
-    if (group.type === "classic" || group.isIdle || group.state.classicCount < group.state.members.size) return;
+    const { group } = entry;
+    if (group.type !== "consumer" || group.isIdle || group.classicCount < group.members.size) return;
     const { maxSize, consumer: { migrationPolicy } } = this.#options.settings();
-    if (!mayDowngrade(migrationPolicy) || group.state.members.size > maxSize) return;
+    if (!mayDowngrade(migrationPolicy) || group.members.size > maxSize) return;
     const classic = downgraded(group, this.#registry.newClassicGroup(entry), nowMs);
     entry.group = classic;
     // If a static member only changed its protocol, every member keeps its assignment.
-    classic.begin(group.phase !== "Stable" || group.state.isRaised, nowMs, wallMs);
+    classic.begin(group.phase !== "Stable" || group.isRaised, nowMs, wallMs);
     entry.effects.save();
-    this.#registry.save(entry, consumerGroupRemovals(groupId, group.state.members.keys()));
+    this.#registry.save(entry, membershipRemovals(group, group.members.keys()));
   }
 }
 
-function stateOf(group: ClassicGroup | ConsumerGroup): GroupState | ConsumerGroupPhase {
-  return group.type === "classic" ? group.state : group.phase;
-}
-
-function rulesOf({ consumer }: GroupSettings): ConsumerGroupRules {
-  return {
-    defaultAssignor: consumer.assignors[0] ?? "uniform",
-    intervalMs: consumer.assignmentIntervalMs,
-    maxSize: consumer.maxSize,
-    sessionTimeoutMs: consumer.sessionTimeoutMs,
-  };
+/** Whether a joining classic member replaces the group by a classic one. */
+function yieldsToClassic({ type, isIdle }: AnyGroup): boolean {
+  return isIdle && type !== "classic" && type !== "share";
 }

@@ -3,7 +3,7 @@
  * types are numbered from 1000. Times are wall-clock ms.
  */
 
-import { RecordType, topicPartitions } from "../../protocol/offsets_topic_schemas.ts";
+import { RecordType } from "../../protocol/offsets_topic_schemas.ts";
 import {
   array,
   bool,
@@ -66,33 +66,39 @@ export const classicGroupType = entryType(RecordType.GROUP_METADATA, "ClassicGro
   isRebalancing: bool(),
 });
 
-export const consumerGroupType = entryType(RecordType.CONSUMER_GROUP, "ConsumerGroup", groupKey, {
-  epoch: int32(),
-  targetEpoch: int32(),
-  fingerprint: int64(),
-  emptySinceMs: int64(),
-});
+const epochs = { epoch: int32(), targetEpoch: int32(), fingerprint: int64(), emptySinceMs: int64() };
+const subscriber = { ...client, rackId: string().nullable(), topicNames: array(string()), regex: string().nullable() };
 
-export const memberType = entryType(RecordType.MEMBER_METADATA, "Member", memberKey, {
-  ...client,
-  rackId: string().nullable(),
-  topicNames: array(string()),
-  regex: string().nullable(),
-  // UTF-8. A name from a token or certificate may be too long for a string.
-  user: bytes().nullable(),
-  assignor: string().nullable(),
-  classic: struct(classic).nullable(),
-});
+/** Declares the entries of a member's assignments. @param topicId the type of the keys in assignments */
+function assignmentTypes(targetId: number, currentId: number, topicId = uuid()) {
+  const ofTopic = { topicId, partitions: array(int32()) };
+  return {
+    target: entryType(targetId, "TargetAssignment", memberKey, { target: array(struct(ofTopic)) }),
+    current: entryType(currentId, "CurrentAssignment", memberKey, {
+      epoch: int32(),
+      previousEpoch: int32(),
+      state: int8(),
+      assigned: array(struct(ofTopic)),
+      revoking: array(struct(ofTopic)),
+      assignedAt: array(struct({ ...ofTopic, epochs: array(int32()) })),
+    }),
+  };
+}
 
-export const targetAssignmentType = entryType(RecordType.TARGET_ASSIGNMENT, "TargetAssignment", memberKey, {
-  target: topicPartitions(),
-});
+export const consumerTypes = {
+  group: entryType(RecordType.CONSUMER_GROUP, "ConsumerGroup", groupKey, epochs),
+  member: entryType(RecordType.MEMBER_METADATA, "Member", memberKey, {
+    ...subscriber,
+    // UTF-8. A name from a token or certificate may be too long for a string.
+    user: bytes().nullable(),
+    assignor: string().nullable(),
+    classic: struct(classic).nullable(),
+  }),
+  ...assignmentTypes(RecordType.TARGET_ASSIGNMENT, RecordType.CURRENT_ASSIGNMENT),
+};
 
-export const currentAssignmentType = entryType(RecordType.CURRENT_ASSIGNMENT, "CurrentAssignment", memberKey, {
-  epoch: int32(),
-  previousEpoch: int32(),
-  state: int8(),
-  assigned: topicPartitions(),
-  revoking: topicPartitions(),
-  assignedAt: array(struct({ topicId: uuid(), partitions: array(int32()), epochs: array(int32()) })),
-});
+export const shareTypes = {
+  group: entryType(1010, "ShareGroup", groupKey, epochs),
+  member: entryType(1011, "ShareMember", memberKey, subscriber),
+  ...assignmentTypes(1012, 1013),
+};

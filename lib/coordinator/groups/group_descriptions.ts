@@ -3,8 +3,8 @@
 import type { ClassicGroup } from "./classic/classic_group.ts";
 import type { GroupState } from "./classic/classic_requests.ts";
 import type { ConsumerGroup } from "./consumer/consumer_group.ts";
-import type { AssignmentRules, ConsumerGroupPhase } from "./consumer/consumer_group_state.ts";
-import { type TopicPartitions, union } from "./consumer/topic_partitions.ts";
+import { type TopicPartitions, union } from "./membership/topic_partitions.ts";
+import type { GroupPhase, MembershipSettings } from "./membership/group_membership.ts";
 
 export interface GroupDescription {
   readonly groupId: string;
@@ -24,7 +24,7 @@ export interface GroupDescription {
 
 export interface ConsumerGroupDescription {
   readonly groupId: string;
-  readonly phase: ConsumerGroupPhase;
+  readonly phase: GroupPhase;
   readonly epoch: number;
   readonly targetEpoch: number;
   readonly assignor: string;
@@ -59,8 +59,8 @@ export function describeClassic(group: ClassicGroup): GroupDescription {
   return { groupId, protocolType: protocolType ?? "", state, protocolName, members };
 }
 
-export function describeConsumer({ groupId, phase, state }: ConsumerGroup, rules: AssignmentRules) {
-  const members = Array.from(state.members.values(), ({ memberId, metadata, current, target }) => ({
+export function describeConsumer(group: ConsumerGroup, settings: MembershipSettings) {
+  const members = Array.from(group.members.values(), ({ memberId, metadata, current, target }) => ({
     memberId,
     instanceId: metadata.instanceId,
     rackId: metadata.rackId,
@@ -73,13 +73,13 @@ export function describeConsumer({ groupId, phase, state }: ConsumerGroup, rules
     target,
     isClassic: metadata.classic !== null,
   }));
-  const { epoch, targetEpoch } = state;
+  const { groupId, phase, epoch, targetEpoch } = group;
   const described: ConsumerGroupDescription = {
     groupId,
     phase,
     epoch,
     targetEpoch,
-    assignor: state.preferredAssignor(rules),
+    assignor: group.preferredAssignor(settings),
     members,
   };
   return described;

@@ -18,7 +18,7 @@ import type { ClassicGroup } from "./classic/classic_group.ts";
 import type { GroupMember } from "./classic/group_member.ts";
 import { namedOf, partitionsOf } from "./consumer/classic_protocol_adapter.ts";
 import type { ConsumerGroup } from "./consumer/consumer_group.ts";
-import { ConsumerMember } from "./consumer/consumer_member.ts";
+import type { ConsumerMember, ConsumerMetadata } from "./consumer/consumer_member.ts";
 import {
   PartitionsBuilder,
   samePartitions,
@@ -26,8 +26,9 @@ import {
   union,
   withEpochs,
   without,
-} from "./consumer/topic_partitions.ts";
-import type { TopicView } from "./consumer/topic_view.ts";
+} from "./membership/topic_partitions.ts";
+import type { TopicView } from "./membership/topic_view.ts";
+import { Member } from "./membership/member.ts";
 
 export type MigrationPolicy = "disabled" | "downgrade" | "upgrade" | "bidirectional";
 
@@ -45,8 +46,8 @@ export function mayDowngrade(policy: MigrationPolicy): boolean {
  */
 export function upgraded(classic: ClassicGroup, group: ConsumerGroup, nowMs: number): ConsumerGroup | null {
   if (classic.protocolType !== CONSUMER_PROTOCOL_TYPE) return null;
-  const { topics } = group.state;
-  group.state.epoch = group.state.targetEpoch = Math.max(classic.generationId, 1);
+  const { topics } = group;
+  group.epoch = group.targetEpoch = Math.max(classic.generationId, 1);
   const converted: {
     readonly member: ConsumerMember;
     readonly claimed: TopicPartitions;
@@ -63,7 +64,7 @@ export function upgraded(classic: ClassicGroup, group: ConsumerGroup, nowMs: num
   for (const { member, claimed, timeoutMs } of converted) {
     const has = union(member.current.assigned, without(claimed, assigned.build()));
     isFinal &&= samePartitions(has, member.current.assigned);
-    const { epoch } = group.state;
+    const { epoch } = group;
     member.current = {
       ...member.current,
       epoch,
@@ -73,11 +74,11 @@ export function upgraded(classic: ClassicGroup, group: ConsumerGroup, nowMs: num
     };
     member.target = has;
     // If two members claim the same partition, the later one must rejoin.
-    if (!group.state.restore(member)) continue;
+    if (!group.restore(member)) continue;
     member.sessionEndMs = nowMs + timeoutMs;
-    group.state.wakeBy(member);
+    group.wakeBy(member);
   }
-  group.state.inherit(isFinal);
+  group.inherit(isFinal);
   classic.dissolve(ErrorCode.REBALANCE_IN_PROGRESS);
   return group;
 }
@@ -95,7 +96,7 @@ function asConsumer(member: GroupMember, protocolName: string | null, topics: To
   );
   const assigned = readAssignment(member.assignment);
   if (subscription === null || assigned === null || hasUserData(member.assignment)) return null;
-  const converted = new ConsumerMember(member.memberId, {
+  const converted = new Member<ConsumerMetadata>(member.memberId, {
     instanceId: metadata.instanceId,
     rackId: subscription.rackId,
     clientId: metadata.clientId,
@@ -114,12 +115,12 @@ function asConsumer(member: GroupMember, protocolName: string | null, topics: To
  * Fills the new `classic` from a group that has only classic members. The caller must then call {@link
  * ClassicGroup.begin}.
  */
-export function downgraded({ state }: ConsumerGroup, classic: ClassicGroup, nowMs: number): ClassicGroup {
+export function downgraded(group: ConsumerGroup, classic: ClassicGroup, nowMs: number): ClassicGroup {
   // Use a generation that members are in, so that they see a normal rebalance and keep their partitions.
-  classic.generationId = state.members.values().reduce((highest, { current }) => Math.max(highest, current.epoch), 1);
+  classic.generationId = group.members.values().reduce((highest, { current }) => Math.max(highest, current.epoch), 1);
   classic.protocolType = CONSUMER_PROTOCOL_TYPE;
   classic.state = "Stable";
-  for (const { memberId, metadata, current } of state.members.values()) {
+  for (const { memberId, metadata, current } of group.members.values()) {
     const { sessionTimeoutMs, protocols } = metadata.classic!;
     const version = readSubscription(protocols[0].metadata)?.version ?? 0;
     const { instanceId, clientId, clientHost, rebalanceTimeoutMs } = metadata;
@@ -128,7 +129,7 @@ export function downgraded({ state }: ConsumerGroup, classic: ClassicGroup, nowM
       memberId,
       { instanceId, clientId, clientHost, sessionTimeoutMs, rebalanceTimeoutMs, protocols },
       // Include all partitions it may own, in case the group is upgraded again before it rejoins.
-      writeAssignment(version, namedOf(union(current.assigned, current.revoking), state.topics)),
+      writeAssignment(version, namedOf(union(current.assigned, current.revoking), group.topics)),
       nowMs,
     );
   }

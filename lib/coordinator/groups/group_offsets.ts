@@ -29,7 +29,7 @@ export interface OffsetCommit {
   readonly instanceId: string | null;
   /** Generation or member epoch; negative for a commit by a non-member. */
   readonly generationId: number;
-  /** Whether the request version supports consumer-protocol groups. */
+  /** Whether the request version has the errors for member epochs. */
   readonly knowsEpochs?: boolean;
   /** Whether the offsets come back with their topic. The group may then have members. */
   readonly isRestored?: boolean;
@@ -135,9 +135,10 @@ export class GroupOffsets {
 
   #commitProblem(commit: OffsetCommit, partitions: readonly TopicPartition[]): ErrorCode {
     const { memberId, instanceId, generationId, producerId, knowsEpochs = false } = commit;
+    const type = this.#registry.get(commit.groupId)?.group.type ?? "classic";
+    if (type === "share") return ErrorCode.GROUP_ID_NOT_FOUND;
     // Before KIP-447, producers send no consumer group metadata.
-    const isConsumerGroup = this.#registry.get(commit.groupId)?.group.type === "consumer";
-    const isAnonymous = (isConsumerGroup ? generationId === -1 : generationId < 0) && memberId === "" &&
+    const isAnonymous = (type === "classic" ? generationId < 0 : generationId === -1) && memberId === "" &&
       instanceId === null;
     if (producerId !== undefined && isAnonymous) return ErrorCode.NONE;
     const problem = this.#membershipProblem(commit, partitions, knowsEpochs || producerId !== undefined);
@@ -148,7 +149,7 @@ export class GroupOffsets {
         return ErrorCode.NONE;
       case ErrorCode.STALE_MEMBER_EPOCH:
       case ErrorCode.GROUP_ID_NOT_FOUND:
-        return ErrorCode.ILLEGAL_GENERATION;
+        return knowsEpochs ? problem : ErrorCode.ILLEGAL_GENERATION;
       default:
         return problem;
     }
@@ -174,7 +175,7 @@ export class GroupOffsets {
   /** Deletes offsets. Resolves once durable, with one code per partition or one for the whole request. */
   async delete(groupId: string, partitions: readonly TopicPartition[]): Promise<ErrorCode | ErrorCode[]> {
     const entry = this.#registry.get(groupId);
-    if (entry === undefined) return ErrorCode.GROUP_ID_NOT_FOUND;
+    if (entry === undefined || entry.group.type === "share") return ErrorCode.GROUP_ID_NOT_FOUND;
     const { group } = entry;
     if (group.type === "classic" && group.state !== "Empty" && group.protocolType !== "consumer") {
       return ErrorCode.NON_EMPTY_GROUP;
@@ -224,6 +225,8 @@ export class GroupOffsets {
     const removals = [this.#save(this.#registry.producers.expire())];
     for (const entry of this.#registry.all()) {
       const { group, offsets, departures } = entry;
+      // A share group has its progress at the partitions, and lasts until it is deleted.
+      if (group.type === "share") continue;
       const subscribed = subscriptionsOf(group);
       if (subscribed === "all") continue;
       const unused = [...offsets.topics().difference(subscribed)].flatMap((topic) => offsets.visible.ofTopic(topic));

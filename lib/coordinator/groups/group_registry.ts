@@ -18,9 +18,8 @@ import { MalformedFrame } from "../../protocol/malformed_frame.ts";
 import { Journal, type JournalEntry, type JournalOptions } from "../../storage/journal/journal.ts";
 import { ClassicGroup } from "./classic/classic_group.ts";
 import type { GroupEffects } from "./classic/classic_requests.ts";
-import { ConsumerGroup } from "./consumer/consumer_group.ts";
-import type { TopicView } from "./consumer/topic_view.ts";
-import { changeEntries, consumerGroupRemovals, StoredConsumerMembers } from "./consumer_group_store.ts";
+import type { TopicView } from "./membership/topic_view.ts";
+import { changeEntries, membershipRemovals, StoredMembership } from "./membership_store.ts";
 import {
   departuresEntry,
   departuresRemoval,
@@ -38,21 +37,23 @@ import { ProducerEpochs } from "./producer_epochs.ts";
 import { MemoryPool } from "../../base/memory_budget.ts";
 import { StateMemory } from "../state_memory.ts";
 import { actingFor, NO_CLIENT } from "../../base/client.ts";
+import { type AnyGroup, type ManagedGroup, newGroup } from "./group_types.ts";
+import { GroupMembership } from "./membership/group_membership.ts";
 
 export interface GroupRegistryOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly topics: TopicView;
   readonly memory?: MemoryPool | undefined;
-  /** Returns the session timeout of consumer-protocol members, in ms. */
-  sessionTimeoutMs(groupId: string): number;
+  /** Returns the session timeout of a group's members, in ms. */
+  sessionTimeoutMs(group: ManagedGroup): number;
   /** Called when the state cannot be loaded or has an invalid entry. */
   onProblem(problem: string, error: unknown): void;
 }
 
 export interface GroupEntry {
   readonly groupId: string;
-  group: ClassicGroup | ConsumerGroup;
+  group: AnyGroup;
   readonly effects: GroupEffects;
   readonly offsets: OffsetLedger;
   readonly departures: Departures;
@@ -127,20 +128,20 @@ export class GroupRegistry {
       const wallMs = () => this.#options.clock.wallMs();
       const journal = await Journal.open({ ...options, isInFeed: hasOffsetsTopicRecord, wallMs });
       this.#journal = journal;
-      const consumers = new Map<string, StoredConsumerMembers>();
+      const memberships = new Map<string, StoredMembership>();
       const nowMs = this.#options.clock.monotonicMs();
       for (const entry of journal.entries()) {
         const stored = this.#read(entry);
         if (stored?.kind === "group") this.#restoreClassic(stored.groupId, stored.group, nowMs);
         else if (stored?.kind === "offset" || stored?.kind === "pending-offset") this.#restoreOffset(stored);
         else if (stored?.kind === "departures") this.getOrCreate(stored.groupId).departures.restore(stored.leftAtMs);
-        else if (stored?.kind === "consumer") {
-          const { groupId } = stored;
-          if (!consumers.has(groupId)) consumers.set(groupId, new StoredConsumerMembers());
-          consumers.get(groupId)!.add(stored);
+        else if (stored !== null) {
+          const key = `${stored.kind} ${stored.groupId}`;
+          if (!memberships.has(key)) memberships.set(key, new StoredMembership(stored.kind, stored.groupId));
+          memberships.get(key)!.add(stored);
         }
       }
-      for (const [groupId, stored] of consumers) this.#restoreConsumer(groupId, stored, nowMs);
+      for (const stored of memberships.values()) this.#restoreMembership(stored, nowMs);
       this.#refusal = ErrorCode.NONE;
       for (const entry of this.#groups.values()) {
         actingFor(NO_CLIENT, () => this.#measure(entry));
@@ -209,11 +210,6 @@ export class GroupRegistry {
 
   newClassicGroup({ groupId, effects }: GroupEntry): ClassicGroup {
     return new ClassicGroup(groupId, effects, this.#options.clock.wallMs());
-  }
-
-  newConsumerGroup(groupId: string): ConsumerGroup {
-    const { topics, clock, random } = this.#options;
-    return new ConsumerGroup(groupId, topics, clock.wallMs(), () => random.uuid());
   }
 
   /** Appends entries of the group to the journal. Later responses wait until they are durable. */
@@ -302,16 +298,15 @@ export class GroupRegistry {
   /** Saves the changes that the group has accumulated. */
   saveChanges(entry: GroupEntry): void {
     if (entry.group.type === "classic") return this.save(entry, []);
-    const changes = entry.group.state.takeChanges();
+    const changes = entry.group.takeChanges();
     for (const topics of changes.unsubscribed) entry.departures.record(new Set(topics));
-    this.save(entry, changeEntries(entry.group.state, changes));
+    this.save(entry, changeEntries(entry.group, changes));
   }
 
   #measure(entry: GroupEntry): void {
     const { groupId, group, offsets } = entry;
     if (this.#groups.get(groupId) !== entry) return;
-    const { bytes } = group.type === "classic" ? group : group.state;
-    this.memory.set(entry, GROUP_BYTES + 3 * groupId.length + bytes + offsets.bytes);
+    this.memory.set(entry, GROUP_BYTES + 3 * groupId.length + group.bytes + offsets.bytes);
   }
 
   #read(entry: JournalEntry): StoredEntry | null {
@@ -349,20 +344,18 @@ export class GroupRegistry {
     else group.adopt(stored.protocolName);
   }
 
-  #restoreConsumer(groupId: string, stored: StoredConsumerMembers, nowMs: number): void {
+  #restoreMembership(stored: StoredMembership, nowMs: number): void {
+    const { type, groupId } = stored;
     const entry = this.getOrCreate(groupId);
-    const leftOver = () => this.save(entry, consumerGroupRemovals(groupId, stored.memberIds()));
+    const group = newGroup(type, groupId, this.#options);
+    const leftOver = () => this.save(entry, membershipRemovals(group, stored.memberIds()));
     if (entry.isSaved) return leftOver();
-    const group = this.newConsumerGroup(groupId);
-    const { state } = group;
+    const state: GroupMembership = group;
     if (stored.group !== null) Object.assign(state, stored.group);
     const members = stored.members();
     if (stored.group === null && members.length === 0) return leftOver();
     for (const member of members) {
-      const { classic, rebalanceTimeoutMs } = member.metadata;
-      member.sessionEndMs = nowMs + (classic?.sessionTimeoutMs ?? this.#options.sessionTimeoutMs(groupId));
-      if (member.current.state === "unrevoked") member.rebalanceDueMs = nowMs + rebalanceTimeoutMs;
-      if (state.restore(member)) state.wakeBy(member);
+      if (state.restore(member)) state.renew(member, this.#options.sessionTimeoutMs(group), nowMs);
       else {
         this.#options.onProblem(
           `a member of group ${groupId} has a conflicting assignment and must rejoin`,
@@ -394,8 +387,8 @@ export class GroupRegistry {
   }
 }
 
-function hadMembers(group: ClassicGroup | ConsumerGroup): boolean {
-  return group.type === "consumer" || group.protocolType !== null;
+function hadMembers(group: AnyGroup): boolean {
+  return group.type !== "classic" || group.protocolType !== null;
 }
 
 /** Whether the group has no offsets or reserved member ids, and never had members. */
@@ -405,5 +398,5 @@ function isBlank({ group, offsets }: GroupEntry): boolean {
 
 /** Returns the tombstones for a group without members. */
 function removalOf({ group, groupId }: GroupEntry): JournalEntry[] {
-  return group.type === "classic" ? [groupRemoval(groupId)] : consumerGroupRemovals(groupId, []);
+  return group.type === "classic" ? [groupRemoval(groupId)] : membershipRemovals(group, []);
 }

@@ -5,7 +5,7 @@ import { ZERO_UUID } from "../../protocol/schema.ts";
 import type { JournalEntry } from "../../storage/journal/journal.ts";
 import type { ClassicGroup } from "./classic/classic_group.ts";
 import type { MemberMetadata } from "./classic/group_member.ts";
-import { readConsumerEntry, type StoredConsumerEntry } from "./consumer_group_store.ts";
+import { type MembershipEntry, readMembershipEntry } from "./membership_store.ts";
 import { classicGroupType, departuresType, offsetType, pendingOffsetType } from "./entry_types.ts";
 import type { CommittedOffset } from "./offsets.ts";
 
@@ -45,7 +45,7 @@ export type StoredEntry =
     readonly offset: CommittedOffset;
   }
   | { readonly kind: "departures"; readonly groupId: string; readonly leftAtMs: ReadonlyMap<string, number> }
-  | StoredConsumerEntry;
+  | MembershipEntry;
 
 export function groupEntry(group: ClassicGroup): JournalEntry {
   const { generationId, protocolType, protocolName, leaderId, emptySinceMs } = group;
@@ -99,7 +99,7 @@ export function readEntry(entry: JournalEntry): StoredEntry | null {
   const group = classicGroupType.decode(entry);
   if (group) return { kind: "group", ...group.key, group: group.value };
   const departures = departuresType.decode(entry);
-  if (!departures) return readConsumerEntry(entry);
+  if (!departures) return readMembershipEntry(entry);
   const leftAtMs = new Map(departures.value.topics.map(({ topic, leftAtMs }) => [topic, leftAtMs]));
   return { kind: "departures", ...departures.key, leftAtMs };
 }

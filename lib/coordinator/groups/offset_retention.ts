@@ -8,10 +8,9 @@
 
 import type { Clock } from "../../base/clock.ts";
 import { CONSUMER_PROTOCOL_TYPE, subscribedTopics } from "../../protocol/messages/consumer_protocol.ts";
-import type { ClassicGroup } from "./classic/classic_group.ts";
 import type { MemberProtocol } from "./classic/group_member.ts";
-import type { ConsumerGroup } from "./consumer/consumer_group.ts";
 import type { PartitionOffset } from "./offsets.ts";
+import type { AnyGroup } from "./group_types.ts";
 
 /** Topic names, or "all" if they cannot be known. */
 export type Subscribed = ReadonlySet<string> | "all";
@@ -74,13 +73,13 @@ export class Departures {
 }
 
 /** Whether the group has members. Reserved member ids do not count. */
-export function hasMembers(group: ClassicGroup | ConsumerGroup): boolean {
-  return group.type === "consumer" ? !group.isIdle : group.state !== "Empty";
+export function hasMembers(group: AnyGroup): boolean {
+  return group.type !== "classic" ? !group.isIdle : group.state !== "Empty";
 }
 
 /** Returns the topics that the group's members subscribe to. */
-export function subscriptionsOf(group: ClassicGroup | ConsumerGroup): Subscribed {
-  if (group.type === "consumer") return group.state.consumedTopics();
+export function subscriptionsOf(group: AnyGroup): Subscribed {
+  if (group.type !== "classic") return group.consumedTopics();
   return topicsIn(group.protocolType, [...group.members.values()].flatMap(({ metadata }) => metadata.protocols));
 }
 

@@ -13,14 +13,7 @@ import {
 } from "../../protocol/offsets_topic_schemas.ts";
 import type { JournalRecord } from "../../storage/journal/change_feed.ts";
 import type { JournalEntry } from "../../storage/journal/journal.ts";
-import {
-  classicGroupType,
-  consumerGroupType,
-  currentAssignmentType,
-  memberType,
-  offsetType,
-  targetAssignmentType,
-} from "./entry_types.ts";
+import { classicGroupType, consumerTypes, offsetType } from "./entry_types.ts";
 import type { StoredGroup } from "./group_store.ts";
 
 /** Pending offsets have no record: one appears when their transaction commits. */
@@ -53,13 +46,13 @@ function valueOf(entry: JournalRecord): Uint8Array {
   if (offset) return encodePrefixed(offsetCommitValue, offset.expiresAtMs < 0 ? 3 : 1, offset);
   const classic = classicGroupType.decode(entry);
   if (classic) return classicValue(classic.value, entry.timestamp);
-  const group = consumerGroupType.decode(entry);
+  const group = consumerTypes.group.decode(entry);
   if (group) return encodePrefixed(consumerGroupValue, 0, group.value);
-  const member = memberType.decode(entry);
+  const member = consumerTypes.member.decode(entry);
   if (member) return encodePrefixed(memberMetadataValue, 0, member.value);
-  const target = targetAssignmentType.decode(entry);
+  const target = consumerTypes.target.decode(entry);
   if (target) return encodePrefixed(targetAssignmentValue, 0, target.value);
-  const current = currentAssignmentType.decode(entry);
+  const current = consumerTypes.current.decode(entry);
   if (current) return encodePrefixed(currentAssignmentValue, 0, current.value);
   throw new MalformedFrame("unknown version of a journal entry", 0);
 }

@@ -2,7 +2,7 @@
  * ApiVersions (KIP-35, KIP-511): which APIs and versions, and which features, this broker serves.
  *
  * v1 throttle time · v2 as v1 · v3 flexible; client software in, features out (KIP-584) · v4 a supported feature may
- * start at version 0 (KIP-1022).
+ * start at version 0 (KIP-1022) · v5 the cluster and broker that the client expects (KIP-1242).
  *
  * An unsupported version gets a v0 response with error 35 and ApiVersions' own range, so that the client
  * can retry.
@@ -12,15 +12,17 @@ import { ErrorCode } from "../../base/errors.ts";
 import { array, bool, type InputOf, int16, int32, int64, message, string, struct } from "../schema.ts";
 
 export const apiVersionsRequest = message(
-  { name: "ApiVersionsRequest", apiKey: 18, type: "request", versions: "0-4", flexible: "3+" },
+  { name: "ApiVersionsRequest", apiKey: 18, type: "request", versions: "0-5", flexible: "3+" },
   {
     clientSoftwareName: string().since(3),
     clientSoftwareVersion: string().since(3),
+    clusterId: string().since(5).nullable(5).default(null),
+    nodeId: int32().since(5).default(-1),
   },
 );
 
 export const apiVersionsResponse = message(
-  { name: "ApiVersionsResponse", apiKey: 18, type: "response", versions: "0-4", flexible: "3+" },
+  { name: "ApiVersionsResponse", apiKey: 18, type: "response", versions: "0-5", flexible: "3+" },
   {
     errorCode: int16(),
     apiKeys: array(struct({ apiKey: int16(), minVersion: int16(), maxVersion: int16() })),

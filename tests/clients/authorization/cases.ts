@@ -151,6 +151,8 @@ export const cases: readonly Case[] = [
   one("ListTransactions", {}),
   one("ConsumerGroupHeartbeat", { ...member, groupId: "group-live", memberEpoch: 1, subscribedTopicNames: ["topic"] }),
   one("ConsumerGroupDescribe", { groupIds: ["group-live", "group-missing"], includeAuthorizedOperations: true }),
+  one("ShareGroupHeartbeat", { ...member, groupId: "group-share", memberEpoch: 1, subscribedTopicNames: ["topic"] }),
+  one("ShareGroupDescribe", { groupIds: ["group-share", "group-missing"], includeAuthorizedOperations: true }),
   one("GetTelemetrySubscriptions", {}),
   one("PushTelemetry", {}),
   one("ListConfigResources", { resourceTypes: [2] }),

@@ -129,6 +129,7 @@ export class TransactionalClient {
         ...this.#named(),
         groupId,
         ...named,
+        generationIdOrMemberEpoch: member.generationId ?? -1,
         topics: [{
           name: topic,
           partitions: [{ partitionIndex: partition, committedOffset: offset, committedMetadata: "" }],

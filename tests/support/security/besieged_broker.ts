@@ -203,6 +203,10 @@ export const stateRequests: Record<string, (client: LooseClient, name: string, t
     const member = { memberId: "m", rackId: "x".repeat(10_000), subscribedTopicNames: [topic], topicPartitions: [] };
     return (await client.call("ConsumerGroupHeartbeat", { groupId, rebalanceTimeoutMs: 1000, ...member })).errorCode;
   },
+  async "share members"(client, groupId, topic) {
+    const member = { memberId: "m", rackId: "x".repeat(10_000), subscribedTopicNames: [topic] };
+    return (await client.call("ShareGroupHeartbeat", { groupId, ...member })).errorCode;
+  },
   async "transactional ids"(client, transactionalId) {
     return (await client.call("InitProducerId", { transactionalId, transactionTimeoutMs: 1000 })).errorCode;
   },

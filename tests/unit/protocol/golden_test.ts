@@ -48,6 +48,8 @@ Deno.test("An ApiVersions request of version 3 is read from its frame", () => {
   assert.deepEqual(decode(apiVersionsRequest, 3, frame, header.bodyOffset), {
     clientSoftwareName: "abc",
     clientSoftwareVersion: "1.2",
+    clusterId: null,
+    nodeId: -1,
   });
 });
 

@@ -1,4 +1,4 @@
-/** DeleteGroups (0–2): removes groups without members, with their offsets. */
+/** DeleteGroups (0–3): removes groups without members, with their offsets. */
 
 import { YieldingItems } from "../../../base/async/yielding.ts";
 import { ErrorCode } from "../../../base/errors.ts";

@@ -1,5 +1,5 @@
 /**
- * TxnOffsetCommit (0–5): stores offsets that become visible when the transaction commits. Responds once they are
+ * TxnOffsetCommit (0–6): stores offsets that become visible when the transaction commits. Responds once they are
  * durable. Version 5 adds the group to the transaction implicitly (KIP-890); earlier versions need AddOffsetsToTxn
  * first.
  */
@@ -40,6 +40,8 @@ const LOADING_SINCE = 2;
 const ABORTABLE_SINCE = 4;
 /** First version that adds the group to the transaction implicitly. */
 const JOINS_SINCE = 5;
+/** First version with topic ids and the errors for member epochs (KIP-1319). */
+const TOPIC_IDS_SINCE = 6;
 
 export function txnOffsetCommitHandler(broker: Serving): CheckingHandler<Request, Response> {
   return {
@@ -56,11 +58,13 @@ async function commit(broker: Serving, request: Request, apiVersion: number, acc
   const { transactionalId, groupId, producerId } = request;
   const offsets: OffsetToCommit[] = [];
   const results: { errorCode: number }[] = [];
-  const answered = request.topics.map(({ name, partitions }) => {
-    const denial = access.check("Read", "topic", name);
+  const answered = request.topics.map(({ partitions, ...asked }) => {
+    const byId = apiVersion >= TOPIC_IDS_SINCE;
+    const name = byId ? topics.readable.getById(asked.topicId)?.name ?? "" : asked.name;
+    const denial = byId && name === "" ? ErrorCode.UNKNOWN_TOPIC_ID : access.check("Read", "topic", name);
     const { topicId, partitionCount: count = 0 } = topics.readable.get(name) ?? {};
     return {
-      name,
+      ...asked,
       partitions: partitions.map(({ partitionIndex, committedOffset, committedLeaderEpoch, committedMetadata }) => {
         if (denial || partitionIndex < 0 || partitionIndex >= count) {
           return { partitionIndex, errorCode: denial || ErrorCode.UNKNOWN_TOPIC_OR_PARTITION as number };
@@ -95,7 +99,8 @@ async function commit(broker: Serving, request: Request, apiVersion: number, acc
     producerEpoch: request.producerEpoch,
     memberId: request.memberId,
     instanceId: request.groupInstanceId,
-    generationId: request.generationId,
+    generationId: request.generationIdOrMemberEpoch,
+    knowsEpochs: apiVersion >= TOPIC_IDS_SINCE,
     retentionMs: -1,
     offsets: offsets.filter((_, at) => isPresent[at]),
   });

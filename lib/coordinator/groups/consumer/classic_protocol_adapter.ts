@@ -17,20 +17,21 @@ import {
 } from "../../../protocol/messages/consumer_protocol.ts";
 import type { JoinRequest, LeavingMember, SyncRequest } from "../classic/classic_requests.ts";
 import { type JoinReply, refusedJoin, refusedSync, type SyncReply } from "../classic/replies.ts";
-import { type AssignmentRules, type ConsumerGroupState } from "./consumer_group_state.ts";
-import { ConsumerMember, type ConsumerMetadata } from "./consumer_member.ts";
-import { PartitionsBuilder, type TopicPartitions } from "./topic_partitions.ts";
-import type { TopicView } from "./topic_view.ts";
-
-export interface ClassicAdapterRules extends AssignmentRules {
-  readonly maxSize: number;
-}
+import type { ConsumerMember, ConsumerMetadata } from "./consumer_member.ts";
+import { PartitionsBuilder, type TopicPartitions } from "../membership/topic_partitions.ts";
+import type { TopicView } from "../membership/topic_view.ts";
+import type { MembershipSettings } from "../membership/group_membership.ts";
+import { SubscribingGroup } from "../membership/subscribing_group.ts";
+import { Member } from "../membership/member.ts";
 
 /** Handles classic-protocol requests for one consumer-protocol group. */
 export class ClassicProtocolAdapter {
-  constructor(readonly group: ConsumerGroupState, readonly newMemberId: () => string) {}
+  constructor(
+    readonly group: SubscribingGroup<ConsumerMetadata> & { readonly classicCount: number },
+    readonly newMemberId: () => string,
+  ) {}
 
-  join(request: JoinRequest, rules: ClassicAdapterRules, nowMs: number): JoinReply {
+  join(request: JoinRequest, settings: MembershipSettings, nowMs: number): JoinReply {
     const { metadata: sent } = request;
     const { group } = this;
     const subscription = subscriptionOf(sent.protocols);
@@ -48,11 +49,11 @@ export class ClassicProtocolAdapter {
       assignor: null,
       classic: { sessionTimeoutMs: sent.sessionTimeoutMs, protocols: sent.protocols },
     };
-    const member = this.#memberFor(request, metadata, subscription, rules.maxSize);
+    const member = this.#memberFor(request, metadata, subscription, settings.maxSize);
     if ("errorCode" in member) return member;
     const { instanceId, rackId, assignor } = member.metadata;
     group.update(member, { ...metadata, instanceId, rackId: metadata.rackId || rackId, assignor });
-    group.refreshTarget(rules, nowMs);
+    group.refreshTarget(settings, nowMs);
     group.reconcile(member, partitionsOf(subscription.ownedPartitions, group.topics));
     member.rebalanceDueMs = nowMs + metadata.rebalanceTimeoutMs;
     this.#renewSession(member, nowMs);
@@ -71,7 +72,7 @@ export class ClassicProtocolAdapter {
   sync(request: SyncRequest, nowMs: number): SyncReply {
     const { memberId, instanceId, generationId, protocolType, protocolName } = request;
     const member = this.#find(memberId, instanceId, generationId);
-    if (!(member instanceof ConsumerMember)) return refusedSync(member);
+    if (!(member instanceof Member)) return refusedSync(member);
     const { protocols } = member.metadata.classic!;
     const disagrees = (protocolType !== null && protocolType !== CONSUMER_PROTOCOL_TYPE) ||
       (protocolName !== null && protocolName !== protocols[0].name);
@@ -93,7 +94,7 @@ export class ClassicProtocolAdapter {
 
   heartbeat(memberId: string, instanceId: string | null, generationId: number, nowMs: number): ErrorCode {
     const member = this.#find(memberId, instanceId, generationId);
-    if (!(member instanceof ConsumerMember)) return member;
+    if (!(member instanceof Member)) return member;
     const { epoch, state } = member.current;
     this.#renewSession(member, nowMs);
     const isBehind = this.#epochToReach > epoch || state === "unrevoked" ||
@@ -146,7 +147,7 @@ export class ClassicProtocolAdapter {
     if (request.memberId === "" && instanceId === null && request.needsKnownId) {
       return refusedJoin(ErrorCode.MEMBER_ID_REQUIRED, memberId);
     }
-    const member = new ConsumerMember(memberId, metadata);
+    const member = new Member(memberId, metadata);
     group.enter(member);
     return member;
   }

@@ -16,20 +16,23 @@ const features = [
 ];
 
 /** The decoded answer in one version, and what the connection remembers. */
-function ask(apiVersion: number, clientSoftwareName = "kcat", clientSoftwareVersion = "1.7.0") {
+function ask(apiVersion: number, clientSoftwareName = "kcat", clientSoftwareVersion = "1.7.0", expected = {}) {
   const others = [
     { request: fetchRequest },
     { request: brokerHeartbeatRequest, betweenBrokers: true },
     { request: produceRequest },
   ];
-  const handler = apiVersionsHandler(others, features);
+  const handler = apiVersionsHandler(others, features, { clusterId: "c", nodeId: 1 });
   const connectionState = { softwareName: null, softwareVersion: null };
   const context = { apiVersion, connectionState } as unknown as RequestContext;
   const writer = new Writer();
   encode(
     apiVersionsResponse,
     apiVersion,
-    handler.handle({ clientSoftwareName, clientSoftwareVersion }, context) as never,
+    handler.handle(
+      { clientSoftwareName, clientSoftwareVersion, clusterId: null, nodeId: -1, ...expected },
+      context,
+    ) as never,
     writer,
   );
   return { answer: decode(apiVersionsResponse, apiVersion, joined(writer.finish())), connectionState };
@@ -76,4 +79,11 @@ Deno.test("ApiVersions refuses a software name or version that is none", () => {
     assert.deepEqual(answer.apiKeys, []);
     assert.equal(connectionState.softwareName, null);
   }
+});
+
+Deno.test("ApiVersions sends a client that expects another broker back to its bootstrap servers (KIP-1242)", () => {
+  const codeOf = (clusterId: string | null, nodeId: number) => ask(5, "a", "1", { clusterId, nodeId }).answer.errorCode;
+  assert.equal(codeOf("c", 1), ErrorCode.NONE);
+  for (const code of [codeOf("c", 2), codeOf("d", 1)]) assert.equal(code, ErrorCode.REBOOTSTRAP_REQUIRED);
+  for (const code of [codeOf("c", -1), codeOf(null, 1)]) assert.equal(code, ErrorCode.INVALID_REQUEST);
 });

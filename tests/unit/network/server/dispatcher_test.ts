@@ -64,7 +64,7 @@ const source = { connection: 5, client: "10.0.0.1", listener: "TOY" };
 
 Deno.test("ApiVersions of a version nobody serves is answered in version 0 with the own range, its body unread", () => {
   const { handle, reply, logged } = setUp();
-  for (const version of [99, 5, -1, 0x7fff]) {
+  for (const version of [99, apiVersionsRequest.maxVersion + 1, -1, 0x7fff]) {
     const frame = Uint8Array.of(0, 18, version >> 8 & 255, version & 255, 0, 0, 0, 77, 0, 1, 99, 0xff, 0xfe, 0xfd);
     const exchange = handle(frame)!;
     assert.deepEqual(

@@ -10,8 +10,8 @@
  * The loads of members with equal subscriptions differ by at most one.
  */
 
-import { PartitionsBuilder } from "../topic_partitions.ts";
-import { type Assignor, type AssignorMember, consumersByTopic } from "./assignor.ts";
+import { PartitionsBuilder } from "../../membership/topic_partitions.ts";
+import { type Assignor, type AssignorMember, consumersByTopic } from "../../membership/assignor.ts";
 
 interface Consumer extends AssignorMember {
   /** The partitions assigned so far, by topic. The last one is taken away first. */

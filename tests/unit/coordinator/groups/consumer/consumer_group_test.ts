@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
-import type { TopicView } from "../../../../../lib/coordinator/groups/consumer/topic_view.ts";
+import type { TopicView } from "../../../../../lib/coordinator/groups/membership/topic_view.ts";
 import { beat, described, join, partsOf, shownParts, told } from "../../../../support/groups/consumer_group_world.ts";
 import { type GroupWorld, withGroups } from "../../../../support/groups/group_world.ts";
 
@@ -251,9 +251,9 @@ test("A heartbeat that cannot be saved is refused", async (world) => {
 
 test("A commit with an earlier epoch is refused as a whole if one of its partitions was assigned since", async (world) => {
   await twoMembers(world);
-  const committing = (memberId: string, generationId: number, producerId?: number) =>
+  const committing = (memberId: string, generationId: number, producerId?: number, knowsEpochs = true) =>
     world.groups.commit({
-      ...{ groupId: "g", memberId, instanceId: null, generationId, knowsEpochs: true, retentionMs: -1 },
+      ...{ groupId: "g", memberId, instanceId: null, generationId, knowsEpochs, retentionMs: -1 },
       ...producerId === undefined ? {} : { producerId },
       offsets: [0, 1, 2, 3].map((partition) => ({ topic: "t", partition, offset: 5, leaderEpoch: -1, metadata: "" })),
     });
@@ -262,7 +262,8 @@ test("A commit with an earlier epoch is refused as a whole if one of its partiti
   const raised = await beat(world, "g", { memberId: "a", memberEpoch: 3 });
   assert.deepEqual([raised.memberEpoch, told(world, raised)], [4, "t: 0,1,2,3"]);
   assert.deepEqual(await committing("a", 3), stale, "2 and 3 came with the new epoch");
-  assert.deepEqual(await committing("a", 3, 77), illegal, "also in a transaction");
+  assert.deepEqual(await committing("a", 3, 77), stale, "also in a transaction");
+  assert.deepEqual(await committing("a", 3, 77, false), illegal, "before KIP-1319");
   assert.equal(await committing("a", 2), stale, "an epoch before that is over");
   assert.equal(await committing("a", 5), stale);
   assert.deepEqual(await committing("a", 4), [NONE, NONE, NONE, NONE]);

@@ -6,7 +6,7 @@ import {
   type ConsumerHeartbeat,
   heartbeatProblem,
 } from "../../../../../lib/coordinator/groups/consumer/consumer_heartbeat.ts";
-import { NO_PARTITIONS, PartitionsBuilder } from "../../../../../lib/coordinator/groups/consumer/topic_partitions.ts";
+import { NO_PARTITIONS, PartitionsBuilder } from "../../../../../lib/coordinator/groups/membership/topic_partitions.ts";
 import { SILENT } from "../../../../support/groups/consumer_group_world.ts";
 
 const JOINING = { ...SILENT, memberId: "a", rebalanceTimeoutMs: 1000, topicNames: ["t"], owned: NO_PARTITIONS };

@@ -1,11 +1,11 @@
 /** Random groups for assignors, and what must be true of every assignment. */
 
 import assert from "node:assert/strict";
-import type { Assignor, AssignorMember } from "../../../../../../lib/coordinator/groups/consumer/assignors/assignor.ts";
+import type { Assignor, AssignorMember } from "../../../../../../lib/coordinator/groups/membership/assignor.ts";
 import {
   NO_PARTITIONS,
   type TopicPartitions,
-} from "../../../../../../lib/coordinator/groups/consumer/topic_partitions.ts";
+} from "../../../../../../lib/coordinator/groups/membership/topic_partitions.ts";
 import type { SeededRandom } from "../../../../../simulation/machine/seeded_random.ts";
 
 export function member(memberId: string, topicIds: readonly string[], target = NO_PARTITIONS): AssignorMember {

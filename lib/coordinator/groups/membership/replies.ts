@@ -1,4 +1,4 @@
-/** Responses and errors of consumer-protocol groups, independent of the wire format. */
+/** Responses and errors of consumer, share and streams groups, independent of the wire format. */
 
 import { ErrorCode } from "../../../base/errors.ts";
 import type { TopicPartitions } from "./topic_partitions.ts";
@@ -24,6 +24,10 @@ export function refusal(errorCode: ErrorCode, errorMessage: string): GroupRefusa
 
 export function refusedHeartbeat({ errorCode, errorMessage }: GroupRefusal): HeartbeatReply {
   return { errorCode, errorMessage, memberId: null, memberEpoch: 0, assignment: null };
+}
+
+export function invalidRequest(message: string): GroupRefusal {
+  return refusal(ErrorCode.INVALID_REQUEST, message);
 }
 
 export function unknownMember(memberId: string, groupId: string): GroupRefusal {
@@ -54,14 +58,14 @@ export function fencedEpoch(given: number, known: number): GroupRefusal {
 export function groupIsFull(maxSize: number): GroupRefusal {
   return refusal(
     ErrorCode.GROUP_MAX_SIZE_REACHED,
-    `The consumer group has reached its maximum capacity of ${maxSize} members.`,
+    `The group has reached its maximum capacity of ${maxSize} members.`,
   );
 }
 
-export function notAConsumerGroup(groupId: string): GroupRefusal {
-  return refusal(ErrorCode.GROUP_ID_NOT_FOUND, `Group ${groupId} is not a consumer group.`);
+export function wrongGroupType(groupId: string, wanted: string): GroupRefusal {
+  return refusal(ErrorCode.GROUP_ID_NOT_FOUND, `Group ${groupId} is not a ${wanted} group.`);
 }
 
 export function noSuchGroup(groupId: string): GroupRefusal {
-  return refusal(ErrorCode.GROUP_ID_NOT_FOUND, `Consumer group ${groupId} not found.`);
+  return refusal(ErrorCode.GROUP_ID_NOT_FOUND, `Group ${groupId} not found.`);
 }

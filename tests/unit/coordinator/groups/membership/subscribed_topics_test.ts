@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { SubscribedTopics } from "../../../../../lib/coordinator/groups/consumer/subscribed_topics.ts";
+import { SubscribedTopics } from "../../../../../lib/coordinator/groups/membership/subscribed_topics.ts";
 import { ToyTopics } from "../../../../support/groups/group_world.ts";
 
 Deno.test("A slow regex is resolved over several renewals, and loses no topic meanwhile", () => {

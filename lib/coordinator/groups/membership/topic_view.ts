@@ -21,3 +21,17 @@ export interface TopicView {
   /** Changes whenever a topic is created, deleted or expanded, or the ACLs change. */
   readonly version: number;
 }
+
+/** Returns a 53-bit hash of these topics' names, ids and partition counts (FNV-1a for each half). */
+export function fingerprintOf(names: Iterable<string>, topics: TopicView): number {
+  let [low, high] = [0x811c9dc5, 0x1b873593];
+  for (const name of [...names].sort()) {
+    const topic = topics.byName(name);
+    if (topic === undefined) continue;
+    for (const char of `${name}:${topic.topicId}:${topic.partitionCount};`) {
+      low = Math.imul(low ^ char.charCodeAt(0), 0x01000193);
+      high = Math.imul(high ^ char.charCodeAt(0), 0x01000197);
+    }
+  }
+  return (low >>> 0) + (high & 0x1f_ffff) * 2 ** 32;
+}

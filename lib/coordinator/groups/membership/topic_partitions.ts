@@ -4,7 +4,7 @@ export type TopicPartitions = ReadonlyMap<string, ReadonlySet<number>>;
 
 export const NO_PARTITIONS: TopicPartitions = new Map();
 
-function countPartitions(partitions: TopicPartitions): number {
+export function countPartitions(partitions: TopicPartitions): number {
   let count = 0;
   for (const { size } of partitions.values()) count += size;
   return count;
@@ -57,7 +57,7 @@ export class PartitionsBuilder {
     return this.#topics.size === 0;
   }
 
-  /** Returns the set. Nothing may be added afterwards. */
+  /** Returns the set, which later additions may change. */
   build(): TopicPartitions {
     return this.#topics.size === 0 ? NO_PARTITIONS : this.#topics;
   }
@@ -75,6 +75,11 @@ export function without(a: TopicPartitions, b: TopicPartitions): TopicPartitions
     for (const index of indexes) if (!hasPartition(b, topicId, index)) rest.add(topicId, index);
   }
   return rest.build();
+}
+
+/** Lists the partitions as messages have them, in ascending order within each topic. */
+export function listPartitions(partitions: TopicPartitions): { topicId: string; partitions: number[] }[] {
+  return Array.from(partitions, ([topicId, indexes]) => ({ topicId, partitions: [...indexes].sort((a, b) => a - b) }));
 }
 
 /** An epoch for each partition, by topic id. */

@@ -4,8 +4,18 @@
  */
 
 import { SubscriptionRegex } from "../regex/subscription_regex.ts";
-import type { ConsumerMetadata } from "./consumer_member.ts";
 import type { TopicView } from "./topic_view.ts";
+import type { ClientMetadata } from "./member.ts";
+
+/** The metadata of a member that subscribes to topics. */
+export interface Subscriber extends ClientMetadata {
+  /** Subscribed topic names. The topics need not exist. */
+  readonly topicNames: readonly string[];
+  /** Subscription regex, in addition to the names; null for none. */
+  readonly regex: string | null;
+  /** The user whose rights limit what the regex matches. */
+  readonly user?: string;
+}
 
 const NO_TOPICS: readonly string[] = [];
 /** How long one group may match regexes at a time. A costly one takes tens of milliseconds for each topic. */
@@ -58,7 +68,7 @@ export class SubscribedTopics {
   }
 
   /** Returns the subscribed topic names, sorted and unique. Some of the topics may not exist. */
-  of(metadata: Pick<ConsumerMetadata, "topicNames" | "regex" | "user" | "clientHost">): readonly string[] {
+  of(metadata: Pick<Subscriber, "topicNames" | "regex" | "user" | "clientHost">): readonly string[] {
     const { topicNames, regex } = metadata;
     if (regex === null && topicNames.length === 0) return NO_TOPICS;
     const matches = regex === null ? NO_TOPICS : this.#matching(regex);
@@ -76,20 +86,6 @@ export class SubscribedTopics {
     if (this.#lists.size <= 2 * inUse.size + 16) return;
     for (const [key, list] of this.#lists) if (!inUse.has(list)) this.#lists.delete(key);
     this.#matches = new Map();
-  }
-
-  /** Returns a 53-bit hash of these topics' names, ids and partition counts (FNV-1a for each half). */
-  fingerprint(lists: ReadonlySet<readonly string[]>): number {
-    let [low, high] = [0x811c9dc5, 0x1b873593];
-    for (const name of [...new Set([...lists].flat())].sort()) {
-      const topic = this.#topics.byName(name);
-      if (topic === undefined) continue;
-      for (const char of `${name}:${topic.topicId}:${topic.partitionCount};`) {
-        low = Math.imul(low ^ char.charCodeAt(0), 0x01000193);
-        high = Math.imul(high ^ char.charCodeAt(0), 0x01000197);
-      }
-    }
-    return (low >>> 0) + (high & 0x1f_ffff) * 2 ** 32;
   }
 
   /** Matches only new topics. If the time slice runs out, the rest keep their earlier result until a later renewal. */

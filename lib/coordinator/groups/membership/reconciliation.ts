@@ -5,7 +5,6 @@
  */
 
 import { unreachable } from "../../../base/errors.ts";
-import { assignmentEpoch, type Current } from "./consumer_member.ts";
 import {
   hasPartition,
   NO_PARTITIONS,
@@ -16,6 +15,7 @@ import {
   withEpochs,
   without,
 } from "./topic_partitions.ts";
+import { assignmentEpoch, type Current } from "./member.ts";
 
 export interface Goal {
   readonly epoch: number;

@@ -1,6 +1,6 @@
 /** Types and helpers shared by the server-side assignors (KIP-848). */
 
-import type { TopicPartitions } from "../topic_partitions.ts";
+import type { TopicPartitions } from "./topic_partitions.ts";
 
 export interface AssignorMember {
   readonly memberId: string;
@@ -12,7 +12,7 @@ export interface AssignorMember {
 }
 
 /**
- * Assigns every partition to exactly one of the members that subscribe to its topic.
+ * Assigns every partition to members that subscribe to its topic: to exactly one, except in share groups.
  *
  * @param partitionCounts by topic id; covers at least all subscribed topics
  * @returns the assignment of every member, by member id

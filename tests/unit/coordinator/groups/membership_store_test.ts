@@ -2,24 +2,21 @@
 
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
-import { changeEntries, consumerGroupRemovals } from "../../../../lib/coordinator/groups/consumer_group_store.ts";
-import { ConsumerGroupState } from "../../../../lib/coordinator/groups/consumer/consumer_group_state.ts";
-import {
-  ConsumerMember,
-  type ConsumerMetadata,
-  NOTHING_YET,
-} from "../../../../lib/coordinator/groups/consumer/consumer_member.ts";
+import { changeEntries, membershipRemovals } from "../../../../lib/coordinator/groups/membership_store.ts";
+import type { ConsumerMember, ConsumerMetadata } from "../../../../lib/coordinator/groups/consumer/consumer_member.ts";
 import { readEntry, type StoredEntry } from "../../../../lib/coordinator/groups/group_store.ts";
 import {
   PartitionsBuilder,
   type TopicPartitions,
   union,
   withEpochs,
-} from "../../../../lib/coordinator/groups/consumer/topic_partitions.ts";
+} from "../../../../lib/coordinator/groups/membership/topic_partitions.ts";
 import { Journal, type JournalEntry } from "../../../../lib/storage/journal/journal.ts";
 import { described, join } from "../../../support/groups/consumer_group_world.ts";
 import { type GroupWorld, ToyTopics, withGroups } from "../../../support/groups/group_world.ts";
 import { MalformedFrame } from "../../../../lib/protocol/malformed_frame.ts";
+import { ConsumerGroup } from "../../../../lib/coordinator/groups/consumer/consumer_group.ts";
+import { Member, NOTHING_YET } from "../../../../lib/coordinator/groups/membership/member.ts";
 
 const TOPIC = "0f1e2d3c-4b5a-4978-8695-a4b3c2d1e0ff";
 const metadata: ConsumerMetadata = {
@@ -41,8 +38,8 @@ function partitions(...indexes: number[]): TopicPartitions {
 }
 
 /** A group with one member, and all that is to be saved of it. */
-function groupOf(member: ConsumerMember): { group: ConsumerGroupState; entries: JournalEntry[] } {
-  const group = new ConsumerGroupState("g", new ToyTopics(), 1234);
+function groupOf(member: ConsumerMember): { group: ConsumerGroup; entries: JournalEntry[] } {
+  const group = new ConsumerGroup("g", new ToyTopics(), 1234, String);
   Object.assign(group, { epoch: 7, targetEpoch: 6, fingerprint: 2 ** 53 - 1 });
   group.restore(member);
   group.markAll();
@@ -50,7 +47,7 @@ function groupOf(member: ConsumerMember): { group: ConsumerGroupState; entries: 
 }
 
 Deno.test("Everything of a group and its members comes back from its entries", () => {
-  const member = new ConsumerMember("m", metadata);
+  const member = new Member<ConsumerMetadata>("m", metadata);
   member.target = partitions(0, 5, 300, 100_000);
   const assigned = partitions(2);
   const revoking = partitions(1, 0);
@@ -79,26 +76,28 @@ Deno.test("Everything of a group and its members comes back from its entries", (
 
 Deno.test("A user's name may be longer than a string of the protocol", () => {
   const user = "ü".repeat(40_000);
-  const stored = readEntry(groupOf(new ConsumerMember("m", { ...metadata, user })).entries[0])!;
-  assert.equal("metadata" in stored && stored.metadata.user, user);
+  const stored = readEntry(groupOf(new Member<ConsumerMetadata>("m", { ...metadata, user })).entries[0])!;
+  assert.equal("metadata" in stored && (stored.metadata as ConsumerMetadata).user, user);
 });
 
 Deno.test("Nulls stay nulls", () => {
   const plain = { ...metadata, instanceId: null, rackId: null, regex: null, assignor: null, classic: null };
-  const [said, , current] = groupOf(new ConsumerMember("m", plain)).entries.map(readEntry) as (StoredEntry & object)[];
+  const [said, , current] = groupOf(new Member<ConsumerMetadata>("m", plain)).entries.map(
+    readEntry,
+  ) as (StoredEntry & object)[];
   assert.deepEqual("metadata" in said && said.metadata, plain);
   assert.deepEqual("current" in current && current.current, NOTHING_YET);
 });
 
 Deno.test("A target takes four bytes for each partition, as in Kafka", () => {
-  const member = new ConsumerMember("m", metadata);
+  const member = new Member<ConsumerMetadata>("m", metadata);
   member.target = partitions(...Array.from({ length: 1000 }, (_, index) => index));
   const target = groupOf(member).entries[1];
   assert.ok(target.value!.length < 4050, String(target.value!.length));
 });
 
 Deno.test("An entry that is cut is a MalformedFrame and nothing else", () => {
-  for (const { key, value } of groupOf(new ConsumerMember("m", metadata)).entries) {
+  for (const { key, value } of groupOf(new Member<ConsumerMetadata>("m", metadata)).entries) {
     for (let length = 0; length < value!.length; length++) {
       assert.throws(() => readEntry({ key, value: value!.slice(0, length) }), MalformedFrame);
     }
@@ -106,9 +105,9 @@ Deno.test("An entry that is cut is a MalformedFrame and nothing else", () => {
 });
 
 Deno.test("Removals have the keys of what they remove", () => {
-  const { entries } = groupOf(new ConsumerMember("m", metadata));
+  const { group, entries } = groupOf(new Member<ConsumerMetadata>("m", metadata));
   const keys = (some: readonly JournalEntry[]) => some.map(({ key }) => String(key)).sort();
-  assert.deepEqual(keys(consumerGroupRemovals("g", ["m"])), keys(entries));
+  assert.deepEqual(keys(membershipRemovals(group, ["m"])), keys(entries));
 });
 
 /** Adds to what is stored, as a crash may leave it, and starts again. */
@@ -126,7 +125,7 @@ Deno.test("Of a group that is stored under both protocols the classic form holds
   withGroups(async (world) => {
     world.topics.set("t", 1);
     const [member] = await world.stable("g", [{}]);
-    await storedToo(world, groupOf(new ConsumerMember("m", metadata)).entries);
+    await storedToo(world, groupOf(new Member<ConsumerMetadata>("m", metadata)).entries);
     assert.equal(world.groups.describe("g")?.members.length, 1);
     await world.settle();
     await world.leave("g", member.id);
@@ -140,7 +139,7 @@ Deno.test("Where two members claim one partition, one of them is left out and mu
     world.topics.set("t", 2);
     await join(world, "a");
     const [{ assigned }] = described(world).members;
-    const thief = new ConsumerMember("b", { ...metadata, instanceId: null, classic: null });
+    const thief = new Member<ConsumerMetadata>("b", { ...metadata, instanceId: null, classic: null });
     thief.current = { ...NOTHING_YET, epoch: 1, assigned };
     const { entries } = groupOf(thief);
     await storedToo(world, entries.slice(0, 3));
@@ -149,12 +148,12 @@ Deno.test("Where two members claim one partition, one of them is left out and mu
     assert.equal(described(world).phase, "Assigning", "its target must go to others");
   }));
 
-for (const [what, other] of [["leave", null], ["join", new ConsumerMember("b", metadata)]] as const) {
+for (const [what, other] of [["leave", null], ["join", new Member<ConsumerMetadata>("b", metadata)]] as const) {
   Deno.test(`A group is assigned anew if only a part of a ${what} was saved`, () => {
     const topics = new ToyTopics();
     const { topicId } = topics.set("t", 2);
-    const state = new ConsumerGroupState("g", topics, 0);
-    const member = new ConsumerMember("a", metadata);
+    const state = new ConsumerGroup("g", topics, 0, String);
+    const member = new Member<ConsumerMetadata>("a", metadata);
     member.target = new Map([[topicId, new Set(other === null ? [0] : [0, 1])]]);
     member.current = { ...NOTHING_YET, epoch: 3, assigned: member.target };
     for (const one of other === null ? [member] : [member, other]) state.restore(one);

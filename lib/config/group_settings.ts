@@ -1,0 +1,76 @@
+/** Broker settings for groups of all types. `group_config.ts` has the settings with which a group overrides them. */
+
+import { atLeast, between, int, list, named, NO_LIMIT_INT, type SettingSpec, someOf, string } from "./setting.ts";
+
+/** Declares a setting with the two settings that bound it. */
+function withBounds<Type extends string, Name extends string>(
+  type: Type,
+  name: Name,
+  [min, max]: readonly [number, number],
+  spec: SettingSpec<number>,
+) {
+  const of = `bound of group.${type}.${name} and of a group's own value.`;
+  return {
+    [`group.${type}.${name}`]: spec,
+    [`group.${type}.min.${name}`]: int(min, spec.check, `Lower ${of}`),
+    [`group.${type}.max.${name}`]: int(max, spec.check, `Upper ${of}`),
+  } as Record<`group.${Type}.${"" | "min." | "max."}${Name}`, SettingSpec<number>>;
+}
+
+/** Declares the times that consumer, share and streams groups each have. */
+function timesOf<Type extends string>(type: Type) {
+  const assignment = `Minimum interval between assignments of a ${type} group with more than 200 members, unless ` +
+    "subscriptions or topics change. Smaller groups are reassigned immediately.";
+  const heartbeat = `Heartbeat interval given to the members of a ${type} group.`;
+  const session = `A member of a ${type} group is removed if it sends no heartbeat for this long.`;
+  const dynamic = { update: "cluster-wide" } as const;
+  return {
+    ...withBounds(type, "assignment.interval.ms", [0, 15000], int(1000, atLeast(0), assignment, dynamic)),
+    ...withBounds(type, "heartbeat.interval.ms", [5000, 15000], int(5000, atLeast(1), heartbeat)),
+    ...withBounds(type, "session.timeout.ms", [45000, 60000], int(45000, atLeast(1), session)),
+  };
+}
+
+/** The broker settings for groups, by name. */
+export const groupBrokerSettings = named({
+  ...timesOf("consumer"),
+  "group.consumer.assignors": list(
+    ["uniform", "range"],
+    someOf("uniform", "range"),
+    "Server-side assignors that consumer groups can request; the first is the default.",
+  ),
+  "group.consumer.max.size": int(NO_LIMIT_INT, atLeast(1), "Maximum number of members in a consumer group."),
+  "group.consumer.migration.policy": string(
+    "bidirectional",
+    {
+      wanted: "one of disabled, downgrade, upgrade, bidirectional",
+      accepts: (value) => ["disabled", "downgrade", "upgrade", "bidirectional"].includes(String(value).toLowerCase()),
+    },
+    "In which directions a group may change between the classic and the consumer protocol while it has members.",
+  ),
+  "group.coordinator.rebalance.protocols": list(
+    ["classic", "consumer"],
+    someOf("consumer", "classic", "share", "streams"),
+    "Enabled group protocols. share and streams are accepted but not supported.",
+  ),
+  "group.initial.rebalance.delay.ms": int(
+    3000,
+    atLeast(0),
+    "How long the first member of an empty classic group waits for others before the group's first assignment. " +
+      "If unset, a lone member waits 100 ms, and members that start together are gathered until none arrives for a second.",
+  ),
+  "group.max.session.timeout.ms": int(
+    1800000,
+    atLeast(1),
+    "Largest session timeout a member of a classic group may request.",
+  ),
+  "group.max.size": int(NO_LIMIT_INT, atLeast(1), "Maximum number of members in a classic group."),
+  "group.min.session.timeout.ms": int(
+    6000,
+    atLeast(1),
+    "Smallest session timeout a member of a classic group may request.",
+  ),
+  ...timesOf("share"),
+  "group.share.assignors": list(["simple"], someOf("simple"), "The assignor of share groups."),
+  "group.share.max.size": int(200, between(1, 1000), "Maximum number of members in a share group."),
+});

@@ -1,0 +1,72 @@
+/**
+ * The members of a share group (KIP-932). Records are locked at their partition's leader, so members may share
+ * partitions, and move to a new assignment at once, without revoking anything.
+ */
+
+import {
+  clientAfter,
+  commonProblem,
+  handleHeartbeat,
+  type HeartbeatContext,
+  type MemberHeartbeat,
+} from "../membership/heartbeat.ts";
+import { NO_PARTITIONS } from "../membership/topic_partitions.ts";
+import { type GroupRefusal, type HeartbeatReply, invalidRequest } from "../membership/replies.ts";
+import { JOINING_EPOCH, LEAVING_EPOCH } from "../membership/member.ts";
+import { SubscribingGroup, subscriptionProblem, topicNamesAfter } from "../membership/subscribing_group.ts";
+import type { Subscriber } from "../membership/subscribed_topics.ts";
+import type { GroupPhase } from "../membership/group_membership.ts";
+import type { Assignor } from "../membership/assignor.ts";
+import { assignSimply } from "./simple_assignor.ts";
+
+export interface ShareHeartbeat extends MemberHeartbeat {
+  readonly topicNames: readonly string[] | null;
+}
+
+/** The common fields that ShareGroupHeartbeat lacks: members are never static, and have nothing to revoke. */
+export const SHARE_DEFAULTS = { instanceId: null, rebalanceTimeoutMs: 0, owned: NO_PARTITIONS } as const;
+
+/** Returns the error for an invalid heartbeat, or null. */
+export function shareHeartbeatProblem(heartbeat: ShareHeartbeat): GroupRefusal | null {
+  const { memberEpoch, topicNames } = heartbeat;
+  if (memberEpoch < LEAVING_EPOCH) return invalidRequest(`MemberEpoch ${memberEpoch} is invalid.`);
+  if (memberEpoch === JOINING_EPOCH && !topicNames?.length) {
+    return invalidRequest("A joining member must subscribe to a topic.");
+  }
+  return commonProblem(heartbeat) ?? subscriptionProblem(topicNames);
+}
+
+/** One share group. */
+export class ShareGroup extends SubscribingGroup<Subscriber> {
+  readonly type = "share";
+
+  override get phase(): GroupPhase {
+    return this.isIdle ? "Empty" : "Stable";
+  }
+
+  /** Returns by how many bytes a heartbeat would grow the group. */
+  growthByHeartbeat(heartbeat: ShareHeartbeat): number {
+    return this.growthBy(heartbeat.memberId, metadataAfter(this.members.get(heartbeat.memberId)?.metadata, heartbeat));
+  }
+
+  /** Handles a heartbeat that has passed {@link shareHeartbeatProblem}. */
+  heartbeat(heartbeat: ShareHeartbeat, context: HeartbeatContext): HeartbeatReply {
+    return handleHeartbeat(this, heartbeat, {
+      isFull: heartbeat.topicNames !== null,
+      metadataAfter: (before) => metadataAfter(before, heartbeat),
+    }, context);
+  }
+
+  protected claimsOf(): readonly string[] {
+    return [];
+  }
+
+  protected assignorOf(): Assignor {
+    return assignSimply;
+  }
+}
+
+function metadataAfter(before: Subscriber | undefined, heartbeat: ShareHeartbeat): Subscriber {
+  const topicNames = topicNamesAfter(before?.topicNames ?? [], heartbeat.topicNames);
+  return { ...clientAfter(before, heartbeat), topicNames, regex: null };
+}
