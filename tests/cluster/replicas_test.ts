@@ -13,9 +13,10 @@ import { clusterTest } from "../support/brokers/cluster_case.ts";
 import { until } from "../support/processes/broker_process.ts";
 import { run } from "../unit/cli/support.ts";
 import { askAny, Load } from "../support/brokers/cluster_load.ts";
+import { type Loose, LooseClient } from "../support/clients/loose_client.ts";
 
 clusterTest(
-  "A replication factor is reported as it was asked for, whoever leads",
+  "A replication factor is reported as it was asked for, whoever leads or is unregistered",
   { brokerCount: 3 },
   async (cluster) => {
     const [first, , third] = cluster.brokers;
@@ -85,6 +86,30 @@ clusterTest(
 
     assert.equal(await reassign([b]), ErrorCode.NONE);
     await becomes(new RegExp(`^${b} of ${b}, in sync ${b},`));
+
+    using client = await LooseClient.connect(first.port);
+    const asked = { topics: [{ topicName: "__cluster_metadata", partitions: [{}] }] };
+    await until(async () => {
+      const { currentVoters, observers, highWatermark } =
+        (await client.call("DescribeQuorum", asked)).topics[0].partitions[0];
+      return [...currentVoters, ...observers].filter((one) => one.logEndOffset === highWatermark).length === 3;
+    }, "the quorum to show that all brokers have the assignment");
+    const unregister = async () => (await client.call("UnregisterBroker", { brokerId: c })).errorCode;
+    const isFenced = async () =>
+      (await client.call("DescribeCluster", { includeFencedBrokers: true })).brokers
+        .find((one: Loose) => one.brokerId === c)?.isFenced;
+    assert.equal(await unregister(), ErrorCode.INVALID_REQUEST, "it is running");
+    assert.equal(await reassign([b, c]), ErrorCode.NONE);
+    await third.kill();
+    await until(
+      async () => await isFenced() === true && await unregister() === ErrorCode.NONE,
+      "the dead broker to be unregistered",
+    );
+    await becomes(new RegExp(`^${b} of ${[b, a]}, in sync ${[b, a]}, offline $`));
+    await until(async () => await isFenced() === undefined, "the broker to be forgotten");
+    assert.equal(await unregister(), ErrorCode.BROKER_ID_NOT_REGISTERED);
+    await third.restart();
+    await until(async () => await isFenced() === false, "the broker to register again");
     await load.verify();
   },
 );

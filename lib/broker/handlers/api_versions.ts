@@ -8,23 +8,13 @@ import type { InputOf, ValueOf } from "../../protocol/schema.ts";
 type ApiVersionsRequest = ValueOf<typeof apiVersionsRequest>;
 type ApiVersionsResponse = InputOf<typeof apiVersionsResponse>;
 
-/** A feature level that all brokers of the cluster have agreed on. */
-export interface FinalizedFeature {
-  readonly name: string;
-  readonly minVersion: number;
-  readonly maxVersion: number;
-}
-
 /** Valid client software names and versions (KIP-511). */
 const SOFTWARE = /^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$/;
 
-/**
- * Serves ApiVersions, listing itself and the client-facing APIs in `others`. Each of `features` is supported in its
- * version range and finalized at its maximum.
- */
+/** Serves ApiVersions, listing itself and the client-facing APIs in `others`. Each feature has just one level. */
 export function apiVersionsHandler(
   others: readonly Pick<AnyHandler, "request" | "betweenBrokers" | "isListedFor">[],
-  features: readonly FinalizedFeature[],
+  features: ReadonlyMap<string, number>,
   self: { readonly clusterId: string; readonly nodeId: number },
 ): Handler<ApiVersionsRequest, ApiVersionsResponse> {
   const served = others.filter(({ betweenBrokers }) => betweenBrokers !== true);
@@ -33,27 +23,23 @@ export function apiVersionsHandler(
       .map(({ apiKey, minVersion, maxVersion }) => ({ apiKey, minVersion, maxVersion }))
       .sort((a, b) => a.apiKey - b.apiKey);
   const refusal: ApiVersionsResponse = { errorCode: ErrorCode.INVALID_REQUEST, apiKeys: [], throttleTimeMs: 0 };
-  const answerWith = (supportedFeatures: readonly FinalizedFeature[]) => ({
+  const answer = {
     errorCode: ErrorCode.NONE,
     throttleTimeMs: 0,
-    supportedFeatures,
-    finalizedFeaturesEpoch: features.length === 0 ? -1 : 0,
-    finalizedFeatures: features.map(({ name, maxVersion }) => ({
-      name,
-      maxVersionLevel: maxVersion,
-      minVersionLevel: maxVersion,
-    })),
-  });
-  const answer = answerWith(features);
-  // Version 3 clients reject a feature whose minimum version is 0 (KIP-1022).
-  const answerToV3 = answerWith(features.filter(({ minVersion }) => minVersion > 0));
+    supportedFeatures: Array.from(features, ([name, level]) => ({ name, minVersion: level, maxVersion: level })),
+    finalizedFeaturesEpoch: features.size === 0 ? -1 : 0,
+    finalizedFeatures: Array.from(
+      features,
+      ([name, level]) => ({ name, maxVersionLevel: level, minVersionLevel: level }),
+    ),
+  };
   return {
     request: apiVersionsRequest,
     response: apiVersionsResponse,
     handle({ clientSoftwareName, clientSoftwareVersion, clusterId, nodeId }, context) {
       const { apiVersion, connectionState } = context;
       const apiKeys = apiKeysFor(context);
-      if (apiVersion < 3) return { ...answerToV3, apiKeys };
+      if (apiVersion < 3) return { ...answer, apiKeys };
       if (!SOFTWARE.test(clientSoftwareName) || !SOFTWARE.test(clientSoftwareVersion)) return refusal;
       if ((clusterId === null) !== (nodeId === -1)) return refusal;
       // The address now belongs to another broker than the client's metadata says (KIP-1242).
@@ -62,7 +48,7 @@ export function apiVersionsHandler(
       }
       connectionState.softwareName = clientSoftwareName;
       connectionState.softwareVersion = clientSoftwareVersion;
-      return { ...apiVersion === 3 ? answerToV3 : answer, apiKeys };
+      return { ...answer, apiKeys };
     },
   };
 }

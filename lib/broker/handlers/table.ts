@@ -3,7 +3,7 @@
 import { createAclsHandler } from "./acls/create_acls.ts";
 import { deleteAclsHandler } from "./acls/delete_acls.ts";
 import { describeAclsHandler } from "./acls/describe_acls.ts";
-import { apiVersionsHandler, type FinalizedFeature } from "./api_versions.ts";
+import { apiVersionsHandler } from "./api_versions.ts";
 import { alterUserScramCredentialsHandler } from "./authentication/alter_user_scram_credentials.ts";
 import {
   createDelegationTokenHandler,
@@ -100,14 +100,9 @@ import {
 } from "./snapshots/backup.ts";
 import { shareGroupHeartbeatHandler } from "./groups/share_group_heartbeat.ts";
 import { shareGroupDescribeHandler } from "./groups/share_group_describe.ts";
-
-/** Features whose levels the brokers of a cluster have agreed on. */
-const features: readonly FinalizedFeature[] = [
-  // 2: every commit or abort bumps the producer epoch, and Produce adds partitions implicitly (KIP-890).
-  { name: "transaction.version", minVersion: 0, maxVersion: 2 },
-  // 1: consumer-protocol groups (KIP-848).
-  { name: "group.version", minVersion: 0, maxVersion: 1 },
-];
+import { unregisterBrokerHandler } from "./cluster/unregister_broker.ts";
+import { describeQuorumHandler } from "./cluster/describe_quorum.ts";
+import { featureLevels, updateFeaturesHandler } from "./cluster/update_features.ts";
 
 /** Returns the handlers of all APIs, including ApiVersions, each with the rights that it requires. */
 export function handlersOf(broker: Broker): GuardedHandler[] {
@@ -166,6 +161,9 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     guard(consumerGroupDescribeHandler(broker), perItem),
     guard(shareGroupHeartbeatHandler(broker), onGroup("Read"), perItem),
     guard(shareGroupDescribeHandler(broker), perItem),
+    guard(unregisterBrokerHandler(broker), onCluster("Alter")),
+    guard(describeQuorumHandler(broker), onCluster("Describe")),
+    guard(updateFeaturesHandler(), onCluster("Alter")),
     guard(describeProducersHandler(broker), perItem),
     guard(describeTransactionsHandler(broker), perItem),
     guard(listTransactionsHandler(broker), perItem),
@@ -190,5 +188,5 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     guard(snapshotStepHandler(broker), brokersOnly),
     guard(restoreOffsetsHandler(broker), brokersOnly),
   ];
-  return [...handlers, guard(apiVersionsHandler(handlers, features, broker), anyone)];
+  return [...handlers, guard(apiVersionsHandler(handlers, featureLevels, broker), anyone)];
 }

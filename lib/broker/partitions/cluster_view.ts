@@ -7,9 +7,10 @@ import { type Clock, finishesWithin } from "../../base/clock.ts";
 import type { BrokerRecord } from "../../cluster/membership/broker_record.ts";
 import { clusterReport, type ReportEntry } from "../../cluster/membership/cluster_report.ts";
 import type { ExternalAddress } from "../../cluster/membership/external_addresses.ts";
-import type { LeaseWatch } from "../../cluster/lease/lease_watch.ts";
+import type { LeaseWatch, Observation } from "../../cluster/lease/lease_watch.ts";
 import type { AssignmentView, PartitionLeadership } from "./assignment_view.ts";
 import { type ChosenLeader, Membership } from "../../cluster/membership/membership.ts";
+import { retiredWorkers } from "../../cluster/membership/worker_ids.ts";
 
 /** Maximum leader choices sent at once. They are part of the broker's record. */
 const CHOICES_AT_ONCE = 5000;
@@ -46,6 +47,8 @@ export interface Cluster {
   readonly controllerId: number;
   /** Returns the details that `kaas admin` shows. */
   report(): ReportEntry[];
+  /** Returns the records of all nodes that are alive or may return. */
+  registered(): Observation<BrokerRecord>[];
 }
 
 /** Implements {@link Cluster} from the leases and the assignment on the volume. */
@@ -134,7 +137,13 @@ export class ClusterView implements Cluster {
   }
 
   report(): ReportEntry[] {
-    return clusterReport(this.assignment.latest, this.brokers.observations());
+    return clusterReport(this.assignment.latest, this.registered());
+  }
+
+  registered(): Observation<BrokerRecord>[] {
+    const all = this.brokers.observations();
+    const retired = retiredWorkers(all.map(({ record }) => record));
+    return all.filter(({ record, alive }) => alive || !retired.has(record.nodeId));
   }
 
   get controllerId(): number {

@@ -94,6 +94,8 @@ export interface LeaseOptions {
   holderIsGone(lease: LeaseRecord): boolean | Promise<boolean>;
   /** An earlier look at the lease. If the lease is unchanged since, the wait for its expiry counts from then. */
   readonly sighting?: Sighting | undefined;
+  /** Whether the session only ends its predecessor. It is written as released, so no observer takes it for alive. */
+  readonly isTombstone?: boolean;
   /** Called once if the lease is lost. Not called on release. */
   onLost?(loss: LeaseLoss): void;
 }
@@ -173,7 +175,7 @@ export class HeldLease {
       epoch,
       durationMs: options.durationMs,
       renewals: 0,
-      released: false,
+      released: options.isTombstone === true,
       process: options.process,
     };
     await fileOf(options).write(fence, lease);

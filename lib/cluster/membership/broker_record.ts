@@ -41,6 +41,8 @@ const recordSchema = z.looseObject({
   deletesTopics: z.boolean().optional(),
   /** When this record was written, in wall-clock ms. Only for metrics. */
   writtenMs: z.number().optional(),
+  /** Whether an operator has declared the broker gone for good. The record then only preserves the broker epoch. */
+  unregistered: z.boolean().optional(),
   /** Whether the broker asks to be drained. */
   draining: z.boolean(),
   /** Version of the assignment that it has applied. */
@@ -70,6 +72,11 @@ export type BrokerRecord = BrokerRegistration & ReturnType<typeof parseLease>;
 /** Validates the file's JSON. @throws {z.ZodError} */
 export function parseBrokerRecord(json: unknown): BrokerRecord {
   return { ...recordSchema.parse(json), ...parseLease(json) };
+}
+
+/** Returns a record without the keys that every lease has. */
+export function registrationOf(record: BrokerRecord): BrokerRegistration {
+  return z.object(recordSchema.shape).parse(record);
 }
 
 /** Returns a broker's name in the assignment. */

@@ -5,7 +5,6 @@
 
 import type { Assignment } from "./assignment.ts";
 import { brokerName, type BrokerRecord, nodeIdOf } from "./broker_record.ts";
-import { retiredWorkers } from "./worker_ids.ts";
 
 export const REPORT_KEY = "kaas.cluster.report";
 
@@ -39,11 +38,9 @@ export function clusterReport(
   if (assignment === null) return [];
   const { controller, controllerEpoch, assignmentVersion, brokers, partitions } = assignment;
   const draining = new Set(brokers.filter(({ health }) => health === "draining").map(({ id }) => nodeIdOf(id)));
-  const retired = retiredWorkers(observations.map(({ record }) => record));
-  const known = observations.filter(({ record }) => !retired.has(record.nodeId));
   return [
     { assignment: { controller, controllerEpoch, assignmentVersion } },
-    ...known.toSorted((a, b) => a.record.nodeId - b.record.nodeId).map(({ record, alive }) => (
+    ...observations.toSorted((a, b) => a.record.nodeId - b.record.nodeId).map(({ record, alive }) => (
       { broker: reportBroker(record, assignment, { alive, draining: draining.has(record.nodeId) }) }
     )),
     ...partitions.flatMap(({ topic, partition, preferred }) =>

@@ -12,7 +12,13 @@ import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
 import { type MachineIdentity, type MachineLocks, sameBoot } from "../../volume/disk/machine.ts";
 import { lastAssignment } from "./assignment_file.ts";
-import { brokerName, type BrokerRecord, type BrokerRegistration, type PartitionAt } from "./broker_record.ts";
+import {
+  brokerName,
+  type BrokerRecord,
+  type BrokerRegistration,
+  type PartitionAt,
+  registrationOf,
+} from "./broker_record.ts";
 import { HeldLease, LeaseHeldError, type LeaseLoss, type LeaseRecord, parseLease } from "../lease/lease.ts";
 import type { Session } from "./session.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
@@ -378,6 +384,28 @@ export class Membership implements Session {
       }
     }
   }
+}
+
+/**
+ * Marks a node whose session has ended as gone for good; durable when it resolves. The mark is a later, released session.
+ * So it fences a paused process, never replaces a live one, and ends when a broker starts with that node id.
+ * @throws {LeaseHeldError} if the node has returned
+ * @throws {DiskError}
+ */
+export async function unregisterNode(
+  { disk, clock, dataFolder }: Pick<MembershipOptions, "disk" | "clock" | "dataFolder">,
+  ended: BrokerRecord,
+  incarnation: string,
+): Promise<void> {
+  const { holder, process, durationMs } = ended;
+  const lease = await HeldLease.acquire({
+    ...{ disk, clock, holder, incarnation, process, durationMs },
+    path: `${brokersFolder(dataFolder)}/${ended.nodeId}.json`,
+    isTombstone: true,
+    extraFields: () => ({ ...registrationOf(ended), unregistered: true }),
+    holderIsGone: ({ epoch, renewals }) => epoch === ended.epoch && renewals === ended.renewals,
+  });
+  await lease.release();
 }
 
 /** Returns the folder of the brokers' session leases. */

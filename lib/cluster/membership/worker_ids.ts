@@ -29,10 +29,13 @@ export function byBroker<Node extends { readonly nodeId: number }>(nodes: Iterab
   return Map.groupBy(nodes, ({ nodeId }) => brokerIdOf(nodeId));
 }
 
-/** Returns the ids of the workers that will not return, because their broker was last started with fewer. */
+/** Returns the ids of the workers that will not return: they were unregistered, or their broker last started with fewer. */
 export function retiredWorkers(
-  records: readonly { readonly nodeId: number; readonly workers?: number }[],
+  records: readonly { readonly nodeId: number; readonly workers?: number; readonly unregistered?: boolean }[],
 ): Set<number> {
   const counts = new Map(records.map(({ nodeId, workers = 1 }) => [nodeId, workers]));
-  return new Set(counts.keys().filter((id) => workerOf(id) >= (counts.get(brokerIdOf(id)) ?? Infinity)));
+  const retired = records.filter(({ nodeId, unregistered }) =>
+    unregistered || workerOf(nodeId) >= (counts.get(brokerIdOf(nodeId)) ?? Infinity)
+  );
+  return new Set(retired.map(({ nodeId }) => nodeId));
 }

@@ -1,4 +1,7 @@
-/** DescribeCluster (KIP-700): brokers, controller and cluster id. Version 1 adds the endpoint type (KIP-919). */
+/**
+ * DescribeCluster (KIP-700): brokers, controller and cluster id. Version 1 adds the endpoint type (KIP-919). Version 2 can
+ * also list the brokers that are down, as fenced (KIP-1073).
+ */
 
 import { ErrorCode } from "../../../base/errors.ts";
 import { describeClusterRequest, describeClusterResponse } from "../../../protocol/messages/describe_cluster.ts";
@@ -30,6 +33,14 @@ export function describeClusterHandler(
       const clusterAuthorizedOperations = request.includeClusterAuthorizedOperations
         ? authorizedOperations(access, "cluster")
         : NOT_ASKED;
+      const down = (request.includeFencedBrokers ? broker.cluster.registered() : []).filter(({ record }) =>
+        !broker.cluster.isAlive(record.nodeId)
+      );
+      const fenced = down.flatMap(({ record: { nodeId: brokerId, rack, listeners } }) =>
+        listeners.flatMap(({ name, host, port }) =>
+          name === context.listener.name ? { brokerId, host, port, rack, isFenced: true } : []
+        )
+      );
       return {
         throttleTimeMs: 0,
         errorCode: ErrorCode.NONE,
@@ -43,7 +54,7 @@ export function describeClusterHandler(
           port,
           rack,
           isFenced: false,
-        })),
+        })).concat(fenced),
         clusterAuthorizedOperations,
       };
     },

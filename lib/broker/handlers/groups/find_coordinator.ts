@@ -1,6 +1,7 @@
 /**
  * FindCoordinator: the broker that coordinates a group or transactional id. Versions 0 to 3 take one key (0: groups
- * only), later versions several (KIP-699). Version 6 adds share groups, which are not supported.
+ * only), later versions several (KIP-699). Version 6 lets Kafka's brokers find a share coordinator, which kaas does not
+ * need: a partition's leader keeps its share state.
  */
 
 import { ErrorCode } from "../../../base/errors.ts";

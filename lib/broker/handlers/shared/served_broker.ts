@@ -90,7 +90,7 @@ export interface Broker {
   readonly yielder: Yielder;
   readonly memory: MemoryBudget;
   /** Notifications from other brokers about changes on the volume. */
-  readonly heartbeats: Pick<Heartbeats, "answer">;
+  readonly heartbeats: Pick<Heartbeats, "answer" | "haveApplied">;
   readonly fetchSessions: FetchSessionCache;
   readonly traffic: TopicTraffic;
   readonly telemetry: ClientTelemetry;

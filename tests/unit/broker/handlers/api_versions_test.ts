@@ -10,10 +10,7 @@ import { decode, encode } from "../../../../lib/protocol/codec.ts";
 import { Writer } from "../../../../lib/protocol/writer.ts";
 import { joined } from "../../../support/clients/raw_client.ts";
 
-const features = [
-  { name: "from.zero", minVersion: 0, maxVersion: 1 },
-  { name: "from.one", minVersion: 1, maxVersion: 3 },
-];
+const features = new Map([["one", 1], ["three", 3]]);
 
 /** The decoded answer in one version, and what the connection remembers. */
 function ask(apiVersion: number, clientSoftwareName = "kcat", clientSoftwareVersion = "1.7.0", expected = {}) {
@@ -53,17 +50,13 @@ Deno.test("ApiVersions lists its own range and that of every handler for clients
   }
 });
 
-Deno.test("ApiVersions 3 leaves out supported features that begin at 0, which its clients cannot read", () => {
-  assert.deepEqual(ask(3).answer.supportedFeatures, [features[1]]);
-  assert.deepEqual(ask(4).answer.supportedFeatures, features);
-});
-
 Deno.test("ApiVersions names finalized features with their level and an epoch", () => {
   const { answer } = ask(4);
+  assert.deepEqual(answer.supportedFeatures[1], { name: "three", minVersion: 3, maxVersion: 3 });
   assert.equal(answer.finalizedFeaturesEpoch, 0);
   assert.deepEqual(answer.finalizedFeatures, [
-    { name: "from.zero", maxVersionLevel: 1, minVersionLevel: 1 },
-    { name: "from.one", maxVersionLevel: 3, minVersionLevel: 3 },
+    { name: "one", maxVersionLevel: 1, minVersionLevel: 1 },
+    { name: "three", maxVersionLevel: 3, minVersionLevel: 3 },
   ]);
 });
 

@@ -83,7 +83,7 @@ export function toyHandlers(toys: Toys, handled: RequestContext[] = []): AnyHand
     { request: fetchRequest, response: fetchResponse, largeReplies: true, handle: toys.fetch ?? (() => fetched(0)) },
     { request: produceRequest, response: produceResponse, hasRecords: true, handle: toys.produce ?? (() => null) },
   ] satisfies AnyHandler[];
-  return [...handlers, apiVersionsHandler(handlers, [], { clusterId: "c", nodeId: 1 })].map(noting);
+  return [...handlers, apiVersionsHandler(handlers, new Map(), { clusterId: "c", nodeId: 1 })].map(noting);
 }
 
 /** Starts a toy broker; it is gone when it is disposed of. */

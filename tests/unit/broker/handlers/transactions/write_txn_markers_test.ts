@@ -114,7 +114,7 @@ for (const place of [{ topic: "t", partition: 0 }, groupParticipant("g")]) {
   });
 }
 
-Deno.test("ApiVersions tells that transaction version 2 is finalized, from version 4 on", async () => {
+Deno.test("ApiVersions tells that transaction version 2 is finalized", async () => {
   await withSimulatedBroker(async (broker) => {
     const ask = (version: number) =>
       broker.call(apiVersionsRequest, apiVersionsResponse, version, {
@@ -129,10 +129,10 @@ Deno.test("ApiVersions tells that transaction version 2 is finalized, from versi
     });
     assert.deepEqual(told.supportedFeatures.find(({ name }) => name === "transaction.version"), {
       name: "transaction.version",
-      minVersion: 0,
+      minVersion: 2,
       maxVersion: 2,
     });
-    assert.equal((await ask(3)).supportedFeatures.find(({ name }) => name === "transaction.version"), undefined);
+    assert.deepEqual((await ask(3)).supportedFeatures, told.supportedFeatures);
   });
 });
 
