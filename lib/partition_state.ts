@@ -30,6 +30,9 @@ export const CLEANER_CHECKPOINT_NAME = "cleaner-checkpoint.json";
 /** An empty file that tells a log whose segments are lost from a log that never had any. */
 export const BEGUN_NAME = ".begun";
 
+/** Begins the names of the journal that holds the state of the partition's share groups. */
+export const SHARE_PREFIX = "share-";
+
 /** Names of the small state files beside the segments. */
 export const SIDE_FILES = [
   "manifest.json",
@@ -126,8 +129,9 @@ export function partitionStateOf(files: Iterable<NamedFile>): PartitionState {
       let segment = bySegment.get(stem);
       if (segment === undefined) bySegment.set(stem, segment = { name: parsed, stem, files: new Map() });
       segment.files.set(parsed.suffix, file);
-    } else if ((SIDE_FILES as readonly string[]).includes(file.name)) kept.sideFiles.push(file);
-    else if (isCutAside(file.name)) kept.cutAside.push(file);
+    } else if ((SIDE_FILES as readonly string[]).includes(file.name) || file.name.startsWith(SHARE_PREFIX)) {
+      kept.sideFiles.push(file);
+    } else if (isCutAside(file.name)) kept.cutAside.push(file);
     else if (isTemporaryName(file.name)) kept.temporaries.push(file);
     else if (file.name !== BEGUN_NAME) foreign.push(file.name);
   }

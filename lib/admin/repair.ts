@@ -20,6 +20,8 @@ import { DataFolders, UnknownLocationError } from "../cluster/topics/data_folder
 import { silentLogger } from "../base/observability/logger.ts";
 import { type PartitionFolder, readPartitionFolder } from "../storage/takeover/partition_folder.ts";
 import { exists } from "../volume/disk/exists.ts";
+import { SHARE_PREFIX } from "../partition_state.ts";
+import { SHARE_WITNESS } from "../storage/log/share_store.ts";
 
 /** Damaged files, and how to repair them. */
 interface Damage {
@@ -40,6 +42,7 @@ interface Search {
 
 const STARTS_EMPTY = "The partition starts empty, and may use offsets again: reset the offsets of its groups.";
 
+const SHARE_LOSS = "Share groups may get records again, or go to share.auto.offset.reset.";
 const JOURNAL_LOSSES = {
   [GROUP_SHARDS]: "Groups of this shard may go back to older offsets, or to auto.offset.reset.",
   [TRANSACTION_SHARDS]: "Restart the transactional producers, and run kaas admin transactions find-hanging.",
@@ -114,30 +117,38 @@ async function damagedJournals({ disk, dataFolder }: Search): Promise<Damage[]> 
     for (let shard = 0; shard < partitionCount; shard++) {
       const [folder, loss] = [`${dataFolder}/${kind}/${shard}`, JOURNAL_LOSSES[kind]];
       const hasExisted = await shardWitness(disk, dataFolder, kind, shard).exists();
-      const find = () => findJournalFiles({ disk, folder, epoch: Infinity }, hasExisted);
-      const found = await find();
-      const state = await readState(disk, folder, found);
-      if (state.consent?.isGiven !== false || (await find()).newest !== found.newest) continue;
-      const { damaged, consent, live } = state;
-      damages.push({
-        files: damaged,
-        effect: `The readable entries (${live.size}) are kept, and the files are saved as *.damaged. ${loss}`,
-        // Only the shard's owner changes its files, at its next attempt to load them.
-        async repair() {
-          for (const path of damaged) {
-            const bytes = await readIfExists(disk, path);
-            if (bytes !== null) await replaceFile(disk, `${path}.damaged`, bytes);
-          }
-          await makeDurableFolder(disk, folder);
-          await replaceFile(disk, consent.path, new Uint8Array(0));
-        },
-      });
+      damages.push(...await damagedJournal({ disk, folder }, hasExisted, loss));
     }
   }
   return damages;
 }
 
-/** Finds the partitions whose folder is lost, or whose location is. */
+async function damagedJournal(
+  location: { disk: Disk; folder: string; prefix?: string },
+  hasExisted: boolean,
+  loss: string,
+): Promise<Damage[]> {
+  const { disk, folder } = location;
+  const find = () => findJournalFiles({ ...location, epoch: Infinity }, hasExisted);
+  const found = await find();
+  const { damaged, consent, live } = await readState(disk, folder, found);
+  if (consent?.isGiven !== false || (await find()).newest !== found.newest) return [];
+  return [{
+    files: damaged,
+    effect: `The readable entries (${live.size}) are kept, and the files are saved as *.damaged. ${loss}`,
+    // Only the journal's owner changes its files, at its next attempt to load them.
+    async repair() {
+      for (const path of damaged) {
+        const bytes = await readIfExists(disk, path);
+        if (bytes !== null) await replaceFile(disk, `${path}.damaged`, bytes);
+      }
+      await makeDurableFolder(disk, folder);
+      await replaceFile(disk, consent.path, new Uint8Array(0));
+    },
+  }];
+}
+
+/** Finds the partitions whose folder, location or share state is lost. */
 async function lostPartitions({ disk, dataFolder: home }: Search): Promise<Damage[]> {
   const folders = await DataFolders.known(disk, home, silentLogger).catch((error) => {
     // A broker restores these files when it starts.
@@ -168,6 +179,10 @@ async function lostPartition(disk: Disk, folders: DataFolders, home: string, top
   if (!(found instanceof UnknownLocationError)) {
     const missing: string[] = [];
     for (const path of new Set([home, found.directory])) if (!await exists(disk, path)) missing.push(path);
+    if (missing.length === 0) {
+      const hasExisted = await exists(disk, `${found.directory}/${SHARE_WITNESS}`);
+      return await damagedJournal({ disk, folder: found.directory, prefix: SHARE_PREFIX }, hasExisted, SHARE_LOSS);
+    }
     return missing.map((path) => ({
       files: [path],
       effect: path === found.directory ? STARTS_EMPTY : `Nothing is lost: the records are in ${found.directory}.`,

@@ -71,7 +71,9 @@ export interface Candidate {
 export type TemporaryPath = string & { readonly isTemporary: true };
 
 /** What the holder of a fence may do without the fence. */
-export type UnfencedDisk = ReadOnlyDisk & { open(path: TemporaryPath, mode: "create"): Promise<FileHandle> };
+export type UnfencedDisk = ReadOnlyDisk & Pick<Disk, "space" | "writerId"> & {
+  open(path: TemporaryPath, mode: "create"): Promise<FileHandle>;
+};
 
 let names = 0;
 

@@ -20,6 +20,7 @@ import { findByTime, type TimeQuery } from "../../protocol/records/time_lookup.t
 import { requireDescriptors } from "../../volume/disk/machine.ts";
 import { memoryBudget, MemoryPool } from "../../base/memory_budget.ts";
 import { currentClient } from "../../base/client.ts";
+import { payloadsOf } from "../../protocol/records/dead_letter.ts";
 
 /** Slightly more than the clients' default maximum batch size. */
 const USUAL_BYTES = 1024 * 1024 + 64 * 1024;
@@ -32,6 +33,8 @@ const kinds = {
     prepareBatch(records, preparation, maxBytes),
   downConvert: (maxBytes: number, batch: Uint8Array, to: LegacyMagic, fromOffset: number) =>
     downConvert(batch, to, fromOffset, maxBytes),
+  payloads: (maxBytes: number, batch: Uint8Array, offsets: readonly number[], limitBytes: number) =>
+    payloadsOf(batch, offsets, limitBytes, maxBytes),
   summarize: (maxBytes: number, batch: Uint8Array) => summarizeRecords(batch, maxBytes),
   findByTime: (maxBytes: number, batch: Uint8Array, query: TimeQuery) => findByTime(batch, query, maxBytes),
 };

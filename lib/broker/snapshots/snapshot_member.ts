@@ -153,7 +153,7 @@ export class SnapshotMember {
     }
     await settleAll([
       this.store.savePart(id, nodeId, saved),
-      ...Array.from(journals, ([path, cut]) => cut.save(`${this.store.folderOf(id)}/${path}`)),
+      ...Array.from(journals, ([path, cut]) => cut.save(disk, `${this.store.folderOf(id)}/${path}`)),
     ]);
     return saved.flatMap(({ image }) => image.segments).reduce((sum, { bytes }) => sum + bytes, 0);
   }

@@ -167,8 +167,10 @@ export class TopicRecovery {
         folders: [...saved, ...before.slice(saved.length)].map(({ folder }) => folder),
         async write(index, target) {
           if (index >= saved.length) return;
-          const detachment = { ...images[index], nowMs: context.clock.wallMs() };
-          await writeLog(context.disk, target, detachment.image, {
+          const groups = name === newName ? undefined : order.groups;
+          const detachment = { ...images[index], groups, nowMs: context.clock.wallMs() };
+          const { shares } = (timeMs >= 0 && replaces?.topicId === topic.topicId ? before[index] : detachment).image;
+          await writeLog(context.disk, target, { ...detachment.image, shares }, {
             place: sharing(context.disk, saved[index].prefix),
             detachment,
           });

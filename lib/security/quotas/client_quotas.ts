@@ -62,6 +62,11 @@ export class ClientQuotas {
     return this.#options.table().has(kind);
   }
 
+  /** Records fetched bytes that cannot be held back, because their records are locked. Returns the throttle time in ms. */
+  delivered(subject: QuotaSubject, bytes: number): number {
+    return this.#take("consumer_byte_rate", subject, bytes);
+  }
+
   /** Records produced bytes. Returns the throttle time in ms. */
   produced(subject: QuotaSubject, bytes: number): number {
     return this.#take("producer_byte_rate", subject, bytes);

@@ -9,6 +9,7 @@ import { DiskError, isGone } from "../../volume/disk/disk.ts";
 import { CLEANER_CHECKPOINT_NAME, segmentStem } from "../../partition_state.ts";
 import { readCleanerCheckpoint } from "../compaction/cleaner_checkpoint.ts";
 import { BLOCK_BYTES } from "../remote/extent.ts";
+import { ShareStore, type StoredShare } from "../log/share_store.ts";
 
 /** An active segment up to this size is left to grow, so that hourly snapshots do not make hourly segments. */
 export const MAX_GROWING_BYTES = 1024 * 1024;
@@ -16,6 +17,7 @@ export const MAX_GROWING_BYTES = 1024 * 1024;
 interface CutParts {
   readonly state: LogState;
   readonly sync: LogSync;
+  readonly shares: ShareStore;
   /** Serializes `run` with the operations that remove or replace segments. */
   exclusively(run: () => Promise<void>): Promise<void>;
   flush(): Promise<ErrorCode>;
@@ -28,14 +30,16 @@ export class LogCut implements Disposable {
   /** Equal for two cuts of a partition only if their images are. */
   readonly version: string;
   readonly #end: Pick<LogImage, "epoch" | "logEndOffset" | "producers" | "undecided">;
+  readonly #shares: Promise<StoredShare[] | null>;
   readonly #active: Segment;
   readonly #activeBytes: number;
   readonly #pinned = Promise.withResolvers<void>();
   readonly #disposed = Promise.withResolvers<void>();
 
-  constructor(private readonly parts: CutParts) {
+  constructor(private readonly parts: CutParts, released: Promise<void>) {
     const { leaderEpoch: epoch, logStartOffset, logEndOffset, segmentChanges, producers, active } = parts.state;
-    this.version = `${epoch} ${logStartOffset} ${logEndOffset} ${segmentChanges}`;
+    this.version = `${epoch} ${logStartOffset} ${logEndOffset} ${segmentChanges} ${parts.shares.version}`;
+    this.#shares = parts.shares.cut(released).catch(() => null);
     this.#end = {
       epoch,
       logEndOffset,
@@ -58,6 +62,8 @@ export class LogCut implements Disposable {
     const { state, state: { disk, fence, folder }, sync, flush } = this.parts;
     await this.#pinned.promise;
     if (await flush() !== ErrorCode.NONE) throw new DiskError("io", "sync", folder);
+    const shares = await this.#shares;
+    if (shares === null) throw new DiskError("io", "read the share state of", folder);
     const { logEndOffset } = this.#end;
     const logStartOffset = Math.min(state.logStartOffset, logEndOffset);
     const live = state.segments.filter((one) => one.baseOffset < logEndOffset && one.endOffset > logStartOffset);
@@ -74,7 +80,7 @@ export class LogCut implements Disposable {
     // A successor may have changed what the names mean.
     await fence.check();
     if (state.phase === "closed") throw new DiskError("closed", "list", folder);
-    return { ...this.#end, logStartOffset, segments, cleaner: cleaner?.value ?? null };
+    return { ...this.#end, logStartOffset, segments, shares, cleaner: cleaner?.value ?? null };
   }
 
   async #imageOf(segment: Segment, names: readonly string[], keep: KeepFile): Promise<SegmentImage> {

@@ -16,6 +16,7 @@ import { checkpointFile } from "../side_files/recovery_checkpoint.ts";
 import { writeSynced } from "../../volume/disk/atomic_replace.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
 import { copyFile, linkOrCopy } from "../../volume/disk/copy_file.ts";
+import { type StoredShare, writeShares } from "../log/share_store.ts";
 
 export interface SegmentImage extends SegmentName {
   /** The valid bytes of its records. */
@@ -39,6 +40,7 @@ export interface LogImage {
   /** The producer state at `logEndOffset`. */
   readonly producers: readonly ProducerEntry[];
   readonly undecided: readonly UndecidedRange[];
+  readonly shares: readonly StoredShare[];
   readonly cleaner: CleanerCheckpoint | null;
 }
 
@@ -49,6 +51,8 @@ export type PlaceFile = (segment: SegmentImage, name: string, path: string) => P
 export interface Detachment {
   /** The producers whose open transactions commit. All others abort. */
   readonly committing: { has(producerId: number): boolean };
+  /** The share groups that keep their state. Default: all. */
+  readonly groups?: readonly string[] | undefined;
   /** The timestamp of the markers. */
   readonly nowMs: number;
   /** A batch without a producer that begins at the image's end. */
@@ -92,6 +96,8 @@ export async function writeLog(
     ...cleaner ? [cleanerCheckpointFile(folder, cleaner)] : [],
   ];
   await settleAll(files.map((file) => writeSynced(disk, file.path, file)));
+  const shares = image.shares.filter(({ groupId }) => detachment?.groups?.includes(groupId) ?? true);
+  await writeShares({ disk, folder, epoch, endOffset: highWatermark }, shares);
   await disk.syncFolder(folder);
 }
 

@@ -14,41 +14,49 @@
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
 import { HEADER_BYTES, NO_TIMESTAMP } from "../../protocol/records/batch.ts";
 import { concatenate } from "../../protocol/records/concatenate.ts";
-import { type FileHandle, ignoreDiskError } from "../../volume/disk/disk.ts";
+import { type Disk, ignoreDiskError } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import type { ChangeFeed, JournalRecord } from "./change_feed.ts";
 import {
   batchesOf,
   begin,
+  directWriter,
   findJournalFiles,
   type JournalLocation,
+  type JournalLog,
+  type JournalWriter,
   type KeyValue,
   markOf,
   readState,
   removeOthers,
   snapshotOf,
   syncedPath,
+  writeJournal,
 } from "./journal_files.ts";
 import type { FeedFilter, JournalState } from "./journal_state.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
 import { Witness } from "../../volume/state/witness.ts";
 import { Mutex } from "../../base/async/mutex.ts";
-import { createMarker } from "../../volume/disk/marker_file.ts";
 import { stopOnFailure } from "../../base/lifecycle.ts";
 import { Gate } from "../../base/async/gate.ts";
 
 /** One change: the value under a key, or null to remove it. */
 export type JournalEntry = KeyValue;
 
-export interface JournalOptions extends JournalLocation {
+/** For a journal in a folder of its own. */
+export interface JournalOptions extends OwnerOptions {
+  readonly disk: Disk;
+  /** Tells a journal that is gone from a new one. */
+  readonly witness?: Witness | undefined;
+}
+
+interface OwnerOptions extends JournalLocation {
   /** Selects the entries of {@link Journal.feed}; none by default. Every owner must select the same. */
   readonly isInFeed?: FeedFilter;
   /** Returns the timestamp for new entries. */
   wallMs?(): number;
   /** Without a clock, the log's synced size is never recorded. */
   readonly clock?: Clock;
-  /** Tells a journal that is gone from a new one. */
-  readonly witness?: Witness | undefined;
   /** Minimum log size that triggers a snapshot, in bytes. */
   readonly minDeadBytes?: number;
   /** Whether this process still owns the journal. Checked before appends are acknowledged. */
@@ -81,19 +89,19 @@ export interface JournalCut {
   /** Equal for two cuts of a journal only if their entries are. */
   readonly version: string;
   /** Writes them, if any, as a journal in a new folder. Durable once its parent is synced. @throws {DiskError} */
-  save(folder: string): Promise<void>;
+  save(disk: Disk, folder: string): Promise<void>;
 }
 
 /** An open journal, owned under one epoch. */
 export class Journal {
-  readonly #options: JournalOptions;
+  readonly #options: OwnerOptions;
   readonly #live: JournalState;
   readonly #mark: number;
   readonly #gate = new Gate();
   #appliedCount = 0;
   #logBytes = HEADER_BYTES;
   #sequence: number;
-  #log: FileHandle;
+  #log: JournalLog;
   #queue: Queued[] = [];
   #loop: Promise<void> | null = null;
   #failure: KafkaError | null = null;
@@ -103,7 +111,13 @@ export class Journal {
   /** Called when entries have become durable, and when the journal fails or closes. */
   onChange: (() => void) | null = null;
 
-  private constructor(options: JournalOptions, live: JournalState, sequence: number, log: FileHandle) {
+  private constructor(
+    private readonly writer: JournalWriter,
+    options: OwnerOptions,
+    live: JournalState,
+    sequence: number,
+    log: JournalLog,
+  ) {
     this.#options = options;
     this.#live = live;
     this.#mark = markOf(options.disk);
@@ -117,9 +131,17 @@ export class Journal {
    * @throws {KafkaError} NOT_COORDINATOR if a later epoch owns it, KAFKA_STORAGE_ERROR if entries were lost to damage
    */
   static async open(options: JournalOptions): Promise<Journal> {
-    const { disk, folder, epoch } = options;
-    const hasExisted = await options.witness?.exists() ?? false;
+    const { disk, folder, witness } = options;
+    const hasExisted = await witness?.exists() ?? false;
     if (!hasExisted) await makeDurableFolder(disk, folder);
+    const journal = await Journal.openWith(directWriter(disk, folder), options, hasExisted);
+    if (!hasExisted) await stopOnFailure({ stop: () => journal.close() }, async () => await witness?.record());
+    return journal;
+  }
+
+  /** Like {@link open}, in an existing folder. @param hasExisted whether a journal without files is damaged */
+  static async openWith(writer: JournalWriter, options: OwnerOptions, hasExisted: boolean): Promise<Journal> {
+    const { disk, folder, epoch } = options;
     let found = await findJournalFiles(options, hasExisted);
     for (;;) {
       const state = await readState(disk, folder, found, options.isInFeed);
@@ -133,11 +155,10 @@ export class Journal {
         throw new KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, `${damaged.at(-1)} is damaged: run kaas admin repair`);
       }
       const sequence = found.highest?.epoch === epoch ? found.highest.sequence + 1 : 1;
-      const log = await begin(options, sequence, snapshotOf(live.snapshot(), epoch));
-      await removeOthers(options, sequence);
+      const log = await begin(writer, options, sequence, snapshotOf(live.snapshot(), epoch));
+      await removeOthers(writer, options, sequence);
       for (const path of damaged) options.onRepaired?.(path);
-      if (!hasExisted) await stopOnFailure({ stop: () => log.close() }, async () => await options.witness?.record());
-      return new Journal(options, live, sequence, log);
+      return new Journal(writer, options, live, sequence, log);
     }
   }
 
@@ -182,13 +203,13 @@ export class Journal {
   /** Captures the durable entries. No further append is acknowledged before `released` resolves. */
   cut(released: Promise<void>): JournalCut {
     this.#gate.hold(released);
-    const [{ disk, epoch }, records] = [this.#options, this.#live.snapshot()];
+    const [{ epoch }, records] = [this.#options, this.#live.snapshot()];
     return {
       version: `${epoch} ${this.#appliedCount}`,
-      async save(folder) {
+      async save(disk, folder) {
         if (records.length === 0) return;
         await disk.makeFolder(folder, { parents: false });
-        await (await begin({ disk, folder, epoch }, 1, snapshotOf(records, epoch))).close();
+        await writeJournal({ disk, folder, epoch }, records);
       },
     };
   }
@@ -239,14 +260,13 @@ export class Journal {
 
   /** The name need not be durable, and may come late: any size that was once synced stays true. */
   #recordSynced(): Promise<void> {
-    const [{ disk }, synced] = [this.#options, this.#synced];
+    const synced = this.#synced;
     synced.timer?.cancel();
     synced.timer = null;
     return synced.mutex.run(async () => {
       const { wanted, recorded } = synced;
       if (wanted === recorded || this.isDeposed) return;
-      const create = () => createMarker(disk, wanted);
-      await (recorded === "" ? create() : disk.rename(recorded, wanted).catch(create));
+      await this.writer.mark?.(wanted, recorded);
       synced.recorded = wanted;
     }).catch(ignoreDiskError);
   }
@@ -284,12 +304,12 @@ export class Journal {
       return;
     }
     const old = this.#log;
-    this.#log = await begin(this.#options, this.#sequence + 1, bytes);
+    this.#log = await begin(this.writer, this.#options, this.#sequence + 1, bytes);
     this.#sequence++;
     this.#logBytes = HEADER_BYTES;
     this.#nextTryBytes = 0;
     await old.close();
-    await removeOthers(this.#options, this.#sequence);
+    await removeOthers(this.writer, this.#options, this.#sequence);
   }
 
   #fail(failure: KafkaError): void {

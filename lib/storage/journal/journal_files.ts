@@ -31,11 +31,12 @@ import { concatenate } from "../../protocol/records/concatenate.ts";
 import { crc32c } from "../../protocol/records/crc32c.ts";
 import { RecordsFault } from "../../protocol/records/fault.ts";
 import { buildBatch, type RecordInput, recordsOf } from "../../protocol/records/record.ts";
-import { readIfExists, replaceFiles } from "../../volume/disk/atomic_replace.ts";
-import { type Disk, DiskError, type Entry, type FileHandle } from "../../volume/disk/disk.ts";
+import { readIfExists, replaceFiles, type Replacement } from "../../volume/disk/atomic_replace.ts";
+import { type Disk, type FileHandle, ignoreDiskError } from "../../volume/disk/disk.ts";
 import type { JournalRecord } from "./change_feed.ts";
 import { bytesOf, type FeedFilter, JournalState } from "./journal_state.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
+import { createMarker } from "../../volume/disk/marker_file.ts";
 
 /** A key and its value, or null for a tombstone. */
 export interface KeyValue {
@@ -43,10 +44,51 @@ export interface KeyValue {
   readonly value: Uint8Array | null;
 }
 
+/** The part of a disk with which a journal is read. */
+type JournalDisk = Pick<Disk, "list" | "readFile" | "space" | "writerId">;
+
+/** A journal's open log. */
+export type JournalLog = Pick<FileHandle, "write" | "sync" | "close">;
+
+/** Makes all changes to a journal's folder. Methods throw {@link DiskError}. */
+export interface JournalWriter {
+  /** Creates a log and the files of its snapshot, and opens the log. All are durable, the log first. */
+  begin(log: Replacement, snapshots: readonly Replacement[]): Promise<JournalLog>;
+  remove(path: string): Promise<void>;
+  /** Puts an empty file at `path`, in place of `former` unless that is empty. */
+  mark?(path: string, former: string): Promise<void>;
+}
+
+/** For a folder that holds nothing else and is never reused, where epochs are fence enough. */
+export function directWriter(disk: Disk, folder: string): JournalWriter {
+  return {
+    async begin({ path, bytes }, snapshots) {
+      const log = await disk.open(path, "create");
+      try {
+        await replaceFiles(disk, snapshots, async () => {
+          await log.write(0, bytes);
+          await settleAll([log.sync(), disk.syncFolder(folder)]);
+        });
+        return log;
+      } catch (error) {
+        await log.close();
+        throw error;
+      }
+    },
+    remove: (path) => disk.remove(path),
+    async mark(path, former) {
+      const create = () => createMarker(disk, path);
+      await (former === "" ? create() : disk.rename(former, path).catch(create));
+    },
+  };
+}
+
 /** A journal's folder and its owner. */
 export interface JournalLocation {
-  readonly disk: Disk;
+  readonly disk: JournalDisk;
   readonly folder: string;
+  /** Begins the names of the journal's files, in a folder that has others too. */
+  readonly prefix?: string;
   /** The owner's epoch; higher than that of every earlier owner. */
   readonly epoch: number;
 }
@@ -69,9 +111,9 @@ function stem(epoch: number, sequence: number): string {
   return `${epoch.toString(16).padStart(8, "0")}-${String(sequence).padStart(20, "0")}`;
 }
 
-function parseName(name: string): FileName | null {
-  const parts = /^([0-9a-f]{8})-(\d{20})\.(snapshot|copy|log|salvage|(\d+)\.synced)$/.exec(name);
-  if (parts === null) return null;
+function parseName(name: string, prefix = ""): FileName | null {
+  const parts = /^([0-9a-f]{8})-(\d{20})\.(snapshot|copy|log|salvage|(\d+)\.synced)$/.exec(name.slice(prefix.length));
+  if (parts === null || !name.startsWith(prefix)) return null;
   const provesSnapshot = parts[3] !== "log";
   return {
     name,
@@ -87,69 +129,65 @@ function parseName(name: string): FileName | null {
  * @param hasExisted whether there must be a snapshot. Without any, `newest` is the stem of what remains.
  * @throws {KafkaError} NOT_COORDINATOR if a later epoch owns the files
  */
-export async function findJournalFiles({ disk, folder, epoch }: JournalLocation, hasExisted: boolean) {
-  const files = (await listIfExists(disk, folder)).flatMap(({ name }) => parseName(name) ?? []);
+export async function findJournalFiles({ disk, folder, prefix = "", epoch }: JournalLocation, hasExisted: boolean) {
+  const files = (await listIfExists(disk, folder)).flatMap(({ name }) => parseName(name, prefix) ?? []);
   const newest = files.findLast(({ provesSnapshot }) => provesSnapshot) ??
     (hasExisted ? files[0] ?? parseName(`${stem(0, 0)}.log`) : undefined);
   if (newest !== undefined && newest.epoch > epoch) {
     throw new KafkaError(ErrorCode.NOT_COORDINATOR, `${folder} belongs to epoch ${newest.epoch}`);
   }
-  const name = newest && stem(newest.epoch, newest.sequence);
+  const name = newest && prefix + stem(newest.epoch, newest.sequence);
   const syncedBytes = Math.max(0, ...files.flatMap((file) => file.name.startsWith(`${name}.`) ? file.syncedBytes : []));
   return { newest: name, syncedBytes, highest: files.at(-1) };
 }
 
 /** Returns the path of the file that records a log's synced size. */
-export function syncedPath({ folder, epoch }: JournalLocation, sequence: number, bytes: number): string {
-  return `${folder}/${stem(epoch, sequence)}.${bytes}.synced`;
+export function syncedPath(location: JournalLocation, sequence: number, bytes: number): string {
+  return `${stemPath(location, sequence)}.${bytes}.synced`;
 }
 
 /** Returns the mark of this process's logs. It is hard to guess for a client that plants a batch in a value. */
-export function markOf({ writerId }: Disk): number {
+export function markOf({ writerId }: JournalDisk): number {
   return crc32c(new TextEncoder().encode(writerId));
 }
 
-/** Creates the snapshot and log of a sequence number and returns the log. All are durable, the log first. */
-export async function begin(
-  { disk, folder, epoch }: JournalLocation,
+function stemPath({ folder, prefix = "", epoch }: JournalLocation, sequence: number): string {
+  return `${folder}/${prefix}${stem(epoch, sequence)}`;
+}
+
+/** Creates the snapshot and log of a sequence number; see {@link JournalWriter.begin}. */
+export function begin(
+  writer: JournalWriter,
+  location: JournalLocation,
   sequence: number,
   bytes: Uint8Array,
-): Promise<FileHandle> {
-  const path = `${folder}/${stem(epoch, sequence)}`;
-  const log = await disk.open(`${path}.log`, "create");
-  try {
-    await replaceFiles(disk, [{ path: `${path}.snapshot`, bytes }, { path: `${path}.copy`, bytes }], async () => {
-      await log.write(0, buildBatch({ records: [], leaderEpoch: epoch, producerId: markOf(disk) }));
-      await settleAll([log.sync(), disk.syncFolder(folder)]);
-    });
-    return log;
-  } catch (error) {
-    await log.close();
-    throw error;
-  }
+): Promise<JournalLog> {
+  const path = stemPath(location, sequence);
+  const empty = buildBatch({ records: [], leaderEpoch: location.epoch, producerId: markOf(location.disk) });
+  const snapshots = [{ path: `${path}.snapshot`, bytes }, { path: `${path}.copy`, bytes }];
+  return writer.begin({ path: `${path}.log`, bytes: empty }, snapshots);
+}
+
+/** Writes a whole journal into a folder that nobody serves yet; durable when it resolves. @throws {DiskError} */
+export async function writeJournal(
+  location: JournalLocation & { readonly disk: Disk },
+  records: readonly JournalRecord[],
+): Promise<void> {
+  const { disk, folder, epoch } = location;
+  await (await begin(directWriter(disk, folder), location, 1, snapshotOf(records, epoch))).close();
 }
 
 /** Removes the files made obsolete by this snapshot. Failed removals are retried next time. */
-export async function removeOthers({ disk, folder, epoch }: JournalLocation, sequence: number): Promise<void> {
-  let entries: Entry[];
-  try {
-    entries = await disk.list(folder);
-  } catch (error) {
-    if (!(error instanceof DiskError)) throw error;
-    return;
-  }
-  for (const { name } of entries) {
+export async function removeOthers(
+  writer: JournalWriter,
+  { disk, folder, prefix, epoch }: JournalLocation,
+  sequence: number,
+): Promise<void> {
+  for (const { name } of await disk.list(folder).catch(ignoreDiskError) ?? []) {
     // A temporary name contains its target's name, so temporary files of a later owner are left alone.
-    const file = parseName(
-      isTemporaryName(name) ? name.split(".").slice(1, 3).join(".") : name,
-    );
+    const file = parseName(isTemporaryName(name) ? name.split(".").slice(1, 3).join(".") : name, prefix);
     const isOld = file !== null && (file.epoch < epoch || (file.epoch === epoch && file.sequence < sequence));
-    if (!isOld) continue;
-    try {
-      await disk.remove(`${folder}/${name}`);
-    } catch (error) {
-      if (!(error instanceof DiskError)) throw error;
-    }
+    if (isOld) await writer.remove(`${folder}/${name}`).catch(ignoreDiskError);
   }
 }
 
@@ -188,7 +226,7 @@ interface StoredState {
 
 /** Reads a snapshot and its log. They also seem damaged if their owner has just replaced them. @throws {DiskError} */
 export async function readState(
-  disk: Disk,
+  disk: JournalDisk,
   folder: string,
   { newest, syncedBytes }: { readonly newest: string | undefined; readonly syncedBytes: number },
   isInFeed?: FeedFilter,

@@ -37,6 +37,7 @@ import {
 } from "./fetch_reading.ts";
 import { type WaitedFor, waitForBytes } from "./fetch_wait.ts";
 import { clientOf } from "../../../base/client.ts";
+import { maxResponseBytes, MIN_RESPONSE_BYTES } from "../shared/response_size.ts";
 
 type FetchRequest = ValueOf<typeof fetchRequest>;
 type FetchResponse = InputOf<typeof fetchResponse>;
@@ -51,8 +52,6 @@ const LEADER_HINTS_SINCE = 16;
 const STORAGE_ERROR_SINCE = 6;
 /** Each response of a session repeats its unknown and forbidden partitions. A session with more of these ends. */
 const MAX_REFUSED_IN_SESSION = 100;
-/** Responses shrink as their client's memory runs out, down to this size. */
-const MIN_RESPONSE_BYTES = 1 << 20;
 
 export function fetchHandler(broker: Broker): CheckingHandler<FetchRequest, FetchResponse> {
   return {
@@ -100,12 +99,7 @@ class Fetching {
     this.#deadlineMs = broker.clock.monotonicMs() + request.maxWaitMs;
     this.#terms = {
       apiVersion: context.apiVersion,
-      maxBytes: Math.min(
-        request.maxBytes,
-        broker.config.get("fetch.max.bytes"),
-        broker.quotas.maxFetchBytes(context),
-        Math.max(Math.floor(broker.memory.responses.roomFor(clientOf(context)) / 2), MIN_RESPONSE_BYTES),
-      ),
+      maxBytes: maxResponseBytes(broker, context, request.maxBytes),
       isolation: request.isolationLevel === READ_COMMITTED ? "readCommitted" : "readUncommitted",
       signal: context.signal,
       mayRead: (topic) => isReplica ? access.allows("ClusterAction", "cluster") : access.allows("Read", "topic", topic),

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
-import { BrokerConfig } from "../../../../../lib/config/broker_config.ts";
-import { effectiveSettings, type TopicOverrides } from "../../../../../lib/config/topic_config.ts";
-import { preparationFor, storedCodec } from "../../../../../lib/broker/handlers/partitions/batch_rules.ts";
-import { prepareBatch } from "../../../../../lib/protocol/records/prepare_batch.ts";
-import type { Topic } from "../../../../../lib/cluster/topics/topic_registry.ts";
-import { ErrorCode } from "../../../../../lib/base/errors.ts";
-import { Compression, compressionOf } from "../../../../../lib/protocol/records/batch.ts";
-import { type BatchInput, buildBatch, recordsOf } from "../../../../../lib/protocol/records/record.ts";
-import { javaBatch } from "../../../protocol/records/golden.ts";
+import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
+import { effectiveSettings, type TopicOverrides } from "../../../../lib/config/topic_config.ts";
+import { preparationFor, storedCodec } from "../../../../lib/broker/partitions/batch_rules.ts";
+import { prepareBatch } from "../../../../lib/protocol/records/prepare_batch.ts";
+import type { Topic } from "../../../../lib/cluster/topics/topic_registry.ts";
+import { ErrorCode } from "../../../../lib/base/errors.ts";
+import { Compression, compressionOf } from "../../../../lib/protocol/records/batch.ts";
+import { type BatchInput, buildBatch, recordsOf } from "../../../../lib/protocol/records/record.ts";
+import { javaBatch } from "../../protocol/records/golden.ts";
 
 const nowMs = 1_700_000_000_000;
 

@@ -1,0 +1,39 @@
+/** ShareAcknowledge (1–2): acknowledges records without fetching, and responds when that is durable. */
+
+import { Broker } from "./?";
+import type { CheckingHandler } from "../shared/guard.ts";
+import { acknowledge, type Acknowledging, byTopic, namedPartitions } from "./acknowledging.ts";
+import type { InputOf } from "../../../protocol/schema.ts";
+import {
+  shareAcknowledgeRequest,
+  shareAcknowledgeResponse,
+  ShareSessionEpoch,
+} from "../../../protocol/messages/share_fetch.ts";
+import { later } from "../../../network/server/handler.ts";
+import { ErrorCode } from "../../../base/errors.ts";
+
+export function shareAcknowledgeHandler(
+  broker: Broker,
+): CheckingHandler<Acknowledging, InputOf<typeof shareAcknowledgeResponse>> {
+  return {
+    request: shareAcknowledgeRequest,
+    response: shareAcknowledgeResponse,
+    async handle(request, context, access) {
+      const { sessions, rulesOf } = broker.shares;
+      const session = sessions.resume(request.groupId!, request.memberId!, request.shareSessionEpoch);
+      const named = namedPartitions(request);
+      const { saved } = await acknowledge(broker, request, context, access, named);
+      const closed = request.shareSessionEpoch === ShareSessionEpoch.close && sessions.close(session);
+      return later(
+        Promise.all([saved, closed]).then(([refusals]) => {
+          const parts = named.map((one, at) => ({
+            ...one,
+            errorCode: refusals[at]?.errorCode ?? ErrorCode.NONE,
+            errorMessage: refusals[at]?.message ?? null,
+          }));
+          return { ...byTopic(broker, context, parts), acquisitionLockTimeoutMs: rulesOf(request.groupId!).lockMs };
+        }),
+      );
+    },
+  };
+}

@@ -1,0 +1,314 @@
+/**
+ * One share group in one partition, at its leader: joins the window to the log, the clock and the volume.
+ *
+ * The window changes at once, and is then saved as a whole, so all acknowledgements during one sync share the next.
+ * Nothing is rolled back: a failed save stalls the log, and the next leader starts from the volume.
+ */
+
+import {
+  baseOffset,
+  isControl,
+  isTransactional,
+  nextOffset,
+  producerId,
+  recordsCount,
+  sizeInBytes,
+} from "../../protocol/records/batch.ts";
+import {
+  type Acknowledgement,
+  type Demand,
+  isDead,
+  type Run,
+  ShareWindow,
+  type Span,
+  type Stretch,
+} from "./share_window.ts";
+import type { ShareRules } from "./share_rules.ts";
+import { type Clock, sleep, type Timer } from "../../base/clock.ts";
+import { errorText, type Logger } from "../../base/observability/logger.ts";
+import { StateMemory } from "../../coordinator/state_memory.ts";
+import { Partition } from "../partitions/partitions.ts";
+import { PartitionLog } from "../../storage/partition_log.ts";
+import { ErrorCode, type Refusal, refuse } from "../../base/errors.ts";
+import { Mutex } from "../../base/async/mutex.ts";
+import { Coalesced } from "../../base/async/coalesced.ts";
+import { Backoff } from "../../base/async/retry.ts";
+import type { AbortedRange } from "../../storage/segment/aborted_transactions.ts";
+import { DeadLetters } from "./dead_letters.ts";
+import { AcknowledgeType } from "../../protocol/messages/share_fetch.ts";
+
+/** Records since the broker's start, by what became of their delivery. */
+export type DeliveryCounts = Record<keyof typeof AcknowledgeType | "expire", number>;
+
+/** What the groups of one partition have in common. */
+export interface ShareHome {
+  readonly partition: Partition;
+  readonly log: PartitionLog;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly memory: StateMemory;
+  readonly counts: DeliveryCounts;
+  readonly deadLetters: Pick<DeadLetters, "write">;
+  rulesOf(groupId: string): ShareRules;
+}
+
+/** A demand, and the limits of its read. */
+export interface ShareRead extends Demand {
+  readonly maxBytes: number;
+  readonly minOneBatch: boolean;
+  /** Checked after the read: a member that has gone must not be given locks. */
+  isWanted(): boolean;
+}
+
+/** Locked runs, and whole batches that include them. `records` must not be used after `release`. */
+export interface Delivery {
+  readonly runs: readonly Run[];
+  readonly records: Uint8Array;
+  release(): void;
+}
+
+/** A fetch that waits for records. */
+export interface ShareWaiter {
+  /** Ends the wait and returns true, unless there are still too few records. */
+  offer(): boolean;
+}
+
+const TYPE_NAMES = Object.keys(AcknowledgeType) as (keyof typeof AcknowledgeType)[];
+/** Approximate memory, with the stored copies. */
+export const SHARE_BYTES = 2048;
+const RUN_BYTES = 256;
+const MIN_READ_BYTES = 16 * 1024;
+const REMOTE_WAIT_MS = 500;
+
+export class SharePartition {
+  /** In order of arrival. Only one is woken at a time, and passes on what it leaves. */
+  readonly waiters = new Set<ShareWaiter>();
+  readonly #reads = new Mutex();
+  readonly #saves = new Coalesced(() => this.#write());
+  #saving = Promise.resolve();
+  #timer: Timer | null = null;
+  #timerDueMs = Infinity;
+  #isClosed = false;
+  #isBurying = false;
+  /** From the last read. They size the next, since clients ask for 50 MB and take 500 records. */
+  #bytesPerOffset = 0;
+  #batchBytes = 0;
+  /** Offsets in which a read has found nothing, and which must not wake a waiter again. */
+  #barren: Span | null = null;
+
+  constructor(readonly groupId: string, private readonly window: ShareWindow, private readonly home: ShareHome) {
+    this.#changed();
+  }
+
+  /** Whether requests have to look the group up again: it has been reset, or the log takes no more writes. */
+  get isClosed(): boolean {
+    return this.#isClosed || this.home.log.refusal !== null;
+  }
+
+  /** An estimate of the bytes that could be acquired now; 0 only if there are none. */
+  get readyBytes(): number {
+    const ready = this.#ready(1);
+    return ready === null ? 0 : Math.max(1, (this.#limit() - ready.first) * this.#offsetBytes());
+  }
+
+  /** Resolves when all changes so far are durable. @throws {KafkaError} */
+  get saved(): Promise<void> {
+    return this.#saving;
+  }
+
+  /** Returns the start offset, the lag (KIP-1226), and what part of the lag is not available. */
+  status() {
+    const { window, home: { log } } = this;
+    this.#changed();
+    const locks = new Map<string, number>();
+    for (const { memberId, first, end } of window.runs) {
+      if (memberId !== "") locks.set(memberId, (locks.get(memberId) ?? 0) + end - first);
+    }
+    return {
+      startOffset: window.startOffset,
+      lag: Math.max(0, log.highWatermark - window.startOffset - window.count("done")),
+      locks: Array.from(locks, ([memberId, count]) => ({ memberId, count })),
+      delayed: window.count("delayed"),
+      deadLetters: window.count("rejected") + window.count("exhausted"),
+    };
+  }
+
+  /** Reads and locks the next records. Resolves to null if there are none, or to the error of the read. */
+  acquire(request: ShareRead): Promise<Delivery | ErrorCode | null> {
+    return this.#reads.run(() => this.#acquire(request));
+  }
+
+  /** Applies all acknowledgements or none. They may be confirmed once they are {@link saved}. */
+  acknowledge(memberId: string, all: readonly Acknowledgement[]): Refusal | null {
+    const rules = this.#rules();
+    if (this.isClosed) return refuse(ErrorCode.NOT_LEADER_OR_FOLLOWER, "The locks have ended.");
+    if (!rules.allowsRenewal && all.some(({ type }) => type === AcknowledgeType.renew)) {
+      return refuse(ErrorCode.INVALID_RECORD_STATE, "share.renew.acknowledge.enable is false for this group.");
+    }
+    const refusal = this.window.acknowledge(memberId, all, rules, this.home.clock.monotonicMs());
+    if (refusal !== null) return refusal;
+    for (const { type, first, end } of all) this.home.counts[TYPE_NAMES[type]] += end - first;
+    this.#changed();
+    return null;
+  }
+
+  /** Releases the locks of a member whose session has ended. */
+  release(memberId: string): void {
+    this.window.release(memberId, this.#rules(), this.home.clock.monotonicMs());
+    this.#changed();
+  }
+
+  /** Wakes a waiter if there are records, and all waiters after the end. */
+  wake(): void {
+    if (this.waiters.size === 0 || (!this.isClosed && this.#ready(1) === null)) return;
+    for (const waiter of this.waiters) if (waiter.offer() && !this.isClosed) return;
+  }
+
+  /** Drops the locks, and starts no further save. */
+  close(): void {
+    this.#isClosed = true;
+    this.#timer?.cancel();
+    this.home.memory.set(this, 0);
+    this.wake();
+  }
+
+  async #acquire(request: ShareRead): Promise<Delivery | ErrorCode | null> {
+    const { log, clock } = this.home;
+    this.window.follow(log.logStartOffset);
+    const ready = request.isWanted() ? this.#ready(request.maxRecords) : null;
+    if (ready === null) return null;
+    const [offset, limit, isRemote] = [ready.first, this.#limit(), log.isRemoteAt(ready.first)];
+    const bytes = Math.ceil(1.25 * (ready.end - offset) * this.#offsetBytes() + 2 * this.#batchBytes);
+    const read = await log.read({
+      offset,
+      maxBytes: Math.min(request.maxBytes, Math.max(bytes, MIN_READ_BYTES)),
+      minOneBatch: request.minOneBatch,
+      limit: this.#rules().readsCommitted ? "lastStableOffset" : "highWatermark",
+      remoteWaitMs: isRemote ? REMOTE_WAIT_MS : undefined,
+    });
+    // Retention has overtaken the read. The next one follows the log's start.
+    if (read.kind === "refused") return read.errorCode === ErrorCode.OFFSET_OUT_OF_RANGE ? null : read.errorCode;
+    let runs: Run[] = [];
+    if (read.bytes.length === 0) {
+      if (request.minOneBatch && !isRemote) this.#barren = { first: offset, end: limit };
+    } else if (!this.isClosed && request.isWanted()) {
+      const stretch = stretchOf(offset, read.bytes, read.abortedTransactions);
+      this.#bytesPerOffset = read.bytes.length / (stretch.end - baseOffset(read.bytes));
+      this.#batchBytes = sizeInBytes(read.bytes);
+      runs = this.window.acquire(stretch, request, this.#rules(), clock.monotonicMs());
+      this.#changed();
+    }
+    if (runs.length === 0) {
+      read.release();
+      return null;
+    }
+    const records = batchesAround(read.bytes, runs[0].first, runs.at(-1)!.end);
+    this.home.partition.fetchedBytes += records.length;
+    return { runs, records, release: read.release };
+  }
+
+  /** Returns the offsets to read next; null if there are none. */
+  #ready(maxRecords: number): Span | null {
+    const [wanted, limit] = [this.window.wanted(maxRecords, this.#rules()), this.#limit()];
+    if (wanted === null || wanted.first >= limit) return null;
+    return wanted.first === this.#barren?.first && limit === this.#barren.end ? null : wanted;
+  }
+
+  #limit(): number {
+    return this.#rules().readsCommitted ? this.home.log.lastStableOffset : this.home.log.highWatermark;
+  }
+
+  #offsetBytes(): number {
+    const { log } = this.home;
+    return this.#bytesPerOffset ||
+      (log.sizeBytes + log.remoteBytes) / Math.max(1, log.logEndOffset - log.logStartOffset);
+  }
+
+  #rules(): ShareRules {
+    return this.home.rulesOf(this.groupId);
+  }
+
+  /** Starts all that a change of the window calls for. */
+  #changed(): void {
+    const { window, home: { log, memory } } = this;
+    if (this.#isClosed) return;
+    window.follow(log.logStartOffset);
+    if (window.isDirty) {
+      window.isDirty = false;
+      this.#saving = this.#saves.run("");
+      this.#saving.catch(() => this.close());
+    }
+    memory.set(this, SHARE_BYTES + 4 * this.groupId.length + RUN_BYTES * window.runs.length);
+    this.#arm();
+    if (!this.#isBurying && window.runs.some(isDead)) void this.#bury();
+    this.wake();
+  }
+
+  #write(): Promise<void> {
+    const { groupId, home: { log, clock } } = this;
+    return log.shares.save(groupId, this.window.stored(groupId, clock.wallMs() - clock.monotonicMs()));
+  }
+
+  #arm(): void {
+    const { window, window: { dueMs }, home: { clock, counts } } = this;
+    if (dueMs >= this.#timerDueMs) return;
+    this.#timer?.cancel();
+    this.#timerDueMs = dueMs;
+    this.#timer = clock.schedule(Math.ceil(dueMs - clock.monotonicMs()), () => {
+      this.#timerDueMs = Infinity;
+      counts.expire += window.expire(this.#rules(), clock.monotonicMs());
+      this.#changed();
+    });
+  }
+
+  /** Writes dead letters until none is left. Their records stay in the window meanwhile, however long that takes. */
+  async #bury(): Promise<void> {
+    const { groupId, window, home, home: { partition: { topic, index } } } = this;
+    const backoff = new Backoff({ minMs: 100, maxMs: 5000 });
+    let reported = "";
+    this.#isBurying = true;
+    for (let dead; !this.isClosed && (dead = window.runs.filter(isDead)).length > 0;) {
+      try {
+        // Otherwise a record could be delivered again after its dead letter.
+        await this.#saving;
+        const rules = this.#rules();
+        window.archive(rules.deadLetterTopic === "" ? dead : await home.deadLetters.write(home, groupId, dead, rules));
+        backoff.reset();
+        this.#changed();
+      } catch (failure) {
+        if (this.isClosed) break;
+        const error = errorText(failure, { forPeople: true });
+        if (error !== reported) {
+          home.logger.warn("dead letters wait", { group: groupId, topic, partition: index, error });
+        }
+        reported = error;
+        await sleep(home.clock, backoff.nextMs());
+      }
+    }
+    this.#isBurying = false;
+  }
+}
+
+/** Lists the batches of a read from `first`, without those of aborted transactions and their markers. */
+function stretchOf(first: number, bytes: Uint8Array, aborted: readonly AbortedRange[]): Stretch {
+  const coming = aborted.toSorted((a, b) => b.firstOffset - a.firstOffset);
+  const aborting = new Set<number>();
+  const batches: Span[] = [];
+  let end = first;
+  for (let at = 0; at < bytes.length; at += sizeInBytes(bytes, at)) {
+    end = nextOffset(bytes, at);
+    while (coming.length > 0 && coming.at(-1)!.firstOffset < end) aborting.add(coming.pop()!.producerId);
+    const isAborted = isTransactional(bytes, at) && aborting.has(producerId(bytes, at));
+    if (isControl(bytes, at)) aborting.delete(producerId(bytes, at));
+    if (!isAborted && recordsCount(bytes, at) > 0) batches.push({ first: baseOffset(bytes, at), end });
+  }
+  return { first, end, batches };
+}
+
+function batchesAround(bytes: Uint8Array, firstOffset: number, endOffset: number): Uint8Array {
+  let start = 0;
+  while (nextOffset(bytes, start) <= firstOffset) start += sizeInBytes(bytes, start);
+  let end = start;
+  while (end < bytes.length && baseOffset(bytes, end) < endOffset) end += sizeInBytes(bytes, end);
+  return bytes.subarray(start, end);
+}

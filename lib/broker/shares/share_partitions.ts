@@ -1,0 +1,190 @@
+/**
+ * The share groups of the partitions that this broker leads. A partition's groups are loaded on first use, and dropped when
+ * its log closes. The coordinator is asked only once in a group's life in a partition, so that it knows of all state.
+ */
+
+import { resetDurationMs } from "./?";
+import { partitionRefusal, type ShareContext, type TopicIdPartition, writablePartition } from "./share_context.ts";
+import { type DeliveryCounts, SHARE_BYTES, type ShareHome, SharePartition } from "./share_partition.ts";
+import { ShareWindow } from "./share_window.ts";
+import { type ShareRules, shareRulesOf } from "./share_rules.ts";
+import { DeadLetters } from "./dead_letters.ts";
+import { ShareSessions } from "./share_sessions.ts";
+import { StateMemory } from "../../coordinator/state_memory.ts";
+import { PartitionLog } from "../../storage/partition_log.ts";
+import { Partition } from "../partitions/partitions.ts";
+import { KeyedMutex } from "../../base/async/mutex.ts";
+import { ErrorCode, KafkaError } from "../../base/errors.ts";
+import { actingFor, NO_CLIENT } from "../../base/client.ts";
+import { GROUP_SHARDS, groupShardOf } from "../../cluster/membership/shard_layout.ts";
+import {
+  shareStateRequest,
+  shareStateResponse,
+  verifyShareTopicRequest,
+  verifyShareTopicResponse,
+} from "../../protocol/messages/share_offsets.ts";
+import type { ValueOf } from "../../protocol/schema.ts";
+import { mapLimited } from "../../base/async/map_limited.ts";
+import { counter, gauge, type Metric, metricsBy } from "../../base/observability/metric.ts";
+
+export type ShareStateRequest = ValueOf<typeof shareStateRequest>;
+/** A group's position in a partition, or the error of the partition. */
+export type ShareStatus = ValueOf<typeof shareStateResponse>["results"][number];
+
+/** The groups of one open log. */
+interface Loaded extends ShareHome {
+  readonly groups: Map<string, SharePartition>;
+  /** Serializes the creation and replacement of each group's state. */
+  readonly changes: KeyedMutex;
+}
+
+const OPENED_AT_ONCE = 16;
+
+/** Returns the status of a partition in which the group has no state, or that has an error. */
+export function noShareStatus(errorCode: number): ShareStatus {
+  return { errorCode, startOffset: -1, leaderEpoch: 0, lag: -1, locks: [], delayed: 0, deadLetters: 0 };
+}
+
+export class SharePartitions {
+  readonly rulesOf: (groupId: string) => ShareRules;
+  readonly sessions: ShareSessions;
+  readonly deadLetters: DeadLetters;
+  readonly #counts: DeliveryCounts = { gap: 0, accept: 0, release: 0, reject: 0, renew: 0, expire: 0 };
+  readonly #memory: StateMemory;
+  readonly #loaded = new WeakMap<PartitionLog, Loaded>();
+
+  constructor(readonly context: ShareContext) {
+    const { config, memory } = context;
+    this.rulesOf = shareRulesOf(config);
+    this.sessions = new ShareSessions(() => config.get("group.share.max.share.sessions"), memory.fetchSessions);
+    this.deadLetters = new DeadLetters(context);
+    this.#memory = new StateMemory(memory.coordinators);
+  }
+
+  /** Returns a group's state in a partition, if it has any. @throws {KafkaError} */
+  async find(groupId: string, at: TopicIdPartition): Promise<SharePartition | undefined> {
+    return (await this.#load(at)).groups.get(groupId);
+  }
+
+  /**
+   * Returns the state to fetch from. New state starts at `share.auto.offset.reset`, and is durable first.
+   * @throws {KafkaError} @throws {DiskError}
+   */
+  async open(groupId: string, at: TopicIdPartition): Promise<SharePartition> {
+    const home = await this.#load(at);
+    const present = home.groups.get(groupId);
+    if (!this.#memory.admits(present, SHARE_BYTES)) {
+      throw new KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "The client has used its share of the broker's memory.");
+    }
+    return present ?? await home.changes.run(groupId, async () => {
+      if (!home.groups.has(groupId)) {
+        const startOffset = await this.#initialOffset(home.log, groupId);
+        await this.#verify(groupId, home.partition.topic);
+        await this.#reset(home, groupId, startOffset);
+      }
+      return home.groups.get(groupId)!;
+    });
+  }
+
+  /** Answers a ShareState request. Resets are durable when it resolves. */
+  async state({ groupId, coordinatorId, resets, partitions }: ShareStateRequest): Promise<ShareStatus[]> {
+    const statusOf = async (at: ShareStateRequest["partitions"][number]) => {
+      const home = await this.#load(at);
+      if (resets) {
+        await home.changes.run(groupId, () => {
+          // Only the present coordinator knows that the group has no members.
+          if (coordinatorId !== this.#coordinatorOf(groupId)) throw new KafkaError(ErrorCode.NOT_COORDINATOR);
+          return this.#reset(home, groupId, at.startOffset);
+        });
+      }
+      const status = home.groups.get(groupId)?.status();
+      return { ...noShareStatus(ErrorCode.NONE), ...status && { ...status, leaderEpoch: home.log.leaderEpoch } };
+    };
+    return await mapLimited(
+      partitions,
+      OPENED_AT_ONCE,
+      (at) => statusOf(at).catch((error) => noShareStatus(partitionRefusal(error).errorCode)),
+    );
+  }
+
+  *metrics(): Iterable<Metric> {
+    yield gauge("kaas_share_sessions", "Open share sessions.", this.sessions.size);
+    yield metricsBy("outcome", Object.entries(this.#counts))
+      .counter(
+        "kaas_share_records_total",
+        "Offsets that members have acknowledged, or whose lock has expired.",
+        ([, count]) => count,
+      );
+    yield counter("kaas_share_dead_letters_total", "Dead letters written.", this.deadLetters.written);
+  }
+
+  async #load(at: TopicIdPartition): Promise<Loaded> {
+    const { partition, log } = await writablePartition(this.context, at);
+    const stored = this.#loaded.has(log) ? [] : await log.shares.all();
+    if (log.refusal !== null) throw new KafkaError(log.refusal);
+    const home = this.#loaded.get(log);
+    if (home !== undefined) return home;
+    const { clock } = this.context;
+    const fresh = this.#newHome(partition, log);
+    for (const share of stored) {
+      const { maxBackoffMs } = this.rulesOf(share.groupId);
+      const dueMsOf = (wallMs: number) => clock.monotonicMs() + Math.min(wallMs - clock.wallMs(), maxBackoffMs);
+      const window = ShareWindow.restored(share, dueMsOf);
+      fresh.groups.set(share.groupId, actingFor(NO_CLIENT, () => new SharePartition(share.groupId, window, fresh)));
+    }
+    return fresh;
+  }
+
+  #newHome(partition: Partition, log: PartitionLog): Loaded {
+    const { context: { clock, logger }, rulesOf, deadLetters } = this;
+    const home: Loaded = {
+      ...{ partition, log, clock, logger, rulesOf, deadLetters, memory: this.#memory, counts: this.#counts },
+      groups: new Map(),
+      changes: new KeyedMutex(),
+    };
+    log.onHighWatermark(() => {
+      for (const share of home.groups.values()) {
+        if (share.isClosed) share.close();
+        else share.wake();
+      }
+    });
+    this.#loaded.set(log, home);
+    return home;
+  }
+
+  /** Forgets all deliveries, and starts at an offset. A negative one leaves no state. */
+  async #reset(home: Loaded, groupId: string, startOffset: number): Promise<void> {
+    const { groups, log } = home;
+    const former = groups.get(groupId);
+    if (former === undefined && startOffset < 0) return;
+    groups.delete(groupId);
+    former?.close();
+    await former?.saved;
+    await log.shares.save(groupId, startOffset < 0 ? null : { groupId, startOffset, runs: [] });
+    if (log.refusal !== null) throw new KafkaError(log.refusal);
+    if (startOffset >= 0) groups.set(groupId, new SharePartition(groupId, new ShareWindow(startOffset), home));
+  }
+
+  async #initialOffset(log: PartitionLog, groupId: string): Promise<number> {
+    const [{ offsetReset }, { highWatermark }] = [this.rulesOf(groupId), log];
+    const ageMs = resetDurationMs(offsetReset);
+    if (ageMs === null) return offsetReset === "earliest" ? log.logStartOffset : highWatermark;
+    return (await log.offsetForTimestamp(Math.max(0, this.context.clock.wallMs() - ageMs)))?.offset ?? highWatermark;
+  }
+
+  async #verify(groupId: string, topic: string): Promise<void> {
+    const { nodeId, groups, links } = this.context;
+    const coordinatorId = this.#coordinatorOf(groupId) ?? nodeId;
+    const errorCode = coordinatorId === nodeId
+      ? groups.of(groupId).shareTopics.verify(groupId, topic)
+      : (await links.call(coordinatorId, verifyShareTopicRequest, verifyShareTopicResponse, 0, { groupId, topic }))
+        ?.errorCode;
+    if (errorCode === ErrorCode.NONE) return;
+    // Clients retry this error, and have no other for a coordinator that is away.
+    throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "The group is not known to subscribe to this topic.");
+  }
+
+  #coordinatorOf(groupId: string): number | null {
+    return this.context.cluster.coordinatorOf(GROUP_SHARDS, groupShardOf(groupId));
+  }
+}

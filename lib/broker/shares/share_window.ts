@@ -1,0 +1,356 @@
+/**
+ * What a share group has in flight in one partition (KIP-932). Pure: no I/O and no clock. Times are monotonic ms.
+ *
+ *     available ─► acquired ─┬─► done                           accepted
+ *         ▲                  ├─► rejected, exhausted ─► done    once its dead letter is written
+ *         └──── delayed ◄────┘                                  released, or its lock has expired
+ *
+ * Invariants: the runs cover the offsets from the start to the end without a hole; the first run is not done; the start
+ * never moves back.
+ */
+
+import { AcknowledgeType } from "../../protocol/messages/share_fetch.ts";
+import { ErrorCode, type Refusal, refuse } from "../../base/errors.ts";
+import type { StoredShare } from "../../storage/log/share_store.ts";
+
+/** The position of a state is its code on the volume. */
+const STATES = ["available", "delayed", "done", "rejected", "exhausted", "acquired"] as const;
+type State = (typeof STATES)[number];
+
+/** The offsets from `first` up to, but without, `end`. */
+export interface Span {
+  readonly first: number;
+  readonly end: number;
+}
+
+/** Offsets that share all their state. */
+export interface Run extends Span {
+  readonly state: State;
+  readonly deliveryCount: number;
+  /** Who holds the lock; otherwise empty. */
+  readonly memberId: string;
+  /** When the lock or the delay ends; otherwise Infinity. */
+  readonly dueMs: number;
+  /** The offsets that were first delivered together with these. */
+  readonly origin: Span;
+}
+
+/** The settings of a group that decide about deliveries. */
+export interface DeliveryRules {
+  readonly lockMs: number;
+  readonly deliveryLimit: number;
+  readonly maxLocks: number;
+  /** The delay before the second delivery, which doubles with each further one. 0 for none. */
+  readonly backoffMs: number;
+  readonly maxBackoffMs: number;
+  /** Empty for none. */
+  readonly deadLetterTopic: string;
+}
+
+/** What a member asks for. */
+export interface Demand {
+  readonly memberId: string;
+  readonly maxRecords: number;
+  /** Whether `maxRecords` also holds inside a batch. */
+  readonly isStrict: boolean;
+  /** The preferred length of an acquired run. */
+  readonly batchSize: number;
+}
+
+/** A stretch of the log, and its batches that may be delivered. Its other offsets are compacted away or aborted. */
+export interface Stretch extends Span {
+  readonly batches: readonly Span[];
+}
+
+export interface Acknowledgement extends Span {
+  /** An {@link AcknowledgeType}. */
+  readonly type: number;
+}
+
+/** No fetch finishes a batch beyond this many records. Their acknowledgements could make a run of each. */
+const MAX_ACQUIRED = 20_000;
+
+const NOT_ACQUIRED = refuse(ErrorCode.INVALID_RECORD_STATE, "The member does not hold the lock of these records.");
+
+export class ShareWindow {
+  /** Whether what {@link stored} returns has changed in a way that is worth a write. */
+  isDirty = false;
+  #runs: Run[] = [];
+  #startOffset: number;
+
+  constructor(startOffset: number) {
+    this.#startOffset = startOffset;
+  }
+
+  /** @param dueMsOf converts the wall-clock time at which a delay ends */
+  static restored({ startOffset, runs }: StoredShare, dueMsOf: (wallMs: number) => number): ShareWindow {
+    const window = new ShareWindow(startOffset);
+    for (const { endOffset, state, deliveryCount, retryAtMs } of runs) {
+      const dueMs = STATES[state] === "delayed" ? dueMsOf(retryAtMs) : Infinity;
+      window.#runs.push({ ...unseen(window.endOffset, endOffset), state: STATES[state], deliveryCount, dueMs });
+    }
+    return window;
+  }
+
+  /** Locks end with their leader, so a delivery is stored only when it has ended. @param wallOffsetMs wall − monotonic */
+  stored(groupId: string, wallOffsetMs: number): StoredShare {
+    const runs = this.#runs.map(({ end, state, deliveryCount, dueMs }) => ({
+      endOffset: end,
+      state: STATES.indexOf(state === "acquired" ? "available" : state),
+      deliveryCount: state === "acquired" ? deliveryCount - 1 : deliveryCount,
+      retryAtMs: state === "delayed" ? Math.ceil(dueMs + wallOffsetMs) : 0,
+    }));
+    return { groupId, startOffset: this.#startOffset, runs };
+  }
+
+  get runs(): readonly Run[] {
+    return this.#runs;
+  }
+
+  /** The group is done with all offsets below. */
+  get startOffset(): number {
+    return this.#startOffset;
+  }
+
+  /** No offset from here on has been delivered. */
+  get endOffset(): number {
+    return this.#runs.at(-1)?.end ?? this.#startOffset;
+  }
+
+  /** When {@link expire} is next due; Infinity for never. */
+  get dueMs(): number {
+    return this.#runs.reduce((earliest, { dueMs }) => Math.min(earliest, dueMs), Infinity);
+  }
+
+  /** Returns the number of offsets in a state. */
+  count(state: State): number {
+    return this.#runs.reduce((sum, run) => run.state === state ? sum + run.end - run.first : sum, 0);
+  }
+
+  /** Returns the part of the log that has the next `maxRecords` offsets to deliver; null if the window is full. */
+  wanted(maxRecords: number, rules: DeliveryRules): Span | null {
+    let [first, end, left] = [Infinity, 0, maxRecords];
+    for (const run of this.#runs) {
+      if (run.state !== "available") continue;
+      if (left <= 0 || run.first > first + rules.maxLocks) return { first, end };
+      first = Math.min(first, run.first);
+      end = Math.min(run.end, run.first + left);
+      left -= run.end - run.first;
+    }
+    const [{ endOffset }, fresh] = [this, Math.min(left, this.#room(rules))];
+    if (fresh > 0 && endOffset <= first + rules.maxLocks) {
+      return { first: Math.min(first, endOffset), end: endOffset + fresh };
+    }
+    return first === Infinity ? null : { first, end };
+  }
+
+  /** Locks records of a stretch for a member, oldest first, and returns their runs. */
+  acquire(stretch: Stretch, demand: Demand, rules: DeliveryRules, nowMs: number): Run[] {
+    if (stretch.first < this.endOffset) this.#skip(holesOf(stretch));
+    const { spans, left } = this.#redeliveries(stretch, demand, rules);
+    const fresh = this.#extend(stretch, demand, Math.min(left, this.#room(rules)));
+    const acquired: Run[] = [];
+    const [{ memberId }, dueMs] = [demand, nowMs + rules.lockMs];
+    this.#rewrite([...spans, ...fresh], (run) => {
+      const locked: Run = { ...run, state: "acquired", deliveryCount: run.deliveryCount + 1, memberId, dueMs };
+      acquired.push(locked);
+      return locked;
+    });
+    return acquired;
+  }
+
+  /** Applies all of a member's acknowledgements, which are ascending, or none. Offsets below the start are ignored. */
+  acknowledge(memberId: string, all: readonly Acknowledgement[], rules: DeliveryRules, nowMs: number): Refusal | null {
+    const refusal = this.#refusalOf(memberId, all);
+    if (refusal !== null) return refusal;
+    this.#rewrite(all, (run, { type }) => {
+      if (type === AcknowledgeType.renew) return { ...run, dueMs: nowMs + rules.lockMs };
+      this.isDirty = true;
+      if (type === AcknowledgeType.release) return released(run, rules, nowMs);
+      return unlocked(run, type === AcknowledgeType.reject && rules.deadLetterTopic !== "" ? "rejected" : "done");
+    });
+    return null;
+  }
+
+  /** Releases all that a member holds. The deliveries count, or a record that crashes its consumer would never end. */
+  release(memberId: string, rules: DeliveryRules, nowMs: number): void {
+    this.#change(this.#runs.filter((run) => run.memberId === memberId), (run) => released(run, rules, nowMs));
+  }
+
+  /** Ends the locks and delays that are due. Returns the number of expired locks. */
+  expire(rules: DeliveryRules, nowMs: number): number {
+    const locked = this.count("acquired");
+    this.#change(
+      this.#runs.filter(({ dueMs }) => dueMs <= nowMs),
+      (run) => run.state === "delayed" ? unlocked(run, "available") : released(run, rules, nowMs),
+    );
+    return locked - this.count("acquired");
+  }
+
+  /** Gives up the records that the log has dropped. Their locks and dead letters remain. */
+  follow(logStartOffset: number): void {
+    if (logStartOffset <= this.#startOffset) return;
+    if (logStartOffset > this.endOffset) this.#runs.push(unseen(this.endOffset, logStartOffset));
+    this.#skip([{ first: 0, end: logStartOffset }]);
+  }
+
+  /** Records that the dead letters of these offsets are durable. */
+  archive(spans: readonly Span[]): void {
+    this.#change(spans, (run) => unlocked(run, "done"));
+  }
+
+  /** As in Kafka, the limit is on the window's length. With delays, one failing record would then halt all others. */
+  #room({ maxLocks, backoffMs }: DeliveryRules): number {
+    return maxLocks - (this.endOffset - this.#startOffset) + (backoffMs > 0 ? this.count("done") : 0);
+  }
+
+  /** Chooses among the available runs. `left` is the number of new records that may go with them. */
+  #redeliveries(stretch: Span, { maxRecords, isStrict }: Demand, { deliveryLimit }: DeliveryRules) {
+    const spans: Span[] = [];
+    let left = maxRecords;
+    let previous: Run | undefined;
+    let isSuspect = false;
+    for (const run of this.#runs) {
+      if (run.state !== "available") continue;
+      const [first, end] = [Math.max(run.first, stretch.first), Math.min(run.end, stretch.end)];
+      if (first >= end) continue;
+      const most = suspectLimit(run, deliveryLimit);
+      if (previous === undefined) [isSuspect, left] = [most < Infinity, Math.min(left, most)];
+      else if (isSuspect ? run.origin !== previous.origin || most === 1 : most < Infinity) return { spans, left: 0 };
+      const isExact = isStrict || isSuspect;
+      if (left <= 0 && (isExact || run.origin !== previous?.origin)) break;
+      spans.push({ first, end: isExact ? Math.min(end, first + left) : end });
+      left -= end - first;
+      previous = run;
+    }
+    return { spans, left: isSuspect ? 0 : left };
+  }
+
+  /** Adds about `wanted` new records to the window, and returns their runs. */
+  #extend(stretch: Stretch, { isStrict, batchSize }: Demand, wanted: number): Span[] {
+    const fresh: Span[] = [];
+    if (wanted <= 0 || this.endOffset < stretch.first) return fresh;
+    const most = isStrict ? wanted : MAX_ACQUIRED;
+    let [first, end, count] = [this.endOffset, this.endOffset, 0];
+    const closeRun = (next: number) => {
+      if (first < end) {
+        this.#runs.push(unseen(first, end));
+        fresh.push({ first, end });
+      }
+      if (end < next) {
+        this.#runs.push(unlocked(unseen(end, next), "done"));
+        this.isDirty = true;
+      }
+      first = end = Math.max(end, next);
+    };
+    for (const batch of stretch.batches) {
+      if (batch.end <= end) continue;
+      if (count >= wanted) break;
+      if (batch.first > end || (!isStrict && end - first >= batchSize)) closeRun(batch.first);
+      const taken = Math.min(batch.end - end, most - count);
+      end += taken;
+      count += taken;
+    }
+    closeRun(count < wanted ? stretch.end : end);
+    return fresh;
+  }
+
+  #refusalOf(memberId: string, all: readonly Acknowledgement[]): Refusal | null {
+    const runs = this.#runs;
+    let [at, previousEnd] = [0, this.#startOffset];
+    for (const { first, end } of all) {
+      if (end <= this.#startOffset) continue;
+      if (runs.length === 0 || Math.max(first, this.#startOffset) < previousEnd) return NOT_ACQUIRED;
+      if (end > this.endOffset) return refuse(ErrorCode.INVALID_REQUEST, "These offsets have not been delivered.");
+      while (runs[at].end <= first) at++;
+      for (let next = at; next < runs.length && runs[next].first < end; next++) {
+        if (runs[next].memberId !== memberId) return NOT_ACQUIRED;
+      }
+      previousEnd = end;
+    }
+    return null;
+  }
+
+  /** Ends the waiting offsets among these, which have no record. */
+  #skip(spans: readonly Span[]): void {
+    this.#change(spans, (run) => run.state === "available" || run.state === "delayed" ? unlocked(run, "done") : run);
+  }
+
+  /** Like {@link #rewrite}, for changes that are to be stored. */
+  #change(spans: readonly Span[], change: (run: Run) => Run): void {
+    if (spans.length === 0) return;
+    this.#rewrite(spans, (run) => {
+      const changed = change(run);
+      this.isDirty ||= changed !== run;
+      return changed;
+    });
+  }
+
+  /** Replaces each part of a run that lies in one of the ascending `spans`, and restores the invariants. */
+  #rewrite<S extends Span>(spans: readonly S[], change: (part: Run, span: S) => Run): void {
+    const runs: Run[] = [];
+    const add = (run: Run) => {
+      const last = runs.at(-1);
+      if (last === undefined && run.state === "done") this.#startOffset = run.end;
+      else if (last !== undefined && isAlike(last, run)) runs[runs.length - 1] = { ...last, end: run.end };
+      else runs.push(run);
+    };
+    let at = 0;
+    for (const run of this.#runs) {
+      for (let { first } = run; first < run.end;) {
+        while (at < spans.length && spans[at].end <= first) at++;
+        const span = spans.at(at);
+        const isInside = span !== undefined && span.first <= first;
+        const end = Math.min(run.end, isInside ? span.end : span?.first ?? Infinity);
+        const part = first === run.first && end === run.end ? run : { ...run, first, end };
+        add(isInside ? change(part, span) : part);
+        first = end;
+      }
+    }
+    this.#runs = runs;
+  }
+}
+
+/** Returns whether a run waits for its dead letters to be written. */
+export function isDead({ state }: Run): boolean {
+  return state === "rejected" || state === "exhausted";
+}
+
+function unseen(first: number, end: number): Run {
+  return { first, end, state: "available", deliveryCount: 0, memberId: "", dueMs: Infinity, origin: { first, end } };
+}
+
+function unlocked(run: Run, state: State, dueMs = Infinity): Run {
+  return { ...run, state, memberId: "", dueMs };
+}
+
+function released(run: Run, rules: DeliveryRules, nowMs: number): Run {
+  const { deliveryLimit, deadLetterTopic, backoffMs, maxBackoffMs } = rules;
+  if (run.deliveryCount >= deliveryLimit) return unlocked(run, deadLetterTopic === "" ? "done" : "exhausted");
+  const delayMs = Math.min(backoffMs * 2 ** (run.deliveryCount - 1), maxBackoffMs);
+  return delayMs > 0 ? unlocked(run, "delayed", nowMs + delayMs) : unlocked(run, "available");
+}
+
+/**
+ * Returns how many records may be delivered together with this run's first. From half of the attempts on, deliveries
+ * halve, and the last has one record, so that a bad record does not take its neighbors along (KAFKA-17541).
+ */
+function suspectLimit({ deliveryCount, origin }: Run, deliveryLimit: number): number {
+  const halvings = deliveryCount + 1 - Math.max(2, Math.ceil(deliveryLimit / 2));
+  if (halvings <= 0) return Infinity;
+  return deliveryCount + 1 >= deliveryLimit ? 1 : Math.max(1, (origin.end - origin.first) >> halvings);
+}
+
+function isAlike(a: Run, b: Run): boolean {
+  return a.state === b.state && (a.state === "done" ||
+    (a.origin === b.origin && a.deliveryCount === b.deliveryCount && a.memberId === b.memberId && a.dueMs === b.dueMs));
+}
+
+function holesOf({ first, end, batches }: Stretch): Span[] {
+  const holes: Span[] = [];
+  for (const batch of [...batches, { first: end, end }]) {
+    if (batch.first > first) holes.push({ first, end: batch.first });
+    first = batch.end;
+  }
+  return holes;
+}

@@ -1,0 +1,167 @@
+/**
+ * The durable state of a partition's share groups: a journal beside the segments, with one entry for each group. The
+ * journal is behind the leader's fence, and is opened on first use.
+ *
+ * Invariant: stored state covers only synced records, so a crash never leaves state for offsets that are used again.
+ */
+
+import { array, int16, int64, int8, string, struct } from "../../protocol/schema.ts";
+import { entryType } from "../journal/entry_type.ts";
+import { Journal } from "../journal/journal.ts";
+import { type JournalWriter, writeJournal } from "../journal/journal_files.ts";
+import { SHARE_PREFIX } from "../../partition_state.ts";
+import { LogState, stallKindOf } from "./log_state.ts";
+import { ErrorCode, KafkaError } from "../../base/errors.ts";
+import { type Disk, DiskError } from "../../volume/disk/disk.ts";
+import { Gate } from "../../base/async/gate.ts";
+import { SegmentFile } from "../segment/segment_file.ts";
+import { NO_TIMESTAMP } from "../../protocol/records/batch.ts";
+
+/** Consecutive offsets in one state, from the end of the run before. */
+export interface StoredRun {
+  readonly endOffset: number;
+  readonly state: number;
+  readonly deliveryCount: number;
+  /** When a delayed run is delivered again, in wall-clock ms. */
+  readonly retryAtMs: number;
+}
+
+/** How far a share group has got. It is done with all offsets below the start, and has seen none after the runs. */
+export interface StoredShare {
+  readonly groupId: string;
+  readonly startOffset: number;
+  readonly runs: readonly StoredRun[];
+}
+
+const shareEntry = entryType(0, "Share", { groupId: string() }, {
+  startOffset: int64(),
+  runs: array(struct({ endOffset: int64(), state: int8(), deliveryCount: int16(), retryAtMs: int64().tagged(0, 0) })),
+});
+
+/** An empty file that tells a lost journal from one that has never existed. */
+export const SHARE_WITNESS = `${SHARE_PREFIX}begun`;
+/** How long a failure to open the journal is answered from memory. */
+const REOPEN_MS = 2000;
+
+/** Asynchronous methods throw {@link KafkaError} NOT_LEADER_OR_FOLLOWER or KAFKA_STORAGE_ERROR. */
+export class ShareStore {
+  /** Counts the durable changes. */
+  version = 0;
+  readonly #gate = new Gate();
+  /** By group. Null until an existing journal has been read. */
+  #shares: Map<string, StoredShare> | null;
+  #journal: Promise<Journal> | null = null;
+  #reopenAtMs = Infinity;
+  #isClosed = false;
+
+  /** @param flush makes the log's appends durable */
+  constructor(
+    private readonly log: LogState,
+    private readonly flush: () => Promise<ErrorCode>,
+    private readonly mayLead?: () => boolean | Promise<boolean>,
+  ) {
+    this.#shares = log.fence.entries.some(({ name }) => name.startsWith(SHARE_PREFIX)) ? null : new Map();
+  }
+
+  /** Returns the durable state of all groups, as it is at the call. */
+  async all(): Promise<StoredShare[]> {
+    if (this.#shares === null) await this.#opened();
+    return [...this.#shares!.values()];
+  }
+
+  /** Like {@link all}. No further change is acknowledged before `released` resolves. */
+  cut(released: Promise<void>): Promise<StoredShare[]> {
+    this.#gate.hold(released);
+    return this.all();
+  }
+
+  /**
+   * Replaces or removes a group's state; durable when it resolves. One call at a time for each group. A failure stalls
+   * the log, because only a takeover can tell what the volume has kept.
+   */
+  async save(groupId: string, share: StoredShare | null): Promise<void> {
+    try {
+      const journal = await this.#opened();
+      if (share !== null && endOf(share) > this.log.durableOffset) {
+        const errorCode = await this.flush();
+        if (errorCode !== ErrorCode.NONE) throw new KafkaError(errorCode);
+      }
+      await journal.append([shareEntry.encode({ groupId }, share)]);
+    } catch (error) {
+      if (!(error instanceof KafkaError)) throw error;
+      if (this.#isClosed) throw new KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER);
+      const kind = this.mayLead?.() === false ? "superseded" : stallKindOf(error.cause);
+      this.log.stall(kind, "share state could not be written", error.cause);
+      throw new KafkaError(this.log.refusal()!);
+    }
+    while (this.#gate.opened !== null) await this.#gate.opened;
+    if (share === null) this.#shares!.delete(groupId);
+    else this.#shares!.set(groupId, share);
+    this.version++;
+  }
+
+  /** Finishes the saves that have begun, and closes the journal. Never throws. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await this.#journal?.then((journal) => journal.close(), () => {});
+  }
+
+  #opened(): Promise<Journal> {
+    const { clock, logger, folder } = this.log;
+    if (this.#isClosed) return Promise.reject(new KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER));
+    if (this.#journal !== null && clock.monotonicMs() < this.#reopenAtMs) return this.#journal;
+    this.#reopenAtMs = Infinity;
+    return this.#journal = this.#open().catch((cause) => {
+      if (!(cause instanceof DiskError || cause instanceof KafkaError)) throw cause;
+      this.#reopenAtMs = clock.monotonicMs() + REOPEN_MS;
+      if (this.#isClosed || this.log.stallIfFenced(cause)) throw new KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER);
+      logger.error("share state cannot be opened", { folder, error: cause.message });
+      throw new KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "the partition's share state cannot be opened", { cause });
+    });
+  }
+
+  async #open(): Promise<Journal> {
+    const { fence, disk, folder, leaderEpoch: epoch, logger } = this.log;
+    const hasExisted = fence.entries.some(({ name }) => name === SHARE_WITNESS);
+    const journal = await Journal.openWith(fencedWriter(this.log), {
+      ...{ disk, folder, prefix: SHARE_PREFIX, epoch },
+      mayAcknowledge: async () => await this.mayLead?.() !== false && this.log.phase !== "closed",
+      onRepaired: (path) => logger.warn("replaced damaged share state", { path }),
+    }, hasExisted);
+    // The journal has no handle before its first append, so a failure here leaves none open.
+    if (!hasExisted) await fence.create(`${folder}/${SHARE_WITNESS}`);
+    const entries = [...journal.entries()].flatMap((entry) => shareEntry.decode(entry) ?? []);
+    this.#shares = new Map(entries.map(({ key, value }) => [key.groupId, { ...key, ...value }]));
+    return journal;
+  }
+}
+
+function fencedWriter({ fence, resources }: LogState): JournalWriter {
+  return {
+    async begin(log, snapshots) {
+      await fence.put([log]);
+      await fence.put(snapshots, { followsNames: true });
+      await fence.sync();
+      return new SegmentFile(fence, resources.handles, log.path, "write");
+    },
+    remove: (path) => fence.remove([path]),
+  };
+}
+
+/** Gives a copy of a log, which ends at `endOffset`, these groups. Durable when it resolves. @throws {DiskError} */
+export async function writeShares(
+  { endOffset, ...location }: { disk: Disk; folder: string; epoch: number; endOffset: number },
+  shares: readonly StoredShare[],
+): Promise<void> {
+  const records = shares.map(({ groupId, startOffset, runs }, offset) => {
+    const kept = runs.filter((_, at) => (runs[at - 1]?.endOffset ?? startOffset) < endOffset)
+      .map((run) => ({ ...run, endOffset: Math.min(run.endOffset, endOffset) }));
+    const entry = shareEntry.encode({ groupId }, { startOffset: Math.min(startOffset, endOffset), runs: kept });
+    return { ...entry, offset, timestamp: NO_TIMESTAMP, isReplaced: false };
+  });
+  if (records.length > 0) await writeJournal({ ...location, prefix: SHARE_PREFIX }, records);
+}
+
+function endOf({ startOffset, runs }: StoredShare): number {
+  return runs.at(-1)?.endOffset ?? startOffset;
+}
