@@ -17,6 +17,7 @@ import { requestTracer } from "./metrics/request_spans.ts";
 import { TopicTraffic } from "./metrics/topic_traffic.ts";
 import type { ClusterNodeOptions } from "./node_options.ts";
 import { fairShareMetrics } from "./fair_shares.ts";
+import { SharePartitions } from "./shares/share_partitions.ts";
 
 const RATE_INTERVAL_MS = 2000;
 
@@ -26,9 +27,13 @@ export interface MeasuringPart extends Part {
 }
 
 /** Creates the part, and adds its metrics to `exported`. */
-export function measuringPart(options: ClusterNodeOptions, node: ClusterNode, exported: MetricExport): MeasuringPart {
+export function measuringPart(
+  options: ClusterNodeOptions,
+  node: ClusterNode & { readonly shares: SharePartitions },
+  exported: MetricExport,
+): MeasuringPart {
   const { disk, guard, clock, random, config } = options;
-  const { membership, cluster, topics, partitions, groups, resources, moves } = node;
+  const { membership, cluster, topics, partitions, groups, shares, resources, moves } = node;
   const { otlp } = exported;
   const probe = new LogProbe({ disk, clock, partitions, findByTime: resources.findByTime });
   const common = { nodeId: membership.nodeId, clock, random, config, topics, probe };
@@ -37,7 +42,7 @@ export function measuringPart(options: ClusterNodeOptions, node: ClusterNode, ex
   const requests = new RequestMetrics(clock, requestTracer(otlp, common));
   const led = new PartitionMetrics({ ...common, cluster, partitions });
   const sizes = new PartitionSizes(clock, partitions, probe);
-  const lag = new GroupLag({ ...common, cluster, groups, links });
+  const lag = new GroupLag({ ...common, cluster, groups, shares, links });
 
   exported.add(function* (): Iterable<Metric> {
     const maxTopics = config.get("metrics.max.topics");
@@ -48,7 +53,7 @@ export function measuringPart(options: ClusterNodeOptions, node: ClusterNode, ex
     yield* controllerMetrics(node.controller.isActive, node.assignment.latest, node.brokers);
     yield* fairShareMetrics(options);
     yield* traffic.metrics(maxTopics);
-    for (const source of [requests, led, lag, moves]) yield* source.metrics();
+    for (const source of [requests, led, lag, shares, moves]) yield* source.metrics();
     if (guard) yield* folderMetrics(guard, resources);
     const omitted = { topics: Math.max(0, traffic.size - maxTopics), partitions: led.omitted, groups: lag.omitted };
     yield metricsBy("kind", Object.entries(omitted))

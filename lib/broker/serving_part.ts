@@ -30,6 +30,7 @@ import { closeIfVolumeHangs } from "./handlers/shared/routing.ts";
 import { snapshotPart } from "./snapshot_part.ts";
 import type { ObjectStores } from "./backup_part.ts";
 import { elementLimit } from "./fair_shares.ts";
+import { SharePartitions } from "./shares/share_partitions.ts";
 
 /** How long requests in flight may take to finish when the broker stops. */
 const FINISH_MS = 5000;
@@ -69,7 +70,10 @@ export function servingPart(
     isPresent: (name, topicId) => node.store.isPresent({ name, topicId }),
     onResumed: (topic, index) => node.leadership.resumed(topic, index),
   });
-  const measuring = measuringPart(options, node, exported);
+  // Responses keep their order, and the markers of transactions must not wait for a dead-letter topic.
+  const shareLinks = options.connect(node.cluster, node.brokers);
+  const shares = new SharePartitions({ ...options, ...node, nodeId, links: shareLinks });
+  const measuring = measuringPart(options, { ...node, shares }, exported);
   const snapshots = snapshotPart(options, node, serving);
   const broker: Broker = {
     ...snapshots.forHandlers,
@@ -95,6 +99,7 @@ export function servingPart(
     partitions,
     producerIds: node.producerIds,
     groups: node.groups,
+    shares,
     transactions: node.transactions,
     guards: node.guards,
     links,
@@ -146,6 +151,7 @@ export function servingPart(
       await node.transactions.stop();
       await node.groups.stop();
       links.close();
+      shareLinks.close();
       await measuring.stop();
       await registry.finish(FINISH_MS);
     },

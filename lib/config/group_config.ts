@@ -9,12 +9,18 @@ import { type Alteration, applyAlteration, type OwnValues } from "./alteration.t
 import type { BrokerConfig } from "./broker_config.ts";
 import {
   asLimit,
+  atLeast,
   between,
+  boolean,
+  int,
+  matching,
   named,
   NO_LIMIT_INT,
+  oneOf,
   type Setting,
   type SettingSpec,
   type SettingValue,
+  string,
   type ValueOfSetting,
 } from "./setting.ts";
 import { type BrokerSettingName, brokerSettings, type BrokerSettingValue, isBrokerSettingName } from "./settings.ts";
@@ -35,7 +41,43 @@ const times = ["assignment.interval.ms", "heartbeat.interval.ms", "session.timeo
 /** All group settings by name. */
 export const groupSettings = named({
   ...overriding(...types.flatMap((type) => times.map((time) => `group.${type}.${time}` as const))),
+  ...overriding(
+    "group.share.delivery.count.limit",
+    "group.share.partition.max.record.locks",
+    "group.share.record.lock.duration.ms",
+  ),
+  "share.auto.offset.reset": string("latest", {
+    wanted: "earliest, latest, or by_duration: and a duration such as P1DT12H",
+    accepts: (value) => value === "earliest" || value === "latest" || resetDurationMs(String(value)) !== null,
+  }, "Where a share group starts in a partition that it has not read before."),
+  "share.isolation.level": string(
+    "read_uncommitted",
+    oneOf("read_committed", "read_uncommitted"),
+    "With read_committed, records of open and aborted transactions are not delivered.",
+  ),
+  "share.renew.acknowledge.enable": boolean(true, "Whether members may renew their locks."),
+  "share.retry.backoff.ms": int(
+    0,
+    atLeast(0),
+    "kaas only. The delay before a record's second delivery, which doubles with each further one.",
+  ),
+  "share.retry.backoff.max.ms": int(900000, atLeast(0), "kaas only. The longest delay between deliveries."),
+  "errors.deadletterqueue.topic.name": string(
+    "",
+    matching(/^(?!__)/, "a name that does not begin with __"),
+    "The topic that gets a dead letter for each record that the share group gives up.",
+  ),
+  "errors.deadletterqueue.copy.record.enable": boolean(false, "Whether a dead letter has its record's key and value."),
 });
+
+/** Returns the ms of a reset strategy such as `by_duration:PT1H` (KIP-1106); null for any other text. */
+export function resetDurationMs(strategy: string): number | null {
+  const parts = /^by_duration:\+?P(?!$)(?:(\d+)D)?(?:T(?!$)(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d*)?)S)?)?$/i.exec(
+    strategy,
+  );
+  return parts &&
+    Math.round([86_400, 3600, 60, 1].reduce((ms, seconds, at) => ms + 1000 * seconds * Number(parts[at + 1] ?? 0), 0));
+}
 
 /** Name of a group setting. */
 export type GroupSettingName = keyof typeof groupSettings;

@@ -1,6 +1,17 @@
 /** Broker settings for groups of all types. `group_config.ts` has the settings with which a group overrides them. */
 
-import { atLeast, between, int, list, named, NO_LIMIT_INT, type SettingSpec, someOf, string } from "./setting.ts";
+import {
+  atLeast,
+  between,
+  boolean,
+  int,
+  list,
+  named,
+  NO_LIMIT_INT,
+  type SettingSpec,
+  someOf,
+  string,
+} from "./setting.ts";
 
 /** Declares a setting with the two settings that bound it. */
 function withBounds<Type extends string, Name extends string>(
@@ -8,12 +19,13 @@ function withBounds<Type extends string, Name extends string>(
   name: Name,
   [min, max]: readonly [number, number],
   spec: SettingSpec<number>,
+  [minCheck, maxCheck] = [spec.check, spec.check],
 ) {
   const of = `bound of group.${type}.${name} and of a group's own value.`;
   return {
     [`group.${type}.${name}`]: spec,
-    [`group.${type}.min.${name}`]: int(min, spec.check, `Lower ${of}`),
-    [`group.${type}.max.${name}`]: int(max, spec.check, `Upper ${of}`),
+    [`group.${type}.min.${name}`]: int(min, minCheck, `Lower ${of}`),
+    [`group.${type}.max.${name}`]: int(max, maxCheck, `Upper ${of}`),
   } as Record<`group.${Type}.${"" | "min." | "max."}${Name}`, SettingSpec<number>>;
 }
 
@@ -70,7 +82,37 @@ export const groupBrokerSettings = named({
     atLeast(1),
     "Smallest session timeout a member of a classic group may request.",
   ),
+  "errors.deadletterqueue.auto.create.topics.enable": boolean(
+    false,
+    "Whether the dead-letter topic of a share group is created when it is first needed.",
+    { update: "cluster-wide" },
+  ),
+  "errors.deadletterqueue.topic.name.prefix": string("dlq.", null, "How the names of dead-letter topics must begin.", {
+    update: "cluster-wide",
+  }),
   ...timesOf("share"),
+  ...withBounds(
+    "share",
+    "delivery.count.limit",
+    [2, 10],
+    int(5, between(2, 10), "How often a share group is given a record before it gives the record up."),
+    [between(2, 5), between(5, 25)],
+  ),
+  ...withBounds(
+    "share",
+    "partition.max.record.locks",
+    [100, 4000],
+    int(2000, between(100, 10000), "How far a share group may read past its oldest unfinished record in a partition."),
+    [between(100, 2000), between(2000, 10000)],
+  ),
+  ...withBounds(
+    "share",
+    "record.lock.duration.ms",
+    [15000, 60000],
+    int(30000, between(1000, 3600000), "How long a member of a share group has to acknowledge a record."),
+    [between(1000, 30000), between(30000, 3600000)],
+  ),
+  "group.share.max.share.sessions": int(2000, atLeast(1), "Maximum number of share sessions on each worker."),
   "group.share.assignors": list(["simple"], someOf("simple"), "The assignor of share groups."),
   "group.share.max.size": int(200, between(1, 1000), "Maximum number of members in a share group."),
 });

@@ -19,6 +19,7 @@ export const setupNames = Object.keys(setups) as Setup[];
 /** No retention, because many records have old timestamps, and no waiting for further members of a group. */
 const commonSettings = {
   "log.retention.ms": "-1",
+  "errors.deadletterqueue.topic.name.prefix": "",
   "group.initial.rebalance.delay.ms": "0",
   "group.consumer.assignment.interval.ms": "0",
   // Members must outlast the wait for a restart.
@@ -33,6 +34,7 @@ const kafkaSettings = {
   // The rest only saves time.
   "offsets.topic.num.partitions": "3",
   "transaction.state.log.num.partitions": "3",
+  "share.coordinator.state.topic.num.partitions": "3",
   "replica.fetch.backoff.ms": "50",
   "replica.fetch.wait.max.ms": "50",
 };

@@ -172,7 +172,7 @@ export class Backups {
       const scratch = snapshotIdOf(clock.wallMs(), random.uuid());
       const { committing, offsetsOf } = await restoreClusterFiles(disk, stores, backup, store.folderOf(scratch))
         .then(() => readCoordinators(disk, store.folderOf(scratch))).finally(() => store.remove(scratch));
-      const detachment = { committing, nowMs: clock.wallMs() };
+      const detachment = { committing, groups: order.newName === topic.name ? undefined : [], nowMs: clock.wallMs() };
       await recovery.install({
         ...{ name: order.newName, topic, progress },
         offsets: order.newName === topic.name ? offsetsOf(topic) : [],

@@ -103,6 +103,23 @@ import { shareGroupDescribeHandler } from "./groups/share_group_describe.ts";
 import { unregisterBrokerHandler } from "./cluster/unregister_broker.ts";
 import { describeQuorumHandler } from "./cluster/describe_quorum.ts";
 import { featureLevels, updateFeaturesHandler } from "./cluster/update_features.ts";
+import { shareMember } from "./shares/acknowledging.ts";
+import { shareFetchHandler } from "./shares/share_fetch.ts";
+import { shareAcknowledgeHandler } from "./shares/share_acknowledge.ts";
+import {
+  alterShareGroupOffsetsHandler,
+  deleteShareGroupOffsetsHandler,
+  describeShareGroupOffsetsHandler,
+} from "./shares/share_offsets.ts";
+import { appendDeadLettersHandler, shareStateHandler, verifyShareTopicHandler } from "./shares/between_brokers.ts";
+
+/** Features whose levels the brokers of a cluster have agreed on. */
+const features: readonly FinalizedFeature[] = [
+  // 2: every commit or abort bumps the producer epoch, and Produce adds partitions implicitly (KIP-890).
+  { name: "transaction.version", minVersion: 0, maxVersion: 2 },
+  // 1: consumer-protocol groups (KIP-848).
+  { name: "group.version", minVersion: 0, maxVersion: 1 },
+];
 
 /** Returns the handlers of all APIs, including ApiVersions, each with the rights that it requires. */
 export function handlersOf(broker: Broker): GuardedHandler[] {
@@ -169,6 +186,11 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     guard(listTransactionsHandler(broker), perItem),
     guard(listConfigResourcesHandler(broker), onCluster("DescribeConfigs")),
     routing(broker, guard(describeTopicPartitionsHandler(broker), perItem)),
+    guard(shareFetchHandler(broker), shareMember, perItem),
+    guard(shareAcknowledgeHandler(broker), shareMember, perItem),
+    guard(describeShareGroupOffsetsHandler(broker), perItem),
+    guard(alterShareGroupOffsetsHandler(broker), onGroup("Read"), perItem),
+    guard(deleteShareGroupOffsetsHandler(broker), onGroup("Delete"), perItem),
     guard(getTelemetrySubscriptionsHandler(broker), anyone),
     guard(pushTelemetryHandler(broker), anyone),
     guard(describeStatusHandler(broker), perItem),
@@ -185,6 +207,9 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     guard(runBackupHandler(broker), onCluster("Alter")),
     guard(verifyBackupHandler(broker), onCluster("Alter")),
     guard(restoreTopicHandler(broker), onCluster("Alter"), checkCopy),
+    guard(shareStateHandler(broker), brokersOnly),
+    guard(verifyShareTopicHandler(broker), brokersOnly),
+    guard(appendDeadLettersHandler(broker), brokersOnly),
     guard(snapshotStepHandler(broker), brokersOnly),
     guard(restoreOffsetsHandler(broker), brokersOnly),
   ];

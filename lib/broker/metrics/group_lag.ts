@@ -16,11 +16,15 @@ import type { GroupCoordinators } from "../shards/group_coordinators.ts";
 import { type LagSample, withSample } from "./lag_history.ts";
 import { type Lag, type LogPosition, type LogProbe, UNKNOWN_LAG } from "./log_probe.ts";
 import { OnDemand } from "./on_demand.ts";
+import { SharePartitions, type ShareStatus } from "../shares/share_partitions.ts";
+import { askLeaders, partitionsOfTopics } from "../shares/share_offsets.ts";
 
 /** A group's ID is repeated in each of its series, so groups with longer ones are left out. */
 const MAX_GROUP_ID_LENGTH = 512;
 
-type PartitionLag = LogPosition & Lag & { readonly labels: Labels };
+type PartitionLag = LogPosition & Lag & { readonly labels: Labels; readonly share?: ShareStatus | undefined };
+
+type Position = Pick<PartitionLag, "topic" | "partition" | "share"> & { readonly offset: number | bigint };
 
 /** A group at its last measurement. */
 export interface MeasuredGroup {
@@ -37,6 +41,7 @@ export interface GroupLagOptions {
   readonly config: BrokerConfig;
   readonly cluster: Cluster;
   readonly groups: GroupCoordinators;
+  readonly shares: SharePartitions;
   readonly probe: LogProbe;
   /** Not shared with other work, which would have to wait behind these requests. */
   readonly links: Pick<BrokerConnections, "call">;
@@ -71,12 +76,27 @@ export class GroupLag {
     yield metricsOver(groups, ({ groupId }) => ({ consumergroup: groupId }))
       .gauge("kafka_consumergroup_members", "Members of the group.", ({ members }) => members);
     const { gauge } = metricsOver(groups.flatMap(({ partitions }) => partitions), ({ labels }) => labels);
-    yield gauge("kafka_consumergroup_current_offset", "Committed offset.", ({ offset }) => offset);
+    yield gauge(
+      "kafka_consumergroup_current_offset",
+      "Committed offset, or start offset of a share group.",
+      ({ offset }) => offset,
+    );
     yield gauge("kafka_consumergroup_lag", "Offsets up to the high watermark.", ({ lag }) => lag < 0 ? null : lag);
     yield gauge(
       "kaas_consumergroup_lag_seconds",
       "Age of the first record that the group has not consumed; 0 if there is none.",
       ({ lagMs }) => lagMs < 0 ? null : lagMs / 1000,
+    );
+    yield gauge(
+      "kaas_sharegroup_locked",
+      "Offsets that members have locked.",
+      ({ share }) => share?.locks.reduce((sum, { count }) => sum + count, 0) ?? null,
+    );
+    yield gauge("kaas_sharegroup_delayed", "Offsets that wait for a retry.", ({ share }) => share?.delayed ?? null);
+    yield gauge(
+      "kaas_sharegroup_pending_dead_letters",
+      "Offsets whose dead letters are not written yet.",
+      ({ share }) => share?.deadLetters ?? null,
     );
     const topics = groups.flatMap(({ groupId, partitions }) =>
       Array.from(Map.groupBy(partitions, ({ topic }) => topic), ([topic, all]) => ({ groupId, topic, all }))
@@ -111,7 +131,9 @@ export class GroupLag {
         const positions = led.splice(0, MAX_LAG_POSITIONS);
         const lags = signal.aborted ? undefined : await this.#ask(leader, positions);
         if (lags === undefined) return;
-        positions.forEach((position, at) => Object.assign(position, lags[at]));
+        positions.forEach((position, at) =>
+          Object.assign(position, lags[at], position.share && { lag: position.share.lag })
+        );
       }
     }));
     const earlier = new Map(last.map((group) => [group.groupId, group]));
@@ -132,12 +154,16 @@ export class GroupLag {
     const taken: MeasuredGroup[] = [];
     const all = groups.list();
     let room = config.get("metrics.max.group.offsets");
-    for (const { groupId } of all) {
+    for (const { groupId, type } of all) {
       if (room === 0) break;
-      const offsets = this.#offsetsOf(groupId)?.all().filter(({ offset }) => offset >= 0) ?? [];
+      const positions: readonly Position[] = type === "share"
+        ? await this.#startOffsets(groupId)
+        : this.#offsetsOf(groupId)?.all() ?? [];
+      const offsets = positions.filter(({ offset }) => offset >= 0);
       if (offsets.length > room || groupId.length > MAX_GROUP_ID_LENGTH) continue;
       room -= Math.max(1, offsets.length);
-      const partitions = await items.map(offsets, ({ topic, partition, offset }) => ({
+      const partitions = await items.map(offsets, ({ topic, partition, offset, share }) => ({
+        share,
         topic,
         partition,
         offset: Math.min(Number(offset), Number.MAX_SAFE_INTEGER),
@@ -148,6 +174,13 @@ export class GroupLag {
     }
     this.omitted = all.length - taken.length;
     return taken;
+  }
+
+  async #startOffsets(groupId: string): Promise<Position[]> {
+    const { groups, shares } = this.options;
+    const partitions = partitionsOfTopics(shares, groups.of(groupId).shareTopics.of(groupId) ?? []);
+    const statuses = await askLeaders(shares, groupId, partitions, { patienceMs: 0 });
+    return statuses.map((share, at) => ({ ...partitions[at], offset: share.startOffset, share }));
   }
 
   async #ask(leader: number, positions: readonly LogPosition[]): Promise<Lag[] | undefined> {

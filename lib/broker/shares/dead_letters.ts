@@ -4,7 +4,6 @@
  */
 
 import { HEADER_BYTES, isControl, nextOffset } from "../../protocol/records/batch.ts";
-import { Topic } from "./?";
 import { partitionRefusal, type ShareContext, writablePartition } from "./share_context.ts";
 import type { ShareRules } from "./share_rules.ts";
 import type { Run, Span } from "./share_window.ts";
@@ -20,6 +19,7 @@ import { appendDeadLettersRequest, appendDeadLettersResponse } from "../../proto
 import type { ValueOf } from "../../protocol/schema.ts";
 import { produceRequest } from "../../protocol/messages/produce.ts";
 import { KeyedMutex } from "../../base/async/mutex.ts";
+import type { Topic } from "../../cluster/topics/topic_registry.ts";
 
 /** The partition that the records are from. */
 interface Source {

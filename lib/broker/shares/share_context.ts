@@ -1,10 +1,8 @@
 /** What share groups need of their broker. */
 
-import { Cluster } from "./?";
 import type { Clock } from "../../base/clock.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import { BrokerConfig } from "../../config/broker_config.ts";
-import type { Session } from "../../cluster/membership/session.ts";
 import { Topics } from "../../cluster/topics/topic_registry.ts";
 import { Partitions } from "../partitions/partitions.ts";
 import { GroupCoordinators } from "../shards/group_coordinators.ts";
@@ -13,13 +11,13 @@ import { BatchThread } from "../partitions/batch_thread.ts";
 import type { MemoryBudget } from "../../base/memory_budget.ts";
 import { ErrorCode, KafkaError, type Refusal, refuse } from "../../base/errors.ts";
 import { DiskError } from "../../volume/disk/disk.ts";
+import type { Cluster } from "../partitions/cluster_view.ts";
 
 export interface ShareContext {
   readonly nodeId: number;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly config: BrokerConfig;
-  readonly session: Session;
   readonly cluster: Cluster;
   readonly topics: Topics;
   readonly partitions: Partitions;

@@ -3,7 +3,6 @@
  * its log closes. The coordinator is asked only once in a group's life in a partition, so that it knows of all state.
  */
 
-import { resetDurationMs } from "./?";
 import { partitionRefusal, type ShareContext, type TopicIdPartition, writablePartition } from "./share_context.ts";
 import { type DeliveryCounts, SHARE_BYTES, type ShareHome, SharePartition } from "./share_partition.ts";
 import { ShareWindow } from "./share_window.ts";
@@ -26,6 +25,7 @@ import {
 import type { ValueOf } from "../../protocol/schema.ts";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { counter, gauge, type Metric, metricsBy } from "../../base/observability/metric.ts";
+import { resetDurationMs } from "../../config/group_config.ts";
 
 export type ShareStateRequest = ValueOf<typeof shareStateRequest>;
 /** A group's position in a partition, or the error of the partition. */

@@ -133,6 +133,9 @@ export async function commitRestored(
       })),
   );
   const activeGroups = coordinator.list().map(({ groupId }) => groupId)
-    .filter((groupId) => coordinator.memberCount(groupId) > 0 && coordinator.offsetsOf(groupId)?.hasTopic(topic));
+    .filter((groupId) => coordinator.memberCount(groupId) > 0)
+    .filter((groupId) =>
+      coordinator.shareTopics.of(groupId)?.includes(topic) ?? coordinator.offsetsOf(groupId)?.hasTopic(topic)
+    );
   return { ...refused(outcomes.flat().find((code) => code !== ErrorCode.NONE) ?? ErrorCode.NONE), activeGroups };
 }

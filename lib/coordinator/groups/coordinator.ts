@@ -48,6 +48,7 @@ import { emptinessProblem, type HeartbeatContext, type MemberHeartbeat } from ".
 import { JOINING_EPOCH } from "./membership/member.ts";
 import { type AnyGroup, type GroupOfType, hasType, type ManagedType, newGroup } from "./group_types.ts";
 import { type ShareHeartbeat, shareHeartbeatProblem } from "./share/share_group.ts";
+import { ShareTopics } from "./share_topics.ts";
 
 export type { OffsetCommit, OffsetToCommit } from "./group_offsets.ts";
 export type { GroupDescription } from "./group_descriptions.ts";
@@ -107,6 +108,7 @@ export class GroupCoordinator {
   readonly #options: Omit<CoordinatorOptions, "journal">;
   readonly #registry: GroupRegistry;
   readonly #offsets: GroupOffsets;
+  readonly shareTopics: ShareTopics;
   /** Resolves when loading has finished or failed. */
   readonly loaded: Promise<void>;
 
@@ -127,6 +129,7 @@ export class GroupCoordinator {
     });
     this.#registry.afterCommand = (entry, nowMs, wallMs) => this.#downgradeIfDue(entry, nowMs, wallMs);
     this.#offsets = new GroupOffsets(this.#registry, clock, () => options.settings());
+    this.shareTopics = new ShareTopics(this.#registry, (groupId) => newGroup("share", groupId, options));
     this.loaded = journal === undefined ? this.#registry.stop() : this.#load(journal, ready);
   }
 

@@ -98,7 +98,7 @@ export const consumerTypes = {
 };
 
 export const shareTypes = {
-  group: entryType(1010, "ShareGroup", groupKey, epochs),
+  group: entryType(1010, "ShareGroup", groupKey, { ...epochs, usedTopics: array(string()) }),
   member: entryType(1011, "ShareMember", memberKey, subscriber),
   ...assignmentTypes(1012, 1013),
 };

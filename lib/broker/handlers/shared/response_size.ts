@@ -1,8 +1,8 @@
 /** The size of responses with records. */
 
-import { Broker } from "./?";
 import type { RequestContext } from "../../../network/server/handler.ts";
 import { clientOf } from "../../../base/client.ts";
+import type { Broker } from "./served_broker.ts";
 
 /** Responses shrink as their client's memory runs out, down to this size. */
 export const MIN_RESPONSE_BYTES = 1 << 20;

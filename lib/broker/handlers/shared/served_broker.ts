@@ -40,6 +40,7 @@ import { TopicRecovery } from "../../snapshots/topic_recovery.ts";
 import { Jobs } from "../../snapshots/jobs.ts";
 import type { Backups } from "../../backup/backups.ts";
 import type { MemoryBudget } from "../../../base/memory_budget.ts";
+import { SharePartitions } from "../../shares/share_partitions.ts";
 
 /** The state and services of the running broker. */
 export interface Broker {
@@ -71,6 +72,7 @@ export interface Broker {
   readonly partitions: Partitions;
   readonly producerIds: ProducerIds;
   readonly groups: GroupCoordinators;
+  readonly shares: SharePartitions;
   readonly transactions: TransactionCoordinators;
   readonly guards: TransactionGuards;
   readonly snapshots: Snapshots;

@@ -1,6 +1,5 @@
 /** What ShareFetch and ShareAcknowledge have in common: both carry acknowledgements, and answer by partition. */
 
-import { Broker } from "./?";
 import { Access } from "../../../security/authorization/authorizer.ts";
 import type { RequestContext } from "../../../network/server/handler.ts";
 import type { ValueOf } from "../../../protocol/schema.ts";
@@ -11,6 +10,7 @@ import { shareKey } from "../../shares/share_sessions.ts";
 import { ErrorCode, type Refusal, refuse } from "../../../base/errors.ts";
 import { type AccessRule, TOPIC_DENIED } from "../shared/guard.ts";
 import { currentLeader, nodeEndpoints } from "../shared/leader_hint.ts";
+import type { Broker } from "../shared/served_broker.ts";
 
 export type Acknowledging = ValueOf<typeof shareAcknowledgeRequest>;
 type Batch = Acknowledging["topics"][number]["partitions"][number]["acknowledgementBatches"][number];

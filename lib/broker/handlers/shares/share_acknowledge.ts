@@ -1,6 +1,5 @@
 /** ShareAcknowledge (1–2): acknowledges records without fetching, and responds when that is durable. */
 
-import { Broker } from "./?";
 import type { CheckingHandler } from "../shared/guard.ts";
 import { acknowledge, type Acknowledging, byTopic, namedPartitions } from "./acknowledging.ts";
 import type { InputOf } from "../../../protocol/schema.ts";
@@ -11,6 +10,7 @@ import {
 } from "../../../protocol/messages/share_fetch.ts";
 import { later } from "../../../network/server/handler.ts";
 import { ErrorCode } from "../../../base/errors.ts";
+import type { Broker } from "../shared/served_broker.ts";
 
 export function shareAcknowledgeHandler(
   broker: Broker,

@@ -3,7 +3,6 @@
  * partitions, waiting for them if asked to. The read overlaps with the sync of the acknowledgements.
  */
 
-import { Broker, Reply } from "./?";
 import type { CheckingHandler } from "../shared/guard.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import {
@@ -13,7 +12,7 @@ import {
   ShareSessionEpoch,
 } from "../../../protocol/messages/share_fetch.ts";
 import { acknowledge, byTopic, type NamedPartition, namedPartitions, unreadable } from "./acknowledging.ts";
-import { later, type RequestContext, withRelease } from "../../../network/server/handler.ts";
+import { later, type Reply, type RequestContext, withRelease } from "../../../network/server/handler.ts";
 import { ErrorCode, errorName, isRefusal, KafkaError, type Refusal, refuse } from "../../../base/errors.ts";
 import { type SessionPartition, shareKey, type ShareSession } from "../../shares/share_sessions.ts";
 import { type Delivery, SharePartition } from "../../shares/share_partition.ts";
@@ -21,6 +20,7 @@ import { Access } from "../../../security/authorization/authorizer.ts";
 import { partitionRefusal, type TopicIdPartition } from "../../shares/share_context.ts";
 import { maxResponseBytes } from "../shared/response_size.ts";
 import { sleep, yieldToEventLoop } from "../../../base/clock.ts";
+import type { Broker } from "../shared/served_broker.ts";
 
 type Request = ValueOf<typeof shareFetchRequest>;
 type Response = InputOf<typeof shareFetchResponse>;

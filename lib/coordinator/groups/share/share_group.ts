@@ -10,14 +10,21 @@ import {
   type HeartbeatContext,
   type MemberHeartbeat,
 } from "../membership/heartbeat.ts";
-import { NO_PARTITIONS } from "../membership/topic_partitions.ts";
-import { type GroupRefusal, type HeartbeatReply, invalidRequest } from "../membership/replies.ts";
-import { JOINING_EPOCH, LEAVING_EPOCH } from "../membership/member.ts";
+import { NO_PARTITIONS, type TopicPartitions } from "../membership/topic_partitions.ts";
+import {
+  type GroupRefusal,
+  type HeartbeatReply,
+  invalidRequest,
+  refusal,
+  refusedHeartbeat,
+} from "../membership/replies.ts";
+import { JOINING_EPOCH, LEAVING_EPOCH, memoryOfTexts } from "../membership/member.ts";
 import { SubscribingGroup, subscriptionProblem, topicNamesAfter } from "../membership/subscribing_group.ts";
 import type { Subscriber } from "../membership/subscribed_topics.ts";
-import type { GroupPhase } from "../membership/group_membership.ts";
+import type { GroupPhase, MembershipSettings } from "../membership/group_membership.ts";
 import type { Assignor } from "../membership/assignor.ts";
 import { assignSimply } from "./simple_assignor.ts";
+import { ErrorCode } from "../../../base/errors.ts";
 
 export interface ShareHeartbeat extends MemberHeartbeat {
   readonly topicNames: readonly string[] | null;
@@ -39,6 +46,20 @@ export function shareHeartbeatProblem(heartbeat: ShareHeartbeat): GroupRefusal |
 /** One share group. */
 export class ShareGroup extends SubscribingGroup<Subscriber> {
   readonly type = "share";
+  /** The topics whose partitions may have state of the group. By name, since a restored topic brings its state back. */
+  usedTopics: readonly string[] = [];
+  /** Whether that state is being reset. Members have to wait meanwhile. */
+  isResetting = false;
+
+  override get bytes(): number {
+    return super.bytes + memoryOfTexts(this.usedTopics);
+  }
+
+  /** Changes {@link usedTopics}. */
+  use(topics: ReadonlySet<string>): void {
+    this.usedTopics = [...topics];
+    this.changes.group = true;
+  }
 
   override get phase(): GroupPhase {
     return this.isIdle ? "Empty" : "Stable";
@@ -51,10 +72,22 @@ export class ShareGroup extends SubscribingGroup<Subscriber> {
 
   /** Handles a heartbeat that has passed {@link shareHeartbeatProblem}. */
   heartbeat(heartbeat: ShareHeartbeat, context: HeartbeatContext): HeartbeatReply {
+    if (this.isResetting) {
+      return refusedHeartbeat(
+        refusal(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "The group's offsets are being changed."),
+      );
+    }
     return handleHeartbeat(this, heartbeat, {
       isFull: heartbeat.topicNames !== null,
       metadataAfter: (before) => metadataAfter(before, heartbeat),
     }, context);
+  }
+
+  protected override assign(settings: MembershipSettings): ReadonlyMap<string, TopicPartitions> {
+    this.use(
+      new Set([...this.usedTopics, ...this.consumedTopics().values().filter((name) => this.topics.byName(name))]),
+    );
+    return super.assign(settings);
   }
 
   protected claimsOf(): readonly string[] {

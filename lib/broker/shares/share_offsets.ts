@@ -1,0 +1,91 @@
+/** Reads and changes the offsets of a share group, at its coordinator, by asking the leaders of its partitions. */
+
+import { noShareStatus, SharePartitions, type ShareStatus } from "./share_partitions.ts";
+import { ErrorCode } from "../../base/errors.ts";
+import { shareStateRequest, shareStateResponse } from "../../protocol/messages/share_offsets.ts";
+import type { TopicPartition } from "../../base/topic_partition.ts";
+import { partitionRefusal } from "./share_context.ts";
+import { until } from "../../base/clock.ts";
+
+/** A partition, and for a change its new start offset. Without one, the group's state there is removed. */
+interface Position extends TopicPartition {
+  readonly startOffset?: number;
+}
+
+const PARTITIONS_PER_REQUEST = 100;
+/** How long to ask again for partitions that are moving or being opened. */
+const PATIENCE_MS = 2000;
+
+/** Returns all partitions of those of these topics that exist. */
+export function partitionsOfTopics(
+  { context: { topics } }: SharePartitions,
+  names: Iterable<string>,
+): TopicPartition[] {
+  return [...names].flatMap((topic) =>
+    Array.from({ length: topics.get(topic)?.partitionCount ?? 0 }, (_, partition) => ({ topic, partition }))
+  );
+}
+
+/**
+ * Returns the group's status in each partition. A partition whose leader is away has COORDINATOR_NOT_AVAILABLE, as in
+ * Kafka when the share coordinator is.
+ * @param resets whether to set the start offsets first; durable where there is no error
+ */
+export async function askLeaders(
+  shares: SharePartitions,
+  groupId: string,
+  positions: readonly Position[],
+  { resets = false, patienceMs = PATIENCE_MS } = {},
+): Promise<ShareStatus[]> {
+  const { nodeId, topics, cluster, links, clock } = shares.context;
+  const items = positions.map(({ topic, partition, startOffset = -1 }) => {
+    const { topicId = "", partitionCount = 0 } = topics.get(topic) ?? {};
+    const exists = partition >= 0 && partition < partitionCount;
+    const status = noShareStatus(exists ? ErrorCode.COORDINATOR_NOT_AVAILABLE : ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
+    return { topic, topicId, partition, startOffset, status };
+  });
+  const pending = () => items.filter(({ status }) => status.errorCode === ErrorCode.COORDINATOR_NOT_AVAILABLE);
+  const ask = async ([leader, led]: [number, typeof items]) => {
+    while (led.length > 0) {
+      const request = { groupId, coordinatorId: nodeId, resets, partitions: led.splice(0, PARTITIONS_PER_REQUEST) };
+      const results = leader === nodeId
+        ? await shares.state(request)
+        : (await links.call(leader, shareStateRequest, shareStateResponse, 0, request))?.results;
+      if (results === undefined) return;
+      results.forEach((status, at) => {
+        if (status.errorCode === ErrorCode.NONE || status.errorCode === ErrorCode.KAFKA_STORAGE_ERROR) {
+          request.partitions[at].status = status;
+        }
+      });
+    }
+  };
+  await until(clock, async () => {
+    const byLeader = Map.groupBy(
+      pending(),
+      ({ topic, partition }) => cluster.leadershipOf(topic, partition)?.nodeId ?? -1,
+    );
+    await Promise.all(Array.from(byLeader, ask));
+    return pending().length === 0;
+  }, { intervalMs: 100, timeoutMs: patienceMs });
+  return items.map(({ status }) => status);
+}
+
+/** Removes a group's state from topics. Resolves to NONE once that is durable everywhere, or else to an error. */
+export async function removeShareState(
+  shares: SharePartitions,
+  groupId: string,
+  topics: Iterable<string>,
+): Promise<ErrorCode> {
+  const statuses = await askLeaders(shares, groupId, partitionsOfTopics(shares, topics), { resets: true });
+  return statuses.find(({ errorCode }) => errorCode !== ErrorCode.NONE)?.errorCode as ErrorCode ?? ErrorCode.NONE;
+}
+
+/** Deletes a share group without members. Its state goes first, so that an interrupted deletion can be repeated. */
+export function deleteShareGroup(shares: SharePartitions, groupId: string): Promise<ErrorCode> {
+  const coordinator = shares.context.groups.of(groupId);
+  return coordinator.shareTopics.whileEmpty(
+    groupId,
+    { creates: false },
+    async ({ topics }) => await removeShareState(shares, groupId, topics) || await coordinator.deleteGroup(groupId),
+  ).catch((error) => partitionRefusal(error).errorCode);
+}

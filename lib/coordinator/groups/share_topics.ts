@@ -1,0 +1,68 @@
+/**
+ * The coordinator's part in the offsets of share groups. Those are kept by the leaders of partitions; the coordinator knows
+ * in which topics, and that a group has no members while they are changed.
+ */
+
+import { GroupRegistry } from "./group_registry.ts";
+import { ShareGroup } from "./share/share_group.ts";
+import { ErrorCode, KafkaError } from "../../base/errors.ts";
+import { memoryOfTexts } from "./membership/member.ts";
+
+/** A group from which {@link ShareTopics.whileEmpty} keeps members out. */
+export interface EmptyShareGroup {
+  readonly topics: ReadonlySet<string>;
+  /** Durable when it resolves. */
+  setTopics(topics: ReadonlySet<string>): Promise<void>;
+}
+
+export class ShareTopics {
+  constructor(private readonly registry: GroupRegistry, private readonly newGroup: (groupId: string) => ShareGroup) {}
+
+  /** Returns the topics in which a share group may have state; undefined for any other ID. */
+  of(groupId: string): readonly string[] | undefined {
+    const group = this.registry.get(groupId)?.group;
+    return group?.type === "share" ? group.usedTopics : undefined;
+  }
+
+  /** Returns NONE if the group may get state in this topic. */
+  verify(groupId: string, topic: string): ErrorCode {
+    const group = this.registry.get(groupId)?.group;
+    const isUsed = group?.type === "share" && !group.isResetting && group.usedTopics.includes(topic);
+    return this.registry.availability || (isUsed ? ErrorCode.NONE : ErrorCode.GROUP_ID_NOT_FOUND);
+  }
+
+  /** Runs `change` for a share group without members, and lets none join meanwhile. @throws {KafkaError} */
+  async whileEmpty<T>(
+    groupId: string,
+    { creates }: { creates: boolean },
+    change: (group: EmptyShareGroup) => Promise<T>,
+  ): Promise<T> {
+    const { registry } = this;
+    const errorCode = groupId === "" ? ErrorCode.INVALID_GROUP_ID : registry.writability;
+    if (errorCode !== ErrorCode.NONE) throw new KafkaError(errorCode);
+    if (creates && registry.get(groupId) === undefined) {
+      this.#admit(undefined, [groupId]);
+      registry.getOrCreate(groupId).group = this.newGroup(groupId);
+    }
+    const entry = registry.get(groupId);
+    const group = entry?.group;
+    if (!entry || group?.type !== "share") {
+      throw new KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, "There is no such share group.");
+    }
+    if (!group.isIdle) throw new KafkaError(ErrorCode.NON_EMPTY_GROUP, "The group has members.");
+    if (group.isResetting) throw new KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS);
+    const setTopics = async (topics: ReadonlySet<string>) => {
+      this.#admit(entry, [...topics.difference(new Set(group.usedTopics))]);
+      const outcome = registry.writability ||
+        await registry.runSaved<ErrorCode | void>(entry, () => group.use(topics), ErrorCode.COORDINATOR_NOT_AVAILABLE);
+      if (outcome) throw new KafkaError(outcome);
+    };
+    group.isResetting = true;
+    return await change({ topics: new Set(group.usedTopics), setTopics }).finally(() => group.isResetting = false);
+  }
+
+  #admit(entry: object | undefined, texts: readonly string[]): void {
+    if (this.registry.memory.admits(entry, memoryOfTexts(texts))) return;
+    throw new KafkaError(ErrorCode.GROUP_MAX_SIZE_REACHED, "The client has used its share of the broker's memory.");
+  }
+}
