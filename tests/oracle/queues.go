@@ -58,6 +58,7 @@ func (g *gen) queues() []Step {
 
 // shareOffsets continues a script with the requests of an administrator.
 func (g *gen) shareOffsets(out []Step) []Step {
+	out = append(out, alterStart("$g", "$t", 0, 0))
 	for len(out) < g.steps {
 		group, topic := pick(g, "$g", "$g", "$g", "$g", "$other", ""), pick(g, "$t", "$t", "$t", "$no")
 		partition := pick(g, int32(0), 0, 0, 7)
@@ -123,12 +124,9 @@ func (m *sharer) fetch(g *gen) Step {
 	r := kmsg.NewPtrShareFetchRequest()
 	r.GroupID = ptr("$g")
 	r.MemberID, r.ShareSessionEpoch = m.next(g)
-	r.MaxWaitMillis, r.MinBytes, r.MaxRecords, r.BatchSize = 100, 1, pick(g, int32(1), 2, 3, 500, 500), pick(g, int32(2), 500)
+	r.MinBytes, r.MaxRecords, r.BatchSize = 1, pick(g, int32(1), 2, 3, 500, 500), pick(g, int32(2), 500)
 	r.ShareAcquireMode = int8(g.Intn(2))
 	own := kmsg.ShareFetchRequestTopicPartition{}
-	if r.ShareSessionEpoch == 0 {
-		r.MaxWaitMillis = 1000 // Kafka loads the state first
-	}
 	if r.ShareSessionEpoch != 0 && g.one(3) || g.one(40) {
 		for _, b := range g.acknowledgements(1, 1, 3, 0) { // Kafka's fetch would race with a release
 			own.AcknowledgementBatches = append(own.AcknowledgementBatches, kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch(b))
@@ -143,7 +141,7 @@ func (m *sharer) fetch(g *gen) Step {
 	case 1:
 		r.ForgottenTopicsData = []kmsg.ShareFetchRequestForgottenTopicsData{{TopicID: named(pick(g, "$t", "$no")), Partitions: []int32{0}}}
 	case 2:
-		r.IsRenewAck, r.MaxWaitMillis, r.MinBytes, r.MaxBytes, r.MaxRecords = true, 0, 0, 0, pick(g, int32(0), 0, 1)
+		r.IsRenewAck, r.MinBytes, r.MaxBytes, r.MaxRecords = true, 0, 0, pick(g, int32(0), 0, 1)
 		return m.on(g.step(r, 2))
 	}
 	return m.on(g.step(r, 1))
@@ -205,6 +203,9 @@ func (s *session) acquired(req kmsg.Request, r *kmsg.ShareFetchResponse) {
 func (s *session) resolveHeld(req kmsg.Request) kmsg.Request {
 	if !(Step{Req: req}).is(kmsg.ShareFetch, kmsg.ShareAcknowledge) {
 		return req
+	}
+	if r, ok := req.(*kmsg.ShareFetchRequest); ok && !r.IsRenewAck { // without a wait, Kafka often has no records yet
+		r.MaxWaitMillis = map[bool]int32{true: 1000, false: 100}[r.ShareSessionEpoch == 0]
 	}
 	held := s.held[append(valuesOf[string](req, "MemberID"), "")[0]]
 	return clone(reflect.ValueOf(req), "", func(field string, v reflect.Value) {

@@ -31,7 +31,7 @@ export interface Run extends Span {
   readonly memberId: string;
   /** When the lock or the delay ends; otherwise Infinity. */
   readonly dueMs: number;
-  /** The offsets that were first delivered together with these. */
+  /** The offsets that entered the window together with these. */
   readonly origin: Span;
 }
 
@@ -208,34 +208,35 @@ export class ShareWindow {
   #redeliveries(stretch: Span, { maxRecords, isStrict }: Demand, { deliveryLimit }: DeliveryRules) {
     const spans: Span[] = [];
     let left = maxRecords;
-    let previous: Run | undefined;
-    let isSuspect = false;
-    for (const run of this.#runs) {
-      if (run.state !== "available") continue;
-      const [first, end] = [Math.max(run.first, stretch.first), Math.min(run.end, stretch.end)];
-      if (first >= end) continue;
-      const most = suspectLimit(run, deliveryLimit);
-      if (previous === undefined) [isSuspect, left] = [most < Infinity, Math.min(left, most)];
-      else if (isSuspect ? run.origin !== previous.origin || most === 1 : most < Infinity) return { spans, left: 0 };
-      const isExact = isStrict || isSuspect;
-      if (left <= 0 && (isExact || run.origin !== previous?.origin)) break;
-      spans.push({ first, end: isExact ? Math.min(end, first + left) : end });
-      left -= end - first;
-      previous = run;
+    const available = this.#runs.filter((run) =>
+      run.state === "available" && run.end > stretch.first && run.first < stretch.end
+    );
+    for (const runs of Map.groupBy(available, ({ origin }) => origin).values()) {
+      const isSuspect = runs.some((run) => suspectLimit(run, deliveryLimit) < Infinity);
+      if (left <= 0 || (isSuspect && spans.length > 0)) return { spans, left: 0 };
+      let [most, taken] = [isStrict ? left : Infinity, 0];
+      for (const run of runs) {
+        most = Math.min(most, suspectLimit(run, deliveryLimit));
+        if (taken >= most) break;
+        const first = Math.max(run.first, stretch.first);
+        const end = Math.min(run.end, stretch.end, first + most - taken);
+        spans.push({ first, end });
+        taken += end - first;
+      }
+      left = isSuspect ? 0 : left - taken;
     }
-    return { spans, left: isSuspect ? 0 : left };
+    return { spans, left };
   }
 
-  /** Adds about `wanted` new records to the window, and returns their runs. */
+  /** Adds the batches with the next `wanted` records to the window, and returns what to deliver of them. */
   #extend(stretch: Stretch, { isStrict, batchSize }: Demand, wanted: number): Span[] {
     const fresh: Span[] = [];
     if (wanted <= 0 || this.endOffset < stretch.first) return fresh;
-    const most = isStrict ? wanted : MAX_ACQUIRED;
     let [first, end, count] = [this.endOffset, this.endOffset, 0];
     const closeRun = (next: number) => {
       if (first < end) {
         this.#runs.push(unseen(first, end));
-        fresh.push({ first, end });
+        fresh.push({ first, end: isStrict ? end - Math.max(0, count - wanted) : end });
       }
       if (end < next) {
         this.#runs.push(unlocked(unseen(end, next), "done"));
@@ -247,7 +248,7 @@ export class ShareWindow {
       if (batch.end <= end) continue;
       if (count >= wanted) break;
       if (batch.first > end || (!isStrict && end - first >= batchSize)) closeRun(batch.first);
-      const taken = Math.min(batch.end - end, most - count);
+      const taken = Math.min(batch.end - end, MAX_ACQUIRED - count);
       end += taken;
       count += taken;
     }

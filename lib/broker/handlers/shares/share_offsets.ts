@@ -68,11 +68,9 @@ async function describe(broker: Broker, access: Access, { groupId, topics }: Ask
   );
   const described = asked.map(({ topicName, partitions }) => {
     const denial = access.check("Describe", "topic", topicName);
-    const { topicId = ZERO_UUID, partitionCount = Infinity } = (denial ? undefined : broker.topics.get(topicName)) ??
-      {};
+    const topicId = (!denial && broker.topics.get(topicName)?.topicId) || ZERO_UUID;
     const parts = partitions.map((partitionIndex) => {
-      const exists = partitionIndex < partitionCount;
-      const { locks, delayed, deadLetters, ...status } = (exists && statusOf(topicName, partitionIndex)) ||
+      const { locks, delayed, deadLetters, ...status } = statusOf(topicName, partitionIndex) ??
         noShareStatus(denial);
       return {
         partitionIndex,
@@ -105,7 +103,10 @@ export function alterShareGroupOffsetsHandler(
             startOffset: Math.min(startOffset, Number.MAX_SAFE_INTEGER),
           }))
         );
-        await group.setTopics(group.topics.union(new Set(positions.map(({ topic }) => topic))));
+        const existing = positions.filter(({ topic, partition }) =>
+          partition < broker.topics.get(topic)!.partitionCount
+        );
+        await group.setTopics(group.topics.union(new Set(existing.map(({ topic }) => topic))));
         const statusOf = await statuses(broker, groupId, positions, { resets: true });
         const responses = checked.map(({ partitions, errorCode, ...topic }) => ({
           ...topic,

@@ -1,0 +1,318 @@
+/** The rules of share groups, one at a time. A name with KAFKA-… is a fault that Apache Kafka has had. */
+
+import assert from "node:assert/strict";
+import { DEAD_LETTERS, ShareWorld } from "./share_world.ts";
+import { ErrorCode } from "../../../lib/base/errors.ts";
+import { AcquireMode } from "../../../lib/protocol/messages/share_fetch.ts";
+import type { Verdict } from "../../../lib/security/authorization/acl_table.ts";
+import { TransactionalClient } from "../../support/clients/transactional_client.ts";
+import { findDamage } from "../../../lib/admin/repair.ts";
+import { actingFor } from "../../../lib/base/client.ts";
+import { deleteGroupsRequest, deleteGroupsResponse } from "../../../lib/protocol/messages/delete_groups.ts";
+import {
+  deleteShareGroupOffsetsRequest,
+  deleteShareGroupOffsetsResponse,
+} from "../../../lib/protocol/messages/share_offsets.ts";
+
+const exactly = (maxRecords: number) => ({ maxRecords, shareAcquireMode: AcquireMode.recordLimit });
+const LONG = { maxWaitMs: 1e6 };
+
+function shareTest(
+  name: string,
+  settings: Parameters<ShareWorld["start"]>[0],
+  test: (world: ShareWorld) => Promise<void>,
+) {
+  Deno.test(name, async () => await test(await new ShareWorld().start(settings)));
+}
+
+shareTest("A group goes on inside a batch after a restart (KAFKA-19954)", {}, async (world) => {
+  await world.append(100);
+  let a = world.member();
+  assert.equal(await a.take(exactly(5)), "0-4#1");
+  assert.equal(await a.acknowledge([0, 4, "accept"]), 0);
+  await world.restart();
+  a = world.member();
+  assert.deepEqual([await a.take(exactly(5)), await a.take(exactly(5))], ["5-9#1", "10-14#1"]);
+  assert.equal(await a.take({ maxRecords: 5 }), "15-99#1");
+});
+
+shareTest("Records in front of accepted ones are still owed after a takeover (KAFKA-18494)", {}, async (world) => {
+  await world.append(10, 10, 10);
+  const [a, b] = [world.member("a"), world.member("b")];
+  assert.deepEqual([await a.take({ maxRecords: 1 }), await b.take({ maxRecords: 1 })], ["0-9#1", "10-19#1"]);
+  await b.acknowledge([10, 19, "accept"]);
+  await world.move(false);
+  assert.deepEqual(await world.queue.position(), [0, 20]);
+  assert.equal(await a.acknowledge([0, 9, "accept"]), ErrorCode.INVALID_RECORD_STATE);
+  assert.equal(await b.take(), "0-9#1 20-29#1");
+});
+
+shareTest("The start of the log overtakes a group (KAFKA-19630, KAFKA-19859)", {}, async (world) => {
+  await world.append(5, 5, 5, 5, 5);
+  const a = world.member();
+  await a.take({ maxRecords: 15, batchSize: 5 });
+  await a.acknowledge([0, 4, "release"], [10, 14, "release"]);
+  await (await world.log()).deleteRecords(22);
+  assert.equal(await a.take(), "22-24#1");
+  assert.equal(await a.acknowledge([5, 9, "release"]), 0);
+  assert.equal(await a.acknowledge([0, 4, "accept"]), 0);
+  assert.deepEqual([await a.take(), await world.queue.position()], ["", [22, 3]]);
+});
+
+shareTest("A delivery that ends with its session counts (KAFKA-19972)", DEAD_LETTERS, async (world) => {
+  await world.append(1);
+  for (let count = 1; count <= 5; count++) {
+    const a = world.member();
+    assert.equal(await a.take(), `0-0#${count}`);
+    await a.close();
+    await world.restart();
+  }
+  assert.equal(await world.member().take(), "");
+  assert.deepEqual((await world.letters())[0], {
+    ...{ topic: "t", partition: "0", offset: "0", group: "q", "delivery.count": "5", value: "v" },
+    message: "Offset delivery count exceeded the threshold.",
+  });
+});
+
+shareTest(
+  "Repeated deliveries shrink to one record (KAFKA-17541)",
+  { "share.delivery.count.limit": 7 },
+  async (world) => {
+    await world.append(500, 1);
+    const a = world.member();
+    for (const run of ["0-499#1", "0-499#2", "0-499#3", "0-499#4", "0-249#5", "0-124#6", "0-0#7", "1-1#7"]) {
+      assert.equal(await a.take(), run);
+      await a.close();
+    }
+  },
+);
+
+shareTest("An acknowledgement in a full window wakes fetches (KAFKA-19227)", {
+  "share.partition.max.record.locks": 100,
+}, async (world) => {
+  await world.append(...new Array(6).fill(50));
+  const [a, ...others] = ["a", "b", "c"].map((id) => world.member(id));
+  assert.deepEqual([await a.take(), await a.take({}, [1, 99, "accept"])], ["0-99#1", ""]);
+  assert.equal(await a.take(LONG, [0, 0, "accept"]), "100-199#1");
+  const waiting = others.map((one) => one.take({ ...LONG, maxRecords: 50 }));
+  await world.pass(0);
+  await a.acknowledge([100, 199, "accept"]);
+  assert.deepEqual(await Promise.all(waiting), ["200-249#1", "250-299#1"]);
+});
+
+shareTest("Dead letters are split to fit their topic (KAFKA-20771)", DEAD_LETTERS, async (world) => {
+  const sizes = [900, 900, 5000, 900, 1900, 1];
+  await world.append(sizes.map((size) => ({ value: "v".repeat(size) })));
+  const a = world.member();
+  await a.take();
+  await a.acknowledge([0, 5, "reject"]);
+  const letters = (await world.letters()).map(({ offset, value }) => `${offset}:${value?.length ?? "-"}`);
+  assert.deepEqual(letters, ["0:900", "1:900", "2:-", "3:900", "4:-", "5:1"]);
+  assert.deepEqual(await world.queue.position(), [6, 0]);
+});
+
+Deno.test("A dead-letter topic that the broker creates has create times", async () => {
+  const settings = {
+    "errors.deadletterqueue.auto.create.topics.enable": true,
+    "log.message.timestamp.type": "LogAppendTime",
+  };
+  const world = await new ShareWorld(1, settings).start({ "errors.deadletterqueue.topic.name": "dlq.new" });
+  await world.append(1);
+  const a = world.member();
+  await a.take();
+  await a.acknowledge([0, 0, "reject"]);
+  assert.deepEqual((await world.letters("dlq.new")).map(({ value }) => value), [null]);
+  assert.equal(world.server.broker.topics.get("dlq.new")!.settings["message.timestamp.type"], "CreateTime");
+});
+
+shareTest("Records wait while their dead letters cannot be written", {
+  "errors.deadletterqueue.topic.name": "dlq.missing",
+}, async (world) => {
+  await world.create("dlq.plain", {});
+  await world.create("other", { "errors.deadletterqueue.group.enable": "true" });
+  await world.append(2);
+  const a = world.member();
+  await a.take();
+  assert.equal(await a.acknowledge([0, 1, "reject", "accept"]), 0);
+  await world.restart();
+  for (const name of ["dlq.plain", "other", "dlq.t"]) {
+    assert.deepEqual([await world.member().take(), await world.queue.position()], ["", [0, 1]]);
+    await world.queue.configure({ "errors.deadletterqueue.topic.name": name });
+    await world.pass(5000);
+    assert.equal((await world.letters(name)).length, name === "dlq.t" ? 1 : 0);
+  }
+  assert.deepEqual(await world.queue.position(), [2, 0]);
+});
+
+shareTest("A lock expires unless it is renewed", {}, async (world) => {
+  await world.append(2);
+  const [a, b] = [world.member("a"), world.member("b")];
+  await a.take();
+  await world.pass(29_999);
+  assert.equal(await a.acknowledge([1, 1, "renew"]), 0);
+  const waiting = b.take(LONG);
+  await world.pass(1);
+  assert.equal(await waiting, "0-0#2");
+  await world.queue.configure({ "share.renew.acknowledge.enable": false });
+  assert.equal(await a.acknowledge([1, 1, "renew"]), ErrorCode.INVALID_RECORD_STATE);
+  await world.pass(29_999);
+  assert.equal(await b.take(), "1-1#2");
+});
+
+const backoff = {
+  "share.retry.backoff.ms": 1000,
+  "share.retry.backoff.max.ms": 3000,
+  "share.partition.max.record.locks": 100,
+};
+
+shareTest("Retries wait ever longer, also through restarts, while other records go on", backoff, async (world) => {
+  await world.append(1);
+  let a = world.member();
+  await a.take();
+  for (const [round, delayMs] of [1000, 2000, 3000, 3000].entries()) {
+    await a.acknowledge([0, 0, "release"]);
+    await world.append(200);
+    const [first, last] = [200 * round + 1, 200 * round + 200];
+    assert.equal(await a.take(), `${first}-${last}#1`);
+    await a.acknowledge([first, last, "accept"]);
+    await world.pass(delayMs - 1);
+    await world.restart();
+    a = world.member();
+    assert.equal(await a.take(), "");
+    await world.pass(1);
+    assert.equal(await a.take(), `0-0#${round + 2}`);
+  }
+});
+
+shareTest("Bad requests change nothing", {}, async (world) => {
+  await world.append(5, 5);
+  const [a, b] = [world.member("a"), world.member("b")];
+  await a.take(exactly(5));
+  await b.take();
+  const { INVALID_REQUEST, INVALID_RECORD_STATE } = ErrorCode;
+  const bad: [number, Verdict][] = [
+    [INVALID_REQUEST, [1, 4, "accept"]],
+    [INVALID_REQUEST, [4, 3, "accept"]],
+    [INVALID_REQUEST, [3, 4]],
+    [INVALID_REQUEST, [3, 3, "accept", "accept"]],
+    [INVALID_REQUEST, [3, Number.MAX_SAFE_INTEGER, "accept"]],
+    [INVALID_RECORD_STATE, [2, 4, "accept"]],
+    [INVALID_RECORD_STATE, [3, 5, "accept"]],
+  ];
+  for (const [code, verdict] of bad) assert.equal(await a.acknowledge([0, 2, "accept"], verdict), code, `${verdict}`);
+  a.epoch--;
+  await assert.rejects(a.acknowledge([0, 4, "accept"]), { code: ErrorCode.INVALID_SHARE_SESSION_EPOCH });
+  await assert.rejects(world.member("c").close(), { code: ErrorCode.SHARE_SESSION_NOT_FOUND });
+  await assert.rejects(world.member("a").fetch({}, [0, 4, "accept"]), { code: INVALID_REQUEST });
+  assert.equal((await world.member("a", "unknown").fetch()).errorCode, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
+  assert.equal((await (await world.log()).shares.all()).length, 1);
+  assert.deepEqual(await world.queue.position(), [0, 10]);
+  assert.equal(await a.acknowledge([0, 4, "accept"]), 0);
+});
+
+shareTest("With read_committed, open transactions wait and aborted ones are skipped", {
+  "share.isolation.level": "read_committed",
+}, async (world) => {
+  const [a, producer] = [world.member(), new TransactionalClient(world.server, "x", 2)];
+  await producer.init();
+  const transact = async (commits: boolean) => {
+    assert.equal(await producer.produce("t", 0, ["1", "2"]), 0);
+    await world.append(1);
+    assert.equal(await a.take(), "");
+    await producer.end(commits);
+    await world.pass(0);
+    return await a.take();
+  };
+  assert.deepEqual([await transact(false), await transact(true)], ["2-2#1", "4-7#1"]);
+  await a.acknowledge([2, 2, "accept"], [4, 7, "accept", "accept", "accept", "gap"]);
+  assert.deepEqual(await world.queue.position(), [8, 0]);
+});
+
+shareTest("A first start offset follows share.auto.offset.reset, and is durable", {}, async (world) => {
+  await world.append(2);
+  await world.pass(7_200_000);
+  await world.append(2);
+  for (const [reset, start] of [["earliest", 0], ["by_duration:PT1H", 2], ["latest", 4]] as const) {
+    await world.queue.configure({ "share.auto.offset.reset": reset });
+    await world.queue.reset(-1);
+    await world.member().take();
+    await world.restart();
+    assert.deepEqual(await world.queue.position(), [start, 4 - start]);
+  }
+});
+
+shareTest("A fetch waits for its minimum of bytes, and ends when its partition moves", {}, async (world) => {
+  const a = world.member();
+  const waiting = a.take({ ...LONG, minBytes: 1000 });
+  for (const count of [1, 200]) await world.pass(0).then(() => world.append(count));
+  assert.equal(await waiting, "0-200#1");
+  const ending = a.fetch(LONG);
+  await world.pass(0);
+  await world.server.resign({ topic: "t", partition: 0 });
+  assert.equal((await ending).errorCode, ErrorCode.NOT_LEADER_OR_FOLLOWER);
+});
+
+shareTest("Offsets change only without members, and go with their group", {}, async (world) => {
+  const { queue, server } = world;
+  const stored = async () => (await (await world.log()).shares.all()).length;
+  const deleteGroup = async () =>
+    (await server.call(deleteGroupsRequest, deleteGroupsResponse, 2, { groupsNames: ["q"] })).results[0].errorCode;
+  await server.call(deleteShareGroupOffsetsRequest, deleteShareGroupOffsetsResponse, 0, {
+    groupId: "q",
+    topics: [{ topicName: "t" }],
+  });
+  assert.equal(await stored(), 0);
+  assert.equal(await queue.heartbeat("a"), 0);
+  await world.member().take();
+  await assert.rejects(queue.reset(0), { code: ErrorCode.NON_EMPTY_GROUP });
+  assert.deepEqual([await deleteGroup(), await stored()], [ErrorCode.NON_EMPTY_GROUP, 1]);
+  await queue.heartbeat("a", -1);
+  assert.deepEqual(await Promise.all([queue.reset(0), queue.heartbeat("a")]), [
+    0,
+    ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
+  ]);
+  assert.equal(await deleteGroup(), 0);
+  await world.restart();
+  assert.equal(await stored(), 0);
+});
+
+shareTest("Lost share state is not taken for a new group, and waits for a repair", {}, async (world) => {
+  await world.append(1);
+  await world.server.resign({ topic: "t", partition: 0 });
+  const { disk, random } = world;
+  for (const { name } of await disk.list("data/t/0")) if (/^share-0/.test(name)) await disk.remove(`data/t/0/${name}`);
+  await world.move(false);
+  assert.equal((await world.member().fetch()).errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
+  await world.append(1);
+  const [damage] = await findDamage({ disk, random, dataFolder: "data" });
+  await damage.repair();
+  await world.pass(2000);
+  assert.equal(await world.queue.reset(0), 0);
+  assert.equal(await world.member().take(), "0-1#1");
+});
+
+Deno.test("Sessions are limited, and one client cannot take them all", async () => {
+  const world = await new ShareWorld(1, { "group.share.max.share.sessions": 2 }).start();
+  const open = (client: string, memberId: string) => actingFor(client, () => world.member(memberId).take());
+  await Promise.all([open("greedy", "a"), open("greedy", "b")]);
+  await open("modest", "c");
+  const refused = assert.rejects(open("greedy", "d"), { code: ErrorCode.SHARE_SESSION_LIMIT_REACHED });
+  await Promise.all([refused, world.pass(0)]);
+});
+
+shareTest("The window is charged to the client that splits it, until the partition closes", {}, async (world) => {
+  const held = () => world.server.broker.memory.coordinators.held.get("greedy") ?? 0;
+  await world.append(50_000);
+  await actingFor("greedy", async () => {
+    const a = world.member();
+    assert.equal(await a.take(), "0-19999#1");
+    await a.acknowledge([
+      0,
+      1999,
+      ...Array.from({ length: 2000 }, (_, at) => at % 2 ? "accept" as const : "release" as const),
+    ]);
+  });
+  assert.ok(held() > 2000 * 100);
+  await world.move(true);
+  assert.equal(held(), 0);
+});
