@@ -55,6 +55,7 @@ export async function sessionPart(options: ClusterNodeOptions): Promise<SessionP
     health: options.health,
     security: securityFeatures(options),
     healthNeedsLogin: healthNeedsLogin(config),
+    keepsDeletedTopics: config.get("delete.topic.retention.ms") > 0,
     deletesTopics: config.get("delete.topic.enable"),
     durationMs,
     newIncarnation: () => random.uuid(),

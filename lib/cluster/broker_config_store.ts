@@ -17,7 +17,7 @@ const fileSchema = z.looseObject({ version: z.literal(1), settings: z.record(z.s
 
 const groupsSchema = z.looseObject({
   version: z.literal(1),
-  groups: z.array(z.looseObject({ groupId: z.string(), settings: z.record(z.string(), z.int()) })),
+  groups: z.array(z.looseObject({ groupId: z.string(), settings: z.record(z.string(), z.json()) })),
 });
 type StoredGroups = z.infer<typeof groupsSchema>;
 
@@ -76,7 +76,7 @@ export class ConfigStore {
         parse: (json) => groupsSchema.parse(json),
         apply({ groups }) {
           options.config.groupOverrides = new Map(
-            groups.map(({ groupId, settings }) => [groupId, new Map(Object.entries(settings))]),
+            groups.map(({ groupId, settings }) => [groupId, new Map(Object.entries(settings)) as OwnValues]),
           );
         },
       }),

@@ -56,9 +56,10 @@ securityTest("Revoking", async (pki, t) => {
     });
   }
   await t.step("a deletion does not bring back the password of the settings", async () => {
+    assert.ok(await getsIn(broker.connect(SASL), scram("app", "stolen")));
     await broker.createUser("app");
-    const { results } = await call("root", "AlterUserScramCredentials", { deletions: [{ name: "app", mechanism: 2 }] });
-    assert.match(results[0].errorMessage, /sasl.users/);
+    assert.equal((await broker.admin("users delete app")).code, 0);
+    assert.ok(!await getsIn(broker.connect(SASL), scram("app", "stolen")));
   });
   await t.step("names do not act on the administrator's terminal", async () => {
     const groupId = "a\x1b[2J\nb\x9b\u202e";

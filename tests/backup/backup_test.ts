@@ -22,6 +22,7 @@ import {
   write,
 } from "./support.ts";
 import { OBJECT_BYTES } from "../../lib/storage/backup/object_writer.ts";
+import { Queue, Sharer } from "../support/groups/share_client.ts";
 
 const onRequest = { "backup.interval.ms": 0, "remote.log.manager.task.interval.ms": 50 };
 const sweeping = { "backup.retention.ms": 0, "backup.sweep.interval.ms": 1 };
@@ -355,3 +356,38 @@ Deno.test("Backups are thinned to hours and days, and age from when they were re
   assert.deepEqual([kept.length, kept[0].takenMs], [10 + 24 + 7, 13 * DAY - HOUR / 12]);
   assert.deepEqual(add(100 * DAY).map(({ takenMs }) => takenMs / DAY), [20.5, 100]);
 });
+
+backupTest(
+  "What a share group has finished is part of backups, snapshots and deleted topics",
+  {},
+  async ({ wire, restored }) => {
+    const member = new Sharer(wire.client, await wire.createTopic("t"));
+    const queue = new Queue(() => wire.client);
+    await write(wire, "t", "abcd");
+    await queue.begin();
+    await member.take();
+    await admin("backup run", wire);
+    await member.acknowledge([0, 0, "accept"], [2, 2, "accept"]);
+    await admin("backup run", wire);
+    await admin("snapshots create half", wire);
+    await member.acknowledge([1, 1, "accept"]);
+
+    const copy = await restored();
+    assert.equal(await new Sharer(copy.client, member.topicId).take(), "1-1#1 3-3#1");
+    await wire.deleteTopic("t");
+    await admin("topics undelete t", wire);
+    await wire.opened("t");
+    assert.deepEqual(await queue.position(), [3, 1]);
+    await queue.heartbeat("a");
+    await assertRefused(/stop these groups first: q/, "topics restore t --snapshot half --execute", wire);
+    await queue.heartbeat("a", -1);
+    await admin("topics restore t --snapshot half --execute", wire);
+    await wire.opened("t");
+    assert.deepEqual(await queue.position(), [1, 2]);
+    await admin("topics clone t other", wire);
+    assert.deepEqual(pathsIn(`${wire.folder}/other`, /share-/), []);
+    await admin("topics restore t --to-datetime 2020-01-01T00:00:00Z --execute", wire);
+    await write(wire, "t", "e");
+    assert.deepEqual(await queue.position(), [0, 1]);
+  },
+);

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"maps"
 	"reflect"
 	"slices"
 
@@ -19,6 +20,13 @@ const (
 type sharer struct {
 	id    string
 	epoch int32
+}
+
+// withQueues adds this area to others. It does not suit restarts, which end every session and lock.
+func withQueues(areas map[string]func(*gen) []Step) map[string]func(*gen) []Step {
+	areas = maps.Clone(areas)
+	areas["queues"] = (*gen).queues
+	return areas
 }
 
 func (g *gen) queues() []Step {
@@ -141,6 +149,9 @@ func (m *sharer) fetch(g *gen) Step {
 	case 1:
 		r.ForgottenTopicsData = []kmsg.ShareFetchRequestForgottenTopicsData{{TopicID: named(pick(g, "$t", "$no")), Partitions: []int32{0}}}
 	case 2:
+		if r.ShareSessionEpoch == 0 {
+			break
+		}
 		r.IsRenewAck, r.MinBytes, r.MaxBytes, r.MaxRecords = true, 0, 0, pick(g, int32(0), 0, 1)
 		return m.on(g.step(r, 2))
 	}

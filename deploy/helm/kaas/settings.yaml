@@ -170,6 +170,10 @@ delete.topic.retention.ms:
   least: 0
 early.start.listeners:
   type: "list"
+errors.deadletterqueue.auto.create.topics.enable:
+  type: "boolean"
+errors.deadletterqueue.topic.name.prefix:
+  type: "string"
 fetch.max.bytes:
   type: "int"
   wanted: "at least 1024"
@@ -270,6 +274,11 @@ group.share.assignors:
   type: "list"
   wanted: "a list of words out of simple"
   words: ["simple"]
+group.share.delivery.count.limit:
+  type: "int"
+  wanted: "from 2 to 10"
+  least: 2
+  most: 10
 group.share.heartbeat.interval.ms:
   type: "int"
   wanted: "at least 1"
@@ -278,11 +287,30 @@ group.share.max.assignment.interval.ms:
   type: "int"
   wanted: "at least 0"
   least: 0
+group.share.max.delivery.count.limit:
+  type: "int"
+  wanted: "from 5 to 25"
+  least: 5
+  most: 25
 group.share.max.heartbeat.interval.ms:
   type: "int"
   wanted: "at least 1"
   least: 1
+group.share.max.partition.max.record.locks:
+  type: "int"
+  wanted: "from 2000 to 10000"
+  least: 2000
+  most: 10000
+group.share.max.record.lock.duration.ms:
+  type: "int"
+  wanted: "from 30000 to 3600000"
+  least: 30000
+  most: 3600000
 group.share.max.session.timeout.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+group.share.max.share.sessions:
   type: "int"
   wanted: "at least 1"
   least: 1
@@ -295,14 +323,39 @@ group.share.min.assignment.interval.ms:
   type: "int"
   wanted: "at least 0"
   least: 0
+group.share.min.delivery.count.limit:
+  type: "int"
+  wanted: "from 2 to 5"
+  least: 2
+  most: 5
 group.share.min.heartbeat.interval.ms:
   type: "int"
   wanted: "at least 1"
   least: 1
+group.share.min.partition.max.record.locks:
+  type: "int"
+  wanted: "from 100 to 2000"
+  least: 100
+  most: 2000
+group.share.min.record.lock.duration.ms:
+  type: "int"
+  wanted: "from 1000 to 30000"
+  least: 1000
+  most: 30000
 group.share.min.session.timeout.ms:
   type: "int"
   wanted: "at least 1"
   least: 1
+group.share.partition.max.record.locks:
+  type: "int"
+  wanted: "from 100 to 10000"
+  least: 100
+  most: 10000
+group.share.record.lock.duration.ms:
+  type: "int"
+  wanted: "from 1000 to 3600000"
+  least: 1000
+  most: 3600000
 group.share.session.timeout.ms:
   type: "int"
   wanted: "at least 1"

@@ -113,14 +113,6 @@ import {
 } from "./shares/share_offsets.ts";
 import { appendDeadLettersHandler, shareStateHandler, verifyShareTopicHandler } from "./shares/between_brokers.ts";
 
-/** Features whose levels the brokers of a cluster have agreed on. */
-const features: readonly FinalizedFeature[] = [
-  // 2: every commit or abort bumps the producer epoch, and Produce adds partitions implicitly (KIP-890).
-  { name: "transaction.version", minVersion: 0, maxVersion: 2 },
-  // 1: consumer-protocol groups (KIP-848).
-  { name: "group.version", minVersion: 0, maxVersion: 1 },
-];
-
 /** Returns the handlers of all APIs, including ApiVersions, each with the rights that it requires. */
 export function handlersOf(broker: Broker): GuardedHandler[] {
   const guard = guardFor(broker);

@@ -264,6 +264,7 @@ export class SharePartition {
   /** Writes dead letters until none is left. Their records stay in the window meanwhile, however long that takes. */
   async #bury(): Promise<void> {
     const { groupId, window, home, home: { partition: { topic, index } } } = this;
+    const fields = { group: groupId, topic, partition: index };
     const backoff = new Backoff({ minMs: 100, maxMs: 5000 });
     let reported = "";
     this.#isBurying = true;
@@ -272,14 +273,16 @@ export class SharePartition {
         // Otherwise a record could be delivered again after its dead letter.
         await this.#saving;
         const rules = this.#rules();
-        window.archive(rules.deadLetterTopic === "" ? dead : await home.deadLetters.write(home, groupId, dead, rules));
+        const isDropped = rules.deadLetterTopic === "";
+        if (isDropped) home.logger.warn("dead letters dropped: the group no longer has a topic for them", fields);
+        window.archive(isDropped ? dead : await home.deadLetters.write(home, groupId, dead, rules));
         backoff.reset();
         this.#changed();
       } catch (failure) {
         if (this.isClosed) break;
         const error = errorText(failure, { forPeople: true });
         if (error !== reported) {
-          home.logger.warn("dead letters wait", { group: groupId, topic, partition: index, error });
+          home.logger.warn("dead letters wait", { ...fields, error });
         }
         reported = error;
         await sleep(home.clock, backoff.nextMs());

@@ -39,6 +39,8 @@ const recordSchema = z.looseObject({
   healthNeedsLogin: z.boolean().optional(),
   /** Its `delete.topic.enable`, which the Kubernetes operator obeys too; true if absent. */
   deletesTopics: z.boolean().optional(),
+  /** Whether its `delete.topic.retention.ms` was positive at its start; true if absent. */
+  keepsDeletedTopics: z.boolean().optional(),
   /** When this record was written, in wall-clock ms. Only for metrics. */
   writtenMs: z.number().optional(),
   /** Whether an operator has declared the broker gone for good. The record then only preserves the broker epoch. */

@@ -60,6 +60,7 @@ export interface MembershipOptions {
   readonly listeners: BrokerRegistration["listeners"];
   readonly workers?: number;
   readonly healthNeedsLogin?: boolean;
+  readonly keepsDeletedTopics?: boolean;
   readonly deletesTopics?: boolean;
   /** URL of its health checks; null if it has none. */
   readonly health?: string | null;
@@ -336,6 +337,7 @@ export class Membership implements Session {
       health: this.options.health ?? null,
       security: this.options.security,
       healthNeedsLogin: this.options.healthNeedsLogin,
+      keepsDeletedTopics: this.options.keepsDeletedTopics,
       deletesTopics: this.options.deletesTopics,
       writtenMs: this.options.clock.wallMs(),
       draining: this.#draining,

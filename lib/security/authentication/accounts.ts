@@ -68,14 +68,10 @@ export class Accounts {
     }
   }
 
-  isConfigured(name: string): boolean {
-    return this.#configured.has(`${scramMechanismNames[0]} ${name}`);
-  }
-
-  /** Returns a user's credential: the stored one if the user has any, or else the one from the settings. */
+  /** Returns a user's credential: that of the settings only if none was ever stored. */
   credential(name: string, mechanism: ScramMechanism): ScramCredential | null {
     const { users } = this.options;
-    if (scramMechanismNames.some((one) => users.credential(name, one))) return users.credential(name, mechanism);
+    if (users.knows(name)) return users.credential(name, mechanism);
     return this.#configured.get(`${mechanism} ${name}`) ?? null;
   }
 

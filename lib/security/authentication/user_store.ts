@@ -20,6 +20,8 @@ const userSchema = z.looseObject({
   scram: credentialSchema,
   scramSha256: credentialSchema,
   tlsCN: z.string().nullish(),
+  /** The last credential was deleted. Without this mark, a password in the settings would count again. */
+  isDeleted: z.boolean().optional(),
 });
 const fileSchema = z.looseObject({ users: z.array(userSchema).nullable() });
 
@@ -76,6 +78,12 @@ export class UserStore {
     return this.#users.values().filter(hasCredential).map(({ username }) => username).toArray();
   }
 
+  /** Returns whether a user has a SCRAM credential, or has had one. */
+  knows(name: string): boolean {
+    const user = this.#users.get(name);
+    return user !== undefined && (hasCredential(user) || user.isDeleted === true);
+  }
+
   credential(name: string, mechanism: ScramMechanism): ScramCredential | null {
     return this.#users.get(name)?.[keyOf[mechanism]] ?? null;
   }
@@ -107,8 +115,7 @@ export class UserStore {
       for (const { name, mechanism, credential } of changes) {
         const before = users.get(name) ?? { username: name, authType: "scram-sha-512" };
         const user: StoredUser = { ...before, [keyOf[mechanism]]: credential ?? undefined };
-        if (hasCredential(user) || user.tlsCN || user.serviceAccount || user.quotas) users.set(name, user);
-        else users.delete(name);
+        users.set(name, { ...user, isDeleted: hasCredential(user) ? undefined : true });
       }
       return { ...stored, users: [...users.values()] };
     });

@@ -29,6 +29,7 @@ const topics = both({ partitions: [{}], partitionIndexes: [0] });
 const numbered = [{ ...topic, partitions: [0] }];
 const names = [{ name: topic.name }, { name: missing.name }];
 const member = { groupId: "group", memberId: "nobody", protocolType: "consumer", protocolName: "range" };
+const sharer = { groupId: "group-share", memberId: "m" };
 const producer = { transactionalId: "txn-missing", producerId: 4711 };
 const timeoutMs = 30_000;
 const batch = (options: Parameters<typeof batchOf>[1]) => [{ records: batchOf(["v"], options) }];
@@ -156,6 +157,13 @@ export const cases: readonly Case[] = [
   one("ConsumerGroupDescribe", { groupIds: ["group-live", "group-missing"], includeAuthorizedOperations: true }),
   one("ShareGroupHeartbeat", { ...member, groupId: "group-share", memberEpoch: 1, subscribedTopicNames: ["topic"] }),
   one("ShareGroupDescribe", { groupIds: ["group-share", "group-missing"], includeAuthorizedOperations: true }),
+  one("ShareFetch", { ...sharer, topics: [{ ...topic, partitions: [{ partitionIndex: 9 }] }], maxRecords: 1 }),
+  one("ShareAcknowledge", { ...sharer, topics }),
+  one("DescribeShareGroupOffsets", {
+    groups: [{ groupId: "group-missing", topics: [{ topicName: topic.name, partitions: [0] }] }],
+  }),
+  one("AlterShareGroupOffsets", { groupId: "group-share", topics: [{ topicName: topic.name, partitions: [{}] }] }),
+  one("DeleteShareGroupOffsets", { groupId: "group-missing", topics: [{ topicName: topic.name }] }),
   one("GetTelemetrySubscriptions", {}),
   one("PushTelemetry", {}),
   one("ListConfigResources", { resourceTypes: [2] }),

@@ -11,11 +11,13 @@ import threading
 import time
 
 from confluent_kafka import (
+    AcknowledgeType,
     Consumer,
     IsolationLevel,
     KafkaError,
     KafkaException,
     Producer,
+    ShareConsumer,
     TopicPartition,
     OFFSET_BEGINNING,
     OFFSET_END,
@@ -465,6 +467,24 @@ class Transactions:
             consumer.seek(TopicPartition(found.topic, found.partition, max(found.offset, 0)))
 
 
+def share(request, events):
+    stopped = threading.Event()
+    stops[request["id"]] = stopped.set
+    config = {"group.id": request["groupId"], "share.acknowledgement.mode": "explicit"}
+    consumer = ShareConsumer(base_config(request) | config)
+    consumer.subscribe([request["topic"]])
+    while not stopped.is_set():
+        seen = []
+        for message in consumer.poll(0.1):
+            key = message.key().decode()
+            consumer.acknowledge(message, AcknowledgeType[key.split("-")[0]])
+            seen.append([key, message.delivery_count()])
+        if seen:
+            events("shared", records=seen, isConfirmed=not any(consumer.commit_sync().values()))
+    consumer.close()
+    return {}
+
+
 def run(request, events):
     match request["op"]:
         case "produce":
@@ -493,6 +513,8 @@ def run(request, events):
             transactions = Transactions(request, events)
             stops[request["id"]] = transactions.stopped.set
             return transactions.transact() if op == "transact" else transactions.copy()
+        case "share":
+            return share(request, events)
         case "stop":
             stops[request["target"]]()
             return {}

@@ -45,6 +45,8 @@ func run(request *driver.Request, events driver.Events) (any, error) {
 		return consumeTopic(request, events)
 	case "member":
 		return member(request, events)
+	case "share":
+		return share(request, events)
 	case "transact":
 		return transact(request, events)
 	case "copy":

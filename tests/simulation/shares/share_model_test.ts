@@ -8,8 +8,7 @@
 import assert from "node:assert/strict";
 import { DEAD_LETTERS, ShareWorld } from "./share_world.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
-import type { Verdict } from "../../../lib/security/authorization/acl_table.ts";
-import { Sharer } from "../../support/groups/share_client.ts";
+import { Sharer, type Verdict } from "../../support/groups/share_client.ts";
 import { forEachSeed } from "../../support/seeds.ts";
 import { fetchedRecords } from "../../support/brokers/wire_broker.ts";
 import { inlineCleaner } from "../../../lib/storage/compaction/cleaning_task.ts";

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { DEAD_LETTERS, ShareWorld } from "./share_world.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
 import { AcquireMode } from "../../../lib/protocol/messages/share_fetch.ts";
-import type { Verdict } from "../../../lib/security/authorization/acl_table.ts";
+import type { Verdict } from "../../support/groups/share_client.ts";
 import { TransactionalClient } from "../../support/clients/transactional_client.ts";
 import { findDamage } from "../../../lib/admin/repair.ts";
 import { actingFor } from "../../../lib/base/client.ts";
@@ -288,7 +288,7 @@ shareTest("Lost share state is not taken for a new group, and waits for a repair
   await damage.repair();
   await world.pass(2000);
   assert.equal(await world.queue.reset(0), 0);
-  assert.equal(await world.member().take(), "0-1#1");
+  assert.equal(await world.member().take(), "0-0#1");
 });
 
 Deno.test("Sessions are limited, and one client cannot take them all", async () => {

@@ -1,6 +1,5 @@
 /** Topics, settings and quotas of one process, put together as a broker does. */
 
-import { Accounts } from "../../../lib/security/authentication/accounts.ts";
 import { UserStore } from "../../../lib/security/authentication/user_store.ts";
 import { type Clock, type Random, systemRandom } from "../../../lib/base/clock.ts";
 import { BrokerConfig } from "../../../lib/config/broker_config.ts";
@@ -46,11 +45,10 @@ export async function loadState(place: StatePlace, config = BrokerConfig.of()) {
   const quotaStore = await QuotaStore.load(options);
   const store = new FolderTopicStore(options);
   const users = new UserStore(options);
-  const accounts = new Accounts({ clock: options.clock, users, tokens: null });
   return {
     config,
     lock: options.lock,
-    authentication: { users, accounts, tokens: null, reloadTls: () => Promise.resolve([]) },
+    authentication: { users, tokens: null, reloadTls: () => Promise.resolve([]) },
     configStore,
     quotaStore,
     store,

@@ -10,6 +10,7 @@ const mainClasses = {
   "kafka-configs": "kafka.admin.ConfigCommand",
   "kafka-console-consumer": "org.apache.kafka.tools.consumer.ConsoleConsumer",
   "kafka-console-producer": "org.apache.kafka.tools.ConsoleProducer",
+  "kafka-console-share-consumer": "org.apache.kafka.tools.consumer.ConsoleShareConsumer",
   "kafka-consumer-groups": "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
   "kafka-consumer-perf-test": "org.apache.kafka.tools.ConsumerPerformance",
   "kafka-delegation-tokens": "org.apache.kafka.tools.DelegationTokenCommand",
@@ -22,6 +23,8 @@ const mainClasses = {
   "kafka-leader-election": "org.apache.kafka.tools.LeaderElectionCommand",
   "kafka-log-dirs": "org.apache.kafka.tools.LogDirsCommand",
   "kafka-producer-perf-test": "org.apache.kafka.tools.ProducerPerformance",
+  "kafka-share-consumer-perf-test": "org.apache.kafka.tools.ShareConsumerPerformance",
+  "kafka-share-groups": "org.apache.kafka.tools.consumer.group.ShareGroupCommand",
   "kafka-reassign-partitions": "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",
   "kafka-topics": "org.apache.kafka.tools.TopicCommand",
   "kafka-transactions": "org.apache.kafka.tools.TransactionsCommand",
@@ -36,7 +39,11 @@ export interface ToolOutput {
 }
 
 /** These tools read stdin, or finish their work in a shutdown hook. */
-const needOwnJvm: readonly KafkaTool[] = ["kafka-console-consumer", "kafka-console-producer"];
+const needOwnJvm: readonly KafkaTool[] = [
+  "kafka-console-consumer",
+  "kafka-console-share-consumer",
+  "kafka-console-producer",
+];
 
 /** JVMs that run `Tools.java` and wait for the next tool. They end when this process closes their stdin. */
 const idleJvms: Deno.ChildProcess[] = [];

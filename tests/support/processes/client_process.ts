@@ -11,8 +11,7 @@
  * are the methods of `ClientProcess`; a client without some (kafkajs reads back no topic id) leaves them out or fails.
  */
 
-import type { Part } from "../clients/toolchain.ts";
-import { clientCommand } from "../clients/toolchain.ts";
+import { clientCommand, type Part } from "../clients/toolchain.ts";
 
 export type Codec = "none" | "gzip" | "snappy" | "lz4" | "zstd";
 export const codecs: readonly Codec[] = ["none", "gzip", "snappy", "lz4", "zstd"];
@@ -167,6 +166,11 @@ export type ClientEvent =
     readonly records: readonly (readonly [topic: string, partition: number, offset: number, key: string])[];
   }
   | { readonly event: "committed" | "held" | "ended" | "aborted" }
+  | {
+    readonly event: "shared";
+    readonly records: readonly (readonly [key: string, deliveryCount: number])[];
+    readonly isConfirmed: boolean;
+  }
   | { readonly event: "warning"; readonly message: string };
 
 /** What a client says went wrong. */
@@ -277,6 +281,11 @@ export class ClientProcess {
     return this.start("member", command);
   }
 
+  /** A member of a share group, until it is stopped. Keys begin with their verdict: `ACCEPT-`, `RELEASE-` or `REJECT-`. */
+  share(command: { groupId: string; topic: string }): Running<unknown> {
+    return this.start("share", command);
+  }
+
   transact(command: TransactCommand): Running<unknown> {
     return this.start("transact", command);
   }
@@ -317,7 +326,9 @@ export class ClientProcess {
     const { promise, resolve, reject } = Promise.withResolvers<Result>();
     // Whoever waits for an event only must not be hit by the end as an unhandled rejection.
     promise.catch(() => {});
-    const timer = ["member", "write"].includes(op) ? undefined : setTimeout(() => this.#giveUp(op), longestCommandMs);
+    const timer = ["member", "share", "write"].includes(op)
+      ? undefined
+      : setTimeout(() => this.#giveUp(op), longestCommandMs);
     const waiting: Waiting = {
       events,
       watchers,

@@ -25,7 +25,7 @@ export function alterUserScramCredentialsHandler(
     response: alterUserScramCredentialsResponse,
     denied: (request, errorCode) => responseTo(request, () => refuse(errorCode, "Cluster authorization failed.")),
     async handle(request, _context, access) {
-      const { users, accounts } = broker.authentication;
+      const { users } = broker.authentication;
       const items: Item[] = [...request.deletions, ...request.upsertions];
       const repeated = repeatedKeys(items, ({ name }) => name);
       const refusals = new Map<string, Refusal>();
@@ -39,9 +39,7 @@ export function alterUserScramCredentialsHandler(
       });
       const failure = changes.length === 0 ? null : await users.alter(() => {
         for (const { name, mechanism, credential } of changes) {
-          if (credential === null && accounts.isConfigured(name)) {
-            refusals.set(name, refuse(ErrorCode.POLICY_VIOLATION, "first remove the user from the setting sasl.users"));
-          } else if (credential === null && users.credential(name, mechanism) === null) {
+          if (credential === null && users.credential(name, mechanism) === null) {
             refusals.set(name, refuse(ErrorCode.RESOURCE_NOT_FOUND, `the user has no ${mechanism} credential`));
           } else if (repeated.has(name)) {
             refusals.set(name, refuse(ErrorCode.DUPLICATE_RESOURCE, "the user is named more than once"));

@@ -63,7 +63,8 @@ export async function acknowledge(
   named: readonly NamedPartition[],
 ): Promise<{ saved: Promise<(Refusal | null)[]> }> {
   const apply = async (one: NamedPartition) => {
-    const refusal = unreadable(broker, access, one) ?? malformed(one.batches, isRenewAck);
+    const isKnown = broker.topics.readable.getById(one.topicId) !== undefined;
+    const refusal = (isKnown && malformed(one.batches, isRenewAck)) || unreadable(broker, access, one);
     if (refusal !== null || one.batches.length === 0) return refusal;
     const share = await broker.shares.find(groupId!, one);
     if (share === undefined) return refuse(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "The group has fetched nothing here.");

@@ -79,6 +79,8 @@ export class TopicDeletion {
         ? "a KafkaTopic still names it"
         : sawDeletion(uid)
         ? "the resource was paused or relabelled"
+        : !this.topics.canUndelete()
+        ? "nobody saw the deletion, and it could not be undone"
         : hasSurvivor
         ? null
         : "all KafkaTopics have vanished at once";
