@@ -14,7 +14,7 @@ import { buildBatch, type RecordInput, RecordsWriter } from "../../protocol/reco
 import { RecordsFault } from "../../protocol/records/fault.ts";
 import { ErrorCode, errorName, isRefusal, KafkaError } from "../../base/errors.ts";
 import { planTopic } from "../../cluster/topics/topic_plan.ts";
-import { preparationFor } from "../partitions/batch_rules.ts";
+import { preparationFor } from "../../cluster/topics/batch_rules.ts";
 import { appendDeadLettersRequest, appendDeadLettersResponse } from "../../protocol/messages/share_offsets.ts";
 import type { ValueOf } from "../../protocol/schema.ts";
 import { produceRequest } from "../../protocol/messages/produce.ts";

@@ -334,7 +334,7 @@ function released(run: Run, rules: DeliveryRules, nowMs: number): Run {
 
 /**
  * Returns how many records may be delivered together with this run's first. From half of the attempts on, deliveries
- * halve, and the last has one record, so that a bad record does not take its neighbors along (KAFKA-17541).
+ * halve, and the last has one record, so that a bad record does not take its neighbors along.
  */
 function suspectLimit({ deliveryCount, origin }: Run, deliveryLimit: number): number {
   const halvings = deliveryCount + 1 - Math.max(2, Math.ceil(deliveryLimit / 2));

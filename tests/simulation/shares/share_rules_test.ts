@@ -1,4 +1,4 @@
-/** The rules of share groups, one at a time. A name with KAFKA-… is a fault that Apache Kafka has had. */
+/** The rules of share groups, one at a time. */
 
 import assert from "node:assert/strict";
 import { DEAD_LETTERS, ShareWorld } from "./share_world.ts";
@@ -25,7 +25,7 @@ function shareTest(
   Deno.test(name, async () => await test(await new ShareWorld().start(settings)));
 }
 
-shareTest("A group goes on inside a batch after a restart (KAFKA-19954)", {}, async (world) => {
+shareTest("A group goes on inside a batch after a restart", {}, async (world) => {
   await world.append(100);
   let a = world.member();
   assert.equal(await a.take(exactly(5)), "0-4#1");
@@ -36,7 +36,7 @@ shareTest("A group goes on inside a batch after a restart (KAFKA-19954)", {}, as
   assert.equal(await a.take({ maxRecords: 5 }), "15-99#1");
 });
 
-shareTest("Records in front of accepted ones are still owed after a takeover (KAFKA-18494)", {}, async (world) => {
+shareTest("Records in front of accepted ones are still owed after a takeover", {}, async (world) => {
   await world.append(10, 10, 10);
   const [a, b] = [world.member("a"), world.member("b")];
   assert.deepEqual([await a.take({ maxRecords: 1 }), await b.take({ maxRecords: 1 })], ["0-9#1", "10-19#1"]);
@@ -47,7 +47,7 @@ shareTest("Records in front of accepted ones are still owed after a takeover (KA
   assert.equal(await b.take(), "0-9#1 20-29#1");
 });
 
-shareTest("The start of the log overtakes a group (KAFKA-19630, KAFKA-19859)", {}, async (world) => {
+shareTest("The start of the log overtakes a group", {}, async (world) => {
   await world.append(5, 5, 5, 5, 5);
   const a = world.member();
   await a.take({ maxRecords: 15, batchSize: 5 });
@@ -59,7 +59,7 @@ shareTest("The start of the log overtakes a group (KAFKA-19630, KAFKA-19859)", {
   assert.deepEqual([await a.take(), await world.queue.position()], ["", [22, 3]]);
 });
 
-shareTest("A delivery that ends with its session counts (KAFKA-19972)", DEAD_LETTERS, async (world) => {
+shareTest("A delivery that ends with its session counts", DEAD_LETTERS, async (world) => {
   await world.append(1);
   for (let count = 1; count <= 5; count++) {
     const a = world.member();
@@ -75,7 +75,7 @@ shareTest("A delivery that ends with its session counts (KAFKA-19972)", DEAD_LET
 });
 
 shareTest(
-  "Repeated deliveries shrink to one record (KAFKA-17541)",
+  "Repeated deliveries shrink to one record",
   { "share.delivery.count.limit": 7 },
   async (world) => {
     await world.append(500, 1);
@@ -87,7 +87,7 @@ shareTest(
   },
 );
 
-shareTest("An acknowledgement in a full window wakes fetches (KAFKA-19227)", {
+shareTest("An acknowledgement in a full window wakes fetches", {
   "share.partition.max.record.locks": 100,
 }, async (world) => {
   await world.append(...new Array(6).fill(50));
@@ -100,7 +100,7 @@ shareTest("An acknowledgement in a full window wakes fetches (KAFKA-19227)", {
   assert.deepEqual(await Promise.all(waiting), ["200-249#1", "250-299#1"]);
 });
 
-shareTest("Dead letters are split to fit their topic (KAFKA-20771)", DEAD_LETTERS, async (world) => {
+shareTest("Dead letters are split to fit their topic", DEAD_LETTERS, async (world) => {
   const sizes = [900, 900, 5000, 900, 1900, 1];
   await world.append(sizes.map((size) => ({ value: "v".repeat(size) })));
   const a = world.member();

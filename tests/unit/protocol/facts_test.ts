@@ -92,7 +92,9 @@ function factDefault(field: FactField, isArray: boolean, members: readonly Layou
 }
 
 function declaredLayout(members: readonly MemberSpec[], version: number): Layout[] {
-  return members.filter(({ spec }) => version >= spec.since && version <= spec.until).map(({ name, spec }) => {
+  // The tags from 900 on are kaas's own.
+  const kafkas = members.filter(({ spec }) => (spec.tag ?? 0) < 900);
+  return kafkas.filter(({ spec }) => version >= spec.since && version <= spec.until).map(({ name, spec }) => {
     const element = spec.element ?? spec;
     const layout = element.members === null ? null : declaredLayout(element.members, version);
     const type = element.kind === "int64Exact" ? "int64" : element.kind;
@@ -122,14 +124,12 @@ function hold(message: AnyMessage, fact: Fact): void {
   assert.equal(message.apiKey, fact.apiKey ?? -1);
   assert.equal(message.type, fact.type);
   const { first, last } = bounds(fact.validVersions);
-  // The tags from 900 on are kaas's own.
-  const members = message.members.filter(({ spec }) => (spec.tag ?? 0) < 900);
   const api = message.name.replace(/(Request|Response)$/, "");
   assert.equal(message.minVersion, OLDER_THAN_FACTS[api] ?? first, "first version");
   assert.equal(message.maxVersion, last, "last version");
   for (let version = first; version <= last; version++) {
     assert.equal(message.isFlexible(version), inRange(fact.flexibleVersions, version), `flexible in v${version}`);
-    assert.deepEqual(declaredLayout(members, version), factLayout(fact.fields, fact, version), `v${version}`);
+    assert.deepEqual(declaredLayout(message.members, version), factLayout(fact.fields, fact, version), `v${version}`);
   }
 }
 

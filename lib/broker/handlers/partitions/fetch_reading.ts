@@ -15,7 +15,7 @@ import type { FetchPartition } from "../../partitions/fetch_sessions.ts";
 import type { ReadableLog, ReadablePartition } from "../../partitions/readable_partition.ts";
 import { checkLeaderEpoch, currentLeader, notLedReason } from "../shared/leader_hint.ts";
 import { type Broker, readablePartition } from "../shared/served_broker.ts";
-import { storedCodec } from "../../partitions/batch_rules.ts";
+import { storedCodec } from "../../../cluster/topics/batch_rules.ts";
 
 /** First Fetch version that may carry record batches as they are stored. */
 const RECORD_BATCHES_SINCE = 4;

@@ -53,7 +53,7 @@ import type { CheckingHandler } from "../shared/guard.ts";
 import { currentLeader, nodeEndpoints, notLedReason, withoutStorageError } from "../shared/leader_hint.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import { produceErrorFor } from "../shared/transaction_errors.ts";
-import { preparationFor } from "../../partitions/batch_rules.ts";
+import { preparationFor } from "../../../cluster/topics/batch_rules.ts";
 
 type PartitionReply = ProduceResponse["responses"][number]["partitionResponses"][number];
 

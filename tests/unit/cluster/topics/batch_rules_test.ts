@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
 import { effectiveSettings, type TopicOverrides } from "../../../../lib/config/topic_config.ts";
-import { preparationFor, storedCodec } from "../../../../lib/broker/partitions/batch_rules.ts";
+import { preparationFor, storedCodec } from "../../../../lib/cluster/topics/batch_rules.ts";
 import { prepareBatch } from "../../../../lib/protocol/records/prepare_batch.ts";
 import type { Topic } from "../../../../lib/cluster/topics/topic_registry.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
