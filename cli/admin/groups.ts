@@ -10,7 +10,7 @@ export function groupsCommand(context: CommandContext) {
     .addCommand(
       connected(new Command("list").description("List the groups of all brokers."))
         .option("--state <STATE>", "only groups in this state, such as Stable or Empty (repeatable)", collect)
-        .option("--type <TYPE>", "only classic or consumer groups")
+        .option("--type <TYPE>", "only classic, consumer, share or streams groups")
         .action(async (options) => {
           const { list } = await import("./actions/groups_actions.ts");
           await list(context, options);

@@ -45,6 +45,14 @@ const listenerSettings = named({
     "Mechanisms of SASL listeners. Kafka's default is GSSAPI.",
   ),
   "sasl.jaas.config": password('Additional users for PLAIN, as user_NAME="PASSWORD" options. The rest is ignored.'),
+  "sasl.oauthbearer.allow.unverified.audience": boolean(
+    false,
+    "Whether sasl.oauthbearer.expected.audience may be unset, so that tokens with any audience are accepted.",
+  ),
+  "sasl.oauthbearer.allow.unverified.issuer": boolean(
+    false,
+    "Whether sasl.oauthbearer.expected.issuer may be unset, so that tokens with any issuer are accepted.",
+  ),
   "sasl.oauthbearer.clock.skew.seconds": int(30, atLeast(0), "Tolerance for the times in an OAuth token."),
   "sasl.oauthbearer.expected.audience": list(
     [],

@@ -17,6 +17,7 @@ import {
   named,
   NO_LIMIT_INT,
   oneOf,
+  optionalString,
   type Setting,
   type SettingSpec,
   type SettingValue,
@@ -35,11 +36,17 @@ function overriding<Name extends BrokerSettingName & `group.${string}`>(...names
   };
 }
 
-const types = ["consumer", "share"] as const;
+const types = ["consumer", "share", "streams"] as const;
 const times = ["assignment.interval.ms", "heartbeat.interval.ms", "session.timeout.ms"] as const;
 
 /** All group settings by name. */
 export const groupSettings = named({
+  ...overriding(
+    "group.streams.initial.rebalance.delay.ms",
+    "group.streams.num.standby.replicas",
+    "group.streams.rack.aware.assignment.tags",
+  ),
+  "streams.assignor.name": optionalString(oneOf("sticky"), "The task assignor, out of group.streams.assignors."),
   ...overriding(...types.flatMap((type) => times.map((time) => `group.${type}.${time}` as const))),
   ...overriding(
     "group.share.delivery.count.limit",
@@ -114,7 +121,7 @@ export function alterGroup(
   const altered = applyAlteration(own, alteration, {
     invalidName,
     find: (name) => bounded(name, config),
-    listOf: () => null,
+    listOf: (name) => groupSettingValue(name as GroupSettingName, own, config) as readonly string[],
   });
   if (isRefusal(altered)) return altered;
   for (const type of types) {

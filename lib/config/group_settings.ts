@@ -61,9 +61,9 @@ export const groupBrokerSettings = named({
     "In which directions a group may change between the classic and the consumer protocol while it has members.",
   ),
   "group.coordinator.rebalance.protocols": list(
-    ["classic", "consumer"],
+    ["classic", "consumer", "streams"],
     someOf("consumer", "classic", "share", "streams"),
-    "Enabled group protocols. share and streams are accepted but not supported.",
+    "Enabled group protocols. Classic and share groups are always enabled.",
   ),
   "group.initial.rebalance.delay.ms": int(
     3000,
@@ -90,6 +90,25 @@ export const groupBrokerSettings = named({
   "errors.deadletterqueue.topic.name.prefix": string("dlq.", null, "How the names of dead-letter topics must begin.", {
     update: "cluster-wide",
   }),
+  ...timesOf("streams"),
+  "group.streams.assignors": list(["sticky"], someOf("sticky"), "The task assignor of streams groups."),
+  "group.streams.initial.rebalance.delay.ms": int(
+    3000,
+    atLeast(0),
+    "How long an empty streams group waits for further members before it assigns tasks.",
+  ),
+  "group.streams.max.size": int(NO_LIMIT_INT, atLeast(1), "Maximum number of members in a streams group."),
+  "group.streams.max.standby.replicas": int(
+    2,
+    atLeast(0),
+    "Upper bound of group.streams.num.standby.replicas and of a group's own value.",
+  ),
+  "group.streams.num.standby.replicas": int(0, atLeast(0), "Number of standby tasks for each task that has state."),
+  "group.streams.rack.aware.assignment.tags": list(
+    [],
+    null,
+    "Keys of the client tags in which a task and its standby tasks should differ.",
+  ),
   ...timesOf("share"),
   ...withBounds(
     "share",

@@ -73,8 +73,10 @@ export class ListenerSecurity {
     if (this.clientAuth !== "none") need("", "ssl.truststore.location", "ssl.truststore.certificates");
     if (this.hasSasl) need("", "sasl.enabled.mechanisms");
     if (this.mechanisms.includes("OAUTHBEARER")) {
-      for (const name of ["jwks.endpoint.url", "expected.audience", "expected.issuer"] as const) {
-        need("OAUTHBEARER", `sasl.oauthbearer.${name}`);
+      need("OAUTHBEARER", "sasl.oauthbearer.jwks.endpoint.url");
+      for (const claim of ["audience", "issuer"] as const) {
+        if (this.get(`sasl.oauthbearer.allow.unverified.${claim}`, "OAUTHBEARER")) continue;
+        need("OAUTHBEARER", `sasl.oauthbearer.expected.${claim}`);
       }
     }
     return needs.map((what) => `listeners: ${this.name} uses ${this.protocol} and needs ${what}`);

@@ -106,6 +106,19 @@ securityTest("An OAuth token needs the right signature, issuer, audience, times,
   assert.equal((await broker.admin(`topics list --token-file ${pki.write("token", await sign())}`, SASL)).err, "");
 });
 
+securityTest("A claim of OAuth tokens may stay unverified only if no value is expected", async (pki) => {
+  const { jwks, sign } = await signer("one");
+  await using broker = await SecuredBroker.start(pki, [SASL], {
+    ...oauthSettings(pki.write("jwks", jwks)),
+    "sasl.oauthbearer.expected.audience": "",
+    "sasl.oauthbearer.allow.unverified.audience": "true",
+    "sasl.oauthbearer.allow.unverified.issuer": "true",
+  });
+  const accepts = async (own: JWTPayload) =>
+    getsIn(broker.connect(SASL), { mechanism: "OAUTHBEARER", token: await sign(own) });
+  assert.deepEqual([await accepts({ aud: "x" }), await accepts({ iss: "x" })], [true, false]);
+});
+
 Deno.test("Keys are read for an unknown key id, but not each time, and outlive their issuer for a while", async () => {
   const [first, second, stranger] = await Promise.all(["1", "2", "3"].map(signer));
   let [published, reads, nowMs] = [first.jwks, 0, 0];

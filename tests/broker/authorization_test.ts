@@ -8,6 +8,7 @@ import { until } from "../support/processes/broker_process.ts";
 import { run } from "../unit/cli/support.ts";
 import { batchOf, fetchedValues, type WireBroker, withWireBroker } from "../support/brokers/wire_broker.ts";
 import { loggedLines } from "../unit/network/server/toy_broker.ts";
+import { JOINING_THREAD } from "../support/groups/streams_group_world.ts";
 
 const DENIED = ErrorCode.TOPIC_AUTHORIZATION_FAILED;
 
@@ -316,3 +317,33 @@ for (const isTrial of [false, true]) {
     assert.match(JSON.stringify(logged), /"WriteTxnMarkers","rule":"only for brokers"/);
   });
 }
+
+securedTest(
+  "The internal topics of a streams group are created with the rights and quota of its members",
+  {},
+  async ({ as }) => {
+    const [admin, alice] = [await as(), await as("alice")];
+    const isTold = (changelog: object, wanted: RegExp, groupId = "g") =>
+      until(async () => {
+        const topology = { subtopologies: [{ sourceTopics: ["t"], stateChangelogTopics: [changelog] }] };
+        const reply = await alice.call("StreamsGroupHeartbeat", { ...JOINING_THREAD, groupId, topology });
+        return wanted.test(reply.status?.[0]?.statusDetail ?? "");
+      }, `${wanted}`);
+    await admin.grant({ type: "group", name: "*" }, { name: "*" });
+    const ops = [{ key: "controller_mutation_rate", value: 0.001 }];
+    await admin.call("AlterClientQuotas", {
+      entries: [{ entity: [{ entityType: "user", entityName: "alice" }], ops }],
+    });
+    const log = { name: "log", topicConfigs: [{ key: "cleanup.policy", value: "compact" }] };
+    await isTold(log, /log cannot be created: Topic authorization failed/);
+    await admin.grant({ name: "*", operation: "Create" });
+    await isTold({ name: "wide", replicationFactor: 3 }, /wide cannot be created: replication factor/, "wide");
+    await isTold(log, /do not exist yet: log/);
+    const resources = [{ resourceType: 2, resourceName: "log", configurationKeys: ["cleanup.policy"] }];
+    await until(
+      async () => (await admin.call("DescribeConfigs", { resources })).results[0].configs[0]?.value === "compact",
+      "the changelog",
+    );
+    await isTold({ name: "more" }, /more cannot be created: .*(quota|rate)/, "more");
+  },
+);

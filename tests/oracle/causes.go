@@ -82,6 +82,8 @@ func causes(v reflect.Value, out map[string]bool) {
 			if len(all) != 1 {
 				out[fmt.Sprintf("batches=%d", len(all))] = true
 			}
+		case t.Name == "Topology":
+			causes(x.Elem(), out)
 		case x.Kind() == reflect.Slice && x.Type().Elem().Kind() == reflect.Struct:
 			for e := range x.Len() {
 				causes(x.Index(e), out)

@@ -38,6 +38,10 @@ func (s *session) resolveMembers(req kmsg.Request) {
 	switch r := req.(type) {
 	case *kmsg.ConsumerGroupHeartbeatRequest:
 		epoch(&r.MemberID, &r.MemberEpoch)
+	case *kmsg.ShareGroupHeartbeatRequest:
+		epoch(&r.MemberID, &r.MemberEpoch)
+	case *kmsg.StreamsGroupHeartbeatRequest:
+		epoch(&r.MemberID, &r.MemberEpoch)
 	case *kmsg.HeartbeatRequest:
 		epoch(&r.MemberID, &r.Generation)
 	case *kmsg.OffsetCommitRequest:

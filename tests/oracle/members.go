@@ -316,9 +316,9 @@ func (s *groupScript) transact(m *member) {
 	if !s.one(3) {
 		_, r.MemberID, r.InstanceID, r.Generation = s.identity(m)
 	}
-	r.Topics = []kmsg.TxnOffsetCommitRequestTopic{{Topic: "$t",
+	r.Topics = []kmsg.TxnOffsetCommitRequestTopic{{Topic: "$t", TopicID: named("$t"),
 		Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: int64(len(s.out)), LeaderEpoch: -1}}}}
-	s.add(m, r, 0).Version = pick(s.gen, int16(2), 3, 4)
+	s.add(m, r, 0).Version = pick(s.gen, int16(2), 3, 4, 6)
 	pick(s.gen, s.commitOffsets, s.delete, s.fetchOffsets)(m)
 	s.add(m, &kmsg.EndTxnRequest{TransactionalID: "$x", ProducerID: producer, Commit: !s.one(4)}, 0).Version = 3
 	s.out = append(s.out, s.offsets("$g", "$t"))

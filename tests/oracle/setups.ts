@@ -2,6 +2,7 @@
 import { clientCommand, installedFolder } from "../support/clients/toolchain.ts";
 import { type BrokerOptions, type BrokerProcess, startBroker } from "../support/processes/broker_process.ts";
 import { freePort } from "../support/processes/ports.ts";
+import { forGroupTypes } from "../support/groups/group_requests.ts";
 
 /** For each setup: its brokers, its share of the time of a run, and how many of its scripts are recorded. */
 export const setups = {
@@ -11,6 +12,7 @@ export const setups = {
   kill: { brokers: 1, share: 0.1, recorded: 24 },
   legacy: { brokers: 1, share: 0.1, recorded: 24 },
   secure: { brokers: 1, share: 0.1, recorded: 24 },
+  timed: { brokers: 1, share: 0.02, recorded: 12 },
 };
 
 export type Setup = keyof typeof setups;
@@ -21,15 +23,18 @@ const commonSettings = {
   "log.retention.ms": "-1",
   "errors.deadletterqueue.topic.name.prefix": "",
   "group.initial.rebalance.delay.ms": "0",
-  "group.consumer.assignment.interval.ms": "0",
+  ...forGroupTypes("assignment.interval.ms", "0"),
+  "group.streams.initial.rebalance.delay.ms": "0",
   // Members must outlast the wait for a restart.
-  "group.consumer.session.timeout.ms": "600000",
-  "group.consumer.max.session.timeout.ms": "600000",
+  ...forGroupTypes("session.timeout.ms", "600000"),
+  ...forGroupTypes("max.session.timeout.ms", "600000"),
 };
 
 const kafkaSettings = {
   ...commonSettings,
-  "group.consumer.assignor.offload.enable": "false",
+  ...forGroupTypes("assignor.offload.enable", "false"),
+  "group.streams.topology.description.plugin.class":
+    "org.apache.kafka.server.streams.InMemoryTopologyDescriptionPlugin",
   "auto.leader.rebalance.enable": "false",
   // The rest only saves time.
   "offsets.topic.num.partitions": "3",
@@ -39,8 +44,16 @@ const kafkaSettings = {
   "replica.fetch.wait.max.ms": "50",
 };
 
-/** On an overloaded machine, a lost session would change leaders. After a kill, however, a broker waits for its end. */
-function sessionSettings(setup: Setup): Record<string, string> {
+function setupSettings(setup: Setup): Record<string, string> {
+  // Patterns can match the offsets topic, which has six partitions in kaas.
+  if (setup === "timed") {
+    return {
+      ...setupSettings("single"),
+      "offsets.retention.check.interval.ms": "100",
+      "offsets.topic.num.partitions": "6",
+    };
+  }
+  // On an overloaded machine, a lost session would change leaders. After a kill, however, a broker waits for its end.
   return setup === "kill" || setup === "restart" ? {} : { "broker.session.timeout.ms": "60000" };
 }
 
@@ -79,7 +92,7 @@ export async function runOracle(setup: Setup, flags: readonly string[], signal?:
   const kaas: BrokerProcess[] = [];
   for (let id = 1; id <= setups[setup].brokers; id++) {
     if (!flags.includes("-replay")) kafka.push(await start(kafkaOptions(setup, id, kafka.at(0))));
-    const settings = { ...commonSettings, ...sessionSettings(setup) };
+    const settings = { ...commonSettings, ...setupSettings(setup) };
     kaas.push(await start({ dataFolder, settings, flags: ["--node-id", String(id)] }));
   }
   const control = cleanup.use(Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, async (request) => {
@@ -121,7 +134,7 @@ function kafkaOptions(setup: Setup, id: number, first: BrokerProcess | undefined
   // By default, a kill undoes the DeleteRecords of the last minute.
   const saving = setup === "kill" &&
     { "log.flush.start.offset.checkpoint.interval.ms": "200", "log.initial.task.delay.ms": "0" };
-  const settings = { ...kafkaSettings, ...sessionSettings(setup), ...joining, ...saving };
+  const settings = { ...kafkaSettings, ...setupSettings(setup), ...joining, ...saving };
   return { apacheKafka: true, port, environment, settings };
 }
 

@@ -48,7 +48,8 @@ func usesConsumerProtocol(m consumerMember) bool { return m.MemberType == 1 }
 
 // isLeftOut says whether a step meets a known situation.
 func (p *pair) isLeftOut(step Step) bool {
-	if !slices.Contains([]kmsg.Key{kmsg.JoinGroup, kmsg.SyncGroup, kmsg.LeaveGroup, kmsg.ConsumerGroupHeartbeat, kmsg.InitProducerID}, kmsg.Key(step.Req.Key())) {
+	if !slices.Contains([]kmsg.Key{kmsg.JoinGroup, kmsg.SyncGroup, kmsg.LeaveGroup, kmsg.ConsumerGroupHeartbeat, kmsg.InitProducerID,
+		kmsg.StreamsGroupHeartbeat}, kmsg.Key(step.Req.Key())) {
 		return false
 	}
 	var situation string
@@ -64,6 +65,8 @@ func (p *pair) isLeftOut(step Step) bool {
 		situation = p.leaving(p.s[1].view(r.Group), r.Members...)
 	case *kmsg.ConsumerGroupHeartbeatRequest:
 		situation = p.beating(r)
+	case *kmsg.StreamsGroupHeartbeatRequest:
+		situation = p.streaming(r)
 	case *kmsg.InitProducerIDRequest:
 		situation = p.initialising(r)
 	}
@@ -219,6 +222,19 @@ func (p *pair) beating(r *kmsg.ConsumerGroupHeartbeatRequest) string {
 		return "an upgrade without a new subscription finds the assignment unfinished"
 	}
 	return assignment(others, r.MemberID, r.InstanceID, assignor)
+}
+
+func (p *pair) streaming(r *kmsg.StreamsGroupHeartbeatRequest) string {
+	group := must(p.s[1].ask(-1, &kmsg.StreamsGroupDescribeRequest{Groups: []string{r.Group}}, 0)).(*kmsg.StreamsGroupDescribeResponse).Groups[0]
+	if group.ErrorCode != 0 && (r.ShutdownApplication || r.TaskOffsets != nil || r.TaskEndOffsets != nil) {
+		return "the heartbeat that creates a streams group has news that is not stored"
+	}
+	for _, m := range group.Members {
+		if m.MemberID == r.MemberID && r.MemberEpoch == 0 && r.InstanceID != nil && m.MemberEpoch > 0 {
+			return "a static member rejoins without having left"
+		}
+	}
+	return ""
 }
 
 // assignment names the situation if the assignor has a choice once the given member is among the others.

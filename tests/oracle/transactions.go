@@ -145,7 +145,7 @@ func (x *txnScript) commitOffsets() Step {
 	case 0:
 		r.Group, isRight = "", false
 	case 1:
-		t.Topic, isRight = "$no", false
+		t.Topic, t.TopicID, isRight = "$no", named("$no"), false
 	case 2, 3:
 		r.Generation, r.MemberID, r.InstanceID = pick(x.gen, int32(-1), 0, 1), pick(x.gen, "", "m"), pick(x.gen, nil, ptr("i"))
 	}

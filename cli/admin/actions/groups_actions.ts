@@ -1,7 +1,7 @@
 /** Implements `kaas admin groups list|describe|delete|delete-offsets`. */
 
 import { type GroupReport, groupReport } from "../../../lib/admin/operations/group_report.ts";
-import { deleteGroup, listGroups } from "../../../lib/admin/operations/groups.ts";
+import { deleteGroup, groupTypes, listGroups } from "../../../lib/admin/operations/groups.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
 import { ErrorCode, errorName } from "../../../lib/base/errors.ts";
@@ -17,8 +17,10 @@ export async function list(
   options: ConnectedOptions & { readonly state?: string[] | undefined; readonly type?: string | undefined },
 ): Promise<void> {
   const type = options.type?.toLowerCase();
-  if (type !== undefined && type !== "classic" && type !== "consumer") {
-    throw new UsageError([`--type: ${JSON.stringify(options.type)} is not accepted, expected classic or consumer`]);
+  if (type !== undefined && !groupTypes.some((known) => known === type)) {
+    throw new UsageError([
+      `--type: ${JSON.stringify(options.type)} is not accepted, expected one of ${groupTypes.join(", ")}`,
+    ]);
   }
   const states = options.state?.map((state) => state.toLowerCase());
   await withCluster(context, options, async (client) => {
@@ -51,13 +53,14 @@ function reportText({ groupId, type, state, assignor, members, offsets, totalLag
   const head = `${groupId}: ${type} group, ${state}${assignor === "" ? "" : `, assignor ${assignor}`}, ` +
     `${counted(members.length, "member")}, lag ${totalLag}\n`;
   const memberTable = members.length === 0 ? "" : table(
-    ["MEMBER", "INSTANCE", "CLIENT", "HOST", "PARTITIONS"],
+    ["MEMBER", "INSTANCE", "CLIENT", "HOST", "PARTITIONS", ...type === "streams" ? ["TASKS", "STANDBY"] : []],
     members.map((member) => [
       member.memberId,
       member.instanceId,
       member.clientId,
       member.host,
       partitionsText(member.partitions),
+      ...Object.values(member.tasks ?? {}).map((ids) => ids.join(",") || "-"),
     ]),
   );
   const offsetTable = offsets.length === 0 ? "" : table(

@@ -188,6 +188,8 @@ group.consumer.assignment.interval.ms:
   type: "int"
   wanted: "at least 0"
   least: 0
+group.consumer.assignor.offload.enable:
+  type: "boolean"
 group.consumer.assignors:
   type: "list"
   wanted: "a list of words out of uniform, range"
@@ -360,6 +362,66 @@ group.share.session.timeout.ms:
   type: "int"
   wanted: "at least 1"
   least: 1
+group.streams.assignment.interval.ms:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+group.streams.assignors:
+  type: "list"
+  wanted: "a list of words out of sticky"
+  words: ["sticky"]
+group.streams.heartbeat.interval.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+group.streams.initial.rebalance.delay.ms:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+group.streams.max.assignment.interval.ms:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+group.streams.max.heartbeat.interval.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+group.streams.max.session.timeout.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+group.streams.max.size:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+group.streams.max.standby.replicas:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+group.streams.min.assignment.interval.ms:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+group.streams.min.heartbeat.interval.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+group.streams.min.session.timeout.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+group.streams.num.standby.replicas:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+group.streams.rack.aware.assignment.tags:
+  type: "list"
+group.streams.session.timeout.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+group.streams.topology.description.plugin.class:
+  type: "class"
 health.anonymous.enable:
   type: "boolean"
 health.ssl.port:
@@ -508,6 +570,14 @@ log.message.timestamp.type:
   words: ["CreateTime", "LogAppendTime"]
 log.preallocate:
   type: "boolean"
+log.remote.copy.lag.bytes:
+  type: "long"
+  wanted: "at least -1"
+  least: -1
+log.remote.copy.lag.ms:
+  type: "long"
+  wanted: "at least -1"
+  least: -1
 log.retention.bytes:
   type: "long"
   wanted: "at least -1"
@@ -575,6 +645,11 @@ max.connections.per.ip:
   least: 0
 max.connections.per.ip.overrides:
   type: "string"
+max.decompressed.message.bytes:
+  type: "int"
+  wanted: "from 1 to 2147483639"
+  least: 1
+  most: 2147483639
 max.failed.authentication.rate:
   type: "int"
   wanted: "at least 1"
@@ -787,6 +862,10 @@ sasl.mechanism.controller.protocol:
   type: "string"
 sasl.mechanism.inter.broker.protocol:
   type: "string"
+sasl.oauthbearer.allow.unverified.audience:
+  type: "boolean"
+sasl.oauthbearer.allow.unverified.issuer:
+  type: "boolean"
 sasl.oauthbearer.clock.skew.seconds:
   type: "int"
   wanted: "at least 0"

@@ -253,7 +253,13 @@ export interface GroupSummary {
 }
 
 export interface Group extends GroupSummary {
-  members: readonly { memberId: string; clientId: string; host: string; partitions: readonly TopicPartition[] }[];
+  members: readonly {
+    memberId: string;
+    clientId: string;
+    host: string;
+    partitions: readonly TopicPartition[];
+    tasks?: Record<"active" | "standby", readonly string[]>;
+  }[];
   offsets:
     (TopicPartition & { offset: string | null; end: number | null; lag: number | null; lagSeconds: number | null })[];
 }

@@ -1,4 +1,4 @@
-/** Group queries. Results have the same shape for classic and consumer groups. */
+/** Group queries. Results have the same shape for all types of groups. */
 
 import { ErrorCode } from "../../base/errors.ts";
 import type { Int64 } from "../../base/int64.ts";
@@ -9,11 +9,19 @@ import {
   consumerGroupDescribeRequest,
   consumerGroupDescribeResponse,
 } from "../../protocol/messages/consumer_group_describe.ts";
-import { readAssignment } from "../../protocol/messages/consumer_protocol.ts";
+import { type NamedPartitions, readAssignment } from "../../protocol/messages/consumer_protocol.ts";
 import { deleteGroupsRequest, deleteGroupsResponse } from "../../protocol/messages/delete_groups.ts";
 import { describeGroupsRequest, describeGroupsResponse } from "../../protocol/messages/describe_groups.ts";
 import { listGroupsRequest, listGroupsResponse } from "../../protocol/messages/list_groups.ts";
 import { offsetFetchRequest, offsetFetchResponse } from "../../protocol/messages/offset_fetch.ts";
+import type { InputOf, Message } from "../../protocol/schema.ts";
+import { shareGroupDescribeRequest, shareGroupDescribeResponse } from "../../protocol/messages/share_group_describe.ts";
+import {
+  streamsGroupDescribeRequest,
+  streamsGroupDescribeResponse,
+} from "../../protocol/messages/streams_group_describe.ts";
+
+export const groupTypes = ["classic", "consumer", "share", "streams"] as const;
 
 /** A group in a list. `coordinator` is a node id. */
 export interface ListedGroup {
@@ -30,11 +38,13 @@ export interface DescribedMember {
   readonly clientId: string;
   readonly host: string;
   readonly partitions: readonly TopicPartition[];
+  /** In a streams group: task ids, such as `1_0` for partition 0 of subtopology 1. */
+  readonly tasks?: { readonly active: readonly string[]; readonly standby: readonly string[] };
 }
 
 export interface DescribedGroup {
   readonly groupId: string;
-  readonly type: "classic" | "consumer";
+  readonly type: typeof groupTypes[number];
   readonly state: string;
   readonly assignor: string;
   readonly members: readonly DescribedMember[];
@@ -62,7 +72,7 @@ export async function listGroups(client: ClusterClient): Promise<ListedGroup[]> 
   return groups.sort((a, b) => a.groupId < b.groupId ? -1 : 1);
 }
 
-/** Describes a group of either protocol. @throws {Refused} if it does not exist */
+/** Describes a group of any type. @throws {Refused} if it does not exist */
 export async function describeGroup(client: ClusterClient, groupId: string): Promise<DescribedGroup> {
   const classic = await client.coordinator(
     groupId,
@@ -78,47 +88,91 @@ export async function describeGroup(client: ClusterClient, groupId: string): Pro
       type: "classic",
       state: groupState,
       assignor: protocolData,
-      members: members.map(({ memberId, groupInstanceId, clientId, clientHost, memberAssignment }) => ({
-        memberId,
-        instanceId: groupInstanceId,
-        clientId,
-        host: clientHost.replace(/^\//, ""),
-        partitions: sorted(
-          (readAssignment(memberAssignment) ?? []).flatMap(({ topic, partitions }) =>
-            partitions.map((partition) => ({ topic, partition }))
-          ),
-        ),
-      })),
+      members: members.map((one) =>
+        memberOf({ ...one, instanceId: one.groupInstanceId }, readAssignment(one.memberAssignment) ?? [])
+      ),
     };
   }
-  const consumer = await client.coordinator(
-    groupId,
-    consumerGroupDescribeRequest,
-    consumerGroupDescribeResponse,
-    { groupIds: [groupId], includeAuthorizedOperations: false },
-    ({ groups }) => groups[0].errorCode,
-  );
-  const [group] = consumer.groups;
-  if (group.errorCode !== ErrorCode.NONE) {
+  const group = await describeSubscribers(client, groupId, "consumer") ??
+    await describeSubscribers(client, groupId, "share") ?? await describeStreams(client, groupId);
+  if (group === null) {
     throw new Refused(`group ${groupId}`, errorCode || ErrorCode.GROUP_ID_NOT_FOUND, errorMessage && null);
   }
-  return {
+  return group;
+}
+
+/** Returns null if the group is of another type, or the type is disabled. @throws {Refused} */
+async function describeWith<Group extends { errorCode: number }>(
+  client: ClusterClient,
+  groupId: string,
+  request: Message<unknown, InputOf<typeof consumerGroupDescribeRequest>>,
+  response: Message<{ groups: Group[] }, unknown>,
+): Promise<Group | null> {
+  const asked = { groupIds: [groupId], includeAuthorizedOperations: false };
+  const { groups: [group] } = await client.coordinator(
     groupId,
-    type: "consumer",
-    state: group.groupState,
-    assignor: group.assignorName,
-    members: group.members.map(({ memberId, instanceId, clientId, clientHost, assignment }) => ({
-      memberId,
-      instanceId,
-      clientId,
-      host: clientHost.replace(/^\//, ""),
-      partitions: sorted(
-        assignment.topicPartitions.flatMap(({ topicName, partitions }) =>
-          partitions.map((partition) => ({ topic: topicName, partition }))
-        ),
-      ),
-    })),
-  };
+    request,
+    response,
+    asked,
+    ({ groups }) => groups[0].errorCode,
+  );
+  if (group.errorCode === ErrorCode.NONE) return group;
+  if (group.errorCode === ErrorCode.GROUP_ID_NOT_FOUND || group.errorCode === ErrorCode.UNSUPPORTED_VERSION) {
+    return null;
+  }
+  throw new Refused(`group ${groupId}`, group.errorCode);
+}
+
+async function describeSubscribers(
+  client: ClusterClient,
+  groupId: string,
+  type: "consumer" | "share",
+): Promise<DescribedGroup | null> {
+  const group = type === "consumer"
+    ? await describeWith(client, groupId, consumerGroupDescribeRequest, consumerGroupDescribeResponse)
+    : await describeWith(client, groupId, shareGroupDescribeRequest, shareGroupDescribeResponse);
+  if (group === null) return null;
+  const members = group.members.map((one) =>
+    memberOf(one, one.assignment.topicPartitions.map(({ topicName: topic, partitions }) => ({ topic, partitions })))
+  );
+  return { groupId, type, state: group.groupState, assignor: group.assignorName, members };
+}
+
+async function describeStreams(client: ClusterClient, groupId: string): Promise<DescribedGroup | null> {
+  const group = await describeWith(client, groupId, streamsGroupDescribeRequest, streamsGroupDescribeResponse);
+  if (group === null) return null;
+  const sources = new Map(
+    group.topology?.subtopologies?.map((
+      one,
+    ) => [one.subtopologyId, [...one.sourceTopics, ...one.repartitionSourceTopics.map(({ name }) => name)]]),
+  );
+  // A subtopology has as many tasks as its largest source has partitions.
+  const { topics } = await client.metadata([...sources.values()].flat());
+  const sizes = new Map(topics.map(({ name, partitions }) => [name, partitions.length]));
+  const members = group.members.map(({ assignment: { activeTasks, standbyTasks }, ...one }) => {
+    const [active, standby] = [activeTasks, standbyTasks].map((tasks) =>
+      tasks.flatMap(({ subtopologyId, partitions }) => partitions.map((partition) => `${subtopologyId}_${partition}`))
+    );
+    const consumed = activeTasks.flatMap(({ subtopologyId, partitions }) =>
+      sources.get(subtopologyId)?.map((topic) => ({
+        topic,
+        partitions: partitions.filter((index) => index < (sizes.get(topic) ?? 0)),
+      })) ?? []
+    );
+    return { ...memberOf(one, consumed), tasks: { active, standby } };
+  });
+  return { groupId, type: "streams", state: group.groupState, assignor: group.assignorName ?? "", members };
+}
+
+function memberOf(
+  member: { memberId: string; instanceId?: string | null; clientId: string; clientHost: string },
+  assigned: readonly NamedPartitions[],
+): DescribedMember {
+  const { memberId, instanceId = null, clientId, clientHost } = member;
+  const partitions = sorted(
+    assigned.flatMap(({ topic, partitions }) => partitions.map((partition) => ({ topic, partition }))),
+  );
+  return { memberId, instanceId, clientId, host: clientHost.replace(/^\//, ""), partitions };
 }
 
 /** Returns a group's committed offsets, sorted by topic and partition. */

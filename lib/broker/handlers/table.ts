@@ -112,6 +112,9 @@ import {
   describeShareGroupOffsetsHandler,
 } from "./shares/share_offsets.ts";
 import { appendDeadLettersHandler, shareStateHandler, verifyShareTopicHandler } from "./shares/between_brokers.ts";
+import { streamsGroupHeartbeatHandler } from "./groups/streams_group_heartbeat.ts";
+import { streamsGroupDescribeHandler } from "./groups/streams_group_describe.ts";
+import { streamsGroupTopologyDescriptionUpdateHandler } from "./groups/streams_group_topology_description_update.ts";
 
 /** Returns the handlers of all APIs, including ApiVersions, each with the rights that it requires. */
 export function handlersOf(broker: Broker): GuardedHandler[] {
@@ -173,6 +176,9 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     guard(unregisterBrokerHandler(broker), onCluster("Alter")),
     guard(describeQuorumHandler(broker), onCluster("Describe")),
     guard(updateFeaturesHandler(), onCluster("Alter")),
+    guard(streamsGroupHeartbeatHandler(broker), onGroup("Read"), perItem),
+    guard(streamsGroupDescribeHandler(broker), perItem),
+    guard(streamsGroupTopologyDescriptionUpdateHandler(broker), onGroup("Read")),
     guard(describeProducersHandler(broker), perItem),
     guard(describeTransactionsHandler(broker), perItem),
     guard(listTransactionsHandler(broker), perItem),

@@ -25,6 +25,7 @@ import { type Topic, Topics } from "../../cluster/topics/topic_registry.ts";
 import { DeletedTopics } from "../../cluster/topics/deleted_topics.ts";
 import type { ManagedType } from "../../coordinator/groups/group_types.ts";
 import type { MembershipSettings } from "../../coordinator/groups/membership/group_membership.ts";
+import type { StreamsSettings } from "../../coordinator/groups/streams/streams_group.ts";
 
 export interface GroupCoordinatorsOptions extends OwnedShardsOptions {
   readonly topics: Topics;
@@ -96,6 +97,7 @@ function coordinatorOptions(options: GroupCoordinatorsOptions): Omit<Coordinator
       migrationPolicy: config.get("group.consumer.migration.policy").toLowerCase() as MigrationPolicy,
     },
     share: membershipSettingsOf("share", config, groupId),
+    streams: streamsSettingsOf(config, groupId),
   });
   // Every commit and heartbeat needs settings. All groups without overrides have the same.
   let cache = new WeakMap<object, GroupSettings>();
@@ -126,13 +128,24 @@ function membershipSettingsOf(type: ManagedType, config: BrokerConfig, groupId?:
   };
 }
 
+function streamsSettingsOf(config: BrokerConfig, groupId?: string): StreamsSettings {
+  const own = groupId === undefined ? undefined : config.groupOverrides.get(groupId);
+  return {
+    ...membershipSettingsOf("streams", config, groupId),
+    isServed: config.get("group.coordinator.rebalance.protocols").includes("streams"),
+    initialDelayMs: groupSettingValue("streams.initial.rebalance.delay.ms", own, config),
+    standbyReplicas: groupSettingValue("streams.num.standby.replicas", own, config),
+    rackAwareTags: groupSettingValue("streams.rack.aware.assignment.tags", own, config),
+  };
+}
+
 function topicViewOf({ topics, authorizer, clock }: GroupCoordinatorsOptions): TopicView {
   return {
     monotonicMs: () => clock.monotonicMs(),
     byName: (name) => topics.readable.get(name),
     byId: (topicId) => topics.readable.getById(topicId),
     *names() {
-      for (const { name } of topics.all()) yield name;
+      for (const { name } of topics.readable.all()) yield name;
     },
     visible(names, { user = ANONYMOUS_PRINCIPAL.name, clientHost }) {
       if (authorizer.mode === "off") return names;

@@ -60,6 +60,7 @@ function rulesOf(
     partition: `${name}-${partition}`,
     nowMs,
     maxMessageBytes: settings["max.message.bytes"],
+    maxRecordBytes: settings["max.decompressed.message.bytes"],
     timestampType: settings["message.timestamp.type"] === "LogAppendTime" ? "logAppendTime" : "createTime",
     timestampBeforeMaxMs: settings["message.timestamp.before.max.ms"],
     timestampAfterMaxMs: settings["message.timestamp.after.max.ms"],

@@ -49,6 +49,13 @@ import { JOINING_EPOCH } from "./membership/member.ts";
 import { type AnyGroup, type GroupOfType, hasType, type ManagedType, newGroup } from "./group_types.ts";
 import { type ShareHeartbeat, shareHeartbeatProblem } from "./share/share_group.ts";
 import { ShareTopics } from "./share_topics.ts";
+import {
+  type DescriptionUpdate,
+  memoryOfValue,
+  type StreamsReply,
+  type StreamsSettings,
+} from "./streams/streams_group.ts";
+import { type StreamsHeartbeat, streamsHeartbeatProblem } from "./streams/streams_heartbeat.ts";
 
 export type { OffsetCommit, OffsetToCommit } from "./group_offsets.ts";
 export type { GroupDescription } from "./group_descriptions.ts";
@@ -62,6 +69,7 @@ export interface GroupSettings extends OffsetSettings {
   readonly initialDelayMs: number | null;
   readonly consumer: ConsumerSettings;
   readonly share: MembershipSettings;
+  readonly streams: StreamsSettings;
 }
 
 /** Settings of consumer-protocol groups. */
@@ -101,7 +109,8 @@ interface HeartbeatSteps<Type extends ManagedType, Reply> {
   handle(group: GroupOfType<Type>, context: HeartbeatContext<GroupSettings[Type]>): Reply;
 }
 
-const NOT_SAVED = refusedHeartbeat(refusal(ErrorCode.COORDINATOR_NOT_AVAILABLE, "The heartbeat could not be saved."));
+const NOT_SAVED = refusal(ErrorCode.COORDINATOR_NOT_AVAILABLE, "The change could not be saved.");
+const NO_MEMORY = "The client has used its share of the broker's memory.";
 
 /** The group coordinator of one shard. */
 export class GroupCoordinator {
@@ -182,8 +191,7 @@ export class GroupCoordinator {
       const reply = this.#registry.run(entry, (nowMs) => {
         const group = this.#openToClassic(entry);
         if (group.type !== "classic") {
-          if (group.type !== "consumer") return refusedJoin(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, memberId);
-          return settings.consumer.migrationPolicy === "disabled"
+          return group.type !== "consumer" || settings.consumer.migrationPolicy === "disabled"
             ? refusedJoin(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
             : group.classicMembers.join(request, settings.consumer, nowMs);
         }
@@ -274,6 +282,38 @@ export class GroupCoordinator {
     });
   }
 
+  /** Handles a StreamsGroupHeartbeat. */
+  streamsHeartbeat(heartbeat: StreamsHeartbeat): StreamsReply | Promise<StreamsReply> {
+    const { groupId, memberEpoch } = heartbeat;
+    const problem = this.#protocolRefusal("streams") ?? emptinessProblem("GroupId", groupId) ??
+      streamsHeartbeatProblem(heartbeat);
+    if (problem !== null) return refusedHeartbeat(problem);
+    return this.#memberHeartbeat("streams", groupId, heartbeat, {
+      growth: (group) => group.growthByHeartbeat(heartbeat),
+      convert: (entry, classic) => {
+        if (memberEpoch !== JOINING_EPOCH || hasMembers(classic)) return wrongGroupType(groupId, "streams");
+        this.#registry.removeFromJournal(entry);
+        entry.group = newGroup("streams", groupId, this.#options);
+        return null;
+      },
+      handle: (group, context) => group.heartbeat(heartbeat, context),
+    });
+  }
+
+  /** Stores the description of a streams group's topology. Resolves to null once that is durable, or to an error. */
+  async setTopologyDescription(update: DescriptionUpdate): Promise<GroupRefusal | null> {
+    const { groupId, memberId } = update;
+    const group = emptinessProblem("GroupId", groupId) ?? emptinessProblem("MemberId", memberId) ??
+      this.find("streams", groupId);
+    if ("errorCode" in group) return group;
+    if (
+      !this.#registry.memory.admits(group, memoryOfValue(update.topologyDescription) - memoryOfValue(group.description))
+    ) {
+      return refusal(ErrorCode.STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED, NO_MEMORY);
+    }
+    return await this.#registry.runSaved(this.#registry.get(groupId)!, () => group.setDescription(update), NOT_SAVED);
+  }
+
   /** Passes a valid heartbeat to its group, which a joining member creates. Answers once the changes are durable. */
   #memberHeartbeat<Type extends ManagedType, Reply>(
     type: Type,
@@ -287,9 +327,7 @@ export class GroupCoordinator {
     if (problem !== null) return refusedHeartbeat(problem);
     const own = hasType(present, type) ? present : newGroup(type, groupId, this.#options);
     if (!this.#registry.memory.admits(present, memberEpoch < 0 ? 0 : steps.growth(own))) {
-      return refusedHeartbeat(
-        refusal(ErrorCode.GROUP_MAX_SIZE_REACHED, "The client has used its share of the broker's memory."),
-      );
+      return refusedHeartbeat(refusal(ErrorCode.GROUP_MAX_SIZE_REACHED, NO_MEMORY));
     }
     const entry = this.#registry.getOrCreate(groupId);
     if (present === undefined) entry.group = own;
@@ -297,7 +335,7 @@ export class GroupCoordinator {
       const refused = entry.group.type === "classic" ? steps.convert(entry, entry.group, nowMs) : null;
       if (!hasType(entry.group, type)) return refusedHeartbeat(refused ?? wrongGroupType(groupId, type));
       return steps.handle(entry.group, { settings: this.#options.settings(groupId)[type], nowMs, wallMs });
-    }, NOT_SAVED);
+    }, refusedHeartbeat(NOT_SAVED));
   }
 
   /** Commits offsets. Resolves once durable, with one code per offset or one for the whole request. */
@@ -336,7 +374,8 @@ export class GroupCoordinator {
    */
   fetchProblem(groupId: string, memberId: string | null, memberEpoch: number): ErrorCode {
     const group = this.#registry.get(groupId)?.group;
-    if (group?.type !== "consumer" || (memberId === null && memberEpoch < 0)) return ErrorCode.NONE;
+    const hasEpochs = group?.type === "consumer" || group?.type === "streams";
+    if (!hasEpochs || (memberId === null && memberEpoch < 0)) return ErrorCode.NONE;
     return group.offsetsProblem(memberId ?? "", memberEpoch, true);
   }
 

@@ -18,6 +18,12 @@ import {
   ZERO_UUID,
 } from "../../protocol/schema.ts";
 import { entryType } from "../../storage/journal/entry_type.ts";
+import {
+  endpointStruct,
+  keyValues,
+  topologyDescriptionStruct,
+  topologyStruct,
+} from "../../protocol/streams_structs.ts";
 
 const groupKey = { groupId: string() };
 const memberKey = { ...groupKey, memberId: string() };
@@ -101,4 +107,26 @@ export const shareTypes = {
   group: entryType(1010, "ShareGroup", groupKey, { ...epochs, usedTopics: array(string()) }),
   member: entryType(1011, "ShareMember", memberKey, subscriber),
   ...assignmentTypes(1012, 1013),
+};
+
+export const streamsTypes = {
+  group: entryType(1020, "StreamsGroup", groupKey, {
+    ...epochs,
+    endpointEpoch: int32(),
+    standbyReplicas: int32(),
+    rackAwareTags: array(string()),
+  }),
+  member: entryType(1021, "StreamsMember", memberKey, {
+    ...client,
+    rackId: string().nullable(),
+    topologyEpoch: int32(),
+    processId: string(),
+    userEndpoint: endpointStruct.nullable(),
+    clientTags: keyValues,
+  }),
+  ...assignmentTypes(1022, 1023, string()),
+  fields: {
+    description: entryType(1024, "TopologyDescription", groupKey, { description: topologyDescriptionStruct }),
+    topology: entryType(1025, "Topology", groupKey, { topology: topologyStruct }),
+  },
 };

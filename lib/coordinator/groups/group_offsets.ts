@@ -227,6 +227,8 @@ export class GroupOffsets {
       const { group, offsets, departures } = entry;
       // A share group has its progress at the partitions, and lasts until it is deleted.
       if (group.type === "share") continue;
+      // Until a rebalance is over, it is open which topics the group consumes.
+      if (group.type === "classic" && group.state !== "Empty" && group.state !== "Stable") continue;
       const subscribed = subscriptionsOf(group);
       if (subscribed === "all") continue;
       const unused = [...offsets.topics().difference(subscribed)].flatMap((topic) => offsets.visible.ofTopic(topic));

@@ -5,9 +5,10 @@ import { ShareGroup } from "./share/share_group.ts";
 import { ClassicGroup } from "./classic/classic_group.ts";
 import type { TopicView } from "./membership/topic_view.ts";
 import type { Clock, Random } from "../../base/clock.ts";
+import { StreamsGroup } from "./streams/streams_group.ts";
 
 /** The groups whose members get their assignments from the coordinator, in heartbeats. */
-export type ManagedGroup = ConsumerGroup | ShareGroup;
+export type ManagedGroup = ConsumerGroup | ShareGroup | StreamsGroup;
 export type ManagedType = ManagedGroup["type"];
 export type AnyGroup = ClassicGroup | ManagedGroup;
 export type GroupOfType<Type extends AnyGroup["type"]> = Extract<AnyGroup, { readonly type: Type }>;
@@ -25,6 +26,6 @@ export function newGroup<Type extends ManagedType>(
   groupId: string,
   { topics, clock, random }: { readonly topics: TopicView; readonly clock: Clock; readonly random: Random },
 ): GroupOfType<Type> {
-  const constructors = { consumer: ConsumerGroup, share: ShareGroup };
+  const constructors = { consumer: ConsumerGroup, share: ShareGroup, streams: StreamsGroup };
   return new constructors[type](groupId, topics, clock.wallMs(), () => random.uuid()) as GroupOfType<Type>;
 }

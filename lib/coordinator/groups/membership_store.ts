@@ -7,7 +7,7 @@ import { Buffer } from "node:buffer";
 import type { JournalEntry } from "../../storage/journal/journal.ts";
 import type { ConsumerMetadata } from "./consumer/consumer_member.ts";
 import { listPartitions, NO_PARTITIONS, type TopicPartitions } from "./membership/topic_partitions.ts";
-import { consumerTypes, shareTypes } from "./entry_types.ts";
+import { consumerTypes, shareTypes, streamsTypes } from "./entry_types.ts";
 import {
   type ClientMetadata,
   type Current,
@@ -29,6 +29,8 @@ interface Fields<Key, Value> {
 
 interface Format extends Pick<typeof consumerTypes, "target" | "current"> {
   readonly group: Fields<{ groupId: string }, object>;
+  /** The fields of the group that have entries of their own. */
+  readonly fields?: Readonly<Record<string, Format["group"]>>;
   readonly member: Fields<{ groupId: string; memberId: string }, ClientMetadata>;
 }
 
@@ -50,6 +52,7 @@ const formats: Record<ManagedType, Format> = {
     },
   },
   share: shareTypes,
+  streams: streamsTypes,
 };
 
 /** A decoded entry of a group or member. */
@@ -67,6 +70,7 @@ export function changeEntries(group: ManagedGroup, changes: GroupChanges): Journ
   const { groupId } = group;
   const format = formats[group.type];
   const entries = memberRemovals(format, groupId, changes.removed);
+  for (const name of changes.fields) entries.push(format.fields![name].encode({ groupId }, group));
   for (const { memberId, metadata } of changes.metadata) {
     entries.push(format.member.encode({ groupId, memberId }, metadata));
   }
@@ -92,7 +96,14 @@ export function changeEntries(group: ManagedGroup, changes: GroupChanges): Journ
 
 /** Returns the tombstones for a group and these members. */
 export function membershipRemovals({ type, groupId }: ManagedGroup, memberIds: Iterable<string>): JournalEntry[] {
-  return [...memberRemovals(formats[type], groupId, memberIds), formats[type].group.encode({ groupId }, null)];
+  return [
+    ...memberRemovals(formats[type], groupId, memberIds),
+    ...ofGroup(formats[type]).map((one) => one.encode({ groupId }, null)),
+  ];
+}
+
+function ofGroup({ fields = {}, group }: Format): Format["group"][] {
+  return [...Object.values(fields), group];
 }
 
 function memberRemovals({ current, target, member }: Format, groupId: string, memberIds: Iterable<string>) {
@@ -103,12 +114,12 @@ function memberRemovals({ current, target, member }: Format, groupId: string, me
 
 /** Decodes an entry. Returns null for an unknown type or version. @throws {MalformedFrame} */
 export function readMembershipEntry(entry: JournalEntry): MembershipEntry | null {
-  return readAs("consumer", entry) ?? readAs("share", entry);
+  return readAs("consumer", entry) ?? readAs("share", entry) ?? readAs("streams", entry);
 }
 
 function readAs(kind: ManagedType, entry: JournalEntry): MembershipEntry | null {
   const format = formats[kind];
-  const group = format.group.decode(entry);
+  const group = ofGroup(format).map((type) => type.decode(entry)).find(Boolean);
   if (group) return { kind, ...group.key, part: "group", group: group.value };
   const member = format.member.decode(entry);
   if (member) return { kind, ...member.key, part: "metadata", metadata: member.value };
@@ -140,7 +151,7 @@ export class StoredMembership {
   constructor(readonly type: ManagedType, readonly groupId: string) {}
 
   add(entry: MembershipEntry): void {
-    if (entry.part === "group") this.group = entry.group;
+    if (entry.part === "group") this.group = { ...this.group, ...entry.group };
     else if (entry.part === "metadata") this.#metadata.set(entry.memberId, entry.metadata);
     else if (entry.part === "target") this.#targets.set(entry.memberId, entry.target);
     else this.#currents.set(entry.memberId, entry.current);

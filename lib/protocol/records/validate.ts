@@ -42,6 +42,7 @@ import { isKnownCompression, MAX_UNPACKED_BYTES } from "./compression.ts";
 import { RecordsFault, tooLarge } from "./fault.ts";
 import { renumberBatch } from "./rewrite.ts";
 import { type RecordsSummary, summarizeRecords } from "./summary.ts";
+import { varintSize } from "./varint.ts";
 
 /** First Produce version with record batches. */
 export const RECORD_BATCHES_SINCE = 3;
@@ -67,6 +68,8 @@ export interface ProduceRules {
   nowMs: number;
   /** `max.message.bytes`: the largest batch in bytes, inclusive. */
   maxMessageBytes: number;
+  /** `max.decompressed.message.bytes`: the largest record of a compressed batch, without its length field. */
+  maxRecordBytes?: number;
   /** `message.timestamp.type`. Log append time ignores the producer's timestamps. */
   timestampType: TimestampType;
   /** `message.timestamp.before.max.ms`; Infinity (or Long.MAX) for no limit. */
@@ -253,8 +256,9 @@ function acceptRecords(batch: Uint8Array, rules: ProduceRules, maxUnpackedBytes:
     ? 1
     : MAX_RECORD_ERRORS;
   let hasTimestampError = false;
-  let wellFormed = 0;
-  const summary = summarizeRecords(batch, maxUnpackedBytes, ({ keyLength, createTime }, batchIndex) => {
+  let [wellFormed, largestBytes] = [0, 0];
+  const summary = summarizeRecords(batch, maxUnpackedBytes, ({ keyLength, createTime, start, end }, batchIndex) => {
+    largestBytes = Math.max(largestBytes, end - start);
     wellFormed++;
     if (recordErrors.length === maxErrors) return;
     if (rules.requiresKeys && keyLength < 0) {
@@ -276,6 +280,10 @@ function acceptRecords(batch: Uint8Array, rules: ProduceRules, maxUnpackedBytes:
       ...refusedBy(summary),
       recordErrors: summary.isTooLarge ? [] : [{ batchIndex, message: summary.message }],
     };
+  }
+  const { maxRecordBytes = MAX_UNPACKED_BYTES } = rules;
+  if (largestBytes > maxRecordBytes + varintSize(maxRecordBytes) && compressionOf(batch) !== Compression.none) {
+    return refused(ErrorCode.INVALID_RECORD, `A record exceeds max.decompressed.message.bytes (${maxRecordBytes})`);
   }
   if (recordErrors.length === 0) return corrected(batch, summary, rules, maxUnpackedBytes);
   const errorCode = hasTimestampError ? ErrorCode.INVALID_TIMESTAMP : ErrorCode.INVALID_RECORD;

@@ -50,9 +50,12 @@ export class OAuthValidator {
   /** @throws {LoginFailure} */
   async validate(token: string): Promise<Proof> {
     const { security } = this;
+    const audience = security.get("sasl.oauthbearer.expected.audience", MECHANISM);
+    const mayBeAny = (claim: "audience" | "issuer") =>
+      security.get(`sasl.oauthbearer.allow.unverified.${claim}`, MECHANISM);
     const { payload } = await jwtVerify(token, this.#keyFor, {
-      issuer: security.get("sasl.oauthbearer.expected.issuer", MECHANISM)!,
-      audience: [...security.get("sasl.oauthbearer.expected.audience", MECHANISM)],
+      issuer: security.get("sasl.oauthbearer.expected.issuer", MECHANISM) || (mayBeAny("issuer") ? undefined : []),
+      audience: audience.length === 0 && mayBeAny("audience") ? undefined : [...audience],
       clockTolerance: security.get("sasl.oauthbearer.clock.skew.seconds", MECHANISM),
       currentDate: new Date(this.environment.clock.wallMs()),
       requiredClaims: ["exp"],

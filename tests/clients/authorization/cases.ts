@@ -1,12 +1,13 @@
 /**
  * Requests for every API. Each can be repeated with the same answer. Omitted fields have their defaults.
  *
- * These exist: `topic`, `group` with an offset, `group-live` with a consumer of `topic`, and `txn-open` with `topic` in
- * its transaction. Rights are granted on the prefixes `topic`, `group` and `txn`.
+ * These exist: `topic`, `group` with an offset, `group-live`, `group-share` and `group-streams` with a consumer of
+ * `topic`, and `txn-open` with `topic` in its transaction. Rights are granted on the prefixes `topic`, `group` and `txn`.
  */
 
 import { filterToWire } from "../../../lib/security/authorization/acl_wire.ts";
 import { batchOf } from "../../support/brokers/wire_broker.ts";
+import { JOINING_THREAD, topologyOf } from "../../support/groups/streams_group_world.ts";
 
 export interface Case {
   readonly api: string;
@@ -36,6 +37,8 @@ const batch = (options: Parameters<typeof batchOf>[1]) => [{ records: batchOf(["
 const acl = { resourceType: 2, resourceName: "other", principal: "User:x", host: "*", operation: 3, permissionType: 3 };
 const filter = filterToWire({ name: "nothing" });
 const stranger = { principalType: "User", principalName: "owner" };
+
+export const streamsMember = { ...JOINING_THREAD, topology: topologyOf({ sourceTopics: ["topic"] }) };
 
 function one(api: string, fields: Case["fields"], when?: string, versions?: Case["versions"]): Case {
   return { api, fields, when, versions };
@@ -164,6 +167,9 @@ export const cases: readonly Case[] = [
   }),
   one("AlterShareGroupOffsets", { groupId: "group-share", topics: [{ topicName: topic.name, partitions: [{}] }] }),
   one("DeleteShareGroupOffsets", { groupId: "group-missing", topics: [{ topicName: topic.name }] }),
+  one("StreamsGroupHeartbeat", { ...streamsMember, groupId: "group-streams" }),
+  one("StreamsGroupDescribe", { groupIds: ["group-streams", "group-missing"], includeAuthorizedOperations: true }),
+  one("StreamsGroupTopologyDescriptionUpdate", { ...member, groupId: "group-streams" }),
   one("GetTelemetrySubscriptions", {}),
   one("PushTelemetry", {}),
   one("ListConfigResources", { resourceTypes: [2] }),

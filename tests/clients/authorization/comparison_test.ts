@@ -8,7 +8,7 @@ import assert from "node:assert/strict";
 import { errorName } from "../../../lib/base/errors.ts";
 import { type Loose, LooseClient, plainUsers, servedApis } from "../../support/clients/loose_client.ts";
 import { acls, leastOf, rightSets, users } from "./rights.ts";
-import { type Case, cases, DOOMED, DOOMED_ID, TOPIC_ID } from "./cases.ts";
+import { type Case, cases, DOOMED, DOOMED_ID, streamsMember, TOPIC_ID } from "./cases.ts";
 import {
   brokerIsKaas,
   brokersAreOwned,
@@ -17,6 +17,7 @@ import {
   until,
 } from "../../support/processes/broker_process.ts";
 import { freePort } from "../../support/processes/ports.ts";
+import { forGroupTypes } from "../../support/groups/group_requests.ts";
 
 const DOCUMENT = new URL("../../../docs/authorization.md", import.meta.url);
 /** Names that a response must not reveal without the right. */
@@ -36,14 +37,17 @@ class Side {
       ...plainUsers(...users),
       "delegation.token.secret.key": "secret",
       "connection.failed.authentication.delay.ms": "0",
-      "group.consumer.session.timeout.ms": "600000",
-      "group.consumer.max.session.timeout.ms": "600000",
+      ...forGroupTypes("session.timeout.ms", "600000"),
+      ...forGroupTypes("max.session.timeout.ms", "600000"),
       ...apacheKafka && {
         "listeners": `${listeners},CONTROLLER://127.0.0.1:${controller}`,
         "advertised.listeners": listeners,
         "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
         "controller.quorum.voters": `1@127.0.0.1:${controller}`,
-        "group.consumer.assignor.offload.enable": "false",
+        ...forGroupTypes("assignor.offload.enable", "false"),
+        "group.streams.topology.description.plugin.class":
+          "org.apache.kafka.server.streams.InMemoryTopologyDescriptionPlugin",
+        "share.coordinator.state.topic.num.partitions": "1",
         "offsets.topic.num.partitions": "1",
         "transaction.state.log.num.partitions": "1",
       },
@@ -96,6 +100,11 @@ class Side {
       topicPartitions: [],
     };
     await this.#succeed("ConsumerGroupHeartbeat", { groupId: "group-live", ...joining }, 1);
+    await this.#succeed("StreamsGroupHeartbeat", { groupId: "group-streams", ...streamsMember }, 0);
+    await until(async () => {
+      const { assignment } = await this.#succeed("ShareGroupHeartbeat", { groupId: "group-share", ...joining }, 1);
+      return assignment.topicPartitions.length > 0;
+    }, "the assignment of the share group");
     const transaction = { transactionalId: "txn-open", transactionTimeoutMs: 600_000 };
     const producer = await this.#succeed("InitProducerId", transaction, 4);
     const topics = [{ name: "topic", partitions: [0] }];

@@ -1,7 +1,7 @@
 /**
  * Members of both protocols join, change their subscriptions, leave and time out, and expiry runs after every step, in
  * the middle of rebalances too. An offset must stay until its commit and its topic's last subscriber are both older
- * than the retention time, and must go then.
+ * than the retention time, and must go then, but never during a classic rebalance.
  */
 
 import assert from "node:assert/strict";
@@ -42,19 +42,22 @@ class ExpiryModel implements Model {
     // A crash undoes an unfinished classic rebalance, with the subscriptions that it brought.
     const isUndone = action === "crash" && world.stateOf(GROUP)?.endsWith("Rebalance");
     await this.#act(action);
+    const present = TOPICS.filter((topic) => world.committed(GROUP, 0, topic) !== null);
     await world.groups.expire();
     const nowMs = world.clock.monotonicMs();
     const after = this.#members();
     this.history.push(`${nowMs} ${action}: ${world.groups.list()[0]?.state} [${after.map((one) => one.clientId)}]`);
     if (before.length > 0) this.#lastMemberMs = nowMs;
+    const isRebalancing = world.stateOf(GROUP)?.endsWith("Rebalance");
     for (const [topic, start] of this.#starts) {
       const [was, is] = [before, after].map((members) => members.some(({ clientId }) => clientId.includes(topic)));
       if (was || is) start.latestMs = nowMs;
       if (was && !is && !isUndone) start.earliestMs = fromMs;
       if (world.committed(GROUP, 0, topic) === null) {
         assert.ok(!is && nowMs >= start.earliestMs + RETENTION_MS, `${topic} was in use at ${start.earliestMs}`);
+        assert.ok(!isRebalancing || !present.includes(topic), `${topic} expired during a rebalance`);
         this.#starts.delete(topic);
-      } else {
+      } else if (!isRebalancing) {
         const latestMs = after.length > 0 ? start.latestMs : Math.max(start.latestMs, this.#lastMemberMs);
         assert.ok(nowMs < latestMs + RETENTION_MS, `${topic} is unused since ${latestMs}`);
       }

@@ -13,6 +13,7 @@ import { buildBatch } from "../../../lib/protocol/records/record.ts";
 import { Compression } from "../../../lib/protocol/records/batch.ts";
 import { RawClient, requestFrame } from "../clients/raw_client.ts";
 import { describeGroupsRequest } from "../../../lib/protocol/messages/describe_groups.ts";
+import { JOINING_THREAD } from "../groups/streams_group_world.ts";
 
 /** `nobody` has no ACL. `tenant` may use the topic `t`, and the groups and transactional ids that start with `t`. */
 export const greedyUsers = ["nobody", "tenant"] as const;
@@ -206,6 +207,11 @@ export const stateRequests: Record<string, (client: LooseClient, name: string, t
   async "share members"(client, groupId, topic) {
     const member = { memberId: "m", rackId: "x".repeat(10_000), subscribedTopicNames: [topic] };
     return (await client.call("ShareGroupHeartbeat", { groupId, ...member })).errorCode;
+  },
+  async topologies(client, groupId, topic) {
+    const changelog = { name: topic, topicConfigs: [{ value: "x".repeat(10_000) }] };
+    const topology = { subtopologies: [{ sourceTopics: [topic], stateChangelogTopics: [changelog] }] };
+    return (await client.call("StreamsGroupHeartbeat", { ...JOINING_THREAD, groupId, topology })).errorCode;
   },
   async "transactional ids"(client, transactionalId) {
     return (await client.call("InitProducerId", { transactionalId, transactionTimeoutMs: 1000 })).errorCode;

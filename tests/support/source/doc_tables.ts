@@ -10,7 +10,7 @@ import { readSource } from "./source_files.ts";
 
 /** The tables of each document, by the name in their markers. */
 const tables: Record<string, Record<string, () => string>> = {
-  "docs/compatibility.md": { "clients": clientTable, "apis": apiTable },
+  "docs/compatibility.md": { "clients": clientTable, "apis": apiTable, "other apis": otherApiTable },
   // The end marker is in a YAML comment.
   "deploy/helm/kaas/settings.yaml": {
     "types": () => `${sorted(brokerSettings).map(chartRule).join("")}# `,
@@ -75,6 +75,41 @@ function apiTable(): string {
     } |\n`
   );
   return `| Key | API | Versions |\n|---:|---|---|\n${rows.join("")}`;
+}
+
+/** Why kaas does not offer an API of Kafka to clients. */
+const withoutMeaning: readonly (readonly [names: RegExp, why: string])[] = [
+  [
+    /^(Vote|\w+QuorumEpoch|FetchSnapshot|\w+RaftVoter)$/,
+    "A lease elects the controller. There is no Raft quorum or log",
+  ],
+  [
+    /^(Broker(Registration|Heartbeat)|ControllerRegistration|UnregisterController)$/,
+    "Processes register by leases on the volume, and those of controllers go away by themselves",
+  ],
+  [/^(AlterPartition|AssignReplicasToDirs)$/, "A partition has one copy. There is no replication"],
+  [/^(Envelope|AllocateProducerIds)$/, "Brokers change the volume themselves, and do not ask a controller"],
+  [/ShareGroupState/, "A partition's leader keeps its share state. There is no share coordinator"],
+];
+
+/** @throws if Kafka has an API that is neither served nor explained */
+function otherApiTable(): string {
+  const served = new Set(
+    handlersOf({} as Broker).flatMap(({ betweenBrokers, request }) => betweenBrokers ? [] : request.apiKey),
+  );
+  const requests = readSource("tests/golden/protocol_facts.json").matchAll(
+    /"(\w+)Request","type":"request","apiKey":(\d+),"validVersions":"\d/g,
+  );
+  const byReason = Map.groupBy(requests.filter(([, , key]) => !served.has(Number(key))), ([, name]) => {
+    const reason = withoutMeaning.find(([names]) => names.test(name));
+    if (reason === undefined) throw new Error(`${name} is not served`);
+    return reason[1];
+  });
+  const rows = Array.from(
+    byReason,
+    ([why, apis]) => `| ${apis.map(([, name, key]) => `${name} (${key})`).join(", ")} | ${why} |\n`,
+  );
+  return `| APIs | Why |\n|---|---|\n${rows.join("")}`;
 }
 
 function settingsTable(settings: readonly Setting[]): string {

@@ -34,6 +34,9 @@ import { ReservedMemberIds } from "./reserved_member_ids.ts";
 /** Limit on a group's total member metadata and, separately, on its total assignment size. */
 const MAX_GROUP_BYTES = 64 * 1024 * 1024;
 
+/** Without an initial delay, the first round still waits this long for members that have just been given their ids. */
+const RESERVED_IDS_WAIT_MS = 500;
+
 /** The state machine of one classic group. */
 export class ClassicGroup {
   readonly type = "classic";
@@ -326,9 +329,13 @@ export class ClassicGroup {
 
   #rebalance(limits: GroupLimits, nowMs: number): void {
     if (this.state !== "Empty") return this.#startRound(nowMs, this.emptySinceMs);
-    // The first round ends after the initial delay, without waiting for reserved ids.
-    if (limits.initialDelayMs === 0) return this.#endRound(nowMs, this.emptySinceMs);
     this.state = "PreparingRebalance";
+    if (limits.initialDelayMs === 0) {
+      this.#roundEndMs = nowMs + RESERVED_IDS_WAIT_MS;
+      if (this.#pending.size > 0) this.#wakeBy(this.#roundEndMs);
+      return this.#endRoundIfComplete(nowMs, this.emptySinceMs);
+    }
+    // The first round ends after the initial delay, without waiting for reserved ids.
     this.#initial = new InitialDelay(limits.initialDelayMs, this.#members.longestRebalanceMs(), nowMs);
     this.#roundEndMs = this.#initial.endMs;
     this.#wakeBy(this.#roundEndMs);

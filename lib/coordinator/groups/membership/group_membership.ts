@@ -46,6 +46,8 @@ export type GroupPhase = "Empty" | "NotReady" | "Assigning" | "Reconciling" | "S
 export interface GroupChanges<M extends ClientMetadata = ClientMetadata> {
   /** Whether the group's own epochs or topics changed. */
   group: boolean;
+  /** The names of changed fields that are large, and have journal entries of their own. */
+  readonly fields: Set<string>;
   readonly metadata: Set<Member<M>>;
   readonly targets: Set<Member<M>>;
   readonly currents: Set<Member<M>>;
@@ -177,7 +179,10 @@ export abstract class GroupMembership<M extends ClientMetadata = ClientMetadata>
   remove(member: Member<M>, wallMs: number): void {
     this.takeOut(member);
     this.raiseEpoch();
-    if (this.members.size === 0) this.emptySinceMs = wallMs;
+    if (this.members.size > 0) return;
+    this.emptySinceMs = wallMs;
+    this.targetEpoch = this.epoch;
+    this.fingerprint = this.currentFingerprint();
   }
 
   /** Replaces a static member by one with a new id, which inherits its metadata and assignment. */
@@ -235,8 +240,8 @@ export abstract class GroupMembership<M extends ClientMetadata = ClientMetadata>
   }
 
   /** Moves a member one step towards its target. @param owned the partitions it reports; null if not reported */
-  reconcile(member: Member<M>, owned: TopicPartitions | null): void {
-    const goal = { epoch: this.targetEpoch, partitions: member.target };
+  reconcile(member: Member<M>, owned: TopicPartitions | null, partitions = member.target): void {
+    const goal = { epoch: this.targetEpoch, partitions };
     this.setCurrent(member, reconcile(member.current, goal, owned, (key, index) => this.#isTaken(member, key, index)));
   }
 
@@ -395,6 +400,7 @@ function sameFields<M extends object>(a: M, b: M): boolean {
 function noChanges<M extends ClientMetadata>(): GroupChanges<M> {
   return {
     group: false,
+    fields: new Set(),
     metadata: new Set(),
     targets: new Set(),
     currents: new Set(),

@@ -33,12 +33,14 @@ export interface MemberHeartbeat extends ClientMetadata {
 
 /** What one heartbeat means in its type of group. */
 export interface HeartbeatMeaning<M extends ClientMetadata> {
-  /** Whether the member asks for its assignment, even if that is unchanged. */
+  /** Whether the member needs its assignment, even if that is unchanged. */
   readonly isFull: boolean;
   /** Returns the member's new metadata. `before` is undefined for a new member. */
   metadataAfter(before: M | undefined): M;
   /** Returns the reason to refuse a heartbeat whose member and epoch are in order, or null. */
   problem?(before: M | undefined): GroupRefusal | null;
+  /** Called when the heartbeat has passed all checks, before it changes the members. */
+  accept?(): void;
   /** Whether a static member that has not left gives way to the joining member. */
   isReplaceable?(holder: M): boolean;
 }
@@ -97,6 +99,7 @@ export function handleHeartbeat<M extends ClientMetadata>(
   const problem = meaning.problem?.(found?.metadata);
   if (problem) return refusedHeartbeat(problem);
 
+  meaning.accept?.();
   const metadata = meaning.metadataAfter(found?.metadata);
   let member = found ?? new Member(memberId, metadata);
   if (found === undefined) group.enter(member);

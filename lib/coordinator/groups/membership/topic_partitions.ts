@@ -77,6 +77,11 @@ export function without(a: TopicPartitions, b: TopicPartitions): TopicPartitions
   return rest.build();
 }
 
+/** Returns the partitions that are in both. */
+export function intersection(a: TopicPartitions, b: TopicPartitions): TopicPartitions {
+  return without(a, without(a, b));
+}
+
 /** Lists the partitions as messages have them, in ascending order within each topic. */
 export function listPartitions(partitions: TopicPartitions): { topicId: string; partitions: number[] }[] {
   return Array.from(partitions, ([topicId, indexes]) => ({ topicId, partitions: [...indexes].sort((a, b) => a - b) }));

@@ -2,9 +2,12 @@
 
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
-import { type Asked, type GroupWorld, markerOf, type Membership } from "../../../support/groups/group_world.ts";
 import {
+  type Asked,
   assignmentIn,
+  type GroupWorld,
+  markerOf,
+  type Membership,
   membershipOf,
   offsetOf,
   subscriptionTo,
@@ -457,14 +460,16 @@ Deno.test("Changes are refused while too many wait for the journal", () =>
     assert.deepEqual(await world.commit("g", { 0: 1 }), [NONE]);
   }));
 
-Deno.test("A reserved member id delays no new group, and is deleted with its group", () =>
+Deno.test("A reserved member id delays a new group by 500 ms at most, and is deleted with its group", () =>
   withGroups(async (world) => {
     const { memberId: id } = (await world.join("g", { needsKnownId: true })).reply;
     assert.equal(await world.groups.deleteGroup("g"), NONE);
     assert.deepEqual(world.groups.list(), []);
     assert.equal((await world.join("g", { id })).reply.errorCode, ErrorCode.UNKNOWN_MEMBER_ID);
     await world.join("g", { needsKnownId: true });
-    assert.equal((await world.join("g")).reply.errorCode, NONE);
+    const joined = await world.join("g");
+    await world.pass(500);
+    assert.equal(joined.reply.errorCode, NONE);
   }));
 
 Deno.test("A group without members and offsets lasts until the next expiry check", () =>

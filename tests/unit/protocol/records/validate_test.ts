@@ -295,3 +295,9 @@ Deno.test("validateProduced never throws, whatever the bytes", () => {
     }
   }
 });
+
+Deno.test("max.decompressed.message.bytes limits the records of compressed batches only", () => {
+  assertValid(javaBatch("v2 none"), { maxRecordBytes: 7 });
+  assertValid(javaBatch("v2 gzip"), { maxRecordBytes: javaBatch("v2 none").length });
+  assertRefused(javaBatch("v2 gzip"), ErrorCode.INVALID_RECORD, { maxRecordBytes: 7 });
+});

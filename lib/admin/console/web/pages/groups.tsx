@@ -85,6 +85,11 @@ export function GroupPage({ name }: { name: string }) {
   );
 }
 
+const taskColumns = ([["Active tasks", "active"], ["Standby tasks", "standby"]] as const).map(([title, role]) => ({
+  title,
+  value: ({ tasks }: Group["members"][number]) => tasks?.[role].join(", ") ?? "",
+}));
+
 function GroupDetails({ group }: { group: Group }) {
   const { name, state, members, offsets, lag, lagSeconds } = group;
   const history = useQuery("lagHistory", { group: name }, 20_000).data;
@@ -132,6 +137,7 @@ function GroupDetails({ group }: { group: Group }) {
             },
             { title: "Host", value: (one) => one.host },
             { title: "Partitions", value: (one) => partitionList(one.partitions) },
+            ...group.type === "streams" ? taskColumns : [],
           ]}
         />
       </Section>

@@ -84,3 +84,12 @@ Deno.test("Members commit and read offsets in their epoch only, also by topic id
     assert.deepEqual(await fetched(2, 10), [ErrorCode.NONE, 5]);
     assert.deepEqual(await fetched(3, 9), [ErrorCode.STALE_MEMBER_EPOCH, undefined]);
   }));
+
+Deno.test("A pattern matches __consumer_offsets", () =>
+  withGroupBroker(async (broker) => {
+    const request = { ...joining, memberId: "m", subscribedTopicNames: null, subscribedTopicRegex: "__.*" };
+    const { assignment } = await ask(consumerGroupHeartbeatHandler(broker), messages, 1, request);
+    assert.deepEqual(assignment?.topicPartitions.map(({ topicId }) => broker.topics.readable.getById(topicId)?.name), [
+      "__consumer_offsets",
+    ]);
+  }));

@@ -503,3 +503,16 @@ Deno.test("A new member that sends its JoinGroup again is as patiently waited fo
     await world.pass(299_999);
     assert.ok(again.isWaiting);
   }));
+
+Deno.test("Without an initial delay, members that have their ids form one generation, and a missing one costs little", () =>
+  withGroups(async (world) => {
+    for (const [groupId, joining] of [["all", 3], ["some", 2]] as const) {
+      const ids = await Array.fromAsync(
+        [1, 2, 3],
+        async () => (await world.join(groupId, { needsKnownId: true })).reply.memberId,
+      );
+      const joins = await Array.fromAsync(ids.slice(0, joining), (id) => world.join(groupId, { id }));
+      if (joining < ids.length) await world.pass(500);
+      assert.deepEqual(joins.map(({ reply }) => reply.generationId), new Array(joining).fill(1));
+    }
+  }));

@@ -16,10 +16,11 @@ import org.apache.kafka.streams.state.Stores;
 
 /**
  * Counts the records of topic `in` by the number in their keys modulo GROUPS, exactly once, and writes every count to topic
- * `out`, the group and the count in its key. Arguments: bootstrap address, state folder, GROUPS. It runs until it is killed.
+ * `out`, the group and the count in its key. Arguments: bootstrap address, state folder, GROUPS, group protocol, endpoint.
+ * It runs until it is killed, and keeps saying where interactive queries would find group 0.
  */
 public final class Streams {
-  public static void main(String[] arguments) {
+  public static void main(String[] arguments) throws InterruptedException {
     int groups = Integer.parseInt(arguments[2]);
     Properties properties = new Properties();
     properties.put(StreamsConfig.APPLICATION_ID_CONFIG, "counter");
@@ -30,8 +31,12 @@ public final class Streams {
     properties.put(StreamsConfig.COMMIT_INTERVAL_MS_CONFIG, 100);
     // Each record is to show: nothing is merged on the way.
     properties.put(StreamsConfig.STATESTORE_CACHE_MAX_BYTES_CONFIG, 0);
-    properties.put(StreamsConfig.consumerPrefix("session.timeout.ms"), 6_000);
-    properties.put(StreamsConfig.consumerPrefix("heartbeat.interval.ms"), 1_000);
+    properties.put(StreamsConfig.GROUP_PROTOCOL_CONFIG, arguments[3]);
+    properties.put(StreamsConfig.APPLICATION_SERVER_CONFIG, arguments[4]);
+    if (arguments[3].equals("classic")) {
+      properties.put(StreamsConfig.consumerPrefix("session.timeout.ms"), 6_000);
+      properties.put(StreamsConfig.consumerPrefix("heartbeat.interval.ms"), 1_000);
+    }
     properties.put(StreamsConfig.consumerPrefix("auto.offset.reset"), "earliest");
     properties.put(StreamsConfig.producerPrefix("transaction.timeout.ms"), 10_000);
     properties.put(StreamsConfig.producerPrefix("delivery.timeout.ms"), 60_000);
@@ -53,5 +58,13 @@ public final class Streams {
     });
     streams.setStateListener((now, before) -> System.err.println(before + " -> " + now));
     streams.start();
+    for (;; Thread.sleep(500)) {
+      if (streams.state() != KafkaStreams.State.RUNNING) continue;
+      var place = streams.queryMetadataForKey("counts", 0, Serdes.Integer().serializer());
+      if (place == null) continue;
+      for (var standby : place.standbyHosts()) {
+        System.err.println("active on " + place.activeHost().host() + ", standby on " + standby.host());
+      }
+    }
   }
 }

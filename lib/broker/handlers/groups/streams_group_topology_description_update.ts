@@ -1,0 +1,34 @@
+/**
+ * StreamsGroupTopologyDescriptionUpdate (0): a member sends the graph of its processors (KIP-1331). Responds once that
+ * is durable.
+ */
+
+import type { Broker } from "../shared/served_broker.ts";
+import type { CheckingHandler } from "../shared/guard.ts";
+import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import {
+  streamsGroupTopologyDescriptionUpdateRequest,
+  streamsGroupTopologyDescriptionUpdateResponse,
+} from "../../../protocol/messages/streams_group_topology_description_update.ts";
+import { later } from "../../../network/server/handler.ts";
+import { ErrorCode } from "../../../base/errors.ts";
+
+export function streamsGroupTopologyDescriptionUpdateHandler(
+  { groups }: Pick<Broker, "groups">,
+): CheckingHandler<
+  ValueOf<typeof streamsGroupTopologyDescriptionUpdateRequest>,
+  InputOf<typeof streamsGroupTopologyDescriptionUpdateResponse>
+> {
+  return {
+    request: streamsGroupTopologyDescriptionUpdateRequest,
+    response: streamsGroupTopologyDescriptionUpdateResponse,
+    handle: (request) =>
+      later(
+        groups.of(request.groupId).setTopologyDescription(request).then((refusal) => ({
+          throttleTimeMs: 0,
+          errorCode: ErrorCode.NONE,
+          ...refusal,
+        })),
+      ),
+  };
+}

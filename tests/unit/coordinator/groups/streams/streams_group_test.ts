@@ -1,0 +1,132 @@
+import assert from "node:assert/strict";
+import { GroupWorld, markerOf, NO_DELAY, offsetOf, withGroups } from "../../../../support/groups/group_world.ts";
+import { ErrorCode } from "../../../../../lib/base/errors.ts";
+import { topologyOf, ToyThread } from "../../../../support/groups/streams_group_world.ts";
+import { NO_PARTITIONS } from "../../../../../lib/coordinator/groups/membership/topic_partitions.ts";
+import { StreamsStatusCode } from "../../../../../lib/coordinator/groups/streams/topology.ts";
+
+const { NONE, STALE_MEMBER_EPOCH, INVALID_REQUEST } = ErrorCode;
+
+/** Runs a test in which `a` has both tasks, and `b` has not joined. Each task is to have a standby. */
+function test(name: string, run: (world: GroupWorld, a: ToyThread, b: ToyThread) => Promise<void>): void {
+  Deno.test(name, () =>
+    withGroups(async (world) => {
+      for (const topic of ["t", "log"]) world.topics.set(topic, 2);
+      const a = new ToyThread(world, "a");
+      assert.equal(await a.beat(), "a0_0 a0_1");
+      await run(world, a, new ToyThread(world, "b"));
+    }, { settings: { streams: { ...NO_DELAY.streams, standbyReplicas: 1 } } }));
+}
+
+const statusOf = async (thread: ToyThread) =>
+  (await thread.send()).details?.status?.map(({ statusCode }) => statusCode);
+
+test("A task changes between active and standby without being closed", async (_, a, b) => {
+  assert.deepEqual([await b.beat(), await a.beat(), await b.beat()], ["s0_0", "a0_0 s0_1", "s0_0"]);
+  await a.beat();
+  assert.equal(await b.beat(), "a0_1 s0_0");
+  await a.beat({ memberEpoch: -1 });
+  assert.equal(await b.beat(), "a0_0 a0_1");
+});
+
+test(
+  "An earlier epoch may commit for a task that the member has had since, even while it is revoked",
+  async (world, a, b) => {
+    const commit = ({ memberId: id }: ToyThread, generation: number, partition: number) =>
+      world.groups.commit({
+        ...{
+          groupId: "g",
+          memberId: id,
+          instanceId: null,
+          generationId: generation,
+          knowsEpochs: true,
+          retentionMs: -1,
+        },
+        offsets: [offsetOf(partition, 1)],
+      });
+    const first = a.epoch;
+    await a.beat({ rackId: "r" });
+    await b.beat();
+    assert.deepEqual([await a.beat(), a.epoch], ["a0_0 s0_1", first + 1]);
+    await world.crash();
+    assert.deepEqual(await commit(a, first, 1), [NONE]);
+    assert.equal(await commit(a, first - 1, 1), STALE_MEMBER_EPOCH);
+    await a.beat();
+    assert.deepEqual([await commit(a, first, 0), await commit(a, first, 1)], [[NONE], STALE_MEMBER_EPOCH]);
+  },
+);
+
+test("A known member may join again", async (_, a) => {
+  assert.equal(await a.beat({ memberEpoch: 0, owned: NO_PARTITIONS }), "a0_0 a0_1");
+});
+
+test("A group is stable right after a reload, with its description, and leaves nothing behind", async (world, a) => {
+  const topologyDescription = { subtopologies: [{ subtopologyId: "0", nodes: [] }], globalStores: [] };
+  assert.equal(
+    await world.groups.setTopologyDescription({ groupId: "g", memberId: "a", topologyEpoch: 0, topologyDescription }),
+    null,
+  );
+  await world.crash();
+  assert.deepEqual(world.groups.list(), [{ groupId: "g", protocolType: "streams", type: "streams", state: "Stable" }]);
+  const { memberEpoch, assignment, details } = await a.send();
+  assert.deepEqual([memberEpoch, assignment, details?.topologyDescriptionRequired], [a.epoch, null, false]);
+  await a.beat({ memberEpoch: -1 });
+  assert.equal(await world.groups.deleteGroup("g"), NONE);
+  await world.crash();
+  assert.deepEqual(world.groups.list(), []);
+});
+
+test("Tasks are taken away while the topics do not fit", async (world, a) => {
+  world.topics.set("t", 3);
+  assert.deepEqual([await a.beat(), world.groups.list()[0].state], ["", "NotReady"]);
+  world.topics.set("log", 3);
+  assert.equal(await a.beat(), "a0_0 a0_1 a0_2");
+});
+
+test("Another topology, an invalid one, and unknown tasks change nothing", async (world, a, b) => {
+  assert.equal((await b.send({ topology: topologyOf({ sourceTopics: ["u"] }) })).errorCode, INVALID_REQUEST);
+  assert.equal(
+    (await b.send({ groupId: "new", topology: topologyOf({}) })).errorCode,
+    ErrorCode.STREAMS_INVALID_TOPOLOGY,
+  );
+  assert.equal((await a.send({ rackId: "r", owned: new Map([["a0", new Set([2])]]) })).errorCode, INVALID_REQUEST);
+  assert.deepEqual([world.groups.list().length, world.groups.memberCount("g"), (await a.send()).memberEpoch], [
+    1,
+    1,
+    a.epoch,
+  ]);
+});
+
+test("A shutdown lasts until the group is empty, which then waits for its members", async (world, a, b) => {
+  await b.beat();
+  await a.beat({ memberEpoch: -1, shutdownApplication: true });
+  assert.deepEqual(await statusOf(b), [StreamsStatusCode.SHUTDOWN_APPLICATION]);
+  await b.beat({ memberEpoch: -1 });
+  world.settings = { ...world.settings, streams: { ...NO_DELAY.streams, initialDelayMs: 3000 } };
+  assert.deepEqual([await a.beat(), await b.beat(), await statusOf(a)], ["", "", [
+    StreamsStatusCode.ASSIGNMENT_DELAYED,
+  ]]);
+  await world.pass(3000);
+  assert.deepEqual([await a.beat(), await b.beat(), await statusOf(a)], ["a0_0", "a0_1", []]);
+});
+
+test(
+  "Offsets outlast the members by the retention time, and pass to and from the classic protocol",
+  async (world, a) => {
+    world.settings = { ...world.settings, offsetRetentionMs: 1000 };
+    await world.commit("g", { 0: 5 }, { producerId: 1 });
+    await world.groups.applyMarker(markerOf(1, true));
+    await world.pass(2000);
+    await world.groups.expire();
+    await a.beat({ memberEpoch: -1 });
+    await world.groups.expire();
+    const [classic] = await world.stable("g", [{}]);
+    assert.equal((await a.send()).errorCode, ErrorCode.GROUP_ID_NOT_FOUND);
+    await world.leave("g", classic.id);
+    assert.deepEqual([await a.beat(), world.committed("g")], ["a0_0 a0_1", 5]);
+    await a.beat({ memberEpoch: -1 });
+    await world.pass(1001);
+    await world.groups.expire();
+    assert.deepEqual(world.groups.list(), []);
+  },
+);
