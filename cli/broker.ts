@@ -77,7 +77,7 @@ async function serve(settings: StartSettings, context: CommandContext): Promise<
       stopSignal,
     );
   } catch (error) {
-    const advice = adviceIfFull(error, dataFoldersOf(settings.config)[0]);
+    const advice = adviceIfTaken(error) || adviceIfFull(error, dataFoldersOf(settings.config)[0]);
     throw new CommandFailure(`cannot start: ${errorText(error, { forPeople: true })}${advice}`);
   }
   const webConsole = startConsole(broker, settings, logger);
@@ -89,7 +89,7 @@ async function serve(settings: StartSettings, context: CommandContext): Promise<
       consoleUrl: webConsole?.url ?? null,
       clientFile: settings.clientFile,
     };
-    terminal.out(`\n${greeting(served, context.environment)}\n`);
+    terminal.out(`\n${greeting(served, context.invocation)}\n`);
   }
   const superseded = broker.superseded.then((reason) => ({ reason }));
   const ending = await Promise.race([stopSignal.then((signal) => ({ signal })), superseded]);
@@ -107,6 +107,12 @@ async function serve(settings: StartSettings, context: CommandContext): Promise<
   }
   logger.info("stopped");
   return true;
+}
+
+function adviceIfTaken(error: unknown): string {
+  if (!(error instanceof Error && error.cause instanceof Deno.errors.AddrInUse)) return "";
+  const flag = error.message.startsWith("health") ? "--health-listen" : "--listen";
+  return `; stop the program that has the port, perhaps another broker, or choose another with ${flag} HOST:PORT`;
 }
 
 /** Returns the settings, completed by the set-up of `--secure`. @throws {Error} */

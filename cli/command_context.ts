@@ -13,6 +13,8 @@ export interface CommandContext {
   readonly streams: Streams;
   /** The environment variables at process start. */
   readonly environment: Readonly<Record<string, string>>;
+  /** What the user types to run kaas, if that is not `kaas`. */
+  readonly invocation?: string;
   /** Reads a text file. @throws the system error */
   readonly readTextFile: (path: string) => Promise<string>;
   /**

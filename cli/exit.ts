@@ -1,6 +1,6 @@
-/** Exit codes: 0 success, 1 failure, 2 usage error. */
+/** Exit codes: 0 success, 1 failure, 2 usage error. `kaas health` ends with 3 if clients are not served. */
 
-export const exitCode = { ok: 0, failure: 1, usage: 2 } as const;
+export const exitCode = { ok: 0, failure: 1, usage: 2, unavailable: 3 } as const;
 export type ExitCode = (typeof exitCode)[keyof typeof exitCode];
 
 /** The signals that ask a process to stop. */

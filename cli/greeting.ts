@@ -2,28 +2,40 @@
 
 import { counted } from "../lib/base/counted.ts";
 import { version } from "../lib/base/version.ts";
+import { resolve } from "node:path";
+import { shellWord } from "./suggestions.ts";
 
 export interface Served {
   readonly listeners: readonly { readonly host: string; readonly port: number }[];
   readonly topicCount: number;
+  readonly peerCount: number;
+  readonly isNewCluster: boolean;
   readonly dataFolder: string;
   readonly consoleUrl: string | null;
   /** The administrator's file, with `--secure`. */
   readonly clientFile?: string | undefined;
 }
 
-/** Returns three lines. */
-export function greeting(served: Served, environment: Readonly<Record<string, string>>): string {
+/** Returns four lines. `kaas` is what the user types to run kaas. */
+export function greeting(served: Served, kaas = "kaas"): string {
   const addresses = served.listeners.map(({ host, port }) =>
     `${["", "0.0.0.0", "::"].includes(host) ? "localhost" : host.includes(":") ? `[${host}]` : host}:${port}`
   );
-  const kaas = Deno.mainModule.endsWith(".ts") ? "deno task" : environment.npm_command ? "npx kaas" : "kaas";
-  const target = addresses[0] === "localhost:9092" ? "demo" : `demo --bootstrap ${addresses[0]}`;
-  const data = `${counted(served.topicCount, "topic")} in ${served.dataFolder}`;
+  // The address is always named, since a profile may be in use.
+  const target = `demo -b ${shellWord(addresses[0])}`;
+  const data = `${counted(served.topicCount, "topic")} in ${resolve(served.dataFolder)}`;
+  const cluster = served.peerCount > 0
+    ? `joined ${counted(served.peerCount, "broker")}`
+    : served.isNewCluster
+    ? "new cluster"
+    : "the only broker";
   const next = served.clientFile === undefined
     ? `echo hello | ${kaas} produce ${target}; ${kaas} consume ${target}`
-    : `${kaas} admin users create alice --produce demo --consume demo --client-file alice.properties --command-config ${served.clientFile}`;
-  return `kaas ${version} serves Kafka clients on ${addresses.join(", ")}, with ${data}. Ctrl-C stops it.\n` +
+    : `${kaas} admin users create alice --produce demo --consume demo --client-file alice.properties --command-config ${
+      shellWord(resolve(served.clientFile))
+    }`;
+  return `kaas ${version} serves Kafka clients on ${addresses.join(", ")}. Ctrl-C stops it.\n` +
+    `Cluster:  ${cluster}, with ${data}\n` +
     `Console:  ${served.consoleUrl ?? "off"}\n` +
     `Try:      ${next}\n`;
 }

@@ -10,30 +10,36 @@ import { exitCode, reportUnhandled, stopSignals } from "./exit.ts";
 import { runCommandLine } from "./program.ts";
 import { processStreams } from "./streams.ts";
 import { processTerminal } from "./terminal.ts";
+import { invocationOf } from "./suggestions.ts";
 
 /** Signals this close count as one: Ctrl-C arrives from the terminal, and again from a task runner. */
 const REPEATED_SIGNAL_MS = 1000;
+const PARENT_CHECK_MS = 250;
 
 /** Runs this process's command line and ends the process. */
 export async function startProcess(): Promise<never> {
+  const environment = Deno.env.toObject();
   const context: CommandContext = {
     terminal: processTerminal(),
     streams: processStreams,
-    environment: Deno.env.toObject(),
+    environment,
+    invocation: invocationOf(environment),
     readTextFile: (path) => Deno.readTextFile(path),
     giveUp: async (...rights) => {
       for (const name of rights) await Deno.permissions.revoke({ name });
     },
     confirm: (question) => Deno.stdin.isTerminal() && globalThis.confirm(question),
-    nextStopSignal,
+    nextStopSignal: () => nextStopSignal(Number(environment.KAAS_PARENT_PID)),
     reportUnhandled,
   };
   Deno.exit(await runCommandLine(Deno.args, context));
 }
 
-function nextStopSignal(): Promise<string> {
+/** @param parentPid the npm package's launcher, which cannot pass a SIGKILL on; NaN without one */
+function nextStopSignal(parentPid: number): Promise<string> {
   let firstMs: number | undefined;
   return new Promise((resolve) => {
+    if (parentPid) setInterval(() => Deno.ppid !== parentPid && resolve("the end of its parent"), PARENT_CHECK_MS);
     for (const signal of stopSignals) {
       Deno.addSignalListener(signal, () => {
         firstMs ??= performance.now();

@@ -55,5 +55,5 @@ async function* chunksOf(path: string): AsyncGenerator<Uint8Array> {
 }
 
 function unreadable(path: string, error: unknown): never {
-  throw new CommandFailure(`cannot read ${path}: ${errorText(error)}`);
+  throw new CommandFailure(`cannot read ${path}: ${errorText(error, { forPeople: true })}`, { cause: error });
 }

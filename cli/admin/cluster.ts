@@ -1,22 +1,20 @@
-/** `kaas admin cluster|brokers|partitions|drain|rebalance`. These work on the data folder and need no connection. */
+/** `kaas admin cluster|brokers|partitions|drain|forget|rebalance`. These ask a broker, or work on the data folder. */
 
 import { Command, Option } from "@commander-js/extra-typings";
 import type { CommandContext } from "../command_context.ts";
-import { collect, connected, integerFrom } from "./connected.ts";
+import { addressed, collect, connected, integerFrom, say, secondsFrom, withCluster } from "./connected.ts";
+
+const DATA_HELP = "work on this data folder instead of asking a broker (environment: KAAS_DATA)";
 
 /** Adds `--data`, the connection options and `--json` to a command. */
 function onVolumeOrBroker<Args extends unknown[], Opts extends Record<string, unknown>>(command: Command<Args, Opts>) {
-  return connected(command.option("--data <DIR>", "data folder (default: ./data; environment: KAAS_DATA)"))
-    .addHelpText(
-      "after",
-      "\nReads the data folder and needs no broker. With --bootstrap or --cluster, queries a broker.",
-    );
+  return connected(command.option("--data <DIR>", DATA_HELP));
 }
 
-/** Adds `--data` and `--json` to a command. */
-function onVolume<Args extends unknown[], Opts extends Record<string, unknown>>(command: Command<Args, Opts>) {
-  return command
-    .option("--data <DIR>", "data folder (default: ./data; environment: KAAS_DATA)")
+/** The same, for a command that has its own `--timeout`. */
+function waiting<Args extends unknown[], Opts extends Record<string, unknown>>(command: Command<Args, Opts>) {
+  return addressed(command)
+    .option("--data <DIR>", DATA_HELP)
     .option("--json", "print JSON instead of tables");
 }
 
@@ -29,8 +27,11 @@ export function clusterCommand(context: CommandContext) {
 }
 
 export function brokersCommand(context: CommandContext) {
-  return onVolumeOrBroker(new Command("brokers").description("Show the brokers, and which of them are alive."))
-    .addHelpText("after", "\nWaits up to a session timeout. Brokers that renew their session are alive.")
+  return onVolumeOrBroker(new Command("brokers").description("Show the brokers, and their states."))
+    .addHelpText(
+      "after",
+      "\nStates: up, draining, drained, stopped, down. With --data, this waits up to a session timeout.",
+    )
     .action(async (options) => {
       const { brokers } = await import("./actions/cluster_actions.ts");
       await brokers(context, options);
@@ -43,7 +44,7 @@ export function partitionsCommand(context: CommandContext) {
   )
     .argument("[TOPIC...]", "topic names (default: all)")
     .option("--broker <ID>", "only partitions led by this broker", integerFrom(0))
-    .option("--states", "show each partition's state, with time and reason; brokers need --health-listen")
+    .option("--states", "show each partition's state, with time and reason")
     .option("--health <URL>", "health endpoint to read states from (repeatable)", collect)
     .action(async (topics, options) => {
       const { partitions } = await import("./actions/cluster_actions.ts");
@@ -52,13 +53,13 @@ export function partitionsCommand(context: CommandContext) {
 }
 
 export function drainCommand(context: CommandContext) {
-  return onVolume(new Command("drain").description("Move all partitions and coordinators off a broker."))
+  return waiting(new Command("drain").description("Move all partitions and coordinators off a broker."))
     .argument("<ID>", "node id of the broker", integerFrom(0))
-    .option("--timeout <SECONDS>", "how long to wait until it leads nothing (default: 60)", integerFrom(0))
+    .option("--timeout <DURATION>", "how long to wait until it leads nothing (default: 60s)", secondsFrom(0))
     .option(
-      "--partition-timeout <SECONDS>",
-      "how long to wait for a partition to close before moving the next (default: 10)",
-      integerFrom(1),
+      "--partition-timeout <DURATION>",
+      "how long to wait for a partition to close before moving the next (default: 10s)",
+      secondsFrom(1),
     )
     .option(
       "--retries <N>",
@@ -80,8 +81,18 @@ the command prints the reason and exits with 1; the drain continues.`,
     });
 }
 
+export function forgetCommand(context: CommandContext) {
+  return connected(new Command("forget").description("Forget a broker that is gone for good. No data is lost."))
+    .argument("<ID>", "node id of a broker that is stopped or down", integerFrom(0))
+    .action(async (nodeId, options) => {
+      const { forgetBroker } = await import("../../lib/admin/operations/served_cluster.ts");
+      await withCluster(context, options, (client) => forgetBroker(client, nodeId));
+      say(context, options, { nodeId }, () => `broker ${nodeId} is forgotten\n`);
+    });
+}
+
 export function rebalanceCommand(context: CommandContext) {
-  return onVolume(
+  return waiting(
     new Command("rebalance").description("Set the balance policy and wait for partitions to move."),
   )
     .addOption(
@@ -93,7 +104,7 @@ export function rebalanceCommand(context: CommandContext) {
     )
     .option("--release", "clear manually assigned leaders, and spread preferred leaders over all brokers")
     .option("--dry-run", "only show what would move")
-    .option("--timeout <SECONDS>", "how long to wait until it is done (default: 60)", integerFrom(0))
+    .option("--timeout <DURATION>", "how long to wait until it is done (default: 60s)", secondsFrom(0))
     .addHelpText(
       "after",
       `

@@ -11,10 +11,14 @@ import { type Column, textTable } from "../text_table.ts";
 import type { KubeSelection } from "./kube_bootstrap.ts";
 import { addLoginOptions, clientFileOf, loginOf, type LoginOptions } from "./login.ts";
 import type { ClientSettings } from "../../lib/admin/operations/security.ts";
+import { parseDurationMs } from "../../lib/base/units.ts";
+import { withProfile } from "../profiles/store.ts";
 
 /** Options of every command that connects to brokers. */
 export interface ConnectedOptions extends KubeSelection, LoginOptions {
   readonly bootstrap?: string | undefined;
+  readonly profile?: string | undefined;
+  /** In seconds. */
   readonly timeout?: number | undefined;
   readonly json?: true | undefined;
 }
@@ -27,16 +31,26 @@ export function connected<Args extends unknown[], Opts extends Record<string, un
   command: Command<Args, Opts>,
   jsonHelp = "print JSON instead of tables",
 ) {
+  return addressed(command)
+    .option(
+      "--timeout <DURATION>",
+      `how long to wait for a response (default: ${DEFAULT_TIMEOUT_S}s)`,
+      secondsFrom(0.001),
+    )
+    .option("--json", jsonHelp);
+}
+
+/** Adds only the options that say where the cluster is, and how to log in. */
+export function addressed<Args extends unknown[], Opts extends Record<string, unknown>>(command: Command<Args, Opts>) {
   const result = command
     .option(
       "-b, --bootstrap <HOST:PORT>",
       `comma-separated bootstrap brokers (default: ${DEFAULT_BOOTSTRAP}; environment: KAAS_BOOTSTRAP)`,
     )
+    .option("--profile <NAME>", "a saved address and log-in (environment: KAAS_PROFILE)")
     .option("--cluster <NAME>", "find this cluster's brokers through Kubernetes (default: the only cluster)")
     .option("--namespace <NAME>", "namespace of the cluster (default: the kubeconfig's, or the pod's)")
-    .option("--kube-context <NAME>", "context of the kubeconfig (default: its current one)")
-    .option("--timeout <SECONDS>", `how long to wait for a response (default: ${DEFAULT_TIMEOUT_S})`, positiveNumber)
-    .option("--json", jsonHelp);
+    .option("--kube-context <NAME>", "context of the kubeconfig (default: its current one)");
   addLoginOptions(command);
   return result;
 }
@@ -47,19 +61,36 @@ export async function withCluster<T>(
   options: ConnectedOptions,
   run: (client: ClusterClient, settings: ClientSettings) => Promise<T>,
 ): Promise<T> {
-  const timeoutMs = (options.timeout ?? DEFAULT_TIMEOUT_S) * 1000;
-  const file = await clientFileOf(context, options);
-  const bootstrap = await bootstrapOf(context, options, timeoutMs, file["bootstrap.servers"]?.replace(/\w+:\/\//g, ""));
-  const { settings, connect } = await loginOf(context, options, file);
+  const { settings, ...connection } = await connectionOf(context, options);
   await context.giveUp("env", "write", "sys");
-  const client = new ClusterClient({ bootstrap, timeoutMs, connect });
+  const client = new ClusterClient(connection);
   try {
-    return await run(client, { ...settings, "bootstrap.servers": bootstrap.map(formatAddress).join() });
+    return await run(client, settings);
   } catch (error) {
     throw error instanceof KafkaError ? new CommandFailure(error.message) : error;
   } finally {
     client.close();
   }
+}
+
+/** Works out where to connect, and how. @throws {UsageError} */
+export async function connectionOf(given: CommandContext, options: ConnectedOptions) {
+  const context = { ...given, environment: await withProfile(given.environment, options, namesCluster(options)) };
+  const timeoutMs = Math.round((options.timeout ?? DEFAULT_TIMEOUT_S) * 1000);
+  const file = await clientFileOf(context, options);
+  const bootstrap = await bootstrapOf(context, options, timeoutMs, file["bootstrap.servers"]?.replace(/\w+:\/\//g, ""));
+  const { settings, connect } = await loginOf(context, options, file);
+  return {
+    bootstrap,
+    timeoutMs,
+    connect,
+    settings: { ...settings, "bootstrap.servers": bootstrap.map(formatAddress).join() },
+  };
+}
+
+/** Reports whether a flag says which cluster to connect to. */
+export function namesCluster(options: ConnectedOptions): boolean {
+  return (options.bootstrap ?? options.profile ?? options.commandConfig) !== undefined || asksKubernetes(options);
 }
 
 /** Reports whether the brokers are to be discovered through Kubernetes. */
@@ -125,10 +156,16 @@ export function integerFrom(min: number): (text: string) => number {
   };
 }
 
-function positiveNumber(text: string): number {
-  const value = Number(text);
-  if (Number.isFinite(value) && value > 0) return value;
-  throw new InvalidArgumentError("Expected a number of seconds, such as 30.");
+/** The longest that a request's timeout of 32 bits can be. */
+const MAX_SECONDS = 24 * 86_400;
+
+/** Returns an option parser for durations of at least `min` seconds. The result, and a bare number, are in seconds. */
+export function secondsFrom(min: number): (text: string) => number {
+  return (text) => {
+    const value = parseDurationMs(/^[\d.]+$/.test(text) ? `${text}s` : text) / 1000;
+    if (value >= min && value <= MAX_SECONDS) return value;
+    throw new InvalidArgumentError(`Expected a duration from ${min}s to 24d, such as 30s or 5m.`);
+  };
 }
 
 export function hostAndPort(text: string, source: string): HostAndPort {

@@ -39,7 +39,7 @@ export function groupsCommand(context: CommandContext) {
             .argParser(integerFrom(Number.MIN_SAFE_INTEGER)),
         )
         .addOption(new Option("--to-datetime <TIME>", "to the first record at or after 2026-01-31T12:00:00Z"))
-        .addOption(new Option("--by-duration <DURATION>", "to the first record of the last PT1H30M or P1D"))
+        .addOption(new Option("--by-duration <DURATION>", "to the first record of the last 90m, 1d or PT1H30M"))
         .addOption(new Option("--from-file <CSV>", "to the offsets in a file of TOPIC,PARTITION,OFFSET lines"))
         .option("--execute", "commit the new offsets (default: dry run)")
         .option("--export", "print TOPIC,PARTITION,OFFSET lines for --from-file")

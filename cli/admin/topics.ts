@@ -32,17 +32,18 @@ export function topicsCommand(context: CommandContext) {
         .option("--replication-factor <N>", "brokers that may lead each partition; there is one copy", integerFrom(1))
         .option("--config <NAME=VALUE>", "a setting of the topic (repeatable)", collect)
         .option("--if-not-exists", "do nothing if the topic exists")
-        .addHelpText("after", "\n  kaas admin topics create orders --partitions 6 --config retention.ms=86400000")
+        .addHelpText("after", "\n  kaas admin topics create orders --partitions 6 --config retention.ms=1d")
         .action(async (topics, options) => {
           const { create } = await import("./actions/topics_actions.ts");
           await create(context, topics, options);
         }),
     )
     .addCommand(
-      connected(new Command("alter").description("Increase the number of partitions of a topic."))
+      connected(new Command("alter").description("Add partitions to a topic, or change its settings."))
         .argument("<TOPIC>", "name of the topic")
-        .requiredOption("--partitions <N>", "new number of partitions", integerFrom(1))
-        .addHelpText("after", "\nSettings are changed with 'kaas admin configs alter'.")
+        .option("--partitions <N>", "new number of partitions", integerFrom(1))
+        .option("--config <NAME=VALUE>", "set a value (repeatable)", collect)
+        .option("--delete <NAME>", "remove an override (repeatable)", collect)
         .action(async (topic, options) => {
           const { alter } = await import("./actions/topics_actions.ts");
           await alter(context, topic, options);

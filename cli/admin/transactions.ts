@@ -2,7 +2,7 @@
 
 import { Command } from "@commander-js/extra-typings";
 import type { CommandContext } from "../command_context.ts";
-import { collect, connected, integerFrom } from "./connected.ts";
+import { collect, connected, integerFrom, secondsFrom } from "./connected.ts";
 
 export function transactionsCommand(context: CommandContext) {
   return new Command("transactions")
@@ -11,7 +11,7 @@ export function transactionsCommand(context: CommandContext) {
       connected(new Command("list").description("List the transactional ids of all coordinators."))
         .option("--state <STATE>", "only those in this state, such as Ongoing (repeatable)", collect)
         .option("--producer-id <ID>", "only those of this producer (repeatable)", collect)
-        .option("--longer-than <SECONDS>", "only transactions open for longer than this", integerFrom(0))
+        .option("--longer-than <DURATION>", "only transactions open for longer than this", secondsFrom(0))
         .option("--id-pattern <REGEX>", "only ids that fully match this regular expression")
         .action(async (options) => {
           const { list } = await import("./actions/transactions_actions.ts");
@@ -48,7 +48,7 @@ A hanging transaction is open in a partition's log but unknown to the coordinato
     .addCommand(
       connected(new Command("find-hanging").description("Find transactions in logs that no coordinator knows of."))
         .option("--topic <TOPIC[:P,P]>", "only in this topic, or some of its partitions (repeatable)", collect)
-        .option("--older-than <SECONDS>", "only those idle for at least this long (default: 900)", integerFrom(0))
+        .option("--older-than <DURATION>", "only those idle for at least this long (default: 900s)", secondsFrom(0))
         .addHelpText("after", "\nExits with 1 when it finds any.")
         .action(async (options) => {
           const { findHanging } = await import("./actions/find_hanging.ts");

@@ -11,6 +11,7 @@ import { topicSettings } from "../../lib/config/topic_settings.ts";
 import type { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import { type ConnectedOptions, withCluster } from "../admin/connected.ts";
 import type { CommandContext } from "../command_context.ts";
+import { Profiles } from "../profiles/store.ts";
 
 /** The flags that are already on the line. */
 interface Typed extends ConnectedOptions {
@@ -28,6 +29,7 @@ export async function candidates(context: CommandContext, program: CommandUnknow
   const last = words.pop() ?? "";
   const [prefix = "", flag] = /^(--[\w-]+)=/.exec(last) ?? [];
   if (flag !== undefined) words.push(flag);
+  if (words[0] === "admin") words.shift();
   let command = program;
   for (let child; (child = command.commands.find((one) => one.name() === words[0])); words.shift()) command = child;
   const found = await wordsAfter(context, command, words, last).catch(() => []);
@@ -60,6 +62,7 @@ async function wordsAfter(
   }
   if (slot.includes("<GROUP")) return await ask(async (client) => (await listGroups(client)).map((one) => one.groupId));
   if (slot === "--broker <ID>") return await ask(async (client) => (await client.nodeIds()).map(String));
+  if (/<PROFILE|^--profile/.test(slot)) return await new Profiles(context.environment).names();
   if (slot.includes("<POSITION")) return ["start", "end", "now", "today", "yesterday"];
   if (command.parent?.name() === "configs") {
     if (slot === "--delete <NAME>") return await ask((client) => alterable(client, typed));

@@ -58,6 +58,9 @@ const ALIASES: Readonly<Record<string, string>> = { "%s": "%v", "%S": "%V" };
 /** @throws {UsageError} */
 export function formatPrinter(format: string): Printer {
   const { fields, literals } = compile(format, printed);
+  if (fields.length === 0) {
+    throw new UsageError(["--format: expected a field, such as '%k %v\\n'; for JSON, use --json"]);
+  }
   return (record) => {
     const pieces: Uint8Array[] = [literals[0]];
     fields.forEach((field, at) => {
@@ -74,7 +77,9 @@ export function formatLayout(format: string): InputLayout {
   const terminator = literals.pop()!;
   const [prefix, ...separators] = literals;
   if (fields.length === 0 || separators.some(({ length }) => length === 0)) {
-    throw new UsageError(["--format: expected fields with text between them, such as '%k %v\\n'"]);
+    throw new UsageError([
+      "--format: expected fields with text between them, such as '%k %v\\n'; for JSON, use --json",
+    ]);
   }
   return {
     terminator: terminator.length === 0 ? Buffer.from("\n") : terminator,

@@ -2,20 +2,13 @@
 
 import { UsageError } from "../../lib/base/command_errors.ts";
 import type { Position } from "../../lib/network/client/record_reader.ts";
-
-const UNITS_MS: readonly [RegExp, number][] = [
-  [/^(s|secs?|seconds?)$/, 1000],
-  [/^(m|mins?|minutes?)$/, 60_000],
-  [/^(h|hours?)$/, 3_600_000],
-  [/^(d|days?)$/, 86_400_000],
-  [/^(w|weeks?)$/, 604_800_000],
-];
+import { parseDurationMs } from "../../lib/base/units.ts";
 
 /** Parses the value of `flag`. Days begin at local midnight. @throws {UsageError} */
 export function parsePosition(flag: string, given: string, nowMs: number): Position {
   const text = given.trim().toLowerCase();
-  if (["start", "beginning", "earliest"].includes(text)) return "start";
-  if (["end", "latest"].includes(text)) return "end";
+  if (["start", "beginning", "oldest", "earliest"].includes(text)) return "start";
+  if (["end", "newest", "latest"].includes(text)) return "end";
   if (/^\d+$/.test(text)) return { offset: Number(text) };
   if (/^-\d+$/.test(text)) return { last: Number(text.slice(1)) };
   const timeMs = timeOf(text, nowMs);
@@ -36,7 +29,7 @@ export function parsePastTime(flag: string, given: string, nowMs: number): numbe
 
 /** Parses a duration, such as `1h30m`, into ms. @throws {UsageError} */
 export function parseInterval(flag: string, given: string): number {
-  const ms = /^(\d+ ?[a-z]+ ?)+$/.test(given) ? -timeOf(given, 0) : NaN;
+  const ms = parseDurationMs(given);
   if (Number.isSafeInteger(ms) && ms > 0) return ms;
   throw new UsageError([
     `${flag}: ${JSON.stringify(given)} is not accepted, expected a duration, such as 15m, 1h or 1d`,
@@ -54,9 +47,5 @@ function timeOf(text: string, nowMs: number): number {
   if (day !== undefined) {
     return new Date(day).toJSON()?.startsWith(day) ? Date.parse(`${day}T${time.toUpperCase()}`) : NaN;
   }
-  if (!/^-?(\d+ ?[a-z]+ ?)+( ago)?$/.test(text)) return NaN;
-  return text.matchAll(/(\d+) ?([a-z]+)/g).reduce(
-    (timeMs, [, count, unit]) => timeMs - Number(count) * (UNITS_MS.find(([name]) => name.test(unit))?.[1] ?? NaN),
-    nowMs,
-  );
+  return nowMs - parseDurationMs(text.replace(/^-| ago$/g, ""));
 }

@@ -17,6 +17,7 @@ import type { Input } from "../streams.ts";
 import { sizeText } from "../text_table.ts";
 import { DEFAULT_FORMAT, formatLayout, type InputLayout, parseHeader } from "./format.ts";
 import { jsonLayout } from "./json_lines.ts";
+import { shellWord } from "../suggestions.ts";
 
 export interface ProduceOptions extends ConnectedOptions {
   readonly key?: string | undefined;
@@ -42,7 +43,18 @@ export async function produce(
 ): Promise<void> {
   const { terminal, streams } = context;
   const layout = layoutOf(options);
-  const inputs = await Promise.all((files.length === 0 ? ["-"] : files).map(streams.input));
+  const inputs = await Promise.all(
+    (files.length === 0 ? ["-"] : files).map((file) =>
+      streams.input(file).catch((error) => {
+        if (!(error.cause instanceof Deno.errors.NotFound)) throw error;
+        throw new CommandFailure(
+          `cannot read ${file}: there is no such file. To send it as text: echo ${
+            shellWord(file)
+          } | kaas produce ${topic}`,
+        );
+      })
+    ),
+  );
   const isTyped = inputs.some(({ isTerminal }) => isTerminal);
   const count = await withCluster(context, options, async (client) => {
     const leaders = client.leaders();

@@ -24,7 +24,7 @@ export function freeSpaceCommand(context: CommandContext) {
       const { FullVolume } = await import("../../lib/admin/free_space.ts");
       const { readVolume } = await import("../../lib/admin/operations/volume.ts");
       const { withVolumeState } = await import("../admin/volume_state.ts");
-      if ((await readVolume(data, { watch: true })).brokers.some(({ state }) => state === "alive")) {
+      if ((await readVolume(data, { watch: true })).brokers.some(({ state }) => state === "up")) {
         throw new CommandFailure("a broker is running: make room with kaas admin topics delete, or a lower retention");
       }
       await withVolumeState(context, data, async (state) => {

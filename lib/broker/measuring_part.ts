@@ -18,6 +18,7 @@ import { TopicTraffic } from "./metrics/topic_traffic.ts";
 import type { ClusterNodeOptions } from "./node_options.ts";
 import { fairShareMetrics } from "./fair_shares.ts";
 import { SharePartitions } from "./shares/share_partitions.ts";
+import { BrokerStates } from "./metrics/broker_states.ts";
 
 const RATE_INTERVAL_MS = 2000;
 
@@ -42,6 +43,7 @@ export function measuringPart(
   const requests = new RequestMetrics(clock, requestTracer(otlp, common));
   const led = new PartitionMetrics({ ...common, cluster, partitions });
   const sizes = new PartitionSizes(clock, partitions, probe);
+  const states = new BrokerStates(cluster, options.logger);
   const lag = new GroupLag({ ...common, cluster, groups, shares, links });
 
   exported.add(function* (): Iterable<Metric> {
@@ -53,7 +55,7 @@ export function measuringPart(
     yield* controllerMetrics(node.controller.isActive, node.assignment.latest, node.brokers);
     yield* fairShareMetrics(options);
     yield* traffic.metrics(maxTopics);
-    for (const source of [requests, led, lag, shares, moves]) yield* source.metrics();
+    for (const source of [requests, led, lag, shares, moves, states]) yield* source.metrics();
     if (guard) yield* folderMetrics(guard, resources);
     const omitted = { topics: Math.max(0, traffic.size - maxTopics), partitions: led.omitted, groups: lag.omitted };
     yield metricsBy("kind", Object.entries(omitted))
@@ -64,6 +66,7 @@ export function measuringPart(
   const rates = polling(clock, RATE_INTERVAL_MS, () => {
     traffic.measure((clock.monotonicMs() - measuredMs) / 1000, (name) => topics.readable.get(name) !== undefined);
     measuredMs = clock.monotonicMs();
+    states.update();
   });
   return {
     ...inOrder({ stop: () => links.close() }, rates, led, sizes, lag),

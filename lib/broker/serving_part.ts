@@ -31,6 +31,8 @@ import { snapshotPart } from "./snapshot_part.ts";
 import type { ObjectStores } from "./backup_part.ts";
 import { elementLimit } from "./fair_shares.ts";
 import { SharePartitions } from "./shares/share_partitions.ts";
+import { BrokerHealth } from "./broker_health.ts";
+import { StoredPlacement } from "../cluster/controller/placement.ts";
 
 /** How long requests in flight may take to finish when the broker stops. */
 const FINISH_MS = 5000;
@@ -48,6 +50,7 @@ export interface ServingOptions {
   readonly listeners: readonly BrokerListener[];
   readonly counters: NetworkCounters;
   readonly exported: MetricExport;
+  readonly health: BrokerHealth;
   readonly stores: ObjectStores;
   /** Set if the broker has several workers. */
   readonly usage?: SharedUsage;
@@ -78,6 +81,7 @@ export function servingPart(
   const broker: Broker = {
     ...snapshots.forHandlers,
     ...measuring.forHandlers,
+    ...forOperators(options, node, serving, (): number => [...registry.connections].length),
     ...{ nodeId, clusterId, config, configStore, quotaStore, quotas, authorizer, aclStore, authentication },
     ...{ clock, random, disk },
     dataFolders: folders.paths,
@@ -145,6 +149,25 @@ export function servingPart(
       await measuring.stop();
       await registry.finish(FINISH_MS);
     },
+  };
+}
+
+function forOperators(
+  { disk, dataFolder }: ClusterNodeOptions,
+  node: ClusterNode,
+  { health, exported }: ServingOptions,
+  connections: () => number,
+): Pick<Broker, "health" | "placement"> {
+  return {
+    health: {
+      summary: (withDetails) => ({ ...health.summary(withDetails), connections: connections() }),
+      partitions: () => [...health.partitions(null)],
+      metrics: () => exported.metrics(),
+    },
+    placement: new StoredPlacement(disk, dataFolder, {
+      assignment: () => node.assignment.latest,
+      observations: () => node.brokers.observations(),
+    }),
   };
 }
 

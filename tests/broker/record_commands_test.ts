@@ -185,7 +185,7 @@ Deno.test("Completion knows commands, flags, and the cluster's topics, groups an
   await says("consume orders -g billing");
   await says("consume orders -g bell\x07");
   const cases = {
-    "pro": "produce",
+    "pro": "produce profiles",
     "admin topics de": "delete deleted describe",
     "consume --fo": "--follow --format",
     "consume -f '%k %v' ": "__consumer_offsets orders",

@@ -38,12 +38,12 @@ async function topics(tab: Tab, broker: Served) {
     Name: "notes",
     Partitions: "2",
     Keep: "1 day",
-    "More settings": "segment.ms=7200000",
+    "More settings": "segment.ms=2h",
   });
   await tab.sees("Keeps 1 day");
   await tab.act("Add partitions", { "New total": "3" });
   await tab.go("Settings");
-  await tab.act("Edit retention.ms", { Value: "172800000" });
+  await tab.act("Edit retention.ms", { Value: "2d" });
   await tab.sees("Keeps 2 days");
   await tab.inspect("settings");
   await tab.act("Edit segment.ms", { "Use the default instead": true });
@@ -51,12 +51,17 @@ async function topics(tab: Tab, broker: Served) {
   await until(async () => changed.test(await broker.admin("topics describe notes")), "the changes");
   await tab.act("Produce a message", { Key: "k", Value: "hello", Headers: "a=b", Partition: "2" });
   await tab.go("Partitions");
-  await tab.sees(/notes\/2Broker \d\d+01\d+ B/, "tr");
+  await tab.sees(/notes\/2Broker (\d)\1\d+01\d+ B/, "tr");
+  await tab.sees(/Messages1Rate/);
   await tab.inspect("partitions");
+  await tab.act("Delete messages", { "Before offset": "9", "Type the topic's name": "notes" }, /not in the log/);
+  await tab.act("Delete messages", { "Type the topic's name": "notes" });
+  await tab.sees(/Messages0Rate/);
   await tab.act("Delete notes", { "Type the topic's name": "other" }, /That is not/);
   await tab.act("Delete notes", { "Type the topic's name": "notes" });
   assert.doesNotMatch(await broker.admin("topics list"), /notes/);
   await tab.sees(/^orders24.*KiB.*Keeps about .* at the current rate/, "tr");
+  assert.match(await tab.download(tab.button("Export topics as CSV")), /^"Topic","Partitions",.*\r\n"clicks",12,/);
   await tab.inspect("topics");
 }
 
@@ -100,7 +105,7 @@ async function hostileMessages(tab: Tab, broker: Served) {
   await broker.write("payments", [
     { key: MARKUP, value: MARKUP, headers: [{ key: MARKUP, value: MARKUP }], partition: 0 },
     { value: large, partition: 1 },
-    { value: Uint8Array.of(0xff, 0, 0x41), partition: 2 },
+    { key: "=1+1", value: Uint8Array.of(0xff, 0, 0x41), partition: 2 },
   ]);
   await tab.go("Topics", "payments");
   for (const [partition, text] of [MARKUP, "9007199254740993", "ff 00 41"].entries()) {
@@ -111,6 +116,8 @@ async function hostileMessages(tab: Tab, broker: Served) {
     if (partition === 1) assert.ok(await tab.download(tab.dialog.getByText("Download", { exact: true })) === large);
     await tab.button("Close").click();
   }
+  const csv = await tab.download(tab.button("Export CSV"));
+  for (const cell of [large, MARKUP.replaceAll('"', '""'), "'=1+1", "/wBB"]) assert.ok(csv.includes(`,"${cell}",`));
 }
 
 async function groups(tab: Tab, broker: Served) {
@@ -186,9 +193,27 @@ async function moves(tab: Tab, first: Served, last: Served) {
   await card(/stopped/);
   await last.restart();
   await card(/up.*20 partitions/);
+  await tab.go("Transactions");
+  Deno.kill(last.pid(), "SIGSTOP");
+  await tab.page.evaluate("dispatchEvent(new Event('refresh'))");
+  await tab.sees(/transactions of broker 2 are missing.*No transactions/);
+  await tab.go("Cluster");
+  await tab.sees("broker 2 is down", "li");
+  Deno.kill(last.pid(), "SIGCONT");
+  await card(/up.*20 partitions/);
+  await tab.sees(/cluster is degraded.*broker 2: session expired.*Recent warnings/, "[aria-label=Health]");
+  await tab.inspect("degraded");
+
   await last.kill();
   await card(/down/);
   await tab.sees(/2 → [01]failover[\d.]+ m?s/, "tr");
+  await tab.sees(/\d+ failovers: unavailable for .* \d+ handovers: unavailable for .*\d\d:\d\d:\d\d [A-Z]{3}/);
+  await card(new RegExp(`:${last.port}`));
+  await tab.go("Volume");
+  await tab.sees("Broker 2down", "tr");
+  await tab.go("Cluster");
+  await tab.act("Forget broker 2");
+  await tab.sees("2 of 2");
 }
 
 browserTest("The console of a cluster under load", async (tab, t) => {
@@ -207,10 +232,16 @@ browserTest("The console of a cluster under load", async (tab, t) => {
   await t.step("groups show their lag, and are reset after a preview", () => groups(tab, first));
   await t.step("the volume, a broker's settings, and an open cluster's access", async () => {
     await tab.go("Volume");
-    await tab.sees(/Used\d+ %.*Full(in \d|not in sight).*Broker 2healthy.*\d m?s/);
+    await tab.sees(/Used\d+ %.*Full(in \d|not in sight).*Broker 2(healthy|slow|nearly full).*\d m?s/);
     await tab.inspect("volume");
     await tab.go("Cluster", "Broker 1");
     await tab.sees(/^node\.id.*1static/, "tr");
+    await tab.sees(/StateupVersion\d.*Uptime\d.*Partitions\d+Connections[1-9].*This broker is/);
+    await tab.inspect("broker");
+    await tab.fill({ "Filter settings": "num.io.threads" }, tab.page.locator("main"));
+    await tab.sees("No settings match");
+    await tab.fill({ "Show those without effect": true }, tab.page.locator("main"));
+    await tab.sees("No effect", "tr");
     await tab.go("Access");
     await tab.sees("no authorizer");
   });

@@ -45,11 +45,37 @@ async function administrator(tab: Tab, broker: Served) {
   await tab.act("Add ACL", { User: "alice", Operation: "write", Name: "ord", Pattern: "prefix" });
   await tab.submit({ User: "alice", Operation: "write", Name: "orders" });
   await tab.sees("Allowed Allow User:alice Write on topic prefix ord");
+  await tab.act("Set quota", { User: "bob", Limit: "2MiB" });
+  await tab.sees("user bobproducer_byte_rate2 MiB/s", "tr");
   await tab.inspect("access");
+  await tab.act("Delete producer_byte_rate of user bob");
+  await tab.sees("No quotas");
   await tab.page.locator("tr", { hasText: "with prefix ord" }).getByRole("button").click();
   await tab.confirm();
   await tab.submit({});
   await tab.sees("Denied no ACL allows it");
+  await tab.go("Topics", "salaries", "ACLs");
+  await tab.act("Grant a role", { User: "bob", Groups: "pay*" });
+  await tab.act("Grant a role", {
+    User: "carl",
+    Role: "Producer",
+    "Topics to write": "sal*",
+    "Transactional IDs": "t",
+  });
+  await tab.act("Grant a role", {
+    User: "dora",
+    Role: "Streams application",
+    "Topics to write": "a, b",
+    "Application ID": "app",
+  });
+  await tab.sees(/bob.*carl.*prefix sal.*dora/, "tbody");
+  assert.equal(await tab.page.locator("tbody tr").count(), 3);
+  await tab.inspect("topic-acls");
+  await broker.admin("acls test bob --topic salaries --group payroll --read");
+  await broker.admin("acls test carl --topic salaries --transactional-id t --write");
+  await broker.admin("acls test dora --topic salaries --topic app-x-changelog --group app --read");
+  await broker.admin("acls test dora --topic b --topic app-x-changelog --transactional-id app-1 --write");
+
   const token = await tab.page.evaluate<string>("localStorage['kaas.token']");
   await tab.go("Cluster");
   await Promise.all([tab.page.waitForEvent("load"), tab.button("Log out admin").click()]);
@@ -74,7 +100,12 @@ async function fewRights(tab: Tab, broker: Served) {
     ...{ release: false, user: "admin", password: "mine", kind: "topic", name: "orders", setting: "retention.ms" },
   };
   const names = "topic message produce deleteTopic settings alterSetting group deleteGroup users acls setPassword";
-  for (const name of `${names} snapshots drain cancelDrain rebalance planRebalance`.split(" ")) {
+  for (
+    const name
+      of `${names} health quotas forgetBroker deleteRecords snapshots drain cancelDrain rebalance planRebalance`.split(
+        " ",
+      )
+  ) {
     assert.match((await broker.call(name, input, alice)).body?.error, /authoriz|may not/i, name);
   }
   assert.match((await broker.search({ topic: "salaries" }, alice)).error!, /do not have the right/);
@@ -125,9 +156,9 @@ browserTest("The console of secured brokers", async (tab, t) => {
     await following.text();
     await tab.page.reload();
     await tab.sees("Log in to kaas");
-    await broker.call("drain", { padding: " ".repeat(1000), nodeId: 1 }, session);
+    await broker.call("drain", { nodeId: 1 }, session);
     await until(() => /"drain requested".*"User:admin"/.test(broker.logs()), "the audit trail");
-    assert.match(broker.logs(), /"drain requested".*"request":"{\\"nodeId\\":1}"/);
+    assert.match(broker.logs(), /"drain requested".*"broker":1/);
     assert.doesNotMatch(broker.logs(), /chéddar|console failed/);
   });
   await t.step("a password is no way round client certificates", async () => {

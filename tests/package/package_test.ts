@@ -69,7 +69,8 @@ async function commandLine(t: Deno.TestContext, project: NpmProject): Promise<vo
   const says = (script: string) => project.says(`export KAAS_BOOTSTRAP=${bootstrap}; ${script}`);
 
   await t.step("greets with a line that works", async () => {
-    assert.ok(broker.log().includes(`serves Kafka clients on ${bootstrap}, with 0 topics in `), broker.log());
+    assert.ok(broker.log().includes(`new cluster, with 0 topics in ${project.folder}/data`), broker.log());
+    assert.match(await says(`kaas --listen ${bootstrap} 2>&1 || true`), /choose another with --listen/);
     assert.equal(await project.says(/Try: +(echo hello \| npx kaas .*)/.exec(broker.log())![1]), "hello\n");
   });
 
@@ -81,6 +82,12 @@ async function commandLine(t: Deno.TestContext, project: NpmProject): Promise<vo
     assert.equal(await says("kaas consume large --follow | head -c 1"), "\0");
     assert.match(await says("kaas consume demo 2>&1 >/dev/full || echo $?"), /cannot write the output.*\n1\n$/);
     assert.equal(await says("kaas admin nonsense || echo $?"), "2\n");
+  });
+
+  await t.step("a broker ends with its killed launcher", async () => {
+    const log = await says(`(echo $BASHPID; exec kaas --data orphan --listen localhost:0) |
+      { read pid; grep -q 'broker started'; kill -9 $pid; cat; } || true`);
+    assert.match(log, /"stopped"/);
   });
 
   const shells = {

@@ -1,15 +1,19 @@
 /** Implements `kaas admin cluster|brokers|partitions`. */
 
+import { type ClusterSummary, countBrokers, type PartitionRow } from "../../../lib/admin/operations/cluster_rows.ts";
 import {
-  type BrokerRow,
-  brokerRows,
-  type ClusterSummary,
-  countBrokers,
-  type PartitionRow,
-} from "../../../lib/admin/operations/cluster_rows.ts";
-import { partitionStates } from "../../../lib/admin/operations/health.ts";
-import { servedBrokers, servedPartitions, servedSummary } from "../../../lib/admin/operations/served_cluster.ts";
-import { readVolume } from "../../../lib/admin/operations/volume.ts";
+  describeHealth,
+  partitionStates,
+  type ReportedPartition,
+  unlessAway,
+} from "../../../lib/admin/operations/health.ts";
+import {
+  servedBrokers,
+  servedPartitions,
+  servedPlacement,
+  servedSummary,
+} from "../../../lib/admin/operations/served_cluster.ts";
+import { readVolume, withStoredPlacement } from "../../../lib/admin/operations/volume.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
 import { brokerIdOf } from "../../../lib/cluster/membership/worker_ids.ts";
@@ -17,7 +21,10 @@ import { healthHeader } from "../../../lib/security/authentication/cluster_secre
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { dataFolderOf } from "../../volume/data_folder.ts";
-import { asksKubernetes, type ConnectedOptions, say, table, withCluster } from "../connected.ts";
+import { asksKubernetes, type ConnectedOptions, namesCluster, say, table, withCluster } from "../connected.ts";
+import type { Placement } from "../../../lib/cluster/controller/placement.ts";
+import { type BrokerRow, brokerRows, stateOfBroker } from "../../../lib/cluster/membership/cluster_report.ts";
+import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 
 export interface VolumeOptions {
   readonly data?: string | undefined;
@@ -28,7 +35,7 @@ export interface VolumeOptions {
 export type SourceOptions = VolumeOptions & ConnectedOptions;
 
 /** Reports whether to query a broker instead of the data folder. @throws {UsageError} if both are given */
-function asksBroker(options: SourceOptions): boolean {
+function asksBroker({ environment }: CommandContext, options: SourceOptions): boolean {
   const { data, bootstrap } = options;
   if (data !== undefined && bootstrap !== undefined) {
     throw new UsageError(["--data and --bootstrap are mutually exclusive"]);
@@ -36,11 +43,28 @@ function asksBroker(options: SourceOptions): boolean {
   if (data !== undefined && asksKubernetes(options)) {
     throw new UsageError(["--data: cannot be combined with --cluster, --namespace, --kube-context"]);
   }
-  return bootstrap !== undefined || asksKubernetes(options);
+  if (data !== undefined && options.profile !== undefined) {
+    throw new UsageError(["--data and --profile are mutually exclusive"]);
+  }
+  return data === undefined && (namesCluster(options) || !environment.KAAS_DATA);
+}
+
+/** Runs `run` on the cluster that the options name. Their `timeout` is for the moves, and not for each request. */
+export async function withPlacement(
+  context: CommandContext,
+  options: SourceOptions,
+  run: (placement: Placement) => Promise<void>,
+) {
+  if (asksBroker(context, options)) {
+    return await withCluster(context, { ...options, timeout: undefined }, (client) => run(servedPlacement(client)));
+  }
+  const folder = await dataFolderOf(context, options);
+  await context.giveUp("env", "net");
+  await withStoredPlacement(folder, run);
 }
 
 export async function cluster(context: CommandContext, options: SourceOptions): Promise<void> {
-  const facts = asksBroker(options)
+  const facts = asksBroker(context, options)
     ? await withCluster(context, options, servedSummary)
     : await volumeSummary(context, options);
   say(
@@ -50,7 +74,7 @@ export async function cluster(context: CommandContext, options: SourceOptions): 
     ({ brokers, ...facts }) =>
       `controller ${facts.controller ?? "none"} in epoch ${facts.controllerEpoch ?? "-"}, ` +
       `assignment ${facts.assignmentVersion ?? "-"}\n` +
-      `${counted(brokers.alive, "broker")} alive of ${brokers.known} known, ${brokers.draining ?? "-"} draining\n` +
+      `${counted(brokers.up, "broker")} up of ${brokers.known} known, ${brokers.draining ?? "-"} draining\n` +
       `${counted(facts.topics, "topic")}, ${counted(facts.partitions, "partition")}: ${facts.moving} moving, ` +
       `${facts.withoutLiveLeader} without a live leader\n`,
   );
@@ -60,7 +84,7 @@ async function volumeSummary(context: CommandContext, options: VolumeOptions): P
   const folder = await dataFolderOf(context, options);
   await context.giveUp("env", "net", "write");
   const { controller, assignment, brokers } = await readVolume(folder, { watch: true });
-  const alive = new Set(brokers.filter(({ state }) => state === "alive").map(({ nodeId }) => `kaas-${nodeId}`));
+  const alive = new Set(brokers.filter(({ state }) => state === "up").map(({ nodeId }) => `kaas-${nodeId}`));
   const partitions = assignment?.partitions ?? [];
   return {
     source: folder,
@@ -76,10 +100,10 @@ async function volumeSummary(context: CommandContext, options: VolumeOptions): P
 }
 
 export async function brokers(context: CommandContext, options: SourceOptions): Promise<void> {
-  const nodes: readonly BrokerRow[] = asksBroker(options)
+  const nodes: readonly BrokerRow[] = asksBroker(context, options)
     ? await withCluster(context, options, servedBrokers)
     : await volumeBrokers(context, options);
-  const rows = brokerRows(nodes);
+  const rows = brokerRows(nodes).map((row) => ({ ...row, state: stateOfBroker(row) }));
   const hasWorkers = rows.length < nodes.length;
   say(context, options, rows, (rows) =>
     table(
@@ -95,19 +119,19 @@ export async function brokers(context: CommandContext, options: SourceOptions): 
       ],
       rows.map((one) => [
         one.nodeId,
-        one.draining === true ? `${one.state}, draining` : one.state,
+        one.state,
         one.brokerEpoch,
         one.partitions,
         one.coordinators,
         one.host,
         one.addresses.join(" "),
-        ...hasWorkers ? [(one.workers ?? [one]).map(workerCell).join(" ")] : [],
+        ...hasWorkers ? [one.workers?.map(workerCell).join(" ") ?? one.nodeId] : [],
       ]),
     ));
 }
 
 function workerCell({ nodeId, state }: BrokerRow): string {
-  return state === "alive" ? String(nodeId) : `${nodeId}(${state})`;
+  return state === "up" ? String(nodeId) : `${nodeId}(${state})`;
 }
 
 async function volumeBrokers(context: CommandContext, options: VolumeOptions): Promise<readonly BrokerRow[]> {
@@ -136,14 +160,12 @@ export async function partitions(
 ): Promise<void> {
   const urls = options.health ?? [];
   const wantsStates = options.states === true || urls.length > 0;
-  const found = asksBroker(options)
-    ? { rows: await withCluster(context, options, servedPartitions), urls: [], authorization: null }
+  const found = asksBroker(context, options)
+    ? await withCluster(context, options, async (client) => ({
+      rows: await servedPartitions(client),
+      told: wantsStates && urls.length === 0 ? await servedStates(client) : await statesAt(urls, null),
+    }))
     : await volumePartitions(context, options, wantsStates);
-  if (options.states === true && urls.length + found.urls.length === 0) {
-    throw new CommandFailure(
-      "no broker advertises a health endpoint; start them with --health-listen, or pass --health URL",
-    );
-  }
   const known = new Set(found.rows.map(({ topic }) => topic));
   const unknown = topics.filter((topic) => !known.has(topic));
   if (unknown.length > 0) throw new CommandFailure(`there is no topic ${unknown.join(", ")}`);
@@ -155,7 +177,7 @@ export async function partitions(
   if (!wantsStates) {
     return say(context, options, shown, (rows) => table(PARTITION_TITLES, rows.map(partitionCells)));
   }
-  const stated = await withStates(shown, [...urls, ...found.urls], found.authorization);
+  const stated = withStates(shown, found.told);
   say(
     context,
     options,
@@ -174,7 +196,7 @@ function partitionCells(one: PartitionRow) {
   return [one.topic, one.partition, one.leader, one.leaderEpoch, one.movesTo, one.chosen];
 }
 
-async function volumePartitions(context: CommandContext, options: VolumeOptions, wantsStates: boolean) {
+async function volumePartitions(context: CommandContext, options: PartitionsOptions, wantsStates: boolean) {
   const folder = await dataFolderOf(context, options);
   await context.giveUp("env", "write", ...(wantsStates ? [] : ["net"] as const));
   const { assignment, brokers } = await readVolume(folder, { watch: wantsStates });
@@ -187,19 +209,25 @@ async function volumePartitions(context: CommandContext, options: VolumeOptions,
     movesTo: nodeIdOf(moveTo),
     chosen: nodeIdOf(preferred),
   }));
-  const urls = brokers.filter(({ state }) => state === "alive").map(({ health }) => health).filter((url) =>
-    url !== null
-  );
-  return { rows, urls, authorization: wantsStates ? await healthHeader(realDisk, folder) : null };
+  if (!wantsStates) return { rows, told: [] };
+  const urls = [...options.health ?? [], ...brokers.flatMap(({ state, health }) => state === "up" && health || [])];
+  if (urls.length === 0) {
+    throw new CommandFailure("no broker advertises a health endpoint; use --bootstrap instead of --data");
+  }
+  return { rows, told: await statesAt(urls, await healthHeader(realDisk, folder)) };
+}
+
+async function statesAt(urls: readonly string[], authorization: string | null): Promise<ReportedPartition[]> {
+  return (await Promise.all(urls.map((url) => partitionStates(url, authorization)))).flat();
+}
+
+async function servedStates(client: ClusterClient): Promise<ReportedPartition[]> {
+  const ask = (nodeId: number) => unlessAway(describeHealth(client, nodeId, { includePartitions: true }));
+  return (await Promise.all((await client.nodeIds()).map(ask))).flatMap((answer) => answer?.partitions ?? []);
 }
 
 /** Adds the states that brokers report. Any other state takes precedence over `follower`. */
-async function withStates(
-  rows: readonly PartitionRow[],
-  urls: readonly string[],
-  authorization: string | null,
-): Promise<StatedRow[]> {
-  const told = (await Promise.all(urls.map((url) => partitionStates(url, authorization)))).flat();
+function withStates(rows: readonly PartitionRow[], told: readonly ReportedPartition[]): StatedRow[] {
   const states = new Map<string, (typeof told)[number]>();
   for (const one of told) {
     const key = `${one.topic}/${one.partition}`;

@@ -52,17 +52,7 @@ export async function alter(
   },
 ): Promise<void> {
   const resources = resourcesOf(options);
-  const changes = new Map<string, string | null>();
-  const note = (name: string, value: string | null, flag: string) => {
-    if (changes.has(name)) throw new UsageError([`${flag} ${name}: ${name} is named more than once`]);
-    changes.set(name, value);
-  };
-  for (const text of options.set ?? []) {
-    const equals = text.indexOf("=");
-    if (equals <= 0) throw new UsageError([`--set ${text}: expected NAME=VALUE, such as retention.ms=86400000`]);
-    note(text.slice(0, equals), text.slice(equals + 1), "--set");
-  }
-  for (const name of options.delete ?? []) note(name, null, "--delete");
+  const changes = changesOf(options);
   const settingOf = options.topic === undefined ? brokerSetting : topicSetting;
   for (const name of options.delete ?? []) {
     // The broker accepts this silently, which would hide a typing error.
@@ -98,4 +88,20 @@ function resourcesOf({ topic, broker, allBrokers }: ResourceOptions): Resource[]
     throw new UsageError(["no resource specified: use --topic TOPIC, --broker ID or --all-brokers"]);
   }
   return resources;
+}
+
+/** Returns the values of `--set NAME=VALUE`, and null for each `--delete NAME`. @throws {UsageError} */
+export function changesOf(options: { readonly set?: string[]; readonly delete?: string[] }, setFlag = "--set") {
+  const changes = new Map<string, string | null>();
+  const note = (name: string, value: string | null, flag: string) => {
+    if (changes.has(name)) throw new UsageError([`${flag} ${name}: ${name} is named more than once`]);
+    changes.set(name, value);
+  };
+  for (const text of options.set ?? []) {
+    const equals = text.indexOf("=");
+    if (equals <= 0) throw new UsageError([`${setFlag} ${text}: expected NAME=VALUE, such as retention.ms=86400000`]);
+    note(text.slice(0, equals), text.slice(equals + 1), setFlag);
+  }
+  for (const name of options.delete ?? []) note(name, null, "--delete");
+  return changes;
 }

@@ -1,36 +1,19 @@
-/** Implements `kaas admin drain`: writes the drain request and polls the assignment until the broker leads nothing. */
+/** Implements `kaas admin drain`: orders the drain, and waits until the broker leads nothing. */
 
-import { checkDrainable, readAssignment, readVolume } from "../../../lib/admin/operations/volume.ts";
 import { systemClock, until } from "../../../lib/base/clock.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
-import { errorText } from "../../../lib/base/observability/logger.ts";
-import { partitionKey } from "../../../lib/base/topic_partition.ts";
-import { cancelDrain, readDrainRequests, requestDrain } from "../../../lib/cluster/controller/drain_requests.ts";
-import type { PartitionAssignment } from "../../../lib/cluster/membership/assignment.ts";
-import { brokerIdByName } from "../../../lib/cluster/membership/broker_record.ts";
-import { DiskError } from "../../../lib/volume/disk/disk.ts";
-import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { ProgressBar } from "../../progress_bar.ts";
-import { dataFolderOf } from "../../volume/data_folder.ts";
-import type { VolumeOptions } from "./cluster_actions.ts";
+import { type SourceOptions, withPlacement } from "./cluster_actions.ts";
+import type { DrainState, Placement } from "../../../lib/cluster/controller/placement.ts";
 
-export interface DrainOptions extends VolumeOptions {
+export interface DrainOptions extends SourceOptions {
   readonly timeout?: number | undefined;
   readonly partitionTimeout?: number | undefined;
   readonly retries?: number | undefined;
   readonly cancel?: true | undefined;
   readonly status?: true | undefined;
-}
-
-/** The partitions and coordinator shards that a broker leads. Both move in the same way. */
-interface Duties {
-  /** By `TOPIC/PARTITION`, partitions first. */
-  readonly names: readonly string[];
-  readonly partitionCount: number;
-  /** The names that the broker has been asked to close. */
-  readonly moving: ReadonlySet<string>;
 }
 
 const DEFAULT_TIMEOUT_S = 60;
@@ -39,55 +22,40 @@ const DEFAULT_RETRIES = 2;
 const POLL_INTERVAL_MS = 50;
 
 export async function drain(context: CommandContext, nodeId: number, options: DrainOptions): Promise<void> {
-  const folder = await dataFolderOf(context, options);
   if (options.cancel === true && options.status === true) {
     throw new UsageError(["--cancel and --status are mutually exclusive"]);
   }
-  await context.giveUp("env", "net");
-  try {
-    if (options.cancel === true) await cancel(context, folder, nodeId, options);
-    else if (options.status === true) await status(context, folder, nodeId, options);
-    else await order(context, folder, nodeId, options);
-  } catch (error) {
-    if (!(error instanceof DiskError)) throw error;
-    throw new CommandFailure(errorText(error));
-  }
+  const print = (json: unknown, text: string) =>
+    context.terminal.out(`${options.json ? JSON.stringify(json) : text}\n`);
+  await withPlacement(context, options, async (placement) => {
+    if (options.cancel) {
+      const { wasOrdered } = await placement.drain({ nodeId, action: "cancel" });
+      print(
+        { nodeId, draining: false, wasOrdered },
+        `broker ${nodeId} ${wasOrdered ? "is no longer" : "was not"} being drained`,
+      );
+    } else if (options.status) {
+      const left = await placement.drain({ nodeId, action: "status" });
+      const { wasOrdered: draining, names, moving } = left;
+      const state = !draining ? "not draining" : names.length > 0 ? "draining" : "drained";
+      const moves = moving.length === 0 ? "" : `; moving: ${moving.join(", ")}`;
+      print(
+        { nodeId, draining, left: names, moving },
+        `broker ${nodeId} is ${state} and leads ${countedDuties(left)}${moves}`,
+      );
+    } else await order(context, placement, nodeId, options);
+  });
 }
 
-async function cancel(
-  { terminal }: CommandContext,
-  folder: string,
+async function order(
+  context: CommandContext,
+  placement: Placement,
   nodeId: number,
-  { json }: DrainOptions,
+  options: DrainOptions,
 ): Promise<void> {
-  const wasOrdered = await cancelDrain(realDisk, folder, nodeId);
-  if (json === true) terminal.out(`${JSON.stringify({ nodeId, draining: false, wasOrdered })}\n`);
-  else {terminal.out(
-      wasOrdered ? `broker ${nodeId} is no longer being drained\n` : `broker ${nodeId} was not being drained\n`,
-    );}
-}
-
-async function status(
-  { terminal }: CommandContext,
-  folder: string,
-  nodeId: number,
-  { json }: DrainOptions,
-): Promise<void> {
-  const draining = (await readDrainRequests(realDisk, folder)).has(nodeId);
-  const left = await dutiesOf(folder, nodeId);
-  const moving = [...left.moving];
-  if (json === true) return terminal.out(`${JSON.stringify({ nodeId, draining, left: left.names, moving })}\n`);
-  const order = draining ? "is being drained" : "is not being drained";
-  const moves = moving.length === 0 ? "" : `; moving: ${moving.join(", ")}`;
-  terminal.out(`broker ${nodeId} ${order} and leads ${countedDuties(left)}${moves}\n`);
-}
-
-async function order(context: CommandContext, folder: string, nodeId: number, options: DrainOptions): Promise<void> {
   const { terminal } = context;
-  checkDrainable(await readVolume(folder, { watch: true }), folder, nodeId);
   const partitionTimeoutMs = (options.partitionTimeout ?? DEFAULT_PARTITION_TIMEOUT_S) * 1000;
-  const before = await dutiesOf(folder, nodeId);
-  await requestDrain(realDisk, folder, nodeId, { partitionTimeoutMs });
+  const before = await placement.drain({ nodeId, action: "start", partitionTimeoutMs: Math.round(partitionTimeoutMs) });
   const total = before.names.length;
   const bar = new ProgressBar(terminal, systemClock, total);
   const patience = new MoveTimeouts(partitionTimeoutMs * (1 + (options.retries ?? DEFAULT_RETRIES)));
@@ -95,13 +63,13 @@ async function order(context: CommandContext, folder: string, nodeId: number, op
   let left = before;
   patience.observe(left);
   await until(systemClock, async () => {
-    const now = await dutiesOf(folder, nodeId);
+    const now = await placement.drain({ nodeId, action: "status" });
     patience.observe(now);
     const [first] = now.moving;
     const waitsFor = first === undefined ? "" : `, now ${first}`;
     bar.advance(left.names.length - now.names.length, `${total - now.names.length} of ${total} moved${waitsFor}`);
     if (now.names.length !== left.names.length) {
-      const event = { nodeId, moved: total - now.names.length, left: now.names.length, moving: [...now.moving] };
+      const event = { nodeId, moved: total - now.names.length, left: now.names.length, moving: now.moving };
       if (options.json === true) terminal.out(`${JSON.stringify(event)}\n`);
     }
     left = now;
@@ -131,9 +99,9 @@ class MoveTimeouts {
 
   constructor(private readonly limitMs: number) {}
 
-  observe({ moving }: Duties): void {
+  observe({ moving }: DrainState): void {
     const nowMs = systemClock.monotonicMs();
-    this.#since = new Map([...moving].map((name) => [name, this.#since.get(name) ?? nowMs]));
+    this.#since = new Map(moving.map((name) => [name, this.#since.get(name) ?? nowMs]));
     this.givenUp.clear();
     for (const [name, sinceMs] of this.#since) if (nowMs - sinceMs >= this.limitMs) this.givenUp.add(name);
   }
@@ -146,21 +114,7 @@ class MoveTimeouts {
   }
 }
 
-async function dutiesOf(folder: string, nodeId: number): Promise<Duties> {
-  const assignment = await readAssignment(folder);
-  const ledOf = (entries: readonly PartitionAssignment[] = []) =>
-    entries.filter(({ broker }) => brokerIdByName(broker) === nodeId);
-  const partitions = ledOf(assignment?.partitions);
-  const duties = [...partitions, ...ledOf(assignment?.coordinators)];
-  const moving = duties.filter(({ moveTo }) => moveTo !== undefined);
-  return {
-    names: duties.map(partitionKey),
-    partitionCount: partitions.length,
-    moving: new Set(moving.map(partitionKey)),
-  };
-}
-
-function countedDuties({ names, partitionCount }: Duties): string {
+function countedDuties({ names, partitionCount }: DrainState): string {
   const coordinatorCount = names.length - partitionCount;
   return `${counted(partitionCount, "partition")} and ${counted(coordinatorCount, "coordinator")}`;
 }

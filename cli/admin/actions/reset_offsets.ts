@@ -18,6 +18,7 @@ import type { ClusterClient } from "../../../lib/network/client/cluster_client.t
 import type { CommandContext } from "../../command_context.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
+import { parseDurationMs } from "../../../lib/base/units.ts";
 
 export interface ResetOptions extends ConnectedOptions {
   readonly topic?: string[] | undefined;
@@ -107,8 +108,9 @@ function parseTime(text: string): number {
   throw new UsageError([`--to-datetime: ${JSON.stringify(text)} is not accepted, expected 2026-01-31T12:00:00Z`]);
 }
 
-/** Parses an ISO 8601 duration into ms. The largest unit is days. @throws {UsageError} */
+/** Parses a duration into ms, also in ISO 8601 with units up to days. @throws {UsageError} */
 function parseDuration(text: string): number {
+  if (parseDurationMs(text) >= 0) return parseDurationMs(text);
   const match = /^P(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d+)?)S)?)?$/.exec(text);
   if (match === null || match.slice(1).every((part) => part === undefined)) {
     throw new UsageError([`--by-duration: ${JSON.stringify(text)} is not accepted, expected PT1H30M or P1D`]);

@@ -1,6 +1,6 @@
 /** Implements `kaas admin topics`. */
 
-import { describeConfigs, ResourceType } from "../../../lib/admin/operations/configs.ts";
+import { alterConfigs, describeConfigs, ResourceType } from "../../../lib/admin/operations/configs.ts";
 import { existingTopics, partitionsOf } from "../../../lib/admin/operations/partitions.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
@@ -18,6 +18,8 @@ import { listDeletedTopics, purgeTopic } from "../../../lib/admin/operations/sna
 import { listDeletedTopicsRequest } from "../../../lib/protocol/messages/snapshots.ts";
 import { timeText } from "../../text_table.ts";
 import { nameSnapshotsWith } from "./snapshots_actions.ts";
+import { changesOf } from "./configs_actions.ts";
+import { withoutUnit } from "../../../lib/base/units.ts";
 
 /** A partition's leader and offset range. The range includes offsets removed by compaction. */
 interface DescribedPartition {
@@ -121,11 +123,10 @@ export async function create(
     readonly ifNotExists?: true | undefined;
   },
 ): Promise<void> {
-  const configs = (options.config ?? []).map((text) => {
-    const equals = text.indexOf("=");
-    if (equals > 0) return { name: text.slice(0, equals), value: text.slice(equals + 1) };
-    throw new UsageError([`--config ${text}: expected NAME=VALUE, such as retention.ms=86400000`]);
-  });
+  const configs = Array.from(
+    changesOf({ set: options.config }, "--config"),
+    ([name, value]) => ({ name, value: withoutUnit(name, value!) }),
+  );
   await withCluster(context, options, async (client) => {
     const { topics } = await client.controller(createTopicsRequest, createTopicsResponse, {
       topics: names.map((name) => ({
@@ -157,17 +158,29 @@ export async function create(
 export async function alter(
   context: CommandContext,
   name: string,
-  options: ConnectedOptions & { readonly partitions: number },
+  options: ConnectedOptions & { readonly partitions?: number; readonly config?: string[]; readonly delete?: string[] },
 ): Promise<void> {
+  const { partitions } = options;
+  const changes = changesOf({ set: options.config, delete: options.delete }, "--config");
+  if (partitions === undefined && changes.size === 0) {
+    throw new UsageError(["no change specified: use --partitions N, --config NAME=VALUE or --delete NAME"]);
+  }
   await withCluster(context, options, async (client) => {
-    const { results } = await client.controller(createPartitionsRequest, createPartitionsResponse, {
-      topics: [{ name, count: options.partitions, assignments: null }],
-      timeoutMs: client.timeoutMs,
-      validateOnly: false,
-    });
-    failIfAny(results.filter(({ errorCode }) => errorCode !== ErrorCode.NONE), "topic");
-    const outcome = { topic: name, partitions: options.partitions };
-    say(context, options, outcome, () => `topic ${name} has ${counted(options.partitions, "partition")} now\n`);
+    // Both changes are validated before either is made.
+    for (const validateOnly of partitions && changes.size > 0 ? [true, false] : [false]) {
+      if (changes.size > 0) await alterConfigs(client, { type: ResourceType.topic, name }, changes, validateOnly);
+      if (partitions === undefined) break;
+      const { results } = await client.controller(createPartitionsRequest, createPartitionsResponse, {
+        topics: [{ name, count: partitions, assignments: null }],
+        timeoutMs: client.timeoutMs,
+        validateOnly,
+      });
+      failIfAny(results.filter(({ errorCode }) => errorCode !== ErrorCode.NONE), "topic");
+    }
+    const outcome = { topic: name, partitions, ...changes.size > 0 && { changes: Object.fromEntries(changes) } };
+    say(context, options, outcome, () =>
+      (changes.size > 0 ? `settings of topic ${name} changed\n` : "") +
+      (partitions ? `topic ${name} has ${counted(partitions, "partition")} now\n` : ""));
   });
 }
 

@@ -1,14 +1,13 @@
 #!/usr/bin/env node
-// The command `kaas`. Without a subcommand, it starts a broker.
+// The command `kaas`. Without arguments, it starts a broker.
 
 const { constants } = require("node:os");
 const process = require("node:process");
 const { spawnDeno } = require("./runtime.cjs");
 
 const args = process.argv.slice(2);
-if (args.length === 0 || (args[0].startsWith("-") && !["-h", "--help", "-V", "--version"].includes(args[0]))) {
-  args.unshift("broker");
-}
+if (args.length === 0) args.push("broker");
+process.env.KAAS_PARENT_PID = String(process.pid);
 
 const child = spawnDeno("kaas/main.js", args, { stdio: "inherit" });
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) {

@@ -9,6 +9,7 @@ import type { Acl, AclOperation } from "../../security/authorization/acl.ts";
 export interface Queries {
   account(input: Nothing): Account;
   cluster(input: Nothing): Cluster;
+  health(input: Nothing): Health;
   planRebalance(input: RebalanceOrder): RebalancePlan;
   volume(input: Nothing): Volume;
   backup(input: Nothing): BackupStatus;
@@ -22,13 +23,15 @@ export interface Queries {
   /** What the coordinator has measured lately, oldest first. */
   lagHistory(input: { group: string }): { atMs: number; lag: number; lagSeconds: number | null }[];
   planReset(input: { group: string; topics: string[]; to: ResetTarget; value: number }): Reset[];
-  transactions(input: Nothing): Transaction[];
+  /** `missing` has the brokers that could not list theirs. */
+  transactions(input: Nothing): { all: Transaction[]; missing: number[] };
   hangingTransactions(input: { olderThanMs: number }): HangingTransaction[];
   deletedTopics(input: Nothing): DeletedTopic[];
   snapshots(input: Nothing): Snapshot[];
   users(input: Nothing): User[];
-  /** Null if the brokers have no authorizer. */
-  acls(input: Nothing): Acl[] | null;
+  quotas(input: Nothing): Quota[];
+  /** All, or those that cover a topic. Null if the brokers have no authorizer. */
+  acls(input: { topic?: string }): Acl[] | null;
   checkAccess(input: AccessQuestion): { isAllowed: boolean; reason: string };
 }
 
@@ -36,10 +39,13 @@ export interface Queries {
 export interface Changes {
   drain: { nodeId: number };
   cancelDrain: { nodeId: number };
+  forgetBroker: { nodeId: number };
   rebalance: RebalanceOrder;
   createTopic: { topic: string; partitions: number; settings: Record<string, string> };
   addPartitions: { topic: string; partitions: number };
   deleteTopic: { topic: string };
+  /** By default in all partitions, and up to their ends. */
+  deleteRecords: { topic: string; partition?: number; beforeOffset?: number };
   undeleteTopic: { topic: string; topicId: string; newName: string };
   purgeTopic: { topic: string; topicId: string };
   createSnapshot: { name: string | null; topics: string[] | null };
@@ -63,7 +69,8 @@ export interface Changes {
   restoreBackedUpTopic: { backup: string; topic: string; newName: string };
   setPassword: { user: string; password: string };
   deleteUser: { user: string };
-  createAcl: Acl;
+  alterQuota: Omit<Quota, "value"> & { value: string | null };
+  createAcls: { acls: Acl[] };
   deleteAcl: Acl;
 }
 
@@ -97,11 +104,36 @@ export interface Rates {
   messagesIn: number;
 }
 
+export type BrokerState = "up" | "draining" | "drained" | "stopped" | "down";
+export type Verdict = "healthy" | "degraded" | "unavailable";
+
+/** What `kaas health` prints. */
+export interface Health {
+  verdict: Verdict;
+  reasons: { verdict: Verdict; nodeId: number | null; text: string }[];
+  brokers: {
+    nodeId: number;
+    state: BrokerState;
+    version: string | null;
+    uptimeMs: number | null;
+    partitions: number;
+    connections: number | null;
+    addresses: readonly string[];
+  }[];
+  warnings: { nodeId: number; atMs: number; level: string; message: string; details: string; count: number }[];
+}
+
+export interface Quota {
+  /** Names by `user`, `client-id` or `ip`; null for the default. */
+  holder: Record<string, string | null>;
+  quota: string;
+  value: number;
+}
+
 export interface Broker {
   nodeId: number;
   address: string;
-  state: "up" | "stopped" | "down";
-  isDraining: boolean;
+  state: BrokerState;
   isController: boolean;
   /** How many of the broker's workers are up. */
   workers: number;
@@ -144,8 +176,9 @@ export interface Folder {
   freeBytes: number | null;
   brokers: {
     nodeId: number;
-    state: "healthy" | "full" | "hung";
-    unwrittenBytes: number;
+    /** Of the folder; of the broker if that has not answered. */
+    state: "healthy" | "slow" | "nearly full" | "full" | "hung" | "stopped" | "down" | "unknown";
+    unwrittenBytes: number | null;
     syncMedianMs: number | null;
     syncP99Ms: number | null;
   }[];
@@ -169,13 +202,15 @@ export interface TopicSummary {
   isInternal: boolean;
   partitionCount: number;
   bytes: number | null;
+  /** Counts offsets, so also markers of transactions and what compaction has removed. */
+  messages: number | null;
   rates: Rates | null;
   retention: Retention | null;
 }
 
 export interface Topic extends TopicSummary {
   rights: Right[];
-  partitions: { partition: number; leader: number; epoch: number; bytes: number | null }[];
+  partitions: { partition: number; leader: number; replicas: readonly number[]; epoch: number; bytes: number | null }[];
 }
 
 export interface SettingsOwner {
@@ -188,6 +223,7 @@ export interface Setting {
   value: string | null;
   source: string;
   readOnly: boolean;
+  hasEffect: boolean;
   documentation: string | null;
 }
 

@@ -1,4 +1,4 @@
-/** Describes and alters topic and broker settings. */
+/** Describes and alters the settings of topics and brokers, and client quotas. Durations and sizes may have units. */
 
 import { ErrorCode } from "../../base/errors.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
@@ -8,6 +8,14 @@ import {
   incrementalAlterConfigsRequest,
   incrementalAlterConfigsResponse,
 } from "../../protocol/messages/incremental_alter_configs.ts";
+import { accepted } from "./jobs.ts";
+import { withoutUnit } from "../../base/units.ts";
+import {
+  describeClientQuotasRequest,
+  describeClientQuotasResponse,
+} from "../../protocol/messages/describe_client_quotas.ts";
+import { alterClientQuotasRequest, alterClientQuotasResponse } from "../../protocol/messages/alter_client_quotas.ts";
+import { CommandFailure } from "../../base/command_errors.ts";
 
 /** Kafka's config resource types. */
 export const ResourceType = { topic: 2, broker: 4 } as const;
@@ -80,7 +88,14 @@ export async function alterConfigs(
     resources: [{
       resourceType: resource.type,
       resourceName: resource.name,
-      configs: Array.from(changes, ([name, value]) => ({ name, configOperation: value === null ? 1 : 0, value })),
+      configs: Array.from(
+        changes,
+        ([name, value]) => ({
+          name,
+          configOperation: value === null ? 1 : 0,
+          value: value && withoutUnit(name, value),
+        }),
+      ),
     }],
     validateOnly,
   };
@@ -95,4 +110,40 @@ export async function alterConfigs(
 export function resourceText({ type, name }: Resource): string {
   if (type === ResourceType.topic) return `topic ${name}`;
   return name === "" ? "all brokers" : `broker ${name}`;
+}
+
+/** Whom a quota is for: names by `user`, `client-id` or `ip`. Null is the default for all that have none of their own. */
+export type QuotaHolder = Record<string, string | null>;
+
+/** Returns the quotas whose holder includes `wanted`. @throws {Refused} */
+export async function describeQuotas(client: ClusterClient, wanted: QuotaHolder = {}) {
+  const components = Object.entries(wanted).map(([entityType, match]) => ({
+    entityType,
+    matchType: match === null ? 1 : 0,
+    match,
+  }));
+  const reply = await client.any(describeClientQuotasRequest, describeClientQuotasResponse, {
+    components,
+    strict: false,
+  });
+  return (accepted("quotas", reply).entries ?? []).flatMap(({ entity, values }) => {
+    const holder: QuotaHolder = Object.fromEntries(entity.map((one) => [one.entityType, one.entityName]));
+    return values.map(({ key, value }) => ({ holder, quota: key, value }));
+  }).sort((a, b) => JSON.stringify(a) < JSON.stringify(b) ? -1 : 1);
+}
+
+/** Sets quotas. A null value removes one. @throws {Refused | CommandFailure} */
+export async function alterQuotas(
+  client: ClusterClient,
+  holder: QuotaHolder,
+  changes: ReadonlyMap<string, string | null>,
+) {
+  const entity = Object.entries(holder).map(([entityType, entityName]) => ({ entityType, entityName }));
+  const ops = Array.from(changes, ([key, text]) => {
+    const value = text === null ? 0 : Number(withoutUnit(key, text.replace(/\/s$/, "")));
+    if (Number.isNaN(value)) throw new CommandFailure(`${key}: ${JSON.stringify(text)} is not a number`);
+    return { key, value, remove: text === null };
+  });
+  const request = { entries: [{ entity, ops }], validateOnly: false };
+  accepted("quotas", (await client.any(alterClientQuotasRequest, alterClientQuotasResponse, request)).entries[0]);
 }

@@ -1,6 +1,18 @@
-/** Reads partition states from the brokers' health endpoints. */
+/** Asks brokers how they are, and judges the cluster for `kaas health` and the console. */
 
 import { CommandFailure } from "../../base/command_errors.ts";
+import { accepted } from "./jobs.ts";
+import { ClusterClient } from "../../network/client/cluster_client.ts";
+import type { InputOf } from "../../protocol/schema.ts";
+import { describeHealthRequest, describeHealthResponse } from "../../protocol/messages/operations.ts";
+import { finishesWithin, systemClock } from "../../base/clock.ts";
+import { servedBrokers } from "./served_cluster.ts";
+import { brokerIdOf } from "../../cluster/membership/worker_ids.ts";
+import { counted } from "../../base/counted.ts";
+import { brokerRows, stateOfBroker } from "../../cluster/membership/cluster_report.ts";
+import { backupStatus } from "./backup.ts";
+import { Refused } from "../../network/client/refused.ts";
+import { ErrorCode, errorName } from "../../base/errors.ts";
 
 /** A partition's state on one broker. */
 export interface ReportedPartition {
@@ -30,5 +42,103 @@ export async function partitionStates(
     return states as readonly ReportedPartition[];
   } catch (error) {
     throw new CommandFailure(`${endpoint.replace(/\/\/.*@/, "//")}: ${error instanceof Error ? error.message : error}`);
+  }
+}
+
+/** `degraded`: clients are served, but an operator should act. `unavailable`: some or all clients are not served. */
+const verdicts = ["healthy", "degraded", "unavailable"] as const;
+
+/** A reason for a verdict. With `healthy`, it is only a remark. */
+export interface HealthReason {
+  readonly verdict: (typeof verdicts)[number];
+  /** The kind of reason, for scripts. */
+  readonly check: string;
+  readonly nodeId: number | null;
+  readonly text: string;
+}
+
+/** Returns what a broker says of itself. @throws {Refused | CommandFailure} */
+export async function describeHealth(
+  client: ClusterClient,
+  nodeId: number,
+  wanted: InputOf<typeof describeHealthRequest> = {},
+) {
+  return accepted(`broker ${nodeId}`, await client.node(nodeId, describeHealthRequest, describeHealthResponse, wanted));
+}
+
+/** Returns the answer, or null if the broker or its coordinator cannot be reached in time. @throws {Refused} */
+export async function unlessAway<T>(asking: Promise<T>): Promise<T | null> {
+  try {
+    return await finishesWithin(systemClock, TIMEOUT_MS, asking) ? await asking : null;
+  } catch (error) {
+    if (error instanceof CommandFailure || error instanceof Refused && isAway(error.code)) return null;
+    throw error;
+  }
+}
+
+function isAway(code: number): boolean {
+  return errorName(code).includes("COORDINATOR");
+}
+
+/** Judges the cluster. The worst reason and the latest warning come first. @throws {Refused | CommandFailure} */
+export async function clusterHealth(client: ClusterClient) {
+  const { topics, controllerId } = await client.metadata(null);
+  const nodes = await servedBrokers(client);
+  const up = nodes.filter(({ state }) => state === "up");
+  const answers = await Promise.all(up.map(({ nodeId }) => unlessAway(describeHealth(client, nodeId))));
+  const told = answers.flatMap((answer, at) => answer === null ? [] : { ...answer, nodeId: up[at].nodeId });
+  const answering = new Set(told.map(({ nodeId }) => nodeId));
+
+  const reasons: HealthReason[] = [];
+  const add = (verdict: HealthReason["verdict"], check: string, nodeId: number | null, text: string) =>
+    reasons.push({ verdict, check, nodeId: nodeId && brokerIdOf(nodeId), text });
+  const partitions = topics.filter(({ isInternal }) => !isInternal).flatMap(({ partitions }) => partitions);
+  const offline = partitions.filter(({ leaderId }) => !answering.has(leaderId)).length;
+  if (offline > 0) {
+    add("unavailable", "partitions", null, `${counted(offline, "partition")} without a leader that responds`);
+  }
+  for (const { nodeId, state, coordinators } of nodes.filter(({ nodeId }) => !answering.has(nodeId))) {
+    if (state === "stopped") continue;
+    const what = state === "up" ? "does not respond" : "is down";
+    add(coordinators ? "unavailable" : "degraded", "brokers", nodeId, `broker ${nodeId} ${what}`);
+  }
+  for (const { nodeId, problems } of told) {
+    for (const { check, isOutage, text } of problems) {
+      add(isOutage ? "unavailable" : "degraded", check, nodeId, `broker ${nodeId}: ${text}`);
+    }
+  }
+  if (answering.has(controllerId)) {
+    for (const text of await backupProblems(client)) add("degraded", "backup", null, text);
+  }
+
+  const brokers = brokerRows(nodes).map((row) => {
+    const { nodeId, partitions, addresses } = row;
+    const workers = told.filter((one) => brokerIdOf(one.nodeId) === nodeId);
+    const { version = null, uptimeMs = null } = workers.at(0) ?? {};
+    const connections = workers.length === 0 ? null : workers.reduce((sum, one) => sum + one.connections, 0);
+    return { nodeId, state: stateOfBroker(row), version, uptimeMs, partitions, connections, addresses };
+  });
+  for (const { nodeId, state } of brokers) {
+    if (state !== "up" && state !== "down") add("healthy", "brokers", nodeId, `broker ${nodeId} is ${state}`);
+  }
+  reasons.sort((a, b) => verdicts.indexOf(b.verdict) - verdicts.indexOf(a.verdict));
+  const warnings = told.flatMap(({ nodeId, warnings }) =>
+    warnings.map((one) => ({ nodeId: brokerIdOf(nodeId), ...one }))
+  );
+  return {
+    verdict: reasons.at(0)?.verdict ?? "healthy",
+    reasons,
+    brokers,
+    warnings: warnings.sort((a, b) => b.atMs - a.atMs),
+  };
+}
+
+async function backupProblems(client: ClusterClient): Promise<string[]> {
+  try {
+    const status = await unlessAway(backupStatus(client));
+    return (status?.problems ?? ["the store does not respond"]).map((text) => `backup: ${text}`);
+  } catch (error) {
+    if (!(error instanceof Refused)) throw error;
+    return error.code === ErrorCode.CLUSTER_AUTHORIZATION_FAILED ? [] : [error.message];
   }
 }

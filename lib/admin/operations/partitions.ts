@@ -1,10 +1,13 @@
-/** Finds out which topics and partitions exist. */
+/** Finds out which topics and partitions exist, and deletes their records. */
 
 import { CommandFailure } from "../../base/command_errors.ts";
-import { ErrorCode } from "../../base/errors.ts";
+import { ErrorCode, isRetriable } from "../../base/errors.ts";
 import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
 import type { ClusterClient, TopicMetadata } from "../../network/client/cluster_client.ts";
 import { Refused } from "../../network/client/refused.ts";
+import { findOffsets, LATEST } from "../../network/client/offsets.ts";
+import { keysOf } from "../../network/client/leaders.ts";
+import { deleteRecordsRequest, deleteRecordsResponse } from "../../protocol/messages/delete_records.ts";
 
 /** Returns those of the partitions that exist. */
 export async function existingPartitions<Key extends TopicPartition>(
@@ -35,4 +38,44 @@ export function partitionsOf(topics: readonly TopicMetadata[]): TopicPartition[]
       a.partition - b.partition
     )
   );
+}
+
+/** The first offset of a partition to keep; {@link LATEST} keeps nothing. */
+export type Cut = TopicPartition & { offset: number };
+
+/** Deletes the records before each cut. Returns what was done, and why the rest was not. */
+export async function cutPartitions(client: ClusterClient, cuts: readonly Cut[]) {
+  const starts = new Map<Cut, number>();
+  const codes = new Map<Cut, number>(cuts.map((cut) => [cut, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]));
+  const existing = await existingPartitions(client, cuts);
+  // A retry with LATEST would also delete what has been produced since the first attempt.
+  const toEnd = existing.filter(({ offset }) => offset === LATEST);
+  const endFailure = await findOffsets(client.leaders(), toEnd, LATEST, (cut, offset) => cut.offset = offset)
+    .catch((error: Error) => error);
+  const failure = await client.leaders().ask(
+    existing.filter(({ offset }) => offset !== LATEST),
+    async (nodeId, led) => {
+      const { topics } = await client.node(nodeId, deleteRecordsRequest, deleteRecordsResponse, {
+        topics: led.map(({ name, keys }) => ({
+          name,
+          partitions: Array.from(keys, ([partitionIndex, { offset }]) => ({ partitionIndex, offset })),
+        })),
+        timeoutMs: client.timeoutMs,
+      });
+      return topics.flatMap(({ name, partitions }) =>
+        partitions.flatMap(({ partitionIndex, errorCode, lowWatermark }) => {
+          const key = keysOf(led, name).get(partitionIndex)!;
+          codes.set(key, errorCode);
+          if (errorCode === ErrorCode.NONE) starts.set(key, lowWatermark);
+          // One refusal does not stop the other partitions.
+          return isRetriable(errorCode) ? { key, errorCode } : [];
+        })
+      );
+    },
+  ).catch((error: Error) => error);
+  const done = cuts.filter((cut) => starts.has(cut))
+    .map((cut) => ({ topic: cut.topic, partition: cut.partition, logStartOffset: starts.get(cut)! }));
+  const failed = [...codes].filter(([, code]) => code !== ErrorCode.NONE)
+    .map(([{ topic, partition }, code]) => new Refused(`${topic}/${partition}`, code).message);
+  return { done, failure: endFailure || failure || (failed.length > 0 && new CommandFailure(failed.join("; "))) };
 }

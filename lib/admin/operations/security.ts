@@ -38,7 +38,7 @@ export function clientProperties(
   },
 ): string {
   const login = `username=${JSON.stringify(user)} password=${JSON.stringify(password)}`;
-  const entries = Object.entries({
+  return propertiesText({
     "bootstrap.servers": bootstrap,
     "security.protocol": hasTls ? "SASL_SSL" : "SASL_PLAINTEXT",
     "sasl.mechanism": "SCRAM-SHA-512",
@@ -46,13 +46,17 @@ export function clientProperties(
     "ssl.truststore.type": authorities && "PEM",
     "ssl.truststore.certificates": authorities.trim(),
   });
+}
+
+/** Formats the settings that have a value as Java properties. */
+export function propertiesText(settings: Readonly<Record<string, string | null | undefined>>): string {
   // Java reads the file as ISO 8859-1.
   const escaped = (value: string) =>
     value.replaceAll("\\", "\\\\").replaceAll("\n", "\\n\\\n  ").replace(
       /[^\n -~]/g,
       (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, "0")}`,
     );
-  return entries.map(([name, value]) => value ? `${name}=${escaped(value)}\n` : "").join("");
+  return Object.entries(settings).map(([name, value]) => value ? `${name}=${escaped(value)}\n` : "").join("");
 }
 
 /** The result is called for each log-in, since tokens expire. */

@@ -1,6 +1,6 @@
 /** Reads cluster information over the Kafka protocol. Values that only the report of kaas has may be null. */
 
-import { REPORT_KEY, type ReportEntry } from "../../cluster/membership/cluster_report.ts";
+import { type BrokerRow, REPORT_KEY, type ReportEntry } from "../../cluster/membership/cluster_report.ts";
 import { brokerIdOf } from "../../cluster/membership/worker_ids.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import { Refused } from "../../network/client/refused.ts";
@@ -10,8 +10,18 @@ import {
   listPartitionReassignmentsRequest,
   listPartitionReassignmentsResponse,
 } from "../../protocol/messages/list_partition_reassignments.ts";
-import { type BrokerRow, type ClusterSummary, countBrokers, type PartitionRow } from "./cluster_rows.ts";
+import { type ClusterSummary, countBrokers, type PartitionRow } from "./cluster_rows.ts";
 import { ResourceType } from "./configs.ts";
+import type { Placement } from "../../cluster/controller/placement.ts";
+import { accepted } from "./jobs.ts";
+import type { ValueOf } from "../../protocol/schema.ts";
+import {
+  drainBrokerRequest,
+  drainBrokerResponse,
+  rebalanceRequest,
+  rebalanceResponse,
+} from "../../protocol/messages/operations.ts";
+import { unregisterBrokerRequest, unregisterBrokerResponse } from "../../protocol/messages/unregister_broker.ts";
 
 /** Returns all partitions, sorted by topic and index. @throws {CommandFailure} */
 export async function servedPartitions(client: ClusterClient): Promise<PartitionRow[]> {
@@ -41,7 +51,7 @@ export async function servedBrokers(client: ClusterClient): Promise<BrokerRow[]>
   if (errorCode !== 0) throw new Refused("cluster", errorCode, errorMessage);
   return brokers.toSorted((a, b) => a.brokerId - b.brokerId).map(({ brokerId, host, port }) => ({
     nodeId: brokerId,
-    state: "alive" as const,
+    state: "up" as const,
     draining: null,
     brokerEpoch: null,
     partitions: partitions.filter(({ leader }) => leader === brokerId).length,
@@ -59,18 +69,29 @@ export async function servedSummary(client: ClusterClient): Promise<ClusterSumma
   if (errorCode !== 0) throw new Refused("cluster", errorCode, errorMessage);
   const report = await reportOf(client);
   const known = report.flatMap(({ broker }) => broker ?? []);
-  const alive = new Set(brokers.map(({ brokerId }) => brokerIdOf(brokerId))).size;
+  const up = new Set(brokers.map(({ brokerId }) => brokerIdOf(brokerId))).size;
   return {
     source: clusterId,
     controller: controllerId < 0 ? null : `kaas-${controllerId}`,
     controllerEpoch: null,
     assignmentVersion: null,
     ...report.find(({ assignment }) => assignment)?.assignment,
-    brokers: known.length === 0 ? { alive, known: alive, draining: null } : countBrokers(known),
+    brokers: known.length === 0 ? { up, known: up, draining: null } : countBrokers(known),
     topics: new Set(partitions.map(({ topic }) => topic)).size,
     partitions: partitions.length,
     moving: partitions.filter(({ movesTo }) => movesTo !== null).length,
     withoutLiveLeader: partitions.filter(({ leader }) => leader === null).length,
+  };
+}
+
+/** Drains and rebalances through any broker. */
+export function servedPlacement(client: ClusterClient): Placement {
+  const resultOf = (subject: string, reply: ValueOf<typeof rebalanceResponse>) =>
+    JSON.parse(new TextDecoder().decode(accepted(subject, reply).result));
+  return {
+    drain: async (order) =>
+      resultOf(`broker ${order.nodeId}`, await client.any(drainBrokerRequest, drainBrokerResponse, order)),
+    rebalance: async (order) => resultOf("cluster", await client.any(rebalanceRequest, rebalanceResponse, order)),
   };
 }
 
@@ -106,4 +127,9 @@ async function movesOf(client: ClusterClient): Promise<Map<string, number>> {
       )
     ),
   );
+}
+
+/** Removes the record of a broker that does not run. @throws {Refused} */
+export async function forgetBroker(client: ClusterClient, brokerId: number): Promise<void> {
+  accepted(`broker ${brokerId}`, await client.any(unregisterBrokerRequest, unregisterBrokerResponse, { brokerId }));
 }

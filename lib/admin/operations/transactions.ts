@@ -55,9 +55,10 @@ export interface ActiveProducer extends TopicPartition {
 export async function listTransactions(
   client: ClusterClient,
   { states = [], producerIds = [], longerThanMs = -1, idPattern }: TransactionFilter,
+  coordinators?: readonly number[],
 ): Promise<ListedTransaction[]> {
   const listed: ListedTransaction[] = [];
-  for (const coordinator of await client.nodeIds()) {
+  for (const coordinator of coordinators ?? await client.nodeIds()) {
     const reply = await client.node(coordinator, listTransactionsRequest, listTransactionsResponse, {
       stateFilters: [...states],
       producerIdFilters: [...producerIds],

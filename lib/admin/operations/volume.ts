@@ -3,15 +3,16 @@
 import { systemClock, until } from "../../base/clock.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { errorText } from "../../base/observability/logger.ts";
-import { readDrainRequests } from "../../cluster/controller/drain_requests.ts";
 import { type Assignment, parseAssignment } from "../../cluster/membership/assignment.ts";
-import { type BrokerRecord, parseBrokerRecord } from "../../cluster/membership/broker_record.ts";
-import { reportBroker, type ReportedBroker } from "../../cluster/membership/cluster_report.ts";
+import { brokerName, type BrokerRecord, parseBrokerRecord } from "../../cluster/membership/broker_record.ts";
+import type { ReportedBroker } from "../../cluster/membership/cluster_report.ts";
 import { type LeaseRecord, parseLease } from "../../cluster/lease/lease.ts";
-import { brokerIdOf, retiredWorkers, workerOf } from "../../cluster/membership/worker_ids.ts";
+import { retiredWorkers } from "../../cluster/membership/worker_ids.ts";
 import { DiskError } from "../../volume/disk/disk.ts";
 import { realDisk } from "../../volume/disk/real_disk.ts";
 import { DamagedFileError, JsonFile } from "../../volume/disk/json_file.ts";
+import { resolve } from "node:path";
+import { StoredPlacement } from "../../cluster/controller/placement.ts";
 
 /** The cluster state recorded on the volume. */
 export interface VolumeCluster {
@@ -24,24 +25,42 @@ const POLL_INTERVAL_MS = 100;
 
 /** Reads `DATA/__cluster`. With `watch`, polls until it is clear which brokers are alive. @throws {CommandFailure} */
 export async function readVolume(dataFolder: string, { watch }: { readonly watch: boolean }): Promise<VolumeCluster> {
+  return await withStoredPlacement(dataFolder, async (placement) => ({
+    brokers: await placement.brokers(),
+    controller: await new JsonFile(realDisk, `${dataFolder}/__cluster/controller.lease`, parseLease).readOrThrow(),
+    assignment: await readAssignment(dataFolder),
+  }), { watch });
+}
+
+/** Runs `run` on the cluster of a data folder. Without `watch`, all brokers seem to be down. @throws {CommandFailure} */
+export async function withStoredPlacement<T>(
+  dataFolder: string,
+  run: (placement: StoredPlacement) => Promise<T>,
+  { watch } = { watch: true },
+): Promise<T> {
+  const assignment = () => readAssignment(dataFolder);
+  let renewed: Set<number> | undefined;
+  const observations = async () => {
+    const records = await brokerRecords(dataFolder);
+    // Sessions are watched once. From then on, the controller's view of a session that it lists is newer.
+    const listed = renewed && (await assignment())?.brokers;
+    renewed ??= watch ? await watchRenewals(dataFolder, records) : new Set();
+    return records.map((record) => {
+      const known = listed?.find(({ id, brokerEpoch }) =>
+        id === brokerName(record.nodeId) && brokerEpoch === record.epoch
+      );
+      return { record, alive: known ? known.health !== "dead" : renewed!.has(record.nodeId) };
+    });
+  };
   try {
-    const first = await brokerRecords(dataFolder);
-    const renewed = watch ? await watchRenewals(dataFolder, first) : new Set<number>();
-    const [controller, assignment, drains] = await Promise.all([
-      new JsonFile(realDisk, `${dataFolder}/__cluster/controller.lease`, parseLease).readOrThrow(),
-      readAssignment(dataFolder),
-      readDrainRequests(realDisk, dataFolder),
-    ]);
-    const brokers = first.map((record) =>
-      reportBroker(record, assignment, {
-        alive: renewed.has(record.nodeId),
-        draining: drains.has(brokerIdOf(record.nodeId)),
-      })
-    );
-    return { controller, assignment, brokers };
+    return await run(new StoredPlacement(realDisk, dataFolder, { assignment, observations }));
   } catch (error) {
     if (!(error instanceof DiskError || error instanceof DamagedFileError)) throw error;
-    throw new CommandFailure(`cannot read the cluster of ${dataFolder}: ${errorText(error)}`);
+    throw new CommandFailure(
+      error instanceof DiskError && error.kind === "not-found"
+        ? `there is no cluster in ${resolve(dataFolder)}; name its folder with --data, or a broker with --bootstrap`
+        : `cannot use the cluster of ${dataFolder}: ${errorText(error)}`,
+    );
   }
 }
 
@@ -77,14 +96,4 @@ async function watchRenewals(dataFolder: string, first: readonly BrokerRecord[])
     return renewed.size >= waited.length;
   }, { intervalMs: POLL_INTERVAL_MS, timeoutMs });
   return renewed;
-}
-
-/** @throws {CommandFailure} unless the broker is known and another one can take over */
-export function checkDrainable({ brokers }: VolumeCluster, folder: string, nodeId: number): void {
-  if (workerOf(nodeId) > 0) throw new CommandFailure(`node ${nodeId} is a worker; drain broker ${brokerIdOf(nodeId)}`);
-  const broker = brokers.find((one) => one.nodeId === nodeId);
-  if (broker === undefined) throw new CommandFailure(`no broker ${nodeId} has ever registered in ${folder}`);
-  if (!brokers.some((one) => brokerIdOf(one.nodeId) !== nodeId && one.state === "alive" && !one.draining)) {
-    throw new CommandFailure("no other live broker can take over");
-  }
 }

@@ -8,6 +8,8 @@
  * - *Healthy*: whether there is no problem at all. A failure calls for an operator, not for a restart.
  */
 
+import { counted } from "../counted.ts";
+
 /** Why a broker is not ready at the end of its shutdown. */
 export const HANDED_OVER = "stopping: everything was handed over";
 
@@ -75,7 +77,7 @@ export function brokerIsReady(state: BrokerHealthState): HealthReport {
     state.isStarted && !state.hasSession && !(state.isStopping && state.duties === 0)
       ? "no session: leading no partitions until a new session is written to the volume"
       : null,
-    state.isStarted && state.toOpen > 0 ? `${counted(state.toOpen)} to be opened` : null,
+    state.isStarted && state.toOpen > 0 ? `${counted(state.toOpen, "partition")} to be opened` : null,
     state.isStopping && state.duties === 0 ? HANDED_OVER : null,
   ]);
 }
@@ -88,8 +90,74 @@ export function brokerIsHealthy(state: BrokerHealthState): HealthReport {
     volumeProblem(state),
     ...state.volumeProblems,
     ...stalled.slice(0, LISTED_PARTITIONS),
-    more > 0 ? `and ${counted(more)} more` : null,
+    more > 0 ? `and ${counted(more, "partition")} more` : null,
   ]);
+}
+
+/** A data folder as one broker sees it. A number that is not known is -1. */
+export interface FolderHealth {
+  readonly path: string;
+  readonly totalBytes: number;
+  readonly freeBytes: number;
+  readonly isFull: boolean;
+  readonly hungOperations: number;
+  readonly syncP99Ms: number;
+}
+
+const SLOW_SYNC_MS = 250;
+const LOW_FREE_SHARE = 0.05;
+/** Sessions that expire time and again must not look healthy in between. */
+const EXPIRY_COUNTS_MS = 10 * 60_000;
+
+export function stateOfFolder({ hungOperations, isFull, totalBytes, freeBytes, syncP99Ms }: FolderHealth) {
+  if (hungOperations > 0) return "hung";
+  if (isFull) return "full";
+  if (totalBytes > 0 && freeBytes < LOW_FREE_SHARE * totalBytes) return "nearly full";
+  return syncP99Ms >= SLOW_SYNC_MS ? "slow" : "healthy";
+}
+
+/** Lists what an operator should see to. Unlike {@link brokerIsHealthy}, this includes risks and recent trouble. */
+export function brokerProblems(
+  state: BrokerHealthState & {
+    readonly sinceExpiryMs: number;
+    readonly lostFiles: number;
+    readonly damagedSegments: number;
+    readonly folders: readonly FolderHealth[];
+  },
+  withDetails: boolean,
+) {
+  const { stalled, sinceExpiryMs, lostFiles, damagedSegments } = state;
+  const problems: { check: string; isOutage: boolean; text: string }[] = [];
+  const add = (check: string, text: string | null | false, isOutage = false) =>
+    text && problems.push({ check, isOutage, text });
+  for (const reason of brokerIsReady(state).reasons) add("ready", reason);
+  add("session", volumeProblem(state));
+  add(
+    "session",
+    sinceExpiryMs < EXPIRY_COUNTS_MS &&
+      `session expired ${Math.round(sinceExpiryMs / 1000)} s ago: the volume or the machine stood still`,
+  );
+  add(
+    "partitions",
+    stalled.length > 0 && `${counted(stalled.length, "partition")} stalled${withDetails ? `; ${stalled[0]}` : ""}`,
+    true,
+  );
+  add(
+    "damage",
+    lostFiles > 0 &&
+      `${counted(lostFiles, "control file")} lost: run kaas admin repair --data ${state.folders[0].path}`,
+  );
+  add("damage", damagedSegments > 0 && `${counted(damagedSegments, "segment")} damaged`);
+  for (const folder of state.folders) {
+    const word = stateOfFolder(folder);
+    const syncs = word === "slow" ? `: syncs take ${Math.round(folder.syncP99Ms)} ms (p99)` : "";
+    add(
+      "volume",
+      word !== "healthy" && `data folder ${folder.path} is ${word}${syncs}`,
+      word === "hung" || word === "full",
+    );
+  }
+  return problems;
 }
 
 /** Checks a controller's readiness. A standby is as ready as the active one. */
@@ -113,8 +181,4 @@ function volumeProblem(
 ): string | null {
   if (sinceRenewalMs < sessionMs / 2) return null;
   return `volume: no renewal for ${(sinceRenewalMs / 1000).toFixed(1)} s`;
-}
-
-function counted(partitions: number): string {
-  return `${partitions} partition${partitions === 1 ? "" : "s"}`;
 }

@@ -36,7 +36,22 @@ export interface Logger {
   with(fields: LogFields): Logger;
   /** Returns a logger that writes every line, whatever the level is set to. */
   unfiltered(): Logger;
+  /** Returns the warnings and errors of the last day, oldest first; not those of {@link unfiltered}. */
+  recentWarnings(): LoggedWarning[];
 }
+
+/** The latest line with one message, and how many there were. */
+export interface LoggedWarning {
+  readonly atMs: number;
+  readonly level: LogLevel;
+  readonly message: string;
+  readonly details: string;
+  readonly count: number;
+}
+
+const RECENT_MS = 24 * 3_600_000;
+const KEPT_WARNINGS = 50;
+const KEPT_CHARACTERS = 500;
 
 export interface LoggerOptions {
   readonly level: LogLevel;
@@ -48,7 +63,7 @@ export interface LoggerOptions {
 
 /** Creates a logger that passes each line to `options.write`. */
 export function createLogger(options: LoggerOptions): Logger {
-  const sink: Sink = { ...options, least: logLevels.indexOf(options.level), dropped: 0 };
+  const sink: Sink = { ...options, least: logLevels.indexOf(options.level), dropped: 0, warnings: new Map() };
   return loggerOn(sink, {});
 }
 
@@ -63,6 +78,8 @@ export const silentLogger: Logger = createLogger({
 interface Sink extends LoggerOptions {
   least: number;
   dropped: number;
+  /** By message, so that a flood of one warning hides no other. */
+  readonly warnings: Map<string, LoggedWarning>;
 }
 
 function loggerOn(sink: Sink, base: LogFields): Logger {
@@ -81,12 +98,14 @@ function loggerOn(sink: Sink, base: LogFields): Logger {
     level: () => logLevels[sink.least],
     setLevel: (level) => void (sink.least = logLevels.indexOf(level)),
     with: (fields) => loggerOn(sink, { ...base, ...fields }),
-    unfiltered: () => loggerOn({ ...sink, least: 0, dropped: 0 }, base),
+    recentWarnings: () => [...sink.warnings.values()].filter(({ atMs }) => sink.clock.wallMs() - atMs < RECENT_MS),
+    unfiltered: () => loggerOn({ ...sink, least: 0, dropped: 0, warnings: new Map() }, base),
   };
 }
 
 function emit(sink: Sink, level: LogLevel, message: string, fields: LogFields): void {
   try {
+    if (level === "warn" || level === "error") remember(sink, level, message.slice(0, KEPT_CHARACTERS), fields);
     if (sink.dropped > 0) {
       sink.write(lineOf(sink, "warn", "log lines were dropped: the output was not writable", { lines: sink.dropped }));
       sink.dropped = 0;
@@ -95,6 +114,20 @@ function emit(sink: Sink, level: LogLevel, message: string, fields: LogFields): 
   } catch {
     sink.dropped++;
   }
+}
+
+function remember({ warnings, clock }: Sink, level: LogLevel, message: string, fields: LogFields): void {
+  const count = (warnings.get(message)?.count ?? 0) + 1;
+  const details = fieldsText(fields).slice(0, KEPT_CHARACTERS);
+  warnings.delete(message);
+  warnings.set(message, { atMs: Math.round(clock.wallMs()), level, message, details, count });
+  if (warnings.size > KEPT_WARNINGS) warnings.delete(warnings.keys().next().value!);
+}
+
+function fieldsText(fields: LogFields): string {
+  return Object.entries(fields).flatMap(([key, value]) => value === undefined ? [] : `${key}=${fieldText(value)}`).join(
+    " ",
+  );
 }
 
 function lineOf(sink: Sink, level: LogLevel, message: string, fields: LogFields): string {
@@ -106,14 +139,8 @@ function lineOf(sink: Sink, level: LogLevel, message: string, fields: LogFields)
     }
     return `${oneLine(JSON.stringify(entry))}\n`;
   }
-  let line = `${time.slice(11, 23)} ${level.toUpperCase().padEnd(5)} ${oneLine(message)}`;
-  let gap = "  ";
-  for (const [key, value] of Object.entries(fields)) {
-    if (value === undefined) continue;
-    line += `${gap}${key}=${fieldText(value)}`;
-    gap = " ";
-  }
-  return `${line}\n`;
+  const details = fieldsText(fields);
+  return `${time.slice(11, 23)} ${level.toUpperCase().padEnd(5)} ${oneLine(message)}${details && `  ${details}`}\n`;
 }
 
 /** Makes a value JSON-safe: errors (with their causes), bigints and cyclic objects become strings. */

@@ -40,7 +40,7 @@ import { offsetDeleteHandler } from "./groups/offset_delete.ts";
 import { offsetFetchHandler } from "./groups/offset_fetch.ts";
 import { syncGroupHandler } from "./groups/sync_group.ts";
 import { getTelemetrySubscriptionsHandler, pushTelemetryHandler } from "./metrics/client_metrics.ts";
-import { describeLagHandler, describeStatusHandler } from "./metrics/measurements.ts";
+import { describeHealthHandler, describeLagHandler, describeStatusHandler } from "./metrics/measurements.ts";
 import { deleteRecordsHandler } from "./partitions/delete_records.ts";
 import { describeProducersHandler } from "./partitions/describe_producers.ts";
 import { fetchHandler } from "./partitions/fetch.ts";
@@ -115,6 +115,7 @@ import { appendDeadLettersHandler, shareStateHandler, verifyShareTopicHandler } 
 import { streamsGroupHeartbeatHandler } from "./groups/streams_group_heartbeat.ts";
 import { streamsGroupDescribeHandler } from "./groups/streams_group_describe.ts";
 import { streamsGroupTopologyDescriptionUpdateHandler } from "./groups/streams_group_topology_description_update.ts";
+import { drainBrokerHandler, rebalanceHandler } from "./cluster/placement.ts";
 
 /** Returns the handlers of all APIs, including ApiVersions, each with the rights that it requires. */
 export function handlersOf(broker: Broker): GuardedHandler[] {
@@ -193,6 +194,9 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     guard(pushTelemetryHandler(broker), anyone),
     guard(describeStatusHandler(broker), perItem),
     guard(describeLagHandler(broker), perItem),
+    guard(describeHealthHandler(broker), onCluster("DescribeConfigs")),
+    guard(drainBrokerHandler(broker), onCluster("Alter")),
+    guard(rebalanceHandler(broker), onCluster("Alter")),
     guard(describeJobHandler(broker), anyone),
     guard(listSnapshotsHandler(broker), onCluster("Describe"), perItem),
     guard(createSnapshotHandler(broker), onCluster("Alter")),

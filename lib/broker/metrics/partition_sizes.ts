@@ -18,11 +18,13 @@ export class PartitionSizes {
   }
 
   /** Never waits. A size is -1 until it has been measured. */
-  read(): { topic: string; partition: number; bytes: number }[] {
+  read(): { topic: string; partition: number; bytes: number; offsets: number }[] {
     this.#measure.read();
-    return Array.from(this.partitions.all(), (one) => (
-      { topic: one.topic, partition: one.index, bytes: this.probe.extentOf(one)?.sizeBytes ?? -1 }
-    ));
+    return Array.from(this.partitions.all(), (one) => {
+      const extent = this.probe.extentOf(one);
+      const offsets = extent ? extent.highWatermark - extent.logStartOffset : -1;
+      return { topic: one.topic, partition: one.index, bytes: extent?.sizeBytes ?? -1, offsets };
+    });
   }
 
   stop(): void {

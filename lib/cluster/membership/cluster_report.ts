@@ -5,13 +5,14 @@
 
 import type { Assignment } from "./assignment.ts";
 import { brokerName, type BrokerRecord, nodeIdOf } from "./broker_record.ts";
+import { byBroker } from "./worker_ids.ts";
 
 export const REPORT_KEY = "kaas.cluster.report";
 
 /** A broker or worker that the cluster knows, alive or not. */
 export interface ReportedBroker {
   readonly nodeId: number;
-  readonly state: "alive" | "silent" | "left";
+  readonly state: "up" | "down" | "stopped";
   readonly draining: boolean;
   readonly brokerEpoch: number;
   readonly partitions: number;
@@ -30,27 +31,41 @@ export interface ReportEntry {
   readonly chosen?: { readonly topic: string; readonly partition: number; readonly nodeId: number };
 }
 
+/** A broker's record, and whether its session is being renewed. */
+export interface ObservedBroker {
+  readonly record: BrokerRecord;
+  readonly alive: boolean;
+}
+
 /** Returns the report, with the brokers in the order of their node ids. */
 export function clusterReport(
   assignment: Assignment | null,
-  observations: readonly { readonly record: BrokerRecord; readonly alive: boolean }[],
+  observations: readonly ObservedBroker[],
 ): ReportEntry[] {
   if (assignment === null) return [];
   const { controller, controllerEpoch, assignmentVersion, brokers, partitions } = assignment;
   const draining = new Set(brokers.filter(({ health }) => health === "draining").map(({ id }) => nodeIdOf(id)));
   return [
     { assignment: { controller, controllerEpoch, assignmentVersion } },
-    ...observations.toSorted((a, b) => a.record.nodeId - b.record.nodeId).map(({ record, alive }) => (
-      { broker: reportBroker(record, assignment, { alive, draining: draining.has(record.nodeId) }) }
-    )),
+    ...reportBrokers(observations, assignment, (nodeId) => draining.has(nodeId)).map((broker) => ({ broker })),
     ...partitions.flatMap(({ topic, partition, preferred }) =>
       preferred === undefined ? [] : { chosen: { topic, partition, nodeId: nodeIdOf(preferred) } }
     ),
   ];
 }
 
-/** Describes a broker from its record and from what others have observed or requested. */
-export function reportBroker(
+/** Describes the brokers and their workers, in the order of their node ids. */
+export function reportBrokers(
+  observations: readonly ObservedBroker[],
+  assignment: Assignment | null,
+  isDraining: (nodeId: number) => boolean,
+): ReportedBroker[] {
+  return observations
+    .map(({ record, alive }) => reportBroker(record, assignment, { alive, draining: isDraining(record.nodeId) }))
+    .sort((a, b) => a.nodeId - b.nodeId);
+}
+
+function reportBroker(
   record: BrokerRecord,
   assignment: Assignment | null,
   { alive, draining }: { readonly alive: boolean; readonly draining: boolean },
@@ -59,7 +74,7 @@ export function reportBroker(
   const led = (entries: Assignment["partitions"] = []) => entries.filter(({ broker }) => broker === name).length;
   return {
     nodeId: record.nodeId,
-    state: record.released ? "left" : alive ? "alive" : "silent",
+    state: record.released ? "stopped" : alive ? "up" : "down",
     draining: record.draining || draining,
     brokerEpoch: record.epoch,
     host: record.process.host,
@@ -68,4 +83,33 @@ export function reportBroker(
     coordinators: led(assignment?.coordinators),
     health: record.health ?? null,
   };
+}
+
+type KaasOnly = "draining" | "brokerEpoch" | "coordinators";
+
+export type BrokerRow = Omit<ReportedBroker, KaasOnly> & { readonly [Key in KaasOnly]: ReportedBroker[Key] | null };
+
+/** Returns one row for each broker, given the rows of all workers in the order of their node ids. */
+export function brokerRows(nodes: readonly BrokerRow[]): (BrokerRow & { readonly workers?: readonly BrokerRow[] })[] {
+  return Array.from(byBroker(nodes), ([nodeId, workers]) => {
+    const [first] = workers;
+    if (workers.length === 1) return first;
+    const sum = (name: "partitions" | "coordinators") => workers.reduce((sum, one) => sum + (one[name] ?? 0), 0);
+    return {
+      ...first,
+      nodeId,
+      state: workers.some(({ state }) => state === "up") ? "up" : first.state,
+      partitions: sum("partitions"),
+      coordinators: first.coordinators === null ? null : sum("coordinators"),
+      workers,
+    };
+  });
+}
+
+/** What commands, the console, metrics and logs call a broker. A `down` broker has ended without a clean shutdown. */
+export const brokerStates = ["up", "draining", "drained", "stopped", "down"] as const;
+
+export function stateOfBroker({ state, draining, partitions, coordinators }: BrokerRow): (typeof brokerStates)[number] {
+  if (state !== "up" || !draining) return state;
+  return partitions + (coordinators ?? 0) > 0 ? "draining" : "drained";
 }

@@ -85,6 +85,8 @@ export interface MembershipListener {
 
 /** Holds this broker's node id and keeps its session alive. */
 export class Membership implements Session {
+  /** When a session last expired, on the monotonic clock. */
+  expiredAtMs = -Infinity;
   #lease: HeldLease | null = null;
   readonly #listeners: MembershipListener[] = [];
   #stopped = false;
@@ -352,7 +354,10 @@ export class Membership implements Session {
     const { logger, clock, durationMs } = this.options;
     this.sinceRenewalMs();
     this.#lease = null;
-    if (loss.kind === "lapsed") logger.error("session expired: leading no partitions until a new one starts");
+    if (loss.kind === "lapsed") {
+      this.expiredAtMs = clock.monotonicMs();
+      logger.error("session expired: leading no partitions until a new one starts");
+    }
     // Bound the wait: hung files must not keep the broker from serving its other partitions.
     const closing = Promise.all(this.#listeners.map((listener) => listener.sessionLost(loss)));
     await finishesWithin(clock, durationMs, closing.catch(reportError));

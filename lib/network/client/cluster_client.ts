@@ -86,28 +86,27 @@ export class ClusterClient {
     });
   }
 
-  /** Sends a request to the broker that the metadata names as controller. */
+  /** Sends a request to the {@link liveController}. */
   controller<Input, Value>(
     request: Message<unknown, Input>,
     response: Message<Value, unknown>,
     value: Input,
   ): Promise<Value> {
-    return this.#retrying(async () => {
-      const { controllerId } = this.#metadata ?? await this.metadata([]);
-      const connection = controllerId < 0 ? await this.#anyConnection() : await this.#connectionTo(controllerId);
-      return await connection.call(request, response, value, this.options);
-    });
+    return this.#retrying(async () =>
+      (await this.#controller()).connection.call(request, response, value, this.options)
+    );
   }
 
   /** Returns the node id of the controller, once that can be reached. Waits for a failover while another broker answers. */
   liveController(): Promise<number> {
-    return this.#retrying(async () => {
-      const { controllerId, brokers } = await this.metadata([]);
-      const controller = brokers.find(({ nodeId }) => nodeId === controllerId);
-      if (controller === undefined) throw new ConnectionFailure("the cluster has no controller");
-      await this.#connect(controller);
-      return controllerId;
-    });
+    return this.#retrying(async () => (await this.#controller()).nodeId);
+  }
+
+  async #controller(): Promise<{ nodeId: number; connection: Connection }> {
+    const { controllerId, brokers } = await this.metadata([]);
+    const controller = brokers.find(({ nodeId }) => nodeId === controllerId);
+    if (controller === undefined) throw new ConnectionFailure("the cluster has no controller");
+    return { nodeId: controllerId, connection: await this.#connect(controller) };
   }
 
   /** Sends a request to the broker with this node id. */

@@ -53,8 +53,8 @@ export const describeStatusResponse = message(
       syncMedianMs: float64(),
       syncP99Ms: float64(),
     })),
-    /** The partitions that this broker leads. */
-    sizes: array(struct({ topic: string(), partition: int32(), bytes: int64() })),
+    /** The partitions that this broker leads. `offsets` counts from the log start to the high watermark. */
+    sizes: array(struct({ topic: string(), partition: int32(), bytes: int64(), offsets: int64() })),
     /** The groups that this broker coordinates. */
     groups: array(struct({
       groupId: string(),

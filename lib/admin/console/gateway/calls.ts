@@ -4,7 +4,6 @@ import type { HostAndPort } from "../../../base/ip_address.ts";
 
 /** The broker that serves the console. */
 export interface Home {
-  readonly dataFolder: string;
   readonly isReadOnly: boolean;
   readonly registryUrl: string | null;
   /** This broker's listener for other brokers. */
@@ -42,8 +41,6 @@ export interface Reply {
   readonly stream?: number;
   /** The memory of the stream, if that is known. */
   readonly heldBytes?: number;
-  /** For the audit trail: the input of a change, as JSON without anything that was ignored. */
-  readonly input?: string;
 }
 
 export function jsonReply(value: unknown, status = 200): Reply & { readonly body: string } {

@@ -32,14 +32,6 @@ const READING_BYTES = 3 << 20;
 const [BODY_FACTOR, SMALL_BODY_BYTES] = [8, 16 << 10];
 const NO_ROOM = jsonReply({ error: "too many searches and downloads are running" }, 503);
 
-/** Operations that work on the volume, where no request handler checks rights. With their entries in the audit trail. */
-const onVolume = new Map([
-  ["drain", "drain requested"],
-  ["cancelDrain", "drain cancelled"],
-  ["rebalance", "rebalance requested"],
-  ["planRebalance", null],
-]);
-
 export class Gateway {
   readonly #sessions = new Sessions();
   readonly #thread = new Thread<Task & { id: number }, string>({
@@ -142,23 +134,16 @@ export class Gateway {
   }
 
   async #operate(name: string, body: string | null, token: string, clientHost: string): Promise<Reply> {
-    const { authentication, authorizer } = this.broker;
+    const { authentication } = this.broker;
     if (body === null) return jsonReply({ error: "the request is too large or too slow" }, 413);
     const home = await this.#home();
     // A client can hold its body back until its session or its rights have been revoked.
     const principal = this.#principalOf(token);
     if (principal === null) return this.#logInFirst();
-    const access = authorizer.accessOf({ principal, clientHost }, "console");
-    if (onVolume.has(name) && !access.allows("Alter", "cluster")) {
-      return jsonReply({ error: "you may not alter the cluster" }, 403);
-    }
     const who = { user: authentication.isSecured ? principal.name : null, clientHost };
     const client = clientOf({ principal, clientHost });
     const run = () => this.#withinBudget({ kind: "operation", name, body, who, home }, client);
-    const reply = await (name === "message" ? this.#opening.run(client, run) : run());
-    const change = onVolume.get(name);
-    if (change && reply.status === 200) access.changed(change, { request: reply.input ?? "" });
-    return reply;
+    return await (name === "message" ? this.#opening.run(client, run) : run());
   }
 
   /** Runs an operation, and charges for its response. A message is not even read unless there is room. */
@@ -178,14 +163,14 @@ export class Gateway {
 
   async #home(): Promise<Home> {
     const { listeners, advertised, authentication, authorizer, secret } = this.broker;
-    const { config, dataFolder, isReadOnly, registryUrl } = this.settings;
+    const { config, isReadOnly, registryUrl } = this.settings;
     const { name, hasTls } = interBrokerListener(config)!;
     const at = listeners.findIndex((one) => one.name === name);
     const isOpen = !authentication.isSecured && authorizer.mode === "off" && !hasTls;
     const [loginListener] = this.loginListeners;
     const { host, port } = advertised.find((one) => one.name === loginListener.name)!;
     return {
-      ...{ dataFolder, isReadOnly, registryUrl },
+      ...{ isReadOnly, registryUrl },
       listener: { bound: listeners[at], advertised: advertised[at], hasTls },
       authorities: authentication.tlsOf(name)?.knownIssuers ?? [],
       brokersKey: isOpen ? null : await secret.derive("brokers"),

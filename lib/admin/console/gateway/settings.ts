@@ -60,7 +60,6 @@ export interface ConsoleSettings {
 /** What the console needs of its broker's settings. */
 export interface HostSettings {
   readonly config: BrokerConfig;
-  readonly dataFolder: string;
   /** Null if the console is turned off. */
   readonly console: ConsoleSettings | null;
 }

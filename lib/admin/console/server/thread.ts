@@ -72,8 +72,7 @@ async function operate({ name, body, who, home }: Task & { kind: "operation" }, 
   if (operation === undefined) return jsonReply({ error: "there is no such operation" }, 404);
   if (operation.isChange && home.isReadOnly) return jsonReply({ error: "this console is read-only" }, 403);
   const input = operation.input.parse(JSON.parse(body)) as never;
-  const reply = await streams.json(id, await visitor.use((client) => operation.run(input, client, visitor)));
-  return operation.isChange ? { ...reply, input: JSON.stringify(input) } : reply;
+  return await streams.json(id, await visitor.use((client) => operation.run(input, client, visitor)));
 }
 
 async function answer(task: Task & { id: number }): Promise<Reply> {

@@ -33,14 +33,22 @@ export function counted(value: number, noun: string): string {
   return `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
 }
 
-/** Local time, as `2026-01-31 12:00:00.000`. */
-export function dateTime(ms: number): string {
+const zones = new Intl.DateTimeFormat("en", { timeZoneName: "short" });
+
+/** Local time with its zone, as `2026-01-31 12:00:00.000 GMT+1`, or as a slice of that time. */
+export function dateTime(ms: number, start?: number, end?: number): string {
+  const local = localTime(ms);
+  return local === "–" ? local : `${local.slice(start, end)} ${zones.formatToParts(ms).at(-1)!.value}`;
+}
+
+/** As `2026-01-31 12:00:00.000`. */
+export function localTime(ms: number): string {
   const local = new Date(ms - new Date(ms).getTimezoneOffset() * 6e4).toJSON();
   return ms < 0 || local === null ? "–" : local.replace("T", " ").slice(0, -1);
 }
 
 export function timeOfDay(ms: number): string {
-  return dateTime(ms).slice(11, 19);
+  return dateTime(ms, 11, 19);
 }
 
 export function sum<T>(items: readonly T[], of: (item: T) => number | null | undefined): number {

@@ -1,4 +1,4 @@
-/** DescribeStatus and DescribeLag: what the console and `kaas admin` show beyond Kafka's APIs. */
+/** DescribeStatus, DescribeLag and DescribeHealth: what the console and `kaas admin` show beyond Kafka's APIs. */
 
 import { describeLagRequest, describeLagResponse, MAX_LAG_POSITIONS } from "../../../protocol/messages/describe_lag.ts";
 import { describeStatusRequest, describeStatusResponse } from "../../../protocol/messages/describe_status.ts";
@@ -6,6 +6,9 @@ import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import { isOwnTool } from "../shared/own_apis.ts";
+import { describeHealthRequest, describeHealthResponse } from "../../../protocol/messages/operations.ts";
+import { version } from "../../../base/version.ts";
+import { metricsResponse } from "../../../base/observability/exposition.ts";
 
 /** Serves DescribeStatus. It leaves out what the caller may not describe. */
 export function describeStatusHandler(
@@ -45,6 +48,29 @@ export function describeLagHandler(
       const asked = positions.slice(0, MAX_LAG_POSITIONS)
         .map((one) => access.allows("Describe", "topic", one.topic) ? one : { ...one, topic: "" });
       return { results: await broker.measurements.probe.lagsOf(asked) };
+    },
+  };
+}
+
+/** Serves DescribeHealth. Metrics and the details of problems can name any topic or user, so they need Alter. */
+export function describeHealthHandler(
+  broker: Broker,
+): CheckingHandler<ValueOf<typeof describeHealthRequest>, InputOf<typeof describeHealthResponse>> {
+  return {
+    request: describeHealthRequest,
+    response: describeHealthResponse,
+    largeReplies: true,
+    isListedFor: isOwnTool,
+    async handle({ includePartitions, includeMetrics }, _context, access) {
+      const { health, logger } = broker;
+      const seesAll = access.holds("Alter", "cluster");
+      return {
+        version,
+        ...health.summary(seesAll),
+        warnings: logger.recentWarnings().map((one) => seesAll ? one : { ...one, details: "" }),
+        partitions: includePartitions ? health.partitions().filter(({ topic }) => access.sees("topic", topic)) : [],
+        metrics: includeMetrics && seesAll ? await metricsResponse(health.metrics(), null).bytes() : new Uint8Array(),
+      };
     },
   };
 }

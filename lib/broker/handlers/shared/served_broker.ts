@@ -41,6 +41,10 @@ import { Jobs } from "../../snapshots/jobs.ts";
 import type { Backups } from "../../backup/backups.ts";
 import type { MemoryBudget } from "../../../base/memory_budget.ts";
 import { SharePartitions } from "../../shares/share_partitions.ts";
+import type { Placement } from "../../../cluster/controller/placement.ts";
+import type { ValueOf } from "../../../protocol/schema.ts";
+import { describeHealthResponse } from "../../../protocol/messages/operations.ts";
+import type { Metric } from "../../../base/observability/metric.ts";
 
 /** The state and services of the running broker. */
 export interface Broker {
@@ -104,6 +108,15 @@ export interface Broker {
     groups(): MeasuredGroup[];
     folders(): ReturnType<typeof folderStatus>;
   };
+  /** What DescribeHealth reports. */
+  readonly health: {
+    summary(
+      withDetails: boolean,
+    ): Pick<ValueOf<typeof describeHealthResponse>, "uptimeMs" | "connections" | "problems">;
+    partitions(): ValueOf<typeof describeHealthResponse>["partitions"];
+    metrics(): Iterable<Metric>;
+  };
+  readonly placement: Placement;
   /** The listeners with their advertised addresses. */
   readonly listeners: readonly ListenerInfo[];
 }

@@ -4,6 +4,7 @@ import {
   brokerIsAlive,
   brokerIsHealthy,
   brokerIsReady,
+  brokerProblems,
   type ControllerHealthState,
   controllerIsHealthy,
   controllerIsReady,
@@ -84,4 +85,24 @@ Deno.test("A controller that stands by is as ready as the active one", () => {
   assert.deepEqual(ask({ sinceRenewalMs: 4000 }), [true, false]);
   assert.deepEqual(ask({ isPresent: false }), [false, false]);
   assert.deepEqual(ask({ isStopping: true }), [false, false]);
+});
+
+Deno.test("A recent expiry and a slow volume are problems; a stall and a full volume are outages", () => {
+  const folder = { path: "d", totalBytes: 100, freeBytes: 50, isFull: false, hungOperations: 0, syncP99Ms: 5 };
+  const problems = (ofBroker: object, ofFolder = {}) =>
+    brokerProblems({
+      ...well,
+      sinceExpiryMs: 601_000,
+      lostFiles: 0,
+      damagedSegments: 0,
+      folders: [{ ...folder, ...ofFolder }],
+      ...ofBroker,
+    }, false)
+      .map(({ isOutage, text }) => `${isOutage} ${text}`).join();
+  assert.equal(problems({}), "");
+  assert.match(problems({ sinceExpiryMs: 599_000 }), /^false session expired 599 s ago/);
+  assert.match(problems({}, { syncP99Ms: 500 }), /^false data folder d is slow/);
+  assert.equal(problems({}, { freeBytes: 4 }), "false data folder d is nearly full");
+  assert.equal(problems({}, { isFull: true }), "true data folder d is full");
+  assert.equal(problems({ stalled: ["secret/0 is stalled"] }), "true 1 partition stalled");
 });

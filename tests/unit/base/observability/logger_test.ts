@@ -81,3 +81,21 @@ Deno.test("An output that takes no lines stops nothing, and the loss is reported
     ["c", undefined],
   ]);
 });
+
+Deno.test("Recent warnings are counted by message and bounded, and leave the audit trail out", () => {
+  const logger = createLogger({ level: "info", format: "json", clock: { wallMs: () => 7 }, write: () => {} });
+  for (let at = 0; at < 100; at++) {
+    logger.warn(`rare ${at}`);
+    logger.with({ at }).error("frequent");
+  }
+  logger.info("fine");
+  logger.unfiltered().warn("access denied");
+  assert.equal(logger.recentWarnings().length, 50);
+  assert.deepEqual(logger.recentWarnings().at(-1), {
+    atMs: 7,
+    level: "error",
+    message: "frequent",
+    details: "at=99",
+    count: 100,
+  });
+});

@@ -65,6 +65,7 @@ function loggerInto(lines: Given["lines"]): Logger {
     writes: () => true,
     level: () => "debug",
     setLevel: () => {},
+    recentWarnings: () => [],
     unfiltered: () => logger,
     with: () => logger,
   };

@@ -1,4 +1,4 @@
-/** Users and ACLs. */
+/** Users, ACLs and quotas. */
 
 import * as z from "zod";
 import { ErrorCode } from "../../../../base/errors.ts";
@@ -8,11 +8,13 @@ import {
   patternCodes,
   permissionCodes,
   resourceCodes,
+  selects,
 } from "../../../../security/authorization/acl.ts";
 import { AclTable } from "../../../../security/authorization/acl_table.ts";
 import { servedAcls } from "../../../operations/acls.ts";
 import { servedUsers, storePassword } from "../../../operations/users.ts";
-import { byName, change, query, text } from "./operation.ts";
+import { byName, change, list, query, text } from "./operation.ts";
+import { alterQuotas, describeQuotas } from "../../../operations/configs.ts";
 
 function nameIn<Name extends string>(codes: Record<Name, number>) {
   return z.literal(Object.keys(codes) as Name[]);
@@ -25,6 +27,7 @@ const question = {
   type: nameIn(resourceCodes),
   name: text,
 };
+const holder = text.nullish();
 const acl = { ...question, patternType: nameIn(patternCodes), permission: nameIn(permissionCodes) };
 
 export const access = {
@@ -43,15 +46,22 @@ export const access = {
     const users = await servedUsers(client);
     for (const mechanism of users.mechanisms.get(user) ?? []) await users.alter(user, mechanism, null);
   }),
-  acls: query({}, async (_, client) => {
+  quotas: query({}, (_, client) => describeQuotas(client)),
+  alterQuota: change(
+    { holder: z.object({ "user": holder, "client-id": holder, "ip": holder }), quota: text, value: text.nullable() },
+    ({ holder, quota, value }, client) => alterQuotas(client, holder, new Map([[quota, value]])),
+  ),
+  acls: query({ topic: text.optional() }, async ({ topic }, client) => {
     try {
-      return (await servedAcls(client).list()).toSorted((a, b) => a.principal.localeCompare(b.principal));
+      return (await servedAcls(client).list()).filter((one) =>
+        topic === undefined || selects({ type: "topic", name: topic, patternType: "match" }, one)
+      ).sort((a, b) => a.principal.localeCompare(b.principal));
     } catch (error) {
       if (error instanceof Refused && error.code === ErrorCode.SECURITY_DISABLED) return null;
       throw error;
     }
   }),
-  createAcl: change(acl, (one, client) => servedAcls(client).create([one])),
+  createAcls: change({ acls: list(z.object(acl)) }, ({ acls }, client) => servedAcls(client).create(acls)),
   deleteAcl: change(acl, (one, client) => servedAcls(client).remove([one])),
   checkAccess: query(question, async ({ operation, type, name, ...subject }, client) => {
     const [acls, policy] = [await servedAcls(client).list(), await servedAcls(client).policy()];

@@ -1,37 +1,32 @@
-/** Brokers, moves and the volume. The gateway checks the right to drain and to rebalance. */
+/** Brokers, moves and the volume. */
 
 import * as z from "zod";
 import { version } from "../../../../base/version.ts";
-import { cancelDrain, requestDrain } from "../../../../cluster/controller/drain_requests.ts";
-import { writeBalancePolicy } from "../../../../cluster/membership/balance_policy.ts";
 import { nodeIdOf } from "../../../../cluster/membership/broker_record.ts";
 import { brokerIdOf } from "../../../../cluster/membership/worker_ids.ts";
 import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
-import { realDisk } from "../../../../volume/disk/real_disk.ts";
-import { planRebalance } from "../../../operations/rebalance.ts";
-import { servedBrokers } from "../../../operations/served_cluster.ts";
-import { checkDrainable, readVolume, type VolumeCluster } from "../../../operations/volume.ts";
+import { forgetBroker, servedBrokers, servedPlacement } from "../../../operations/served_cluster.ts";
 import type { Cluster, Volume } from "../../api.ts";
 import { known, totalRates } from "../measurements.ts";
 import type { Visitor } from "../visitor.ts";
 import { byName, change, describeCluster, index, query } from "./operation.ts";
+import { type BrokerRow, brokerRows, stateOfBroker } from "../../../../cluster/membership/cluster_report.ts";
+import type { HostAndPort } from "../../../../base/ip_address.ts";
+import { stateOfFolder } from "../../../../base/observability/health.ts";
+import { clusterHealth } from "../../../operations/health.ts";
 
 const order = { by: z.enum(["count", "load"]).optional(), release: z.boolean() };
 
-/** The broker already knows who is alive, which saves watching the leases. */
-async function volumeOf(client: ClusterClient, folder: string): Promise<VolumeCluster> {
-  const [volume, alive] = [await readVolume(folder, { watch: false }), await client.nodeIds()];
-  return {
-    ...volume,
-    brokers: volume.brokers.map((one) => alive.includes(one.nodeId) ? { ...one, state: "alive" } : one),
-  };
+/** Includes the brokers that do not run. Empty if the user may not know of those. */
+async function reportedBrokers(client: ClusterClient, visitor: Visitor) {
+  const { rights } = await describeCluster(client, visitor);
+  return brokerRows(rights.includes("DescribeConfigs") ? await servedBrokers(client) : []);
 }
 
 async function picture(_: unknown, client: ClusterClient, visitor: Visitor): Promise<Cluster> {
   const { measurements } = visitor;
   const statuses = await measurements.statuses(await client.nodeIds());
-  const { rights } = await describeCluster(client, visitor);
-  const reported = rights.includes("DescribeConfigs") ? await servedBrokers(client) : [];
+  const reported = await reportedBrokers(client, visitor);
   const { brokers, controllerId, topics } = await client.metadata(null);
   const nodeIds = [...new Set([...brokers, ...reported].map(({ nodeId }) => brokerIdOf(nodeId)))].sort((a, b) => a - b);
   const names = new Set(topics.map(({ name }) => name));
@@ -43,9 +38,8 @@ async function picture(_: unknown, client: ClusterClient, visitor: Visitor): Pro
       const measured = workers.flatMap((one) => statuses.get(one.nodeId) ?? []);
       return {
         nodeId,
-        address: live ? `${live.host}:${live.port}` : report!.host,
-        state: live ? "up" : report!.state === "left" ? "stopped" : "down",
-        isDraining: live !== undefined && report?.draining === true,
+        address: live ? `${live.host}:${live.port}` : addressOf(report!, reported, brokers[0]),
+        state: report ? stateOfBroker(report) : "up",
         isController: nodeId === controllerId,
         workers: workers.length,
         rates: measured.length > 0 ? totalRates(measured.flatMap(({ topics }) => topics)) : null,
@@ -61,18 +55,45 @@ async function picture(_: unknown, client: ClusterClient, visitor: Visitor): Pro
   };
 }
 
-async function volume(_: unknown, client: ClusterClient, { measurements }: Visitor): Promise<Volume> {
+/** Returns a broker's address on the listener that `live` is an address of. */
+function addressOf({ addresses, host }: BrokerRow, all: readonly BrokerRow[], live: HostAndPort | undefined): string {
+  const listener = all.flatMap((one) => one.addresses).find((one) => one.endsWith(`//${live?.host}:${live?.port}`))
+    ?.split(":")[0];
+  return (addresses.find((one) => one.startsWith(`${listener}:`)) ?? addresses[0] ?? host).replace(/^.*\/\//, "");
+}
+
+async function volume(_: unknown, client: ClusterClient, visitor: Visitor): Promise<Volume> {
+  const { measurements } = visitor;
   const statuses = [...await measurements.statuses(await client.nodeIds())].sort(([a], [b]) => a - b);
+  const away = (await reportedBrokers(client, visitor)).filter(({ nodeId }) =>
+    !statuses.some(([one]) => one === nodeId)
+  )
+    .map(({ nodeId, state }) => ({
+      nodeId,
+      state: state === "up" ? "unknown" as const : state,
+      unwrittenBytes: null,
+      syncMedianMs: null,
+      syncP99Ms: null,
+    }));
   // Brokers may mount a folder at different paths, but they list the folders in the same order.
   const folders = (statuses[0]?.[1].folders ?? []).map(({ path, totalBytes, freeBytes }, at) => ({
     path,
     totalBytes: known(Number(totalBytes)),
     freeBytes: known(Number(freeBytes)),
-    brokers: statuses.filter(([, { folders }]) => at < folders.length).map(([nodeId, { folders }]) => {
-      const { syncMedianMs, syncP99Ms, unwrittenBytes, isFull, hungOperations } = folders[at];
-      const state = hungOperations > 0 ? "hung" as const : isFull ? "full" as const : "healthy" as const;
-      return { nodeId, state, unwrittenBytes, syncMedianMs: known(syncMedianMs), syncP99Ms: known(syncP99Ms) };
-    }),
+    brokers: [
+      ...away,
+      ...statuses.filter(([, { folders }]) => at < folders.length).map(([nodeId, { folders }]) => {
+        const { syncMedianMs, syncP99Ms, unwrittenBytes } = folders[at];
+        const state = stateOfFolder(folders[at]);
+        return {
+          nodeId,
+          state,
+          unwrittenBytes,
+          syncMedianMs: known(syncMedianMs),
+          syncP99Ms: known(syncP99Ms),
+        } as const;
+      }),
+    ].sort((a, b) => a.nodeId - b.nodeId),
   }));
   return { folders };
 }
@@ -84,14 +105,16 @@ export const cluster = {
     return { ...await describeCluster(client, visitor), user, version, isReadOnly, kcat: [...kcat, ...login] };
   }),
   cluster: query({}, picture),
+  health: query({}, (_, client) => clusterHealth(client)),
+  forgetBroker: change({ nodeId: index }, ({ nodeId }, client) => forgetBroker(client, nodeId)),
   volume: query({}, volume),
-  drain: change({ nodeId: index }, async ({ nodeId }, client, { home: { dataFolder } }) => {
-    checkDrainable(await volumeOf(client, dataFolder), dataFolder, nodeId);
-    await requestDrain(realDisk, dataFolder, nodeId);
-  }),
-  cancelDrain: change({ nodeId: index }, ({ nodeId }, _, { home }) => cancelDrain(realDisk, home.dataFolder, nodeId)),
-  planRebalance: query(order, async (wanted, client, { home: { dataFolder } }) => {
-    const { moves, shares } = await planRebalance(await volumeOf(client, dataFolder), dataFolder, wanted);
+  drain: change({ nodeId: index }, ({ nodeId }, client) => servedPlacement(client).drain({ nodeId, action: "start" })),
+  cancelDrain: change(
+    { nodeId: index },
+    ({ nodeId }, client) => servedPlacement(client).drain({ nodeId, action: "cancel" }),
+  ),
+  planRebalance: query(order, async (wanted, client) => {
+    const { moves, shares } = await servedPlacement(client).rebalance({ ...wanted, dryRun: true });
     const visible = new Set((await client.metadata(null)).topics.map(({ name }) => name));
     return {
       shares: shares.map((one) => ({ ...one, broker: nodeIdOf(one.broker) })),
@@ -99,8 +122,5 @@ export const cluster = {
         .map(({ partition, from, to }) => ({ partition, from: nodeIdOf(from), to: nodeIdOf(to) })),
     };
   }),
-  rebalance: change(order, async (wanted, client, { home: { dataFolder } }) => {
-    const { policy } = await planRebalance(await volumeOf(client, dataFolder), dataFolder, wanted);
-    await writeBalancePolicy(realDisk, dataFolder, policy);
-  }),
+  rebalance: change(order, (wanted, client) => servedPlacement(client).rebalance(wanted)),
 };

@@ -14,7 +14,11 @@ import { alterConfigs, describeConfigs, ResourceType } from "../../../operations
 import type { Retention, Topic } from "../../api.ts";
 import { known, totalRates } from "../measurements.ts";
 import type { Visitor } from "../visitor.ts";
-import { byName, change, index, list, query, rightsOf, text, textsByName } from "./operation.ts";
+import { byName, change, index, list, offset, query, rightsOf, text, textsByName } from "./operation.ts";
+import { cutPartitions, existingTopics, partitionsOf } from "../../../operations/partitions.ts";
+import { withoutUnit } from "../../../../base/units.ts";
+import { topicSetting } from "../../../../config/topic_settings.ts";
+import { brokerSetting } from "../../../../config/settings.ts";
 
 const owner = { kind: z.enum(["topic", "broker"]), name: text };
 
@@ -54,18 +58,23 @@ async function describe(name: string | null, client: ClusterClient, visitor: Vis
     retentionsOf(client, topics.filter(({ rights }) => rights.includes("DescribeConfigs")).map(({ name }) => name)),
   ]);
   const sizes = new Map(
-    statuses.values().flatMap(({ sizes }) => sizes).map((one) => [`${one.topic}/${one.partition}`, known(one.bytes)]),
+    statuses.values().flatMap(({ sizes }) => sizes).map((one) => [`${one.topic}/${one.partition}`, one]),
   );
   const traffic = Map.groupBy(statuses.values().flatMap(({ topics }) => topics), ({ topic }) => topic);
   return topics.sort(byName).map(({ name, isInternal, rights, ...topic }) => {
-    const partitions = topic.partitions.map(({ partitionIndex: partition, leaderId: leader, leaderEpoch: epoch }) => (
-      { partition, leader, epoch, bytes: sizes.get(`${name}/${partition}`) ?? null }
+    const sizeOf = (partition: number, unit: "bytes" | "offsets") =>
+      known(sizes.get(`${name}/${partition}`)?.[unit] ?? -1);
+    const partitions = topic.partitions.map((
+      { partitionIndex: partition, leaderId: leader, leaderEpoch: epoch, replicaNodes: replicas },
+    ) => (
+      { partition, leader, epoch, replicas, bytes: sizeOf(partition, "bytes") }
     ));
+    const total = (unit: "bytes" | "offsets") =>
+      known(partitions.reduce((sum, { partition }) => sum + (sizeOf(partition, unit) ?? -Infinity), 0));
     return {
       ...{ name, isInternal, rights, partitions, partitionCount: partitions.length },
-      bytes: partitions.some(({ bytes }) => bytes === null)
-        ? null
-        : partitions.reduce((sum, one) => sum + one.bytes!, 0),
+      bytes: total("bytes"),
+      messages: total("offsets"),
       rates: statuses.size === 0 ? null : totalRates(traffic.get(name) ?? []),
       retention: retentions.get(name) ?? null,
     };
@@ -89,7 +98,7 @@ export const topics = {
     },
   ),
   createTopic: change({ topic: text, partitions: z.int32(), settings: textsByName }, async (input, client) => {
-    const configs = Object.entries(input.settings).map(([name, value]) => ({ name, value }));
+    const configs = Object.entries(input.settings).map(([name, value]) => ({ name, value: withoutUnit(name, value) }));
     const topics = [{
       name: input.topic,
       numPartitions: input.partitions,
@@ -109,9 +118,22 @@ export const topics = {
     const request = { topics: [{ name, topicId: ZERO_UUID }], topicNames: [name], timeoutMs: client.timeoutMs };
     check((await client.any(deleteTopicsRequest, deleteTopicsResponse, request)).responses);
   }),
+  deleteRecords: change(
+    { topic: text, partition: index.optional(), beforeOffset: offset.optional() },
+    async ({ topic, partition, beforeOffset = LATEST }, client) => {
+      const all = partitionsOf(await existingTopics(client, [topic]));
+      const keys = partition === undefined ? all : [{ topic, partition }];
+      const { failure } = await cutPartitions(client, keys.map((key) => ({ ...key, offset: beforeOffset })));
+      if (failure) throw failure;
+    },
+  ),
   settings: query(
     owner,
-    async ({ kind, name }, client) => (await describeConfigs(client, [{ type: ResourceType[kind], name }]))[0].configs,
+    async ({ kind, name }, client) =>
+      (await describeConfigs(client, [{ type: ResourceType[kind], name }]))[0].configs.map((one) => ({
+        ...one,
+        hasEffect: ((kind === "topic" ? topicSetting : brokerSetting)(one.name)?.effect ?? "applied") === "applied",
+      })),
   ),
   alterSetting: change(
     { ...owner, setting: text, value: text.nullable() },

@@ -5,17 +5,26 @@ import { partitionsOf } from "../../../operations/partitions.ts";
 import { describeTransaction, fenceProducer, listTransactions } from "../../../operations/transactions.ts";
 import type { Transaction } from "../../api.ts";
 import { change, offset, query, text, topicPartition } from "./operation.ts";
+import { unlessAway } from "../../../operations/health.ts";
+import { ClusterClient } from "../../../../network/client/cluster_client.ts";
+
+async function transactionsOf(client: ClusterClient, nodeId: number): Promise<Transaction[]> {
+  const isOpen = ({ state }: { state: string }) => /^(Ongoing|Prepare)/.test(state);
+  return await Array.fromAsync(await listTransactions(client, {}, [nodeId]), async (listed) => {
+    const one = isOpen(listed) ? await describeTransaction(client, listed.transactionalId) : null;
+    const openMs = one?.startedAtMs && isOpen(one) ? Math.max(0, Date.now() - one.startedAtMs) : null;
+    return { ...listed, partitions: [], ...one, openMs };
+  });
+}
 
 export const transactions = {
   transactions: query({}, async (_, client) => {
-    const all: Transaction[] = [];
-    const isOpen = ({ state }: { state: string }) => /^(Ongoing|Prepare)/.test(state);
-    for (const listed of await listTransactions(client, {})) {
-      const one = isOpen(listed) ? await describeTransaction(client, listed.transactionalId) : null;
-      const openMs = one?.startedAtMs && isOpen(one) ? Math.max(0, Date.now() - one.startedAtMs) : null;
-      all.push({ ...listed, partitions: [], ...one, openMs });
-    }
-    return all.sort((a, b) => (b.openMs ?? -1) - (a.openMs ?? -1));
+    const nodeIds = await client.nodeIds();
+    const answers = await Promise.all(nodeIds.map((nodeId) => unlessAway(transactionsOf(client, nodeId))));
+    return {
+      all: answers.flatMap((one) => one ?? []).sort((a, b) => (b.openMs ?? -1) - (a.openMs ?? -1)),
+      missing: nodeIds.filter((_, at) => answers[at] === null),
+    };
   }),
   hangingTransactions: query(
     { olderThanMs: offset },

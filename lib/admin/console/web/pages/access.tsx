@@ -1,4 +1,4 @@
-/** Users and ACLs, and the question "may alice write to orders?". */
+/** Users, ACLs and quotas, and the question "may alice write to orders?". */
 
 import { useState } from "preact/hooks";
 import type { Acl } from "../../../../security/authorization/acl.ts";
@@ -8,6 +8,7 @@ import { Action, Choice, Field, Form } from "../parts/forms.tsx";
 import { Badge, Loaded, Page, Section } from "../parts/layout.tsx";
 import { Table } from "../parts/table.tsx";
 import { change, query, useQuery } from "../server.ts";
+import { Quotas } from "../parts/quotas.tsx";
 
 const operations = [
   "Read",
@@ -34,7 +35,7 @@ function questionOf({ user, host, operation, type, name = "kafka-cluster" }: Rec
   return { principal: user.startsWith("User:") ? user : `User:${user}`, host, operation, type, name } as AccessQuestion;
 }
 
-function QuestionFields({ isRule }: { isRule?: boolean }) {
+function QuestionFields({ isRule, topic }: { isRule?: boolean; topic?: string }) {
   const [type, setType] = useState("topic");
   return (
     <>
@@ -47,7 +48,7 @@ function QuestionFields({ isRule }: { isRule?: boolean }) {
         value={type}
         set={setType}
       />
-      {type !== "cluster" && <Field label="Name" name="name" placeholder="orders" required />}
+      {type !== "cluster" && <Field label="Name" name="name" placeholder="orders" defaultValue={topic} required />}
       {type !== "cluster" && isRule && (
         <Choice
           label="Pattern"
@@ -61,20 +62,76 @@ function QuestionFields({ isRule }: { isRule?: boolean }) {
 }
 
 export function AccessPage() {
-  const mayAlter = useAccount().rights.includes("Alter");
+  const { rights } = useAccount();
   return (
     <Page title="Access">
-      <Loaded answer={useQuery("acls", {})}>
-        {(acls) =>
-          acls === null ? <p class="card">The brokers have no authorizer, so every client may do everything.</p> : (
-            <>
-              <Question />
-              <Acls acls={acls} mayAlter={mayAlter} />
-            </>
-          )}
-      </Loaded>
-      <Users mayAlter={mayAlter} />
+      <Acls />
+      <Users mayAlter={rights.includes("Alter")} />
+      {rights.includes("DescribeConfigs") && <Quotas mayAlter={rights.includes("AlterConfigs")} />}
     </Page>
+  );
+}
+
+/** All ACLs, or those that cover a topic. */
+export function Acls({ topic }: { topic?: string }) {
+  return (
+    <Loaded answer={useQuery("acls", { topic })}>
+      {(acls) =>
+        acls === null ? <p class="card">The brokers have no authorizer, so every client may do everything.</p> : (
+          <>
+            {topic === undefined && <Question />}
+            <AclList acls={acls} topic={topic} />
+          </>
+        )}
+    </Loaded>
+  );
+}
+
+/** Grants all that one kind of client needs. Read and Write imply Describe. */
+function Grant({ topic }: { topic?: string }) {
+  const [role, setRole] = useState("Consumer");
+  const grant = ({ user, reads, writes, group, transactionalId, application }: Record<string, string>) => {
+    const allow = (operation: string, type: string, names = "") =>
+      names.split(",").map((name) => name.trim()).filter((name) => name !== "").map((name): Acl => ({
+        ...questionOf({ user, host: "*", operation, type, name: name.replace(/(?<=.)\*$/, "") }),
+        patternType: /.\*$/.test(name) ? "prefix" : "literal",
+        permission: "Allow",
+      }));
+    // Kafka Streams names its internal topics and its transactions after the application.
+    const own = application && `${application.trim()}-*`;
+    return change("createAcls", {
+      acls: [
+        ...allow("Read", "topic", reads),
+        ...allow("Write", "topic", writes),
+        ...allow("Read", "group", group ?? application),
+        ...allow("Write", "transactionalId", transactionalId ?? own),
+        ...allow("All", "topic", own),
+      ],
+    });
+  };
+  return (
+    <Action label="Grant" subject="a role" run={grant}>
+      <Field label="User" name="user" placeholder="alice" required />
+      <Choice<string>
+        label="Role"
+        options={["Consumer", "Producer", "Streams application"]}
+        value={role}
+        set={setRole}
+      />
+      {role !== "Producer" && <Field label="Topics to read" name="reads" defaultValue={topic} required />}
+      {role !== "Consumer" && (
+        <Field
+          label="Topics to write"
+          name="writes"
+          defaultValue={role === "Producer" ? topic : ""}
+          required={role === "Producer"}
+        />
+      )}
+      {role === "Consumer" && <Field label="Groups" name="group" required />}
+      {role === "Producer" && <Field label="Transactional IDs" name="transactionalId" placeholder="None" />}
+      {role === "Streams application" && <Field label="Application ID" name="application" required />}
+      <small>Separate names with commas. A name that ends with * is a prefix.</small>
+    </Action>
   );
 }
 
@@ -96,10 +153,11 @@ function Question() {
   );
 }
 
-function Acls({ acls, mayAlter }: { acls: Acl[]; mayAlter: boolean }) {
+function AclList({ acls, topic }: { acls: Acl[]; topic?: string }) {
+  const mayAlter = useAccount().rights.includes("Alter");
   const resource = (acl: Acl) => `${spoken(acl.type)} ${acl.patternType === "prefix" ? "with prefix " : ""}${acl.name}`;
   const create = ({ permission, patternType = "literal", ...values }: Record<string, string>) =>
-    change("createAcl", { ...questionOf(values), permission, patternType } as Acl);
+    change("createAcls", { acls: [{ ...questionOf(values), permission, patternType } as Acl] });
   const remove = (acl: Acl) =>
     mayAlter && (
       <Action label="Delete" subject="ACL" isDangerous run={() => change("deleteAcl", acl)}>
@@ -109,10 +167,13 @@ function Acls({ acls, mayAlter }: { acls: Acl[]; mayAlter: boolean }) {
       </Action>
     );
   const add = mayAlter && (
-    <Action label="Add ACL" run={create}>
-      <Choice label="Permission" name="permission" options={choices(["Allow", "Deny"])} />
-      <QuestionFields isRule />
-    </Action>
+    <>
+      <Grant topic={topic} />
+      <Action label="Add ACL" run={create}>
+        <Choice label="Permission" name="permission" options={choices(["Allow", "Deny"])} />
+        <QuestionFields isRule topic={topic} />
+      </Action>
+    </>
   );
   return (
     <Section title="ACLs" actions={add}>

@@ -5,12 +5,13 @@ import type { Cluster, Move, Rates } from "../../api.ts";
 import { link, useAccount } from "../navigation.ts";
 import { Chart } from "../parts/chart.tsx";
 import { Check, Choice, Form, Opener } from "../parts/forms.tsx";
-import { Badge, Bar, Figures, Loaded, Page, Section } from "../parts/layout.tsx";
+import { Badge, Bar, Figures, Loaded, Page, Section, State } from "../parts/layout.tsx";
 import { Picture } from "../parts/picture.tsx";
 import { Settings } from "../parts/settings.tsx";
 import { Table } from "../parts/table.tsx";
 import { change, useQuery } from "../server.ts";
 import { byteRate, count, counted, duration, perSecond, sum, timeOfDay } from "../words.ts";
+import { ClusterVerdict, Verdict } from "../parts/health.tsx";
 
 export function ClusterPage() {
   const answer = useQuery("cluster", {}, 500);
@@ -24,6 +25,7 @@ export function ClusterPage() {
         </Opener>
       )}
     >
+      <ClusterVerdict />
       <Loaded answer={answer}>{(cluster) => <Overview cluster={cluster} />}</Loaded>
     </Page>
   );
@@ -31,7 +33,7 @@ export function ClusterPage() {
 
 function Overview({ cluster }: { cluster: Cluster }) {
   const { brokers, topics, moves } = cluster;
-  const up = brokers.filter(({ state }) => state === "up").map(({ nodeId }) => nodeId);
+  const up = brokers.filter(({ state }) => state !== "down" && state !== "stopped").map(({ nodeId }) => nodeId);
   const leaders = topics.flatMap(({ leaders }) => leaders);
   const offline = leaders.filter((leader) => !up.includes(leader)).length;
   const total = (name: keyof Rates) =>
@@ -56,21 +58,27 @@ function Overview({ cluster }: { cluster: Cluster }) {
           values={{ In: total("bytesIn"), Out: total("bytesOut") }}
           format={byteRate}
         />
-        <Chart title="Messages" sample={cluster} values={{ In: total("messagesIn") }} format={perSecond} />
+        <Chart title="Message rate" sample={cluster} values={{ In: total("messagesIn") }} format={perSecond} />
       </div>
     </>
   );
 }
 
+/** A handover takes milliseconds and a failover seconds, so each cause has its own median. */
+function summaryOf(moves: Move[]): string {
+  return Array.from(Map.groupBy(moves, ({ cause }) => cause), ([cause, all]) => {
+    const times = all.flatMap(({ unavailableMs }) => unavailableMs ?? []).sort((a, b) => a - b);
+    const away = times.length === 0
+      ? ""
+      : `: unavailable for ${duration(times[times.length >> 1])} (median), at most ${duration(times.at(-1))}`;
+    return `${counted(all.length, cause === "unknown" ? "other move" : cause)}${away}.`;
+  }).join(" ");
+}
+
 function Moves({ moves }: { moves: Move[] }) {
-  const times = moves.flatMap(({ unavailableMs }) => unavailableMs ?? []).sort((a, b) => a - b);
-  const longest = times.at(-1) ?? 0;
-  const note = times.length > 0 &&
-    `${counted(moves.length, "move")}. A partition was unavailable for ${
-      duration(times[times.length >> 1])
-    } (median), and at most ${duration(longest)}.`;
+  const longest = Math.max(0, ...moves.map(({ unavailableMs }) => unavailableMs ?? 0));
   return (
-    <Section title="Recent moves" note={note}>
+    <Section title="Recent moves" note={summaryOf(moves)}>
       <Table
         name="moves"
         rows={moves}
@@ -161,9 +169,38 @@ function Rebalance() {
 }
 
 export function BrokerPage({ nodeId }: { nodeId: string }) {
+  const answer = useQuery("health", {});
+  const { rights } = useAccount();
+  const isOwn = (one: { nodeId: number | null }) => `${one.nodeId}` === nodeId;
+  const broker = answer.data?.brokers.find(isOwn);
   return (
-    <Page title={`Broker ${nodeId}`} parent="Cluster">
-      <Settings owner={{ kind: "broker", name: nodeId }} rights={useAccount().rights} />
+    <Page title={`Broker ${nodeId}`} parent="Cluster" note={broker?.addresses.join(" ")}>
+      <Loaded answer={answer}>
+        {({ reasons, warnings }) =>
+          broker === undefined ? <p class="empty">There is no such broker.</p> : (
+            <>
+              <Figures
+                of={{
+                  State: <State is={broker.state} />,
+                  Version: broker.version ?? "–",
+                  Uptime: duration(broker.uptimeMs),
+                  Partitions: count(broker.partitions),
+                  Connections: count(broker.connections),
+                }}
+              />
+              {broker.version !== null && (
+                <>
+                  {!answer.error && (
+                    <Verdict subject="This broker" reasons={reasons.filter(isOwn)} warnings={warnings.filter(isOwn)} />
+                  )}
+                  <Section title="Settings">
+                    <Settings owner={{ kind: "broker", name: nodeId }} rights={rights} />
+                  </Section>
+                </>
+              )}
+            </>
+          )}
+      </Loaded>
     </Page>
   );
 }

@@ -5,10 +5,10 @@ import type { Message, OffsetRange, Search, SearchEvent } from "../../api.ts";
 import { link } from "../navigation.ts";
 import { Choice, Field, Form } from "../parts/forms.tsx";
 import { Badge, Problem } from "../parts/layout.tsx";
-import { downloadMessages, MessageDialog, Preview } from "../parts/message.tsx";
+import { downloadMessages, exportMessages, MessageDialog, Preview } from "../parts/message.tsx";
 import { Table } from "../parts/table.tsx";
 import { search } from "../server.ts";
-import { bytes, count, counted, dateTime } from "../words.ts";
+import { bytes, count, counted, dateTime, localTime } from "../words.ts";
 
 const MAX_ROWS = 1000;
 const MAX_LIVE_ROWS = 200;
@@ -113,6 +113,12 @@ export function Messages({ topic, partitionCount }: { topic: string; partitionCo
             isDisabled={messages.length === 0}
             run={() => downloadMessages(topic, messages)}
           />
+          <Form
+            submit="Export CSV"
+            isInline
+            isDisabled={messages.length === 0}
+            run={() => exportMessages(topic, messages)}
+          />
         </div>
       </div>
       <Table
@@ -184,7 +190,7 @@ function SearchForm({ initial, submit }: { initial: Search; submit(values: Recor
         />
       )}
       {from === "time" && (
-        <Field label="Time" name="time" type="datetime-local" defaultValue={dateTime(startMs).slice(0, 16)} required />
+        <Field label="Time" name="time" type="datetime-local" defaultValue={localTime(startMs).slice(0, 16)} required />
       )}
       <Field
         label="Partition"

@@ -9,7 +9,7 @@ import { change, useQuery } from "../server.ts";
 import { bytes, count, counted, dateTime } from "../words.ts";
 
 const REFRESH_MS = 5000;
-const toTheSecond = (ms: number) => dateTime(ms).slice(0, 19);
+const toTheSecond = (ms: number) => dateTime(ms, 0, 19);
 
 export function SnapshotsPage() {
   const { rights } = useAccount();

@@ -11,6 +11,7 @@ import { change, useQuery } from "../server.ts";
 import { byteRate, bytes, count, perSecond, retention } from "../words.ts";
 import { GroupList } from "./groups.tsx";
 import { Messages } from "./messages.tsx";
+import { Acls } from "./access.tsx";
 
 const retentions: Record<string, Record<string, string>> = {
   "The brokers' default": {},
@@ -55,7 +56,8 @@ export function TopicsPage() {
               },
               { title: "Partitions", value: (one) => one.partitionCount, format: count },
               { title: "Size", value: (one) => one.bytes, format: bytes },
-              { title: "Messages", value: (one) => one.rates?.messagesIn, format: perSecond },
+              { title: "Messages", value: (one) => one.messages, format: count },
+              { title: "Rate", value: (one) => one.rates?.messagesIn, format: perSecond, class: "wide" },
               { title: "In", value: (one) => one.rates?.bytesIn, format: byteRate, class: "wide" },
               { title: "Out", value: (one) => one.rates?.bytesOut, format: byteRate, class: "wide" },
               { title: "Retention", show: retention, class: "wide muted" },
@@ -70,6 +72,7 @@ export function TopicsPage() {
 export function TopicPage({ name, tab }: { name: string; tab: string }) {
   const answer = useQuery("topic", { topic: name });
   const { data } = answer;
+  const seesAcls = useAccount().rights.includes("Describe");
   return (
     <Page
       title={name}
@@ -84,13 +87,14 @@ export function TopicPage({ name, tab }: { name: string; tab: string }) {
               of={{
                 "Partitions": count(topic.partitionCount),
                 "Size": bytes(topic.bytes),
-                "Messages": perSecond(topic.rates?.messagesIn),
+                "Messages": count(topic.messages),
+                "Rate": perSecond(topic.rates?.messagesIn),
                 "In": byteRate(topic.rates?.bytesIn),
                 "Out": byteRate(topic.rates?.bytesOut),
               }}
             />
             <nav class="tabs" aria-label="Topic">
-              {["Messages", "Partitions", "Consumers", "Settings"].map((title) => (
+              {["Messages", "Partitions", "Consumers", "Settings", ...seesAcls ? ["ACLs"] : []].map((title) => (
                 <a
                   key={title}
                   href={link("topics", name, title.toLowerCase())}
@@ -105,6 +109,7 @@ export function TopicPage({ name, tab }: { name: string; tab: string }) {
               : <p class="empty">You may not read this topic.</p>)}
             {tab === "partitions" && <Partitions topic={topic} />}
             {tab === "consumers" && <GroupList topic={name} />}
+            {tab === "acls" && <Acls topic={name} />}
             {tab === "settings" && <Settings owner={{ kind: "topic", name }} rights={topic.rights} />}
           </>
         )}
@@ -114,15 +119,23 @@ export function TopicPage({ name, tab }: { name: string; tab: string }) {
 }
 
 function TopicActions({ topic: { name: topic, rights, partitionCount } }: { topic: Topic }) {
+  const confirm = (name: string) => {
+    if (name !== topic) throw new Error(`That is not “${topic}”.`);
+  };
+  const optional = (text: string) => text === "" ? undefined : Number(text);
+  const cut = ({ confirmation, partition, before }: Record<string, string>) => {
+    confirm(confirmation);
+    return change("deleteRecords", { topic, partition: optional(partition), beforeOffset: optional(before) });
+  };
   const remove = async ({ confirmation }: Record<string, string>) => {
-    if (confirmation !== topic) throw new Error(`That is not “${topic}”.`);
+    confirm(confirmation);
     await change("deleteTopic", { topic });
     location.assign(link("topics"));
   };
   const produce = ({ key, value, headers, partition, tombstone }: Record<string, string>) =>
     change("produce", {
       topic,
-      partition: partition === "" ? undefined : Number(partition),
+      partition: optional(partition),
       key: key || null,
       value: tombstone ? null : value,
       headers: pairs(headers),
@@ -132,6 +145,14 @@ function TopicActions({ topic: { name: topic, rights, partitionCount } }: { topi
       {rights.includes("Delete") && (
         <Action label="Delete" subject={topic} isDangerous run={remove}>
           <p>This deletes the topic and all its messages. While it is listed under Snapshots, it can be undeleted.</p>
+          <Field label="Type the topic's name" name="confirmation" required />
+        </Action>
+      )}
+      {rights.includes("Delete") && (
+        <Action label="Delete messages" isDangerous run={cut}>
+          <p>The topic stays. Only a snapshot or a backup can bring the messages back.</p>
+          <Field label="Partition" name="partition" type="number" min={0} placeholder="All" />
+          <Field label="Before offset" name="before" type="number" min={0} placeholder="The end" />
           <Field label="Type the topic's name" name="confirmation" required />
         </Action>
       )}
@@ -188,6 +209,7 @@ function Partitions({ topic }: { topic: Topic }) {
           value: (one) => one.leader,
           show: ({ leader }) => leader < 0 ? <Badge tone="bad">none</Badge> : `Broker ${leader}`,
         },
+        { title: "Replicas", value: (one) => one.replicas.join(", "), class: "wide" },
         { title: "Epoch", value: (one) => one.epoch, format: count, class: "wide" },
         { title: "Start", show: (one) => count(rangeOf(one)?.start), class: "number wide" },
         { title: "End", show: (one) => count(rangeOf(one)?.end), class: "number" },

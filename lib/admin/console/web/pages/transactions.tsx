@@ -25,31 +25,39 @@ export function TransactionsPage() {
   return (
     <Page title="Transactions" note="An open transaction holds back the read_committed consumers of its partitions.">
       <Loaded answer={useQuery("transactions", {})}>
-        {(all) => (
-          <Table
-            name="transactions"
-            hasFilter
-            rows={all}
-            pageSize={15}
-            keyOf={(one) => one.transactionalId}
-            columns={[
-              {
-                title: "Transactional ID",
-                value: (one) =>
-                  one.transactionalId,
-              },
-              {
-                title: "State",
-                value: (one) =>
-                  one.state,
-                show: (one) => <Badge tone={one.openMs === null ? "plain" : "warn"}>{one.state}</Badge>,
-              },
-              { title: "Open for", value: (one) => one.openMs, format: duration },
-              { title: "Producer", value: (one) => one.producerId, format: String, class: "wide" },
-              { title: "Partitions", value: (one) => partitionList(one.partitions), class: "wide" },
-              { title: "Actions", show: abort, class: "actions" },
-            ]}
-          />
+        {({ all, missing }) => (
+          <>
+            {missing.length > 0 && (
+              <p class="card warn" role="status">
+                The transactions of broker {missing.join(", ")}{" "}
+                are missing until it responds, or another broker has taken over.
+              </p>
+            )}
+            <Table
+              name="transactions"
+              hasFilter
+              rows={all}
+              pageSize={15}
+              keyOf={(one) => one.transactionalId}
+              columns={[
+                {
+                  title: "Transactional ID",
+                  value: (one) =>
+                    one.transactionalId,
+                },
+                {
+                  title: "State",
+                  value: (one) =>
+                    one.state,
+                  show: (one) => <Badge tone={one.openMs === null ? "plain" : "warn"}>{one.state}</Badge>,
+                },
+                { title: "Open for", value: (one) => one.openMs, format: duration },
+                { title: "Producer", value: (one) => one.producerId, format: String, class: "wide" },
+                { title: "Partitions", value: (one) => partitionList(one.partitions), class: "wide" },
+                { title: "Actions", show: abort, class: "actions" },
+              ]}
+            />
+          </>
         )}
       </Loaded>
       <Hanging />

@@ -3,12 +3,13 @@
 import type { Folder } from "../../api.ts";
 import { msUntilFull } from "../forecast.ts";
 import { Chart } from "../parts/chart.tsx";
-import { Badge, Bar, Figures, Loaded, Page, Section } from "../parts/layout.tsx";
+import { Bar, Figures, Loaded, Page, Section, State } from "../parts/layout.tsx";
 import { Table } from "../parts/table.tsx";
 import { useQuery } from "../server.ts";
 import { bytes, duration } from "../words.ts";
 import { useAccount } from "../navigation.ts";
 import { BackupSection } from "../parts/backup.tsx";
+import { ClusterVerdict } from "../parts/health.tsx";
 
 const DECADE_MS = 3650 * 864e5;
 
@@ -61,7 +62,7 @@ function FolderSection({ folder }: { folder: Folder }) {
         keyOf={(one) => one.nodeId}
         columns={[
           { title: "Seen from", value: (one) => `Broker ${one.nodeId}` },
-          { title: "State", show: ({ state }) => <Badge tone={state === "healthy" ? "good" : "bad"}>{state}</Badge> },
+          { title: "State", show: ({ state }) => <State is={state} /> },
           { title: "Waiting to be written", value: (one) => one.unwrittenBytes, format: bytes, class: "wide" },
           { title: "Median sync", value: (one) => one.syncMedianMs, format: duration },
           { title: "p99 sync", value: (one) => one.syncP99Ms, format: duration },
@@ -74,6 +75,7 @@ function FolderSection({ folder }: { folder: Folder }) {
 export function VolumePage() {
   return (
     <Page title="Volume" note="A producer with acks=all waits for one sync of the volume.">
+      <ClusterVerdict />
       <Loaded answer={useQuery("volume", {}, 1000)}>
         {({ folders }) => folders.map((one) => <FolderSection key={one.path} folder={one} />)}
       </Loaded>

@@ -2,7 +2,7 @@
 
 import { useEffect, useRef } from "preact/hooks";
 import uPlot from "uplot";
-import { byteRate, bytes, timeOfDay } from "../words.ts";
+import { byteRate, bytes, localTime, timeOfDay } from "../words.ts";
 
 const MAX_POINTS = 900;
 /** A longer pause between samples is drawn as a gap. */
@@ -66,7 +66,7 @@ export function Chart({ title, subject, sample, values, earlier, format }: {
             size: 24,
             space: 90,
             grid: { show: false },
-            values: (_, all) => all.map((s) => timeOfDay(s * 1000)),
+            values: (_, all) => all.map((s) => localTime(s * 1000).slice(11, 19)),
           },
           {
             ...axis,

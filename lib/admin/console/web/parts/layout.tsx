@@ -69,6 +69,16 @@ export function Badge({ tone = "plain", children }: { tone?: Tone; children: Com
   return <span class={`badge ${tone}`}>{children}</span>;
 }
 
+const tones: Record<string, Tone> = {
+  ...{ up: "good", healthy: "good", stopped: "plain" },
+  ...{ down: "bad", unavailable: "bad", full: "bad", hung: "bad", error: "bad" },
+};
+
+/** The state of the cluster, a broker or a data folder, or the level of a log line. */
+export function State({ is }: { is: string }) {
+  return <Badge tone={tones[is] ?? "warn"}>{is}</Badge>;
+}
+
 /** Key figures, by label. */
 export function Figures({ of }: { of: Record<string, ComponentChildren> }) {
   return (

@@ -9,6 +9,7 @@ import { bytes, dateTime } from "../words.ts";
 import { Dialog } from "./forms.tsx";
 import { Badge, Loaded } from "./layout.tsx";
 import { Table } from "./table.tsx";
+import { save, saveCsv } from "../download.ts";
 
 const MAX_SHOWN = 32 * 1024;
 const MAX_INDENT = 40;
@@ -27,12 +28,6 @@ function bytesOf(base64: string) {
   return new Uint8Array(text.length).map((_, at) => text.charCodeAt(at));
 }
 
-function save(name: string, parts: BlobPart[]): void {
-  const href = URL.createObjectURL(new Blob(parts, { type: "application/octet-stream" }));
-  Object.assign(document.createElement("a"), { href, download: name }).click();
-  setTimeout(() => URL.revokeObjectURL(href), 60_000);
-}
-
 /** Saves complete messages as JSON lines. Binary data is `{ base64 }`. */
 export async function downloadMessages(topic: string, messages: Message[]): Promise<void> {
   const plain = (one: Payload | null) => one && (one.format === "binary" ? { base64: one.base64 } : one.text);
@@ -43,6 +38,17 @@ export async function downloadMessages(topic: string, messages: Message[]): Prom
     lines.push(`${JSON.stringify({ topic, partition, offset, timestamp, ...content })}\n`);
   }
   save(`${topic}.jsonl`, lines);
+}
+
+/** Saves complete messages as CSV. Binary data is in base64. */
+export async function exportMessages(topic: string, messages: Message[]): Promise<void> {
+  const plain = (one: Payload | null) => one?.format === "binary" ? one.base64 : one?.text;
+  const rows = await Array.fromAsync(messages, async (message) => {
+    const { partition, offset, timestamp, key, value, headers } = await whole(topic, message);
+    const pairs = JSON.stringify(headers.map(([name, one]) => [name, plain(one)]));
+    return [partition, offset, new Date(timestamp).toJSON(), plain(key), plain(value), pairs];
+  });
+  saveCsv(topic, [["Partition", "Offset", "Time", "Key", "Value", "Headers"], ...rows]);
 }
 
 /** Indents and colours JSON by its tokens. Parsing it would round large numbers, and fail on a shortened text. */

@@ -7,7 +7,7 @@ import { change } from "../server.ts";
 import { byteRate, counted } from "../words.ts";
 import { colorOf } from "./chart.tsx";
 import { Action } from "./forms.tsx";
-import { Badge } from "./layout.tsx";
+import { State } from "./layout.tsx";
 import { PartitionMap } from "./partition_map.ts";
 
 const LEGEND_TOPICS = 8;
@@ -22,7 +22,7 @@ export function Picture({ cluster: { brokers, topics } }: { cluster: Cluster }) 
     const resizes = new ResizeObserver(() => map.current!.show(topics));
     resizes.observe(canvas.current!);
     return () => resizes.disconnect();
-  }, [JSON.stringify([topics, brokers.map(({ nodeId, state, isDraining }) => [nodeId, state, isDraining])])]);
+  }, [JSON.stringify([topics, brokers.map(({ nodeId, state }) => [nodeId, state])])]);
   useEffect(() => map.current!.highlight(pointed?.topic ?? null), [pointed?.topic]);
   const led = Map.groupBy(topics.flatMap(({ leaders }) => leaders), (leader) => leader);
   const box = (leader: number) => (
@@ -38,7 +38,7 @@ export function Picture({ cluster: { brokers, topics } }: { cluster: Cluster }) 
       <div class="brokers">
         {brokers.map((broker) => (
           <article key={broker.nodeId} class={`card ${broker.state}`} aria-label={`Broker ${broker.nodeId}`}>
-            <BrokerHeading broker={broker} isEmpty={!led.has(broker.nodeId)} />
+            <BrokerHeading broker={broker} />
             {box(broker.nodeId)}
             <div class="heading">
               <strong>{counted(led.get(broker.nodeId)?.length ?? 0, "partition")}</strong>
@@ -82,8 +82,9 @@ export function Picture({ cluster: { brokers, topics } }: { cluster: Cluster }) 
   );
 }
 
-function BrokerHeading({ broker, isEmpty }: { broker: Broker; isEmpty: boolean }) {
-  const { nodeId, state, isDraining } = broker;
+function BrokerHeading({ broker }: { broker: Broker }) {
+  const { nodeId, state } = broker;
+  const isDraining = state === "draining" || state === "drained";
   const { rights } = useAccount();
   const title = `Broker ${nodeId}`;
   return (
@@ -91,13 +92,9 @@ function BrokerHeading({ broker, isEmpty }: { broker: Broker; isEmpty: boolean }
       <div class="heading">
         <div class="row">
           <h2>
-            {state === "up" && rights.includes("DescribeConfigs")
-              ? <a href={link("cluster", nodeId)}>{title}</a>
-              : title}
+            {rights.includes("DescribeConfigs") ? <a href={link("cluster", nodeId)}>{title}</a> : title}
           </h2>
-          {state === "up" && isDraining
-            ? <Badge tone="warn">{isEmpty ? "drained" : "draining"}</Badge>
-            : <Badge tone={({ up: "good", stopped: "plain", down: "bad" } as const)[state]}>{state}</Badge>}
+          <State is={state} />
         </div>
         {rights.includes("Alter") && isDraining && (
           <Action
@@ -108,7 +105,16 @@ function BrokerHeading({ broker, isEmpty }: { broker: Broker; isEmpty: boolean }
             <p>The broker gets its share of the partitions again.</p>
           </Action>
         )}
-        {rights.includes("Alter") && !isDraining && state === "up" && (
+        {rights.includes("Alter") && (state === "down" || state === "stopped") && (
+          <Action
+            label="Forget"
+            subject={`broker ${nodeId}`}
+            run={() => change("forgetBroker", { nodeId })}
+          >
+            <p>For a broker that is gone for good. No data is lost, and the broker can join again.</p>
+          </Action>
+        )}
+        {rights.includes("Alter") && state === "up" && (
           <Action
             label="Drain"
             subject={`broker ${nodeId}`}

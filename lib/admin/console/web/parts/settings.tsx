@@ -6,6 +6,7 @@ import { bytes, duration } from "../words.ts";
 import { Action, Check, Field } from "./forms.tsx";
 import { Badge, Loaded } from "./layout.tsx";
 import { Table } from "./table.tsx";
+import { useState } from "preact/hooks";
 
 function inWords({ name, value }: Setting): string | null {
   const format = name.endsWith(".ms") ? duration : name.endsWith(".bytes") ? bytes : null;
@@ -14,6 +15,8 @@ function inWords({ name, value }: Setting): string | null {
 }
 
 export function Settings({ owner, rights }: { owner: SettingsOwner; rights: Right[] }) {
+  const [showsAll, setShowsAll] = useState(false);
+  const isShown = ({ source, hasEffect }: Setting) => showsAll || source !== "default" || hasEffect;
   const edit = ({ name, value, source, readOnly, documentation }: Setting) =>
     !readOnly && rights.includes("AlterConfigs") && (
       <Action
@@ -33,12 +36,16 @@ export function Settings({ owner, rights }: { owner: SettingsOwner; rights: Righ
         <Table
           name="settings"
           hasFilter
-          rows={settings.toSorted((a, b) => Number(a.source === "default") - Number(b.source === "default"))}
+          tools={<Check label="Show those without effect" set={setShowsAll} />}
+          rows={settings.filter(isShown).sort((a, b) =>
+            Number(a.source === "default") - Number(b.source === "default")
+          )}
           keyOf={(one) => one.name}
           columns={[
             {
               title: "Setting",
-              value: (one) => `${one.name} ${one.documentation}`,
+              value: (one) => one.name,
+              keywords: (one) => one.documentation,
               show: (one) => (
                 <>
                   <strong>{one.name.split(/(?<=\.)/).map((word, at) => [word, <wbr key={at} />])}</strong>

@@ -3,13 +3,16 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { count } from "../words.ts";
+import { saveCsv } from "../download.ts";
 
 type Value = string | number | null | undefined;
 
 export interface Column<Row> {
   title: string;
-  /** What the column is sorted and filtered by. */
+  /** What the column is sorted and filtered by, and exported as. */
   value?(row: Row): Value;
+  /** Further text that the filter searches. */
+  keywords?(row: Row): Value;
   /** Marks a numeric column, and formats its values. */
   format?: typeof count;
   /** Defaults to the value. */
@@ -26,6 +29,11 @@ function cell<Row>(column: Column<Row>, row: Row) {
   const { title, show, format, value } = column;
   const content = format ? format(value!(row) as number | null) : (show ?? value)!(row);
   return <td key={title} class={classesOf(column)}>{content ?? "–"}</td>;
+}
+
+function exportRows<Row>(name: string, columns: readonly Column<Row>[], rows: readonly Row[]): void {
+  const valued = columns.filter(({ value }) => value);
+  saveCsv(name, [valued.map(({ title }) => title), ...rows.map((row) => valued.map(({ value }) => value!(row)))]);
 }
 
 const collator = new Intl.Collator("en", { numeric: true });
@@ -53,7 +61,9 @@ export function Table<Row>({ name, rows, columns, keyOf, empty, hasFilter, tools
   const [wantedStart, setStart] = useState(0);
   const found = rows.filter((row) =>
     filter === "" ||
-    columns.some(({ value, format }) => !format && `${value?.(row) ?? ""}`.toLowerCase().includes(filter))
+    columns.some(({ value, keywords, format }) =>
+      !format && `${value?.(row) ?? ""} ${keywords?.(row) ?? ""}`.toLowerCase().includes(filter)
+    )
   );
   const sortValue = columns[order.column]?.value;
   if (sortValue) found.sort((a, b) => order.sign * compare(sortValue(a), sortValue(b)));
@@ -84,6 +94,9 @@ export function Table<Row>({ name, rows, columns, keyOf, empty, hasFilter, tools
         <div class="row tools">
           <input type="search" aria-label={`Filter ${name}`} placeholder={`Filter ${name}`} onInput={onInput} />
           {tools}
+          <button type="button" aria-label={`Export ${name} as CSV`} onClick={() => exportRows(name, columns, found)}>
+            Export
+          </button>
         </div>
       )}
       {found.length === 0

@@ -1,0 +1,70 @@
+/** All commands but `broker`. Most import their implementation only when they run. */
+
+import { Command, type CommandUnknownOpts } from "@commander-js/extra-typings";
+import { aclsCommand } from "./admin/acls.ts";
+import { certificatesCommand } from "./admin/certificates.ts";
+import {
+  brokersCommand,
+  clusterCommand,
+  drainCommand,
+  forgetCommand,
+  partitionsCommand,
+  rebalanceCommand,
+} from "./admin/cluster.ts";
+import { configsCommand } from "./admin/configs.ts";
+import { deleteRecordsCommand } from "./admin/delete_records.ts";
+import { groupsCommand } from "./admin/groups.ts";
+import { importStrimziCommand } from "./admin/import_strimzi.ts";
+import { topicsCommand } from "./admin/topics.ts";
+import { transactionsCommand } from "./admin/transactions.ts";
+import { usersCommand } from "./admin/users.ts";
+import type { CommandContext, EndWith } from "./command_context.ts";
+import { checkVolumeCommand } from "./volume/check_volume.ts";
+import { dumpSegmentCommand } from "./volume/dump_segment.ts";
+import { importKafkaCommand } from "./volume/import_kafka.ts";
+import { inspectPartitionCommand } from "./volume/inspect_partition.ts";
+import { repairCommand } from "./volume/repair.ts";
+import { freeSpaceCommand } from "./volume/free_space.ts";
+import { snapshotsCommand } from "./admin/snapshots.ts";
+import { backupCommand, restoreCommand } from "./admin/backup.ts";
+import { quotasCommand } from "./admin/quotas.ts";
+import { profilesCommand } from "./profiles/command.ts";
+import { healthCommand, perfCommand } from "./diagnosis/commands.ts";
+import { controllerCommand } from "./controller.ts";
+import { consumeCommand, produceCommand } from "./records/commands.ts";
+import { completionCommand } from "./completion/command.ts";
+
+/** The administration commands go under `admin` if the line `args` says so, and directly under `program` otherwise. */
+export function addCommands(
+  program: CommandUnknownOpts,
+  context: CommandContext,
+  endWith: EndWith,
+  args: readonly string[],
+): void {
+  const admin = new Command("admin").summary("An optional prefix of the commands below.")
+    .description("Inspect a volume and manage a running cluster.");
+  for (const create of [controllerCommand, produceCommand, consumeCommand, completionCommand]) {
+    program.addCommand(create(context));
+  }
+  program.addCommand(admin);
+  const parent = args.find((word) => word !== "help") === "admin" ? admin : program;
+  const groups = {
+    "Topics and clients:": [topicsCommand, groupsCommand, transactionsCommand, configsCommand, deleteRecordsCommand],
+    "Access:": [usersCommand, aclsCommand, quotasCommand, certificatesCommand, profilesCommand],
+    "The cluster:": [
+      healthCommand,
+      perfCommand,
+      clusterCommand,
+      brokersCommand,
+      partitionsCommand,
+      drainCommand,
+      forgetCommand,
+      rebalanceCommand,
+    ],
+    "Copies and imports:": [snapshotsCommand, backupCommand, restoreCommand, importKafkaCommand, importStrimziCommand],
+    "The volume:": [checkVolumeCommand, repairCommand, freeSpaceCommand, inspectPartitionCommand, dumpSegmentCommand],
+  };
+  for (const [heading, commands] of Object.entries(groups)) {
+    for (const create of commands) parent.addCommand(create(context, endWith).helpGroup(heading));
+  }
+}

@@ -1,0 +1,37 @@
+/** `kaas health` and `kaas perf`. */
+
+import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
+import { connected, integerFrom, secondsFrom } from "../admin/connected.ts";
+import type { CommandContext, EndWith } from "../command_context.ts";
+import { parseBytes } from "../../lib/base/units.ts";
+
+export function healthCommand(context: CommandContext, endWith: EndWith) {
+  return connected(new Command("health").description("Judge the cluster, and give the reasons."))
+    .option(
+      "--bundle <FILE>",
+      "also write a support bundle: JSON with settings, metrics and warnings, but no secrets or records",
+    )
+    .addHelpText(
+      "after",
+      `
+Exit codes: 0 healthy; 1 degraded: clients are served, but something needs attention;
+3 unavailable: some or all clients are not served.`,
+    )
+    .action(async (options) => endWith(await (await import("./health.ts")).judge(context, options)));
+}
+
+export function perfCommand(context: CommandContext) {
+  return connected(new Command("perf").description("Measure latency and throughput, with a temporary topic."))
+    .option("--duration <DURATION>", "for each of the two ways of writing", secondsFrom(0.001), 5)
+    .option("--record-size <SIZE>", "size of each record", size, 1024)
+    .option("--max-size <SIZE>", "write about this much at most", size, 2 ** 30)
+    .option("--partitions <N>", "partitions of the topic, each with a producer", integerFrom(1), 6)
+    .addHelpText("after", "\nThis puts the cluster under full load. Records are random, and written with acks=all.")
+    .action(async (options) => await (await import("./perf.ts")).perf(context, options));
+}
+
+function size(text: string): number {
+  const bytes = parseBytes(text);
+  if (bytes >= 1) return bytes;
+  throw new InvalidArgumentError("Expected a size, such as 100, 4KiB or 1GB.");
+}

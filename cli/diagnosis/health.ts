@@ -1,0 +1,127 @@
+/** Implements `kaas health` and its support bundle. */
+
+import { type ConnectedOptions, say, table, withCluster } from "../admin/connected.ts";
+import { describeConfigs, describeQuotas, type Resource, ResourceType } from "../../lib/admin/operations/configs.ts";
+import { listGroups } from "../../lib/admin/operations/groups.ts";
+import { clusterHealth, describeHealth } from "../../lib/admin/operations/health.ts";
+import { type ExitCode, exitCode } from "../exit.ts";
+import type { CommandContext } from "../command_context.ts";
+import { pastable } from "../suggestions.ts";
+import { CommandFailure } from "../../lib/base/command_errors.ts";
+import { ConnectionFailure } from "../../lib/network/client/connection.ts";
+import { timeText } from "../text_table.ts";
+import { ClusterClient, type TopicMetadata } from "../../lib/network/client/cluster_client.ts";
+import { errorText } from "../../lib/base/observability/logger.ts";
+import { brokerStatus } from "../../lib/admin/operations/status.ts";
+import { version } from "../../lib/base/version.ts";
+import { backupStatus } from "../../lib/admin/operations/backup.ts";
+import { exactJson } from "../../lib/base/int64.ts";
+
+type Health = Awaited<ReturnType<typeof clusterHealth>>;
+
+const SHOWN_WARNINGS = 10;
+const EXIT_CODES = { healthy: exitCode.ok, degraded: exitCode.failure, unavailable: exitCode.unavailable };
+
+export async function judge(
+  context: CommandContext,
+  options: ConnectedOptions & { readonly bundle?: string },
+): Promise<ExitCode> {
+  const { bundle } = options;
+  const giveUp: CommandContext["giveUp"] = (...rights) =>
+    context.giveUp(...rights.filter((one) => !bundle || one !== "write"));
+  return await withCluster({ ...context, giveUp }, options, async (client) => {
+    const health = await clusterHealth(client).catch(unreachable);
+    say(context, options, health, (health) => pastable(healthText(health), context.invocation));
+    if (bundle !== undefined) {
+      await Deno.writeTextFile(bundle, await supportBundle(client, health), { createNew: true, mode: 0o600 }).catch(
+        (error) => {
+          throw new CommandFailure(`cannot write ${bundle}: ${error.message}`);
+        },
+      );
+      context.terminal.err(`Wrote ${bundle}. It names hosts, topics, groups and users; read it before you share it.\n`);
+    }
+    return EXIT_CODES[health.verdict];
+  });
+}
+
+function unreachable(error: unknown): Health {
+  if (!(error instanceof ConnectionFailure)) throw error;
+  const verdict = "unavailable";
+  return {
+    verdict,
+    reasons: [{ verdict, check: "brokers", nodeId: null, text: error.message }],
+    brokers: [],
+    warnings: [],
+  };
+}
+
+function healthText({ verdict, reasons, brokers, warnings }: Health): string {
+  const parts = [`The cluster is ${verdict}.\n${reasons.map(({ text }) => `  - ${text}\n`).join("")}`];
+  if (brokers.length > 0) {
+    parts.push(table(
+      ["#BROKER", "STATE", "VERSION", "STARTED", "#PARTITIONS", "#CONNECTIONS"],
+      brokers.map((
+        one,
+      ) => [
+        one.nodeId,
+        one.state,
+        one.version,
+        one.uptimeMs && timeText(Date.now() - one.uptimeMs),
+        one.partitions,
+        one.connections,
+      ]),
+    ));
+  }
+  if (warnings.length > 0) {
+    parts.push(table(
+      ["LAST", "#BROKER", "#TIMES", "WARNING"],
+      warnings.slice(0, SHOWN_WARNINGS).map((
+        one,
+      ) => [timeText(one.atMs), one.nodeId, one.count, `${one.message}  ${one.details}`]),
+    ));
+  }
+  return parts.join("\n");
+}
+
+/** Brokers never tell the values of secret settings. A part that cannot be had is replaced by its error. */
+async function supportBundle(client: ClusterClient, health: Health): Promise<string> {
+  const part = <T>(asking: Promise<T>) => asking.catch((error) => ({ error: errorText(error, { forPeople: true }) }));
+  const settingsOf = async (resource: Resource) => {
+    const [{ configs }] = await describeConfigs(client, [resource]);
+    return Object.fromEntries(
+      configs.filter(({ source }) => source !== "default").map(({ name, value }) => [name, value]),
+    );
+  };
+  const broker = async (nodeId: number) => {
+    const { partitions, metrics } = await describeHealth(client, nodeId, {
+      includePartitions: true,
+      includeMetrics: true,
+    });
+    return {
+      nodeId,
+      settings: await settingsOf({ type: ResourceType.broker, name: String(nodeId) }),
+      status: await brokerStatus(client, nodeId),
+      partitions: partitions.filter(({ state }) => state !== "follower"),
+      metrics: new TextDecoder().decode(metrics).split("\n").filter((line) => /^\w/.test(line)),
+    };
+  };
+  const topic = async ({ name, partitions }: TopicMetadata) => ({
+    name,
+    leaders: partitions.map(({ leaderId }) => leaderId),
+    settings: await part(settingsOf({ type: ResourceType.topic, name: name! })),
+  });
+  const bundle = {
+    version,
+    takenAt: timeText(Date.now()),
+    health,
+    brokers: await part(client.nodeIds().then((all) => Promise.all(all.map((nodeId) => part(broker(nodeId)))))),
+    topics: await part(client.metadata(null).then(({ topics }) => Array.fromAsync(topics, topic))),
+    groups: await part(listGroups(client)),
+    quotas: await part(describeQuotas(client)),
+    backup: await part(backupStatus(client)),
+  };
+  // The user and the query of a URL may hold secrets.
+  return `${
+    exactJson(bundle, 2).replace(/:\/\/[^\s"\\]+/g, (url) => url.replace(/\/\/.*@/, "//").replace(/\?.*/, ""))
+  }\n`;
+}

@@ -1,0 +1,133 @@
+/** Implements `kaas perf`: single records for latency, batches for throughput, and then all of them read back. */
+
+import { type ConnectedOptions, say, table, withCluster } from "../admin/connected.ts";
+import { accepted } from "../../lib/admin/operations/jobs.ts";
+import { purgeTopic } from "../../lib/admin/operations/snapshots.ts";
+import type { CommandContext } from "../command_context.ts";
+import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
+import { createTopicsRequest, createTopicsResponse } from "../../lib/protocol/messages/create_topics.ts";
+import { deleteTopicsRequest, deleteTopicsResponse } from "../../lib/protocol/messages/delete_topics.ts";
+import { ZERO_UUID } from "../../lib/protocol/schema.ts";
+import { purgeTopicRequest } from "../../lib/protocol/messages/snapshots.ts";
+import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
+import { RecordWriter } from "../../lib/network/client/record_writer.ts";
+import { RecordReader } from "../../lib/network/client/record_reader.ts";
+import { systemRandom } from "../../lib/base/clock.ts";
+import { settleAll } from "../../lib/base/async/settle_all.ts";
+import { brokerStatus } from "../../lib/admin/operations/status.ts";
+import { sizeText } from "../text_table.ts";
+
+export interface PerfOptions extends ConnectedOptions {
+  /** In seconds. */
+  readonly duration: number;
+  readonly recordSize: number;
+  readonly maxSize: number;
+  readonly partitions: number;
+}
+
+const BATCH_BYTES = 256 * 1024;
+const MAX_RECORD_BYTES = 64 * 2 ** 20;
+/** Frees the space if the command is killed before it deletes its topic. */
+const TOPIC_SETTINGS = [{ name: "cleanup.policy", value: "delete" }, { name: "retention.ms", value: "86400000" }];
+
+export async function perf(context: CommandContext, options: PerfOptions): Promise<void> {
+  if (options.recordSize > MAX_RECORD_BYTES) throw new UsageError(["--record-size: expected 64MiB at most"]);
+  await withCluster(context, options, async (client) => {
+    const name = `kaas-perf-${crypto.randomUUID().slice(0, 8)}`;
+    const { timeoutMs } = client;
+    const stopping = new AbortController();
+    void context.nextStopSignal().then((signal) => stopping.abort(new CommandFailure(`stopped by ${signal}`)));
+    const topics = [{
+      name,
+      numPartitions: options.partitions,
+      replicationFactor: -1,
+      assignments: [],
+      configs: TOPIC_SETTINGS,
+    }];
+    accepted(
+      `topic ${name}`,
+      (await client.controller(createTopicsRequest, createTopicsResponse, { topics, timeoutMs })).topics[0],
+    );
+    try {
+      if (context.terminal.errIsTerminal) context.terminal.err(`Measuring with the temporary topic ${name}…\n`);
+      say(context, options, await measure(client, name, options, stopping.signal), perfText);
+    } finally {
+      const request = { topics: [{ name, topicId: ZERO_UUID }], topicNames: [name], timeoutMs };
+      accepted(
+        `topic ${name}`,
+        (await client.controller(deleteTopicsRequest, deleteTopicsResponse, request)).responses[0],
+      );
+      if (await client.serves((await client.nodeIds())[0], purgeTopicRequest)) {
+        await purgeTopic(client, { topic: name });
+      }
+    }
+  });
+}
+
+async function measure(client: ClusterClient, topic: string, options: PerfOptions, signal: AbortSignal) {
+  const { recordSize, maxSize, duration } = options;
+  const leaders = client.leaders();
+  const keys = await leaders.partitionsOf(topic);
+  const writers = keys.map(() => new RecordWriter(leaders, systemRandom, topic));
+  const values = Array.from(
+    { length: Math.ceil(BATCH_BYTES / Math.max(recordSize, 64)) },
+    () => new Uint8Array(recordSize).map(() => Math.random() * 256),
+  );
+  const written = () => writers.reduce((sum, { acknowledged }) => sum + acknowledged, 0);
+  const writing = (count: number) =>
+    writers.map((writer, partition) => {
+      const records = values.slice(0, count).map((value) => ({ partition, value }));
+      return async () => (await writer.write(records)).length;
+    });
+
+  /** Repeats the steps side by side. Each returns its number of records. */
+  const timed = async (test: string, steps: (() => Promise<number>)[], isDone: (seconds: number) => boolean) => {
+    const startMs = performance.now();
+    const seconds = () => (performance.now() - startMs) / 1000;
+    const times: number[] = [];
+    let records = 0;
+    await settleAll(steps.map(async (step) => {
+      do {
+        signal.throwIfAborted();
+        const beforeMs = performance.now();
+        const count = await step();
+        times.push(performance.now() - beforeMs);
+        records += count;
+      } while (!isDone(seconds()));
+    }));
+    const recordsPerSecond = records / seconds();
+    times.sort((a, b) => a - b);
+    const [medianMs, p99Ms] = [0.5, 0.99].map((share) => times[Math.floor(share * times.length)]);
+    return { test, records, recordsPerSecond, bytesPerSecond: recordsPerSecond * recordSize, medianMs, p99Ms };
+  };
+  const upTo = (bytes: number) => (seconds: number) => seconds >= duration || written() * recordSize >= bytes;
+
+  // The first write opens a partition.
+  await settleAll(writing(1).map((step) => step()));
+  const tests = [
+    await timed("write one at a time", writing(1).slice(0, 1), upTo(maxSize / 2)),
+    await timed("write in batches", writing(values.length), upTo(maxSize)),
+  ];
+  const reader = new RecordReader(leaders, "read_uncommitted");
+  await reader.assign(keys, "start", "end");
+  const read = await timed("read", [async () => [...await reader.poll()].length], () => reader.isDone);
+  if (read.records !== written()) throw new CommandFailure(`wrote ${written()} records, but read ${read.records}`);
+  const syncs = await Array.fromAsync(
+    await client.nodeIds(),
+    async (nodeId) =>
+      ((await brokerStatus(client, nodeId))?.folders ?? []).filter(({ syncMedianMs }) => syncMedianMs >= 0)
+        .map(({ path, syncMedianMs: medianMs, syncP99Ms: p99Ms }) => ({ nodeId, path, medianMs, p99Ms })),
+  );
+  return { tests: [...tests, read], syncs: syncs.flat() };
+}
+
+function perfText({ tests, syncs }: Awaited<ReturnType<typeof measure>>): string {
+  const times = (one: { medianMs: number; p99Ms: number }) =>
+    [one.medianMs, one.p99Ms].map((ms) => `${ms.toFixed(1)} ms`);
+  return table(["TEST", "#RECORDS/S", "#THROUGHPUT", "#MEDIAN", "#P99"], [
+    ...tests.map((
+      one,
+    ) => [one.test, Math.round(one.recordsPerSecond), `${sizeText(one.bytesPerSecond)}/s`, ...times(one)]),
+    ...syncs.map((one) => [`sync of ${one.path} by broker ${one.nodeId}`, null, null, ...times(one)]),
+  ]);
+}

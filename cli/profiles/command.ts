@@ -1,0 +1,62 @@
+/** `kaas profiles`: saves the addresses and log-ins of clusters under names. */
+
+import { Command } from "@commander-js/extra-typings";
+import { resolve } from "node:path";
+import { addressed, connectionOf, say, table } from "../admin/connected.ts";
+import type { CommandContext } from "../command_context.ts";
+import { Profiles } from "./store.ts";
+import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
+import { clientFileOf } from "../admin/login.ts";
+
+export function profilesCommand(context: CommandContext) {
+  const profiles = new Profiles(context.environment);
+  const done = (change: Promise<void>, text: string) =>
+    change.then(() => context.terminal.out(`${text}\n`), (error) => {
+      throw error instanceof UsageError ? error : new CommandFailure(error.message);
+    });
+  return new Command("profiles")
+    .description("Save the address and log-in of a cluster under a name.")
+    .addCommand(
+      addressed(
+        new Command("create").description("Save a profile, with its password, in a file that only you can read."),
+      )
+        .argument("<NAME>", "name of the profile")
+        .option("--use", "use it from now on")
+        .action(async (name, options) => {
+          const { propertiesText } = await import("../../lib/admin/operations/security.ts");
+          const settings = Object.entries((await connectionOf(context, options)).settings)
+            .map(([key, value]) => [key, value && key.endsWith(".location") ? resolve(value) : value]);
+          await done(profiles.create(name, propertiesText(Object.fromEntries(settings))), `profile ${name} created`);
+          if (options.use) await done(profiles.use(name), `using profile ${name}`);
+        }),
+    )
+    .addCommand(
+      new Command("use").description("Use a profile whenever a command names no cluster.")
+        .argument("[PROFILE]", "name of the profile (default: none)")
+        .action((name = "") => done(profiles.use(name), name ? `using profile ${name}` : "using no profile")),
+    )
+    .addCommand(
+      new Command("list").description("List the profiles.").option("--json", "print JSON instead of a table")
+        .action(async (options) => {
+          const current = await profiles.current();
+          const rows = await Array.fromAsync(await profiles.names(), async (name) => {
+            const settings = await clientFileOf(context, { commandConfig: await profiles.fileOf(name) });
+            return { name, inUse: name === current, bootstrap: settings["bootstrap.servers"] ?? null };
+          });
+          say(
+            context,
+            options,
+            rows,
+            () =>
+              table(
+                ["PROFILE", "IN USE", "BOOTSTRAP"],
+                rows.map((one) => [one.name, one.inUse ? "yes" : "", one.bootstrap]),
+              ),
+          );
+        }),
+    )
+    .addCommand(
+      new Command("delete").description("Delete a profile.").argument("<PROFILE>", "name of the profile")
+        .action((name) => done(profiles.delete(name), `profile ${name} deleted`)),
+    );
+}

@@ -1,0 +1,28 @@
+/** Makes the command lines that kaas suggests work when they are pasted. */
+
+import { basename, dirname } from "node:path";
+
+/** Returns what the user types to run kaas the way that this process was run. */
+export function invocationOf(environment: Readonly<Record<string, string>>): string {
+  if (Deno.mainModule.endsWith(".ts")) {
+    return `${environment.npm_command === "exec" ? `npx -y deno@${Deno.version.deno}` : "deno"} task -q kaas`;
+  }
+  if (!Deno.build.standalone) return environment.npm_command ? "npx kaas" : "kaas";
+  // Shells put the path by which they ran a program into `_`.
+  const path = environment._ ?? "";
+  if (!basename(path).startsWith("kaas")) return "kaas";
+  return environment.PATH?.split(":").includes(dirname(path)) ? basename(path) : shellWord(path);
+}
+
+export function shellWord(text: string): string {
+  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+}
+
+/** Rewrites the examples and suggestions in a text. A suggestion that ends the text also gets `flags`. */
+export function pastable(text: string, invocation = "kaas", flags: readonly string[] = []): string {
+  return text.replace(
+    /$(?<=(?:\b[Ss]ee|\brun|\|) kaas [\w. -]+)/,
+    () => flags.map((flag) => ` ${shellWord(flag)}`).join(""),
+  )
+    .replace(/(?<=^ +|\| |\$\(|['"]|\b(?:[Ss]ee|run|with|as in) )kaas(?= [a-z-])/gm, () => invocation);
+}

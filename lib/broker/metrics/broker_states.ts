@@ -1,0 +1,28 @@
+/** Tells the log and the metrics what becomes of each broker. Every broker does, since the controller may be the one that dies. */
+
+import type { Cluster } from "../partitions/cluster_view.ts";
+import type { Logger } from "../../base/observability/logger.ts";
+import { brokerRows, brokerStates, stateOfBroker } from "../../cluster/membership/cluster_report.ts";
+import { type Metric, metricsOver } from "../../base/observability/metric.ts";
+
+export class BrokerStates {
+  #states = new Map<number, string>();
+
+  constructor(private readonly cluster: Pick<Cluster, "report">, private readonly logger: Logger) {}
+
+  /** Logs the changes since the last call. */
+  update(): void {
+    const before = this.#states;
+    const rows = brokerRows(this.cluster.report().flatMap(({ broker }) => broker ?? []));
+    this.#states = new Map(rows.map((row) => [row.nodeId, stateOfBroker(row)]));
+    for (const [broker, state] of this.#states) {
+      if (state !== (before.get(broker) ?? state)) this.logger.info(`broker is ${state}`, { broker });
+    }
+  }
+
+  *metrics(): Iterable<Metric> {
+    const states = [...this.#states.values()];
+    yield metricsOver(brokerStates, (state) => ({ state }))
+      .gauge("kaas_brokers", "Brokers of the cluster.", (state) => states.filter((one) => one === state).length);
+  }
+}
