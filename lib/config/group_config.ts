@@ -17,7 +17,6 @@ import {
   named,
   NO_LIMIT_INT,
   oneOf,
-  optionalString,
   type Setting,
   type SettingSpec,
   type SettingValue,
@@ -28,9 +27,10 @@ import { type BrokerSettingName, brokerSettings, type BrokerSettingValue, isBrok
 
 /** Declares group settings that have the type, default and check of the broker settings that they override. */
 function overriding<Name extends BrokerSettingName & `group.${string}`>(...names: Name[]) {
-  const specs = names.map((
-    name,
-  ) => [name.slice("group.".length), { ...brokerSettings[name], doc: `Overrides ${name}.` }]);
+  const specs = names.map((name) => {
+    const { name: _, ...spec } = brokerSettings[name];
+    return [name.slice("group.".length), { ...spec, doc: `Overrides ${name}.` }];
+  });
   return Object.fromEntries(specs) as {
     [Key in Name as Key extends `group.${infer Own}` ? Own : never]: SettingSpec<BrokerSettingValue<Key>>;
   };
@@ -46,7 +46,7 @@ export const groupSettings = named({
     "group.streams.num.standby.replicas",
     "group.streams.rack.aware.assignment.tags",
   ),
-  "streams.assignor.name": optionalString(oneOf("sticky"), "The task assignor, out of group.streams.assignors."),
+  "streams.assignor.name": string("sticky", oneOf("sticky"), "The task assignor, out of group.streams.assignors."),
   ...overriding(...types.flatMap((type) => times.map((time) => `group.${type}.${time}` as const))),
   ...overriding(
     "group.share.delivery.count.limit",
@@ -121,7 +121,7 @@ export function alterGroup(
   const altered = applyAlteration(own, alteration, {
     invalidName,
     find: (name) => bounded(name, config),
-    listOf: (name) => groupSettingValue(name as GroupSettingName, own, config) as readonly string[],
+    listOf: () => null,
   });
   if (isRefusal(altered)) return altered;
   for (const type of types) {

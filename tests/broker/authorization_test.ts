@@ -327,7 +327,7 @@ securedTest(
       until(async () => {
         const topology = { subtopologies: [{ sourceTopics: ["t"], stateChangelogTopics: [changelog] }] };
         const reply = await alice.call("StreamsGroupHeartbeat", { ...JOINING_THREAD, groupId, topology });
-        return wanted.test(reply.status?.[0]?.statusDetail ?? "");
+        return wanted.test(reply.status?.at(-1)?.statusDetail ?? "");
       }, `${wanted}`);
     await admin.grant({ type: "group", name: "*" }, { name: "*" });
     const ops = [{ key: "controller_mutation_rate", value: 0.001 }];

@@ -49,7 +49,7 @@ func usesConsumerProtocol(m consumerMember) bool { return m.MemberType == 1 }
 // isLeftOut says whether a step meets a known situation.
 func (p *pair) isLeftOut(step Step) bool {
 	if !slices.Contains([]kmsg.Key{kmsg.JoinGroup, kmsg.SyncGroup, kmsg.LeaveGroup, kmsg.ConsumerGroupHeartbeat, kmsg.InitProducerID,
-		kmsg.StreamsGroupHeartbeat}, kmsg.Key(step.Req.Key())) {
+		kmsg.StreamsGroupHeartbeat, kmsg.ShareGroupHeartbeat}, kmsg.Key(step.Req.Key())) {
 		return false
 	}
 	var situation string
@@ -67,6 +67,8 @@ func (p *pair) isLeftOut(step Step) bool {
 		situation = p.beating(r)
 	case *kmsg.StreamsGroupHeartbeatRequest:
 		situation = p.streaming(r)
+	case *kmsg.ShareGroupHeartbeatRequest:
+		situation = p.sharing(r)
 	case *kmsg.InitProducerIDRequest:
 		situation = p.initialising(r)
 	}
@@ -229,9 +231,28 @@ func (p *pair) streaming(r *kmsg.StreamsGroupHeartbeatRequest) string {
 	if group.ErrorCode != 0 && (r.ShutdownApplication || r.TaskOffsets != nil || r.TaskEndOffsets != nil) {
 		return "the heartbeat that creates a streams group has news that is not stored"
 	}
+	if len(group.Members) == 0 && r.ShutdownApplication {
+		return "an empty streams group is asked to shut down"
+	}
+	hasTask := func(m kmsg.StreamsGroupDescribeResponseGroupMember) bool {
+		return len(m.TargetAssignment.ActiveTasks) > 0
+	}
 	for _, m := range group.Members {
+		if m.MemberID != r.MemberID && r.MemberEpoch == 0 && !slices.ContainsFunc(group.Members, hasTask) {
+			return "several assignments are equally good"
+		}
 		if m.MemberID == r.MemberID && r.MemberEpoch == 0 && r.InstanceID != nil && m.MemberEpoch > 0 {
 			return "a static member rejoins without having left"
+		}
+	}
+	return ""
+}
+
+func (p *pair) sharing(r *kmsg.ShareGroupHeartbeatRequest) string {
+	offsets := must(p.s[1].ask(-1, &kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: r.GroupID}}}, 0))
+	for _, topic := range r.SubscribedTopicNames {
+		if len(p.s[1].partitions(0, topic)) > 0 && !slices.Contains(valuesOf[string](offsets, "Topic"), topic) {
+			return "a share group subscribes to a topic in which it has no state"
 		}
 	}
 	return ""

@@ -7,6 +7,7 @@ import { formatSetting, type Setting } from "../../../lib/config/setting.ts";
 import { missingFeatures } from "../../../lib/config/unused_settings.ts";
 import { handlersOf } from "../../../lib/broker/handlers/table.ts";
 import { readSource } from "./source_files.ts";
+import { groupSettings } from "../../../lib/config/group_config.ts";
 
 /** The tables of each document, by the name in their markers. */
 const tables: Record<string, Record<string, () => string>> = {
@@ -17,6 +18,7 @@ const tables: Record<string, Record<string, () => string>> = {
   },
   "docs/configuration.md": {
     "topic settings": () => settingsTable(applied(topicSettings)),
+    "group settings": () => settingsTable(applied(groupSettings)),
     "settings": () => settingsTable(applied(brokerSettings)),
     "settings without effect": withoutEffectTable,
   },

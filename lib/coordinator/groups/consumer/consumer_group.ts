@@ -28,6 +28,8 @@ export class ConsumerGroup extends SubscribingGroup<ConsumerMetadata> {
   readonly classicMembers: ClassicProtocolAdapter;
   /** How many members speak the classic protocol. */
   classicCount = 0;
+  /** The preferred assignor before the current heartbeat, if that changes a vote. */
+  #formerAssignor: string | null = null;
 
   /** @param newMemberId returns an id for a member that has none */
   constructor(groupId: string, topics: TopicView, wallMs: number, readonly newMemberId: () => string) {
@@ -51,6 +53,10 @@ export class ConsumerGroup extends SubscribingGroup<ConsumerMetadata> {
         isFull: rebalanceTimeoutMs !== -1 && (topicNames !== null || regex !== null) && owned !== null,
         metadataAfter: (before) => metadataAfter(before, heartbeat),
         problem: (before) => joins || regex === before?.regex ? null : regexProblem(regex),
+        accept: (before) => {
+          if (heartbeat.assignor === null || heartbeat.assignor === before?.assignor) return;
+          this.#formerAssignor = this.preferredAssignor(context.settings);
+        },
         // A static classic member is being restarted with the consumer protocol.
         isReplaceable: ({ classic }) => classic !== null,
       },
@@ -87,6 +93,12 @@ export class ConsumerGroup extends SubscribingGroup<ConsumerMetadata> {
     const member = this.members.get(memberId);
     if (!member?.metadata.classic) return super.offsetsProblem(memberId, generationOrEpoch, knowsEpochs);
     return generationOrEpoch === member.current.epoch ? ErrorCode.NONE : ErrorCode.ILLEGAL_GENERATION;
+  }
+
+  protected override noticeChanges(settings: MembershipSettings): void {
+    if (this.#formerAssignor !== null && this.#formerAssignor !== this.preferredAssignor(settings)) this.raiseEpoch();
+    this.#formerAssignor = null;
+    super.noticeChanges(settings);
   }
 
   protected claimsOf(_: ConsumerMetadata, topicId: string): readonly string[] {

@@ -40,7 +40,7 @@ export interface HeartbeatMeaning<M extends ClientMetadata> {
   /** Returns the reason to refuse a heartbeat whose member and epoch are in order, or null. */
   problem?(before: M | undefined): GroupRefusal | null;
   /** Called when the heartbeat has passed all checks, before it changes the members. */
-  accept?(): void;
+  accept?(before: M | undefined): void;
   /** Whether a static member that has not left gives way to the joining member. */
   isReplaceable?(holder: M): boolean;
 }
@@ -99,7 +99,7 @@ export function handleHeartbeat<M extends ClientMetadata>(
   const problem = meaning.problem?.(found?.metadata);
   if (problem) return refusedHeartbeat(problem);
 
-  meaning.accept?.();
+  meaning.accept?.(found?.metadata);
   const metadata = meaning.metadataAfter(found?.metadata);
   let member = found ?? new Member(memberId, metadata);
   if (found === undefined) group.enter(member);

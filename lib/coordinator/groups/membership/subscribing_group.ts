@@ -63,7 +63,7 @@ export abstract class SubscribingGroup<M extends Subscriber> extends GroupMember
         .every(({ topicId, partitionCount }) => targets.get(topicId)?.size === partitionCount);
   }
 
-  protected noticeChanges(): void {
+  protected noticeChanges(_: MembershipSettings): void {
     if (!this.#subscribed.renew()) return;
     // ACLs can change one member's topics while those of the whole group stay the same.
     let isChanged = false;

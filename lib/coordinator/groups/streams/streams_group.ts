@@ -118,9 +118,12 @@ export class StreamsGroup extends GroupMembership<StreamsMetadata> {
         this.#setProgress(heartbeat.memberId, this.#progressAfter(heartbeat));
       },
     }, context);
-    if (reply.errorCode !== ErrorCode.NONE) return reply;
-    if (heartbeat.shutdownApplication && !this.isIdle) this.#shutdownBy ??= heartbeat.memberId;
-    if (heartbeat.memberEpoch < 0) return reply;
+    const [isRefused, leaves] = [reply.errorCode !== ErrorCode.NONE, heartbeat.memberEpoch < 0];
+    // A member that leaves after a fatal error may have been removed already.
+    if (heartbeat.shutdownApplication && (leaves || !isRefused) && !this.isIdle) {
+      this.#shutdownBy ??= heartbeat.memberId;
+    }
+    if (isRefused || leaves) return reply;
 
     const { metadata } = this.members.get(heartbeat.memberId)!;
     const asksForDescription = heartbeat.apiVersion >= 1 && this.description === null &&
