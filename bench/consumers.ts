@@ -2,13 +2,12 @@
  * Consumers that read a topic of 1 GB from its start, from the page cache and from the disk. The floor is a server
  * that replays responses from memory (`replay_server.ts`); it shows how fast these clients can be.
  *
- *     deno run -A bench/consumers.ts [--rounds N] [--baseline FILE] [--write]
+ *     deno run -A bench/consumers.ts [--rounds N] [--baseline FILE]
  */
 
 import { parseArgs } from "node:util";
 import { Brokers, freePort, type MeasuredBroker } from "./support/brokers.ts";
 import { startReplayServer } from "./support/replay_server.ts";
-import { putResults } from "./support/results.ts";
 import { cpuSeconds, dropPages, findTools, median, output } from "./support/tools.ts";
 
 const TOPIC = "backlog";
@@ -22,7 +21,7 @@ const loads = [
 
 const { values } = parseArgs({
   args: Deno.args,
-  options: { rounds: { type: "string", default: "5" }, baseline: { type: "string" }, write: { type: "boolean" } },
+  options: { rounds: { type: "string", default: "5" }, baseline: { type: "string" } },
 });
 const tools = await findTools();
 const brokers = await Brokers.open(tools);
@@ -93,7 +92,6 @@ try {
   }
   lines.push(`| dd, cold | | ${median(disk).toFixed(0)} | | | |`);
   console.log(lines.join("\n"));
-  if (values.write) await putResults("consumers", lines.join("\n"));
 } finally {
   await brokers.stop();
 }

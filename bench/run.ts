@@ -1,16 +1,15 @@
 /**
  * `deno task bench`: kaas beside Apache Kafka, in the same run, on the same disk. See bench/README.md.
  *
- *     deno task bench [--rounds N] [--warmup N] [--only REGEX] [--baseline FILE] [--relaxed | --transactions] [--write]
+ *     deno task bench [--rounds N] [--warmup N] [--only REGEX] [--baseline FILE] [--relaxed | --transactions]
+ *     deno task bench results …    see results/measure.ts
  *     deno task bench nfs …    see cluster/nfs.ts
  *
- * Prints Markdown; `--write` puts it into bench/results.md as well, with the machine that it was measured on. Every
- * broker, and every folder, is gone when it ends, also after Ctrl-C.
+ * Prints Markdown. Every broker, and every folder, is gone when it ends, also after Ctrl-C.
  */
 
 import { parseArgs } from "node:util";
-import { Brokers, type MeasuredBroker } from "./support/brokers.ts";
-import { putResults } from "./support/results.ts";
+import { type MeasuredBroker, withBrokers } from "./support/brokers.ts";
 import { findTools, output, type Tools, touchMemory } from "./support/tools.ts";
 
 /** Label and load of each comparison; the loads are kload's. */
@@ -62,7 +61,6 @@ async function main(): Promise<void> {
       baseline: { type: "string" },
       relaxed: { type: "boolean", default: false },
       transactions: { type: "boolean", default: false },
-      write: { type: "boolean", default: false },
     },
   });
   const tools = await findTools();
@@ -71,7 +69,6 @@ async function main(): Promise<void> {
     ? await measureRelaxed(tools, values)
     : await measureDurable(tools, values, kind === "durable" ? scenarios : transactionScenarios);
   console.log(table);
-  if (values.write) await putResults(kind, table);
 }
 
 /** An acknowledgement means: on the disk. */
@@ -94,21 +91,6 @@ function measureRelaxed(tools: Tools, options: Options): Promise<string> {
   });
 }
 
-async function withBrokers<Result>(tools: Tools, measure: (brokers: Brokers) => Promise<Result>): Promise<Result> {
-  const brokers = await Brokers.open(tools);
-  const interrupted = async () => {
-    await brokers.stop();
-    Deno.exit(130);
-  };
-  Deno.addSignalListener("SIGINT", interrupted);
-  try {
-    return await measure(brokers);
-  } finally {
-    Deno.removeSignalListener("SIGINT", interrupted);
-    await brokers.stop();
-  }
-}
-
 async function compare(
   { compare, kload }: Tools,
   { rounds, warmup, only }: Options,
@@ -126,4 +108,5 @@ async function compare(
 }
 
 if (Deno.args[0] === "nfs") await (await import("./cluster/nfs.ts")).measureNfs(Deno.args.slice(1));
+else if (Deno.args[0] === "results") await (await import("./results/measure.ts")).measureResults(Deno.args.slice(1));
 else await main();

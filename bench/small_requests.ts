@@ -2,7 +2,7 @@
  * CPU and latency of 2,000 single records a second: kaas, Apache Kafka, and servers without any Kafka in them
  * (`floor_server.ts`), which show what the runtime and the disk cost by themselves.
  *
- *     deno run -A bench/small_requests.ts [--rounds N] [--baseline FILE] [--write]
+ *     deno run -A bench/small_requests.ts [--rounds N] [--baseline FILE]
  */
 
 import { parseArgs } from "node:util";
@@ -11,7 +11,6 @@ import { ZERO_UUID } from "../lib/protocol/schema.ts";
 import { batchOf } from "../tests/support/brokers/wire_broker.ts";
 import { RawClient, requestFrame } from "../tests/support/clients/raw_client.ts";
 import { Brokers, freePort, type MeasuredBroker } from "./support/brokers.ts";
-import { putResults } from "./support/results.ts";
 import { cpuSeconds, findTools, median, output } from "./support/tools.ts";
 
 const RATE = 2000;
@@ -51,7 +50,7 @@ interface Server {
 
 const { values } = parseArgs({
   args: Deno.args,
-  options: { rounds: { type: "string", default: "5" }, baseline: { type: "string" }, write: { type: "boolean" } },
+  options: { rounds: { type: "string", default: "5" }, baseline: { type: "string" } },
 });
 const tools = await findTools();
 const brokers = await Brokers.open(tools);
@@ -125,7 +124,6 @@ try {
     ),
   ].join("\n");
   console.log(table);
-  if (values.write) await putResults("small requests", table);
 } finally {
   for (const child of floors) child.kill();
   await brokers.stop();

@@ -1,7 +1,7 @@
 /**
  * The cost of validating every record: produce throughput and broker CPU by codec and record size, at equal durability.
  *
- *     deno run -A bench/validation.ts [--rounds N] [--only REGEX] [--baseline FILE] [--write]
+ *     deno run -A bench/validation.ts [--rounds N] [--only REGEX] [--baseline FILE]
  *
  * The batches are built once, so the client's compression is not measured. `--baseline` adds another kaas executable.
  */
@@ -15,7 +15,6 @@ import { WireClient } from "../tests/support/brokers/wire_broker.ts";
 import { RawClient } from "../tests/support/clients/raw_client.ts";
 import { Brokers, type MeasuredBroker } from "./support/brokers.ts";
 import { createTopic } from "./support/create_topic.ts";
-import { putResults } from "./support/results.ts";
 import { cpuSeconds, findTools, median, pause, touchMemory } from "./support/tools.ts";
 
 const PARTITIONS = 6;
@@ -87,7 +86,6 @@ const { values } = parseArgs({
     rounds: { type: "string", default: "3" },
     only: { type: "string", default: "" },
     baseline: { type: "string" },
-    write: { type: "boolean", default: false },
   },
 });
 const brokers = await Brokers.open(await findTools());
@@ -108,7 +106,6 @@ try {
   }
   const table = rows.map((cells) => `| ${cells.join(" | ")} |`).join("\n");
   console.log(table);
-  if (values.write) await putResults("validation", table);
 } finally {
   await brokers.stop();
 }

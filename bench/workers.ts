@@ -1,7 +1,7 @@
 /**
  * What workers cost: CPU per GB and throughput with 1, 2 and 4 of them, or with `--idle` their start, memory and polling.
  *
- *     deno run -A bench/workers.ts [--rounds N] [--megabytes N] [--idle] [--write]
+ *     deno run -A bench/workers.ts [--rounds N] [--megabytes N] [--idle]
  *
  * In the first loads, every broker gets the same requests. A real client sizes its own batches. The floor is
  * a server without any Kafka in it, with as many threads; see `threaded_floor.ts`.
@@ -17,7 +17,6 @@ import { batchOf, WireClient } from "../tests/support/brokers/wire_broker.ts";
 import { RawClient } from "../tests/support/clients/raw_client.ts";
 import { Brokers, type MeasuredBroker } from "./support/brokers.ts";
 import { createTopic } from "./support/create_topic.ts";
-import { putResults } from "./support/results.ts";
 import { startThreadedFloor, type ThreadedFloor } from "./support/threaded_floor.ts";
 import { cpuSeconds, findTools, median, output, pause, touchMemory } from "./support/tools.ts";
 
@@ -32,7 +31,6 @@ const { values } = parseArgs({
     rounds: { type: "string", default: "3" },
     megabytes: { type: "string", default: "400" },
     idle: { type: "boolean", default: false },
-    write: { type: "boolean", default: false },
   },
 });
 const megabytes = Number(values.megabytes);
@@ -172,4 +170,3 @@ async function idleRows(): Promise<string[][]> {
 const [heading, ...rows] = await (values.idle ? idleRows() : loadRows());
 const table = [heading, heading.map(() => "---"), ...rows].map((cells) => `| ${cells.join(" | ")} |`).join("\n");
 console.log(table);
-if (values.write) await putResults(values.idle ? "idle workers" : "workers", table);

@@ -34,7 +34,7 @@ import { controllerCommand } from "./controller.ts";
 import { consumeCommand, produceCommand } from "./records/commands.ts";
 import { completionCommand } from "./completion/command.ts";
 
-/** The administration commands go under `admin` if the line `args` says so, and directly under `program` otherwise. */
+/** The administration commands go directly under `program`, and also under `admin` if the line `args` has that word. */
 export function addCommands(
   program: CommandUnknownOpts,
   context: CommandContext,
@@ -47,7 +47,7 @@ export function addCommands(
     program.addCommand(create(context));
   }
   program.addCommand(admin);
-  const parent = args.find((word) => word !== "help") === "admin" ? admin : program;
+  const parents: CommandUnknownOpts[] = args.includes("admin") ? [program, admin] : [program];
   const groups = {
     "Topics and clients:": [topicsCommand, groupsCommand, transactionsCommand, configsCommand, deleteRecordsCommand],
     "Access:": [usersCommand, aclsCommand, quotasCommand, certificatesCommand, profilesCommand],
@@ -65,6 +65,8 @@ export function addCommands(
     "The volume:": [checkVolumeCommand, repairCommand, freeSpaceCommand, inspectPartitionCommand, dumpSegmentCommand],
   };
   for (const [heading, commands] of Object.entries(groups)) {
-    for (const create of commands) parent.addCommand(create(context, endWith).helpGroup(heading));
+    for (const parent of parents) {
+      for (const create of commands) parent.addCommand(create(context, endWith).helpGroup(heading));
+    }
   }
 }

@@ -82,7 +82,7 @@ const ADVICE: readonly [RegExp, string, string][] = [
   [
     /^--(allow|deny)-principal$/,
     "--operation",
-    "the user comes first, as in kaas acls allow alice --topic orders --read",
+    "the user is the argument of the subcommands allow and deny",
   ],
   [/^--dry-run$/, "--execute", "nothing is changed without --execute"],
   [/^--to$/, "--to-earliest", "use --to-earliest, --to-latest or --to-datetime"],
@@ -116,6 +116,7 @@ export function translate(
     if (word === "version" && command === program) return { command, path, rest: ["--version"] };
     if (LISTINGS.test(`${word} ${words[1]}`)) words.splice(0, 2, word === "broker" ? "brokers" : word);
     else if (NESTED.test(`${word} ${words[1]}`)) words.shift();
+    else if (word === "--json") late.push(words.shift()!);
     else if (word === "help") late.push(`--${words.shift()}`);
     else if ([...CLUSTER_FLAGS, ...FLAGS["--bootstrap={}"]].includes(word.split("=")[0])) {
       late.push(...words.splice(0, word.includes("=") ? 1 : 2));

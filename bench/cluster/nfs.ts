@@ -10,7 +10,8 @@ import { parseArgs } from "node:util";
 import { type Guest, Lab, MOUNT, outputOf } from "../../tests/nfs/lab/lab.ts";
 import { type LabBroker, LabCluster, PATIENCE_MS } from "../../tests/nfs/lab/lab_cluster.ts";
 import { Load } from "../../tests/support/brokers/cluster_load.ts";
-import { findTools, output, pause, type Tools } from "../support/tools.ts";
+import { findTools, kload, output, pause, type Tools } from "../support/tools.ts";
+import type { KafkaMode } from "../support/brokers.ts";
 
 const IDLE_MS = 20_000;
 /** For the work that follows a change. */
@@ -113,13 +114,7 @@ const rows: Record<string, (cluster: LabCluster) => Promise<string>> = {
     for (const other of others) await other.stop("TERM");
     const kaas = await medians(broker.port);
     await broker.stop("TERM");
-    const libs = (await output(tools.kafka, ["fetch"])).trim();
-    await outputOf(broker.guest.spawn(
-      ...["env", `PATH=${Deno.env.get("PATH")}`, `KAFKA_LIBS=${libs}`, "HEAP=512m"],
-      ...[tools.kafka, "start", "9000", `${MOUNT}/kafka`, "fsync"],
-      "listeners=PLAINTEXT://0.0.0.0:9000,CONTROLLER://127.0.0.1:19000",
-      `advertised.listeners=PLAINTEXT://${broker.host}:9000`,
-    ));
+    await startKafkaBeside(broker, tools, "fsync");
     const kafka = await medians(9000);
     return `32 partitions: ${kaas.many} ms, **${
       (kaas.many / kafka.many).toFixed(3)
@@ -176,15 +171,6 @@ async function outageOf(cluster: LabCluster, victim: LabBroker, fault: "off" | "
   return `its partitions ${seconds(own)}; others ${seconds(Math.max(...others))}`;
 }
 
-/** Runs a scenario of the load generator, and returns its JSON line. @throws if a client saw an error */
-async function kload(tools: Tools, brokers: string, scenario: string) {
-  const args = [...scenario.split(" "), "--brokers", brokers, "--timeout", "170s", "--keep"];
-  const line = await output(tools.kload, args, { mayFail: true });
-  const result = JSON.parse(line);
-  if (!result.ok) throw new Error(`kload failed: ${line}`);
-  return result;
-}
-
 let idle: Map<Guest, Counts> | undefined;
 
 /** Returns each client's operations per second. Measures only once. */
@@ -229,4 +215,15 @@ function describe(counts: Counts): string {
 
 function seconds(ms: number): string {
   return `${(ms / 1000).toFixed(1)} s`;
+}
+
+/** Starts Apache Kafka on port 9000 of a broker's guest, with its data on the same mount. */
+export async function startKafkaBeside(broker: LabBroker, tools: Tools, mode: KafkaMode): Promise<void> {
+  const libs = (await output(tools.kafka, ["fetch"])).trim();
+  await outputOf(broker.guest.spawn(
+    ...["env", `PATH=${Deno.env.get("PATH")}`, `KAFKA_LIBS=${libs}`, "HEAP=512m"],
+    ...[tools.kafka, "start", "9000", `${MOUNT}/kafka`, mode],
+    "listeners=PLAINTEXT://0.0.0.0:9000,CONTROLLER://127.0.0.1:19000",
+    `advertised.listeners=PLAINTEXT://${broker.host}:9000`,
+  ));
 }

@@ -1,7 +1,7 @@
 /**
  * The cost of authorization: broker CPU per GB with ACLs in force, against two brokers without an authorizer.
  *
- *     deno run -A bench/security/authorization.ts [--rounds N] [--megabytes N] [--acls N] [--write]
+ *     deno run -A bench/security/authorization.ts [--rounds N] [--megabytes N] [--acls N]
  *
  * The cost is per request and partition, so the batches are small and nothing waits for a sync. The difference between
  * the two open brokers is the noise. Turns are short, so that whatever else the machine does affects all three alike.
@@ -12,7 +12,6 @@ import { parseArgs } from "node:util";
 import { LooseClient } from "../../tests/support/clients/loose_client.ts";
 import { batchOf, WireClient } from "../../tests/support/brokers/wire_broker.ts";
 import { Brokers, type MeasuredBroker } from "../support/brokers.ts";
-import { putResults } from "../support/results.ts";
 import { cpuSeconds } from "../support/tools.ts";
 
 const PARTITIONS = [0, 1, 2, 3, 4, 5];
@@ -26,7 +25,6 @@ const { values } = parseArgs({
     rounds: { type: "string", default: "150" },
     megabytes: { type: "string", default: "1" },
     acls: { type: "string", default: "10000" },
-    write: { type: "boolean", default: false },
   },
 });
 
@@ -78,7 +76,6 @@ try {
   const rows = costs.map((cost, at) => `| ${all[at].name} | ${cost.toFixed(2)} | ${(cost / costs[0]).toFixed(3)} |`);
   const table = ["| Broker | CPU s per GB | Against open |", "|---|---|---|", ...rows].join("\n");
   console.log(table);
-  if (values.write) await putResults("authorization", table);
 } finally {
   await brokers.stop();
 }

@@ -1,8 +1,8 @@
 /**
  * What one greedy user or stranger does to an ordinary producer, and to the memory of a broker with default settings.
  *
- *     deno run -A bench/security/greedy_clients.ts [--only REGEX] [--write]
- *     deno run -A bench/security/greedy_clients.ts --generated [--only REGEX] [--connections N] [--write]
+ *     deno run -A bench/security/greedy_clients.ts [--only REGEX]
+ *     deno run -A bench/security/greedy_clients.ts --generated [--only REGEX] [--connections N]
  *
  * `--generated` sends the largest requests of every API, and lists the worst. The last column is the most CPU time that
  * the event loop spent during one acknowledgement, which other processes hardly affect.
@@ -24,7 +24,6 @@ import {
   unfinishedRequests,
 } from "../../tests/support/security/besieged_broker.ts";
 import { largestRequests } from "../../tests/support/security/largest_requests.ts";
-import { putResults } from "../support/results.ts";
 import { fetchRequest } from "../../lib/protocol/messages/fetch.ts";
 
 const LISTED = 10;
@@ -35,7 +34,6 @@ const { values } = parseArgs({
     generated: { type: "boolean", default: false },
     only: { type: "string", default: "" },
     connections: { type: "string", default: "4" },
-    write: { type: "boolean", default: false },
   },
 });
 const only = new RegExp(values.only);
@@ -112,4 +110,3 @@ const table = [
   } of ${rows.length} loads stay below 250 ms and 1 GiB.`,
 ].join("\n");
 console.log(table);
-if (values.write) await putResults(values.generated ? "largest-requests" : "greedy-clients", table);

@@ -243,3 +243,22 @@ export function freePort(): number {
     }
   }
 }
+
+/** Runs `measure`, and removes its brokers afterwards or at Ctrl-C. */
+export async function withBrokers<Result>(
+  tools: Tools,
+  measure: (brokers: Brokers) => Promise<Result>,
+): Promise<Result> {
+  const brokers = await Brokers.open(tools);
+  const interrupted = async () => {
+    await brokers.stop();
+    Deno.exit(130);
+  };
+  Deno.addSignalListener("SIGINT", interrupted);
+  try {
+    return await measure(brokers);
+  } finally {
+    Deno.removeSignalListener("SIGINT", interrupted);
+    await brokers.stop();
+  }
+}

@@ -92,3 +92,12 @@ for path in pathlib.Path(sys.argv[1]).rglob("*.log"):
 export async function dropPages(dataFolder: string, topic: string): Promise<string[]> {
   return (await output("python3", ["-c", DROP_PAGES, dataFolder, topic])).trim().split("\n");
 }
+
+/** Runs a scenario of the load generator, and returns its JSON line. @throws if a client saw an error */
+export async function kload(tools: Tools, brokers: string, scenario: string) {
+  const args = [...scenario.split(" "), "--brokers", brokers, "--timeout", "170s", "--keep"];
+  const line = await output(tools.kload, args, { mayFail: true });
+  const result = JSON.parse(line);
+  if (!result.ok) throw new Error(`kload failed: ${line}`);
+  return result;
+}

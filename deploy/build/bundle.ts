@@ -5,6 +5,7 @@ import { buildWebFiles } from "../../lib/admin/console/build.ts";
 import { BUNDLED_FILES } from "../../lib/admin/console/server/files.ts";
 import { noticesOf } from "./notices.ts";
 import { trimSourceMaps } from "./trim_source_maps.ts";
+import { rmSync } from "node:fs";
 
 /** A bundle runs with the permissions and V8 flags of the `broker` task. */
 export const runtimeFlags = [
@@ -30,4 +31,11 @@ export async function bundle(folder: string): Promise<string[]> {
   };
   for (const [path, text] of Object.entries(assets)) Deno.writeTextFileSync(path, text);
   return Object.keys(assets);
+}
+
+/** Bundles into `dist/`. Returns the arguments with which Deno compiles that bundle, given further flags. */
+export async function bundleForCompiling(): Promise<(...flags: string[]) => string[]> {
+  rmSync("dist", { recursive: true, force: true });
+  const included = (await bundle("dist")).map((path) => `--include=${path}`);
+  return (...flags) => ["compile", ...runtimeFlags, ...included, ...flags, "dist/main.js"];
 }

@@ -39,18 +39,24 @@ function folderOf({ name, version }: Package, npmCache: string): string {
   return found;
 }
 
-/** Returns the licence texts of the packages that `program` uses. */
-export async function noticesOf(program: string): Promise<string> {
+/** Returns the packages that `program` uses, with the names and texts of their licences. */
+export async function componentsOf(program: string) {
   const { npmCache } = await info();
-  const notices: string[] = [];
-  for (const used of await packagesOf(program)) {
+  return (await packagesOf(program)).map((used) => {
     const folder = folderOf(used, npmCache);
     const files = [...Deno.readDirSync(folder)].filter((entry) =>
       entry.isFile && /^(licen[cs]e|notice|copying)/i.test(entry.name)
     );
     const texts = files.map((file) => Deno.readTextFileSync(`${folder}/${file.name}`).trim());
-    const { license } = JSON.parse(Deno.readTextFileSync(`${folder}/package.json`));
-    notices.push([`${used.name} ${used.version} (${license})`, ...texts].join("\n\n"));
-  }
+    const license: string | undefined = JSON.parse(Deno.readTextFileSync(`${folder}/package.json`)).license;
+    return { name: used.name, version: used.version, license, texts };
+  });
+}
+
+/** Returns the licence texts of the packages that `program` uses. */
+export async function noticesOf(program: string): Promise<string> {
+  const notices = (await componentsOf(program)).map(({ name, version, license, texts }) =>
+    [`${name} ${version} (${license})`, ...texts].join("\n\n")
+  );
   return `${notices.join(`\n\n${"-".repeat(80)}\n\n`)}\n`;
 }

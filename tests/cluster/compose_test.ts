@@ -5,6 +5,10 @@ import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/m
 import { RawClient } from "../support/clients/raw_client.ts";
 import { kaasCommand, until } from "../support/processes/broker_process.ts";
 import { readSource, repositoryFolder } from "../support/source/source_files.ts";
+import { installedFolder } from "../support/clients/toolchain.ts";
+import { freePort } from "../support/processes/ports.ts";
+import { run } from "../unit/cli/support.ts";
+import { execFileSync } from "node:child_process";
 
 const CLUSTER_ID = "c29tZS1jbHVzdGVyLWlkAA";
 
@@ -13,11 +17,9 @@ class Project implements AsyncDisposable {
   readonly folder = Deno.makeTempDirSync({ prefix: "kaas-compose-" });
   readonly #cleanup = new AsyncDisposableStack();
 
-  /** Starts a service. Resolves to the fields of its start line, or rejects with its output. */
-  async up(nodeId: number, variables: Record<string, string>): Promise<Record<string, string>> {
-    const [program, ...args] = kaasCommand();
-    const [, ...flags] = JSON.parse(/^CMD (\["broker".*)$/m.exec(readSource("Dockerfile"))![1]);
-    const env = {
+  /** Starts a service with the usual variables of Kafka. */
+  up(nodeId: number, variables: Record<string, string>): Promise<Record<string, string>> {
+    return this.start({
       CLUSTER_ID,
       KAFKA_NODE_ID: String(nodeId),
       KAFKA_PROCESS_ROLES: "broker,controller",
@@ -31,7 +33,13 @@ class Project implements AsyncDisposable {
       KAFKA_SHARE_COORDINATOR_STATE_TOPIC_MIN_ISR: "1",
       KAFKA_LOG_DIRS: this.folder,
       ...variables,
-    };
+    });
+  }
+
+  /** Resolves to the fields of the service's start line, or rejects with its output. */
+  async start(env: Record<string, string>): Promise<Record<string, string>> {
+    const [program, ...args] = kaasCommand();
+    const [, ...flags] = JSON.parse(/^CMD (\["broker".*)$/m.exec(readSource("Dockerfile"))![1]);
     const child = new Deno.Command(program, {
       args: [...args, ...flags],
       env,
@@ -103,3 +111,39 @@ Deno.test("Nodes of all roles form one cluster on a shared folder; one with its 
     new RegExp(`volumes: \\[kaas-data:${apart.folder}]`),
   );
 });
+
+const tools = installedFolder("deploy-tools");
+
+Deno.test(
+  "The services of deploy/compose.yaml form one cluster, at their published ports",
+  { ignore: tools === null },
+  async () => {
+    await using project = new Project();
+    const config = execFileSync(`${tools}/bin/docker-compose`, [
+      "-f",
+      "deploy/compose.yaml",
+      "config",
+      "--format=json",
+    ]);
+    const [bootstrap] = await Promise.all(
+      Object.entries(JSON.parse(`${config}`).services).map(async ([name, service]) => {
+        const { ports: [{ target, published }] } = service as { ports: { target: number; published: string }[] };
+        const [inner, outer] = [freePort(), freePort()].map((port) => `127.0.0.1:${port}`);
+        const { environment, healthcheck } = JSON.parse(
+          JSON.stringify(service).replace(new RegExp(`(0.0.0.0|localhost|${name}):19092`, "g"), inner)
+            .replace(new RegExp(`0.0.0.0:${target}|127.0.0.1:${published}`, "g"), outer).replace(
+              "0.0.0.0:9080",
+              "none",
+            ),
+        );
+        await project.start({ ...environment, KAAS_DATA: project.folder });
+        assert.equal((await run(healthcheck.test.slice(2))).code, 0);
+        return outer;
+      }),
+    );
+    await until(
+      async () => (await run(["health", "-b", bootstrap])).out.match(/ up +\d+\./g)?.length === 3,
+      "three answers",
+    );
+  },
+);

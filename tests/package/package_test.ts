@@ -7,7 +7,7 @@ import { freePort } from "../support/processes/ports.ts";
 import { checkConsole } from "../support/processes/console_check.ts";
 import { NpmProject } from "../support/processes/npm_package.ts";
 import { isAvailable, succeeds } from "../support/processes/programs.ts";
-import { repositoryFolder } from "../support/source/source_files.ts";
+import { readSource, repositoryFolder } from "../support/source/source_files.ts";
 
 const runners = installedFolder("test-runners");
 
@@ -22,7 +22,9 @@ const examples: Record<string, string> = {
 };
 
 Deno.test("The npm package", { ignore: runners === null }, async (t) => {
-  using project = await NpmProject.install("kafkajs@2.2.4");
+  using project = new NpmProject();
+  await t.step("the README's quick start works as written, in a fresh clone with only Node", () => quickStart(project));
+  await project.add("./kaas-*.tgz kafkajs@2.2.4");
 
   for (const { name } of Deno.readDirSync(`${repositoryFolder}deploy/npm/examples`)) {
     await t.step(`example ${name}`, async () => {
@@ -60,6 +62,28 @@ async function serving(project: NpmProject, script: string, ready: RegExp) {
       await Promise.all([ended, child.status]);
     },
   };
+}
+
+/** Leaves the package's file in the project. Only the port differs from a user's, and that through the environment. */
+async function quickStart(project: NpmProject): Promise<void> {
+  const section = /^## Quick start$(.*?)^## /ms.exec(readSource("README.md"))![1];
+  const [install, start, talk] = section.match(/(^ {4}.*\n)+/gm)!;
+  await project.says(
+    `mkdir -p user/clone user/bin
+    (cd "${repositoryFolder}"; git ls-files -z | tar -c --null --ignore-failed-read -T -) | tar -x -C user/clone
+    ln -s $(type -P node npm npx sh env) user/bin`,
+    {},
+  );
+  const address = `localhost:${freePort()}`;
+  const asUser =
+    `cd user; export PATH="$PWD/bin" DENO_DIR="$PWD/cache" npm_config_prefix="$PWD" npm_config_prefer_offline=true \\
+    npm_config_globalconfig="$(npm config get globalconfig)" npm_config_audit=false KAAS_LISTEN=${address} KAAS_BOOTSTRAP=${address}; cd clone\n`;
+  await project.says(asUser + install);
+  {
+    await using _ = await serving(project, `${asUser}exec ${start}`, /kaas broker started/);
+    assert.equal(await project.says(asUser + talk), "hello\n");
+  }
+  await project.says("mv user/clone/kaas-*.tgz .; rm -r user");
 }
 
 async function commandLine(t: Deno.TestContext, project: NpmProject): Promise<void> {

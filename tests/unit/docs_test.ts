@@ -97,9 +97,9 @@ Deno.test("Every task that the docs name is in deno.json, and every task of deno
 });
 
 Deno.test("The docs, the Dockerfile and the CI script pin the same version of Deno", () => {
-  const versions = [...docs, "Dockerfile", ".ci/run", "deploy/npm/manifest.json"].flatMap((path) =>
-    [...readSource(path).matchAll(/deno(?:@|_version=|": ")(\d+\.\d+\.\d+)/g)].map(([, version]) => version)
-  );
+  const versions = [...docs, "Dockerfile", ".ci/run", ".github/workflows/ci.yaml", "deploy/npm/manifest.json"].flatMap((
+    path,
+  ) => [...readSource(path).matchAll(/deno(?:@|_version=|": ")(\d+\.\d+\.\d+)/g)].map(([, version]) => version));
   assert.equal(new Set(versions).size, 1);
   assert.ok(versions.length >= 3);
 });
@@ -107,20 +107,15 @@ Deno.test("The docs, the Dockerfile and the CI script pin the same version of De
 Deno.test("Every flag that the docs show for a command is one that the command knows", async () => {
   for (
     const [, line] of allText.matchAll(
-      /(?:kaas|task) ((?:broker|controller|admin|produce|consume)[^\n`|#]*)/g,
+      /(?:(?:^ +|`|\| |-- )kaas|task(?= (?:broker|controller|admin|produce|consume))) ([^\n`|#]*)/gm,
     )
   ) {
     const flags = line.match(/--[a-z-]+/g) ?? [];
     if (flags.length === 0) continue;
-    // The words up to the first flag or argument that no command's name looks like.
-    const words = /^[a-z-]+(?: [a-z]+(?:-[a-z]+)*)*/.exec(line)?.[0].split(" ") ?? [];
-    const depth = words[0] === "admin"
-      ? (["topics", "groups", "transactions", "configs", "acls", "users", "certificates", "snapshots", "backup"]
-          .includes(words[1])
-        ? 3
-        : 2)
-      : 1;
-    const { out } = await run([...words.slice(0, depth), "--help"]);
+    const { out } = await run([
+      "help",
+      ...line.split(" ").slice(0, 3).filter((word, at) => at === 0 || /^[a-z]/.test(word)),
+    ]);
     assert.deepEqual(flags.filter((flag) => !out.includes(flag)), [], line);
   }
 });

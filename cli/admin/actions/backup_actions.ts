@@ -26,6 +26,7 @@ import type { CommandContext } from "../../command_context.ts";
 import { ProgressBar, withProgress } from "../../progress_bar.ts";
 import { sizeText, timeText } from "../../text_table.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
+import { shellWord } from "../../suggestions.ts";
 
 const DEFAULT_REQUEST_TIMEOUT_S = 30;
 
@@ -116,7 +117,9 @@ export async function restore(context: CommandContext, url: string | undefined, 
       ...pinProblem === null ? [] : [`If its cluster still runs, the backup may expire meanwhile: ${pinProblem}`],
       data === undefined
         ? ""
-        : `Start them with their former settings, retention above all:\n  kaas broker --data ${data}\n`,
+        : `Start them with their former settings, retention above all:\n  ${
+          context.invocation ?? "kaas"
+        } broker --data ${shellWord(data)}\n`,
     ].join("\n"));
 }
 

@@ -8,13 +8,18 @@ const TIMEOUT_S = 600;
 export class NpmProject implements Disposable {
   readonly folder = Deno.makeTempDirSync({ prefix: "kaas package " });
 
-  /** `others` are further packages to install. */
-  static async install(...others: string[]): Promise<NpmProject> {
+  /** Makes the package, and installs it and `others`. */
+  static async install(others: string): Promise<NpmProject> {
     const project = new NpmProject();
     await project.says(`"${Deno.execPath()}" task --config "${repositoryFolder}deno.json" npm "$PWD"`, {});
-    await project.says(`echo {} >package.json
-      npm install --prefer-offline --ignore-scripts --no-audit --no-fund ./kaas-*.tgz ${others.join(" ")}`);
+    await project.add(`./kaas-*.tgz ${others}`);
     return project;
+  }
+
+  async add(packages: string): Promise<void> {
+    await this.says(
+      `echo {} >package.json; npm install --prefer-offline --ignore-scripts --no-audit --no-fund ${packages}`,
+    );
   }
 
   /** The project's commands come first, and Deno begins with an empty cache. */

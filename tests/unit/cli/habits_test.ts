@@ -42,6 +42,8 @@ Deno.test("What cannot be translated is answered with a line that works as kaas 
   const answers = {
     "consume t -f json": /use --json\nTry 'npx kaas consume --help'/,
     "consume t --property print.key=true": /laid out with --format/,
+    "undelete t": /did you mean topics undelete/,
+    "--json -b h admin drain": /^kaas admin drain: missing required argument/,
     "consume -t": /'-t' argument missing/,
     "produce t it's --brokers h:1": /echo 'it'\\''s' \| npx kaas produce t --bootstrap h:1\n/,
     "topics alter t": /--config NAME=VALUE/,
