@@ -77,8 +77,8 @@ func (g *gen) shareOffsets(out []Step) []Step {
 			out = append(out, Step{Req: &kmsg.DeleteShareGroupOffsetsRequest{GroupID: group, Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: topic}}}})
 		case 4:
 			out = append(out, Step{Version: 2, Req: &kmsg.DeleteGroupsRequest{Groups: []string{"$g"}}})
-		case 5:
-			out = append(out, g.describeStart(group, []kmsg.DescribeShareGroupOffsetsRequestGroupTopic{{Topic: topic, Partitions: []int32{partition}}}))
+		case 5: // Kafka never answers for a partition that does not exist
+			out = append(out, g.describeStart(group, []kmsg.DescribeShareGroupOffsetsRequestGroupTopic{{Topic: topic, Partitions: []int32{0}}}))
 		default:
 			out = append(out, g.describeStart(group, nil))
 		}
