@@ -6,6 +6,7 @@ import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { keepOwnerOf, realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { requireKnownFormat, UnknownFormatError } from "../../lib/volume/state/format_version.ts";
 import type { CommandContext } from "../command_context.ts";
+import { resolve } from "node:path";
 
 /** Returns the folder that `--data` or the environment names, after {@link checkFormat}. @throws {CommandFailure} */
 export async function dataFolderOf(
@@ -14,6 +15,17 @@ export async function dataFolderOf(
 ): Promise<string> {
   const folder = data ?? (environment.KAAS_DATA || "data");
   await checkFormat(folder);
+  return folder;
+}
+
+/** Like {@link dataFolderOf}, for a command that needs an existing cluster. @throws {CommandFailure} */
+export async function usedDataFolderOf(...args: Parameters<typeof dataFolderOf>): Promise<string> {
+  const folder = await dataFolderOf(...args);
+  if (await Deno.stat(`${folder}/__cluster`).catch((error) => error) instanceof Deno.errors.NotFound) {
+    throw new CommandFailure(
+      `there is no cluster in ${resolve(folder)}; name the brokers' data folder with --data DIR`,
+    );
+  }
   return folder;
 }
 

@@ -5,7 +5,7 @@ import { systemRandom } from "../../lib/base/clock.ts";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
 import type { CommandContext } from "../command_context.ts";
 import { sizeText } from "../text_table.ts";
-import { dataFolderOf } from "./data_folder.ts";
+import { usedDataFolderOf } from "./data_folder.ts";
 
 const SHOWN_TOPICS = 10;
 
@@ -20,7 +20,7 @@ export function freeSpaceCommand(context: CommandContext) {
     .option("--delete-topic <NAME>", "also delete this topic, with all its records")
     .option("--yes", "do not ask for confirmation")
     .action(async ({ deleteTopic, yes, ...options }) => {
-      const data = await dataFolderOf(context, options);
+      const data = await usedDataFolderOf(context, options);
       const { FullVolume } = await import("../../lib/admin/free_space.ts");
       const { readVolume } = await import("../../lib/admin/operations/volume.ts");
       const { withVolumeState } = await import("../admin/volume_state.ts");

@@ -10,7 +10,7 @@ import { errorText } from "../../lib/base/observability/logger.ts";
 import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import type { CommandContext } from "../command_context.ts";
-import { dataFolderOf } from "./data_folder.ts";
+import { usedDataFolderOf } from "./data_folder.ts";
 
 /** Creates the command. */
 export function repairCommand({ terminal, environment, giveUp, confirm }: CommandContext) {
@@ -21,7 +21,7 @@ export function repairCommand({ terminal, environment, giveUp, confirm }: Comman
     .option("--yes", "do not ask for confirmation")
     .addHelpText("after", "\nExits with 1 if damage remains.")
     .action(async ({ clusterId, yes, ...options }) => {
-      const data = await dataFolderOf({ environment }, options);
+      const data = await usedDataFolderOf({ environment }, options);
       const { findDamage } = await import("../../lib/admin/repair.ts");
       await giveUp("env", "net");
       try {

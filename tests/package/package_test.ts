@@ -70,7 +70,7 @@ async function quickStart(project: NpmProject): Promise<void> {
   const [install, start, talk] = section.match(/(^ {4}.*\n)+/gm)!;
   await project.says(
     `mkdir -p user/clone user/bin
-    (cd "${repositoryFolder}"; git ls-files -z | tar -c --null --ignore-failed-read -T -) | tar -x -C user/clone
+    (cd "${repositoryFolder}"; ls | grep -vxE 'data|dist|kaas.*|node_modules|release|.*tmp' | tar -c -T -) | tar -x -C user/clone
     ln -s $(type -P node npm npx sh env) user/bin`,
     {},
   );

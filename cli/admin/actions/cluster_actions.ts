@@ -20,7 +20,7 @@ import { brokerIdOf } from "../../../lib/cluster/membership/worker_ids.ts";
 import { healthHeader } from "../../../lib/security/authentication/cluster_secret.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { dataFolderOf } from "../../volume/data_folder.ts";
+import { usedDataFolderOf } from "../../volume/data_folder.ts";
 import { asksKubernetes, type ConnectedOptions, namesCluster, say, table, withCluster } from "../connected.ts";
 import type { Placement } from "../../../lib/cluster/controller/placement.ts";
 import { type BrokerRow, brokerRows, stateOfBroker } from "../../../lib/cluster/membership/cluster_report.ts";
@@ -58,7 +58,7 @@ export async function withPlacement(
   if (asksBroker(context, options)) {
     return await withCluster(context, { ...options, timeout: undefined }, (client) => run(servedPlacement(client)));
   }
-  const folder = await dataFolderOf(context, options);
+  const folder = await usedDataFolderOf(context, options);
   await context.giveUp("env", "net");
   await withStoredPlacement(folder, run);
 }
@@ -81,7 +81,7 @@ export async function cluster(context: CommandContext, options: SourceOptions): 
 }
 
 async function volumeSummary(context: CommandContext, options: VolumeOptions): Promise<ClusterSummary> {
-  const folder = await dataFolderOf(context, options);
+  const folder = await usedDataFolderOf(context, options);
   await context.giveUp("env", "net", "write");
   const { controller, assignment, brokers } = await readVolume(folder, { watch: true });
   const alive = new Set(brokers.filter(({ state }) => state === "up").map(({ nodeId }) => `kaas-${nodeId}`));
@@ -135,7 +135,7 @@ function workerCell({ nodeId, state }: BrokerRow): string {
 }
 
 async function volumeBrokers(context: CommandContext, options: VolumeOptions): Promise<readonly BrokerRow[]> {
-  const folder = await dataFolderOf(context, options);
+  const folder = await usedDataFolderOf(context, options);
   await context.giveUp("env", "net", "write");
   return (await readVolume(folder, { watch: true })).brokers;
 }
@@ -197,7 +197,7 @@ function partitionCells(one: PartitionRow) {
 }
 
 async function volumePartitions(context: CommandContext, options: PartitionsOptions, wantsStates: boolean) {
-  const folder = await dataFolderOf(context, options);
+  const folder = await usedDataFolderOf(context, options);
   await context.giveUp("env", "write", ...(wantsStates ? [] : ["net"] as const));
   const { assignment, brokers } = await readVolume(folder, { watch: wantsStates });
   const nodeIdOf = (broker: string | undefined) => broker === undefined ? null : Number(/\d+$/.exec(broker)?.[0] ?? -1);

@@ -24,6 +24,8 @@ export interface ReportedPartition {
 }
 
 const TIMEOUT_MS = 5000;
+/** As in the alert `KaasBackupOld`. */
+const LATE_BACKUP_MS = 15 * 60_000;
 
 /** Returns the states of all partitions on the broker with this health URL. @throws {CommandFailure} */
 export async function partitionStates(
@@ -136,7 +138,12 @@ export async function clusterHealth(client: ClusterClient) {
 async function backupProblems(client: ClusterClient): Promise<string[]> {
   try {
     const status = await unlessAway(backupStatus(client));
-    return (status?.problems ?? ["the store does not respond"]).map((text) => `backup: ${text}`);
+    if (status === null) return ["backup: the controller does not tell its status"];
+    const { problems, intervalMs, ageMs } = status;
+    const isLate = ageMs !== null && intervalMs > 0 && ageMs > intervalMs + LATE_BACKUP_MS;
+    return [...problems, ...isLate ? [`the latest is ${Math.round(ageMs / 60_000)} minutes old`] : []].map((text) =>
+      `backup: ${text}`
+    );
   } catch (error) {
     if (!(error instanceof Refused)) throw error;
     return error.code === ErrorCode.CLUSTER_AUTHORIZATION_FAILED ? [] : [error.message];

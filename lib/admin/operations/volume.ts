@@ -11,7 +11,6 @@ import { retiredWorkers } from "../../cluster/membership/worker_ids.ts";
 import { DiskError } from "../../volume/disk/disk.ts";
 import { realDisk } from "../../volume/disk/real_disk.ts";
 import { DamagedFileError, JsonFile } from "../../volume/disk/json_file.ts";
-import { resolve } from "node:path";
 import { StoredPlacement } from "../../cluster/controller/placement.ts";
 
 /** The cluster state recorded on the volume. */
@@ -57,9 +56,7 @@ export async function withStoredPlacement<T>(
   } catch (error) {
     if (!(error instanceof DiskError || error instanceof DamagedFileError)) throw error;
     throw new CommandFailure(
-      error instanceof DiskError && error.kind === "not-found"
-        ? `there is no cluster in ${resolve(dataFolder)}; name its folder with --data, or a broker with --bootstrap`
-        : `cannot use the cluster of ${dataFolder}: ${errorText(error)}`,
+      `cannot use the cluster of ${dataFolder}: ${errorText(error)}`,
     );
   }
 }

@@ -48,6 +48,7 @@ Deno.test("What cannot be translated is answered with a line that works as kaas 
     "produce t it's --brokers h:1": /echo 'it'\\''s' \| npx kaas produce t --bootstrap h:1\n/,
     "topics alter t": /--config NAME=VALUE/,
     "cluster --data /nowhere": /there is no cluster in \/nowhere/,
+    "repair --data /nowhere": /there is no cluster in/,
     "drain 1 --timeout 3x": /Expected a duration/,
   };
   for (const [typed, answer] of Object.entries(answers)) {
