@@ -133,6 +133,12 @@ export class SharePartition {
     };
   }
 
+  /** Returns for how many ms a member has held its oldest lock; Infinity if it holds none. */
+  heldMs(memberId: string): number {
+    const run = this.window.runs.find((run) => run.memberId === memberId);
+    return run === undefined ? Infinity : this.home.clock.monotonicMs() - run.dueMs + this.#rules().lockMs;
+  }
+
   /** Reads and locks the next records. Resolves to null if there are none, or to the error of the read. */
   acquire(request: ShareRead): Promise<Delivery | ErrorCode | null> {
     return this.#reads.run(() => this.#acquire(request));

@@ -246,7 +246,8 @@ shareTest("A fetch waits for its minimum of bytes, and ends when its partition m
   const waiting = a.take({ ...LONG, minBytes: 1000 });
   for (const count of [1, 200]) await world.pass(0).then(() => world.append(count));
   assert.equal(await waiting, "0-200#1");
-  const ending = a.fetch(LONG);
+  assert.equal(await a.take(LONG), "", "a member with fresh locks is not kept from acknowledging");
+  const ending = a.fetch(LONG, [0, 200, "accept"]);
   await world.pass(0);
   await world.server.resign({ topic: "t", partition: 0 });
   assert.equal((await ending).errorCode, ErrorCode.NOT_LEADER_OR_FOLLOWER);

@@ -94,7 +94,7 @@ class ShareFetching {
   /** Resolves when records are locked, a partition has moved, or the wait is over. */
   async run(): Promise<void> {
     const { broker: { clock }, request: { maxWaitMs, maxRecords, maxBytes } } = this;
-    const deadlineMs = clock.monotonicMs() + (maxRecords > 0 && maxBytes > 0 ? maxWaitMs : 0);
+    const deadlineMs = clock.monotonicMs() + (maxRecords > 0 && maxBytes > 0 ? this.#waitMs() : 0);
     for (;;) {
       const open = await this.#open();
       const shares = open.map(({ share }) => share!);
@@ -140,6 +140,18 @@ class ShareFetching {
     return withRelease(
       { ...byTopic(broker, context, [...parts.values()]), acquisitionLockTimeoutMs },
       () => deliveries.forEach(({ release }) => release()),
+    );
+  }
+
+  /**
+   * A member that fetches ahead, as franz-go does, cannot acknowledge while its fetch waits, and its locks would keep the
+   * window full for everybody. So it waits only as long as it has held them, which doubles with each request.
+   */
+  #waitMs(): number {
+    const { memberId, partitions } = this.session;
+    return partitions.values().reduce(
+      (ms, { share }) => Math.min(ms, share?.heldMs(memberId) ?? ms),
+      this.request.maxWaitMs,
     );
   }
 
