@@ -1,4 +1,4 @@
-/** `kaas admin configs`: settings of topics and brokers. */
+/** `kaas admin configs`: settings of topics, groups and brokers. */
 
 import { Command } from "@commander-js/extra-typings";
 import type { CommandContext } from "../command_context.ts";
@@ -6,10 +6,11 @@ import { collect, connected } from "./connected.ts";
 
 export function configsCommand(context: CommandContext) {
   return new Command("configs")
-    .description("Show and change settings of topics and brokers.")
+    .description("Show and change settings of topics, groups and brokers.")
     .addCommand(
       connected(new Command("describe").description("Show non-default settings, or all with --all."))
         .option("--topic <TOPIC>", "settings of a topic (repeatable)", collect)
+        .option("--group <GROUP>", "settings of a group (repeatable)", collect)
         .option("--broker <ID>", "settings of a broker (repeatable)", collect)
         .option("--all-brokers", "cluster-wide broker settings")
         .option("--all", "all settings, with the source of each value")
@@ -21,6 +22,7 @@ export function configsCommand(context: CommandContext) {
     .addCommand(
       connected(new Command("alter").description("Change settings. Changes apply immediately and persist."))
         .option("--topic <TOPIC>", "settings of a topic (repeatable)", collect)
+        .option("--group <GROUP>", "settings of a group (repeatable)", collect)
         .option("--broker <ID>", "settings of a broker (repeatable)", collect)
         .option("--all-brokers", "for all brokers")
         .option("--set <NAME=VALUE>", "set a value (repeatable)", collect)

@@ -1,4 +1,4 @@
-/** `kaas admin groups`: consumer groups of both protocols, their lag, and their offsets. */
+/** `kaas admin groups`: groups of all types, their lag, and their offsets. */
 
 import { Command, Option } from "@commander-js/extra-typings";
 import type { CommandContext } from "../command_context.ts";
@@ -6,7 +6,7 @@ import { collect, connected, integerFrom } from "./connected.ts";
 
 export function groupsCommand(context: CommandContext) {
   return new Command("groups")
-    .description("List and describe consumer groups, reset their offsets, delete them.")
+    .description("List and describe groups and queues, reset their offsets, delete them.")
     .addCommand(
       connected(new Command("list").description("List the groups of all brokers."))
         .option("--state <STATE>", "only groups in this state, such as Stable or Empty (repeatable)", collect)
@@ -55,6 +55,19 @@ Out-of-range offsets are clamped to the start or end of the log. Without --execu
         .action(async (group, options) => {
           const { resetOffsets } = await import("./actions/reset_offsets.ts");
           await resetOffsets(context, group, options);
+        }),
+    )
+    .addCommand(
+      connected(new Command("redrive").description("Send the dead letters of a share group back to their topics."))
+        .argument("<GROUP>", "id of the group")
+        .option("--execute", "write the records (default: dry run)")
+        .addHelpText(
+          "after",
+          "\nEvery reader of those topics sees the records again. A second run sends only newer letters.\n\n  kaas admin groups redrive workers --execute",
+        )
+        .action(async (group, options) => {
+          const { sendBack } = await import("./actions/groups_actions.ts");
+          await sendBack(context, group, options);
         }),
     )
     .addCommand(

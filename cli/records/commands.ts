@@ -45,6 +45,13 @@ export function consumeCommand(context: CommandContext) {
     .option("-n, --count <N>", "stop after N records", integerFrom(1))
     .option("-g, --group <GROUP>", "join this group, begin at its offsets if it has any, and commit what is printed")
     .addOption(new Option("-f, --format <FORMAT>", "layout of the output (default: '%v\\n')").conflicts("json"))
+    .addOption(
+      new Option("--share-group <GROUP>", "take records from this queue, and accept what is printed").conflicts([
+        "group",
+        "until",
+        "uncommitted",
+      ]),
+    )
     .option("--uncommitted", "include the records of open and aborted transactions")
     .option("--fail-if-empty", "exit with 1 if there was no record");
   return connected(command, "print each record as one line of JSON")

@@ -1,7 +1,7 @@
 /** Implements `kaas consume`. A group's offsets are committed only after their records were written to the output. */
 
 import { existingTopics } from "../../lib/admin/operations/partitions.ts";
-import { finishesWithin, sleep } from "../../lib/base/clock.ts";
+import { finishesWithin, sleep, systemClock } from "../../lib/base/clock.ts";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 import { counted } from "../../lib/base/counted.ts";
 import { type ReadRecord, RecordReader } from "../../lib/network/client/record_reader.ts";
@@ -15,6 +15,7 @@ import { DEFAULT_FORMAT, formatPrinter, type Printer } from "./format.ts";
 import { GroupMember } from "./group_member.ts";
 import { jsonPrinter } from "./json_lines.ts";
 import { parsePosition } from "./position.ts";
+import { ShareMember } from "./share_member.ts";
 
 export interface ConsumeOptions extends ConnectedOptions {
   readonly from?: string | undefined;
@@ -22,6 +23,7 @@ export interface ConsumeOptions extends ConnectedOptions {
   readonly follow?: true | undefined;
   readonly count?: number | undefined;
   readonly group?: string | undefined;
+  readonly shareGroup?: string | undefined;
   readonly format?: string | undefined;
   readonly uncommitted?: true | undefined;
   readonly failIfEmpty?: true | undefined;
@@ -44,6 +46,11 @@ export async function consume(context: CommandContext, names: readonly string[],
     throw new UsageError(["--group: the group assigns the partitions; name whole topics"]);
   }
   await withCluster(context, options, async (client) => {
+    if (options.shareGroup !== undefined) {
+      const member = new ShareMember(client, options.shareGroup, await topicsAndPartitions(client, names, "TOPIC"));
+      await member.begin(from);
+      return await consumeQueue(context, member, output, follows);
+    }
     const leaders = client.leaders();
     const { clock } = leaders;
     const reader = new RecordReader(leaders, options.uncommitted ? "read_uncommitted" : "read_committed");
@@ -95,16 +102,35 @@ export async function consume(context: CommandContext, names: readonly string[],
   if (terminal.errIsTerminal && !follows) terminal.err("No records. --follow waits for new ones.\n");
 }
 
+/** Prints records until the queue has none to give, or with `follows` until a signal. */
+async function consumeQueue(context: CommandContext, member: ShareMember, output: Output, follows: boolean) {
+  let signal: string | null = null;
+  let isRead = true;
+  void context.nextStopSignal().then((name) => signal = name);
+  const room = () => signal === null && isRead ? output.limit - output.count : 0;
+  async function take(records: readonly ReadRecord[]): Promise<boolean> {
+    const printing = output.print(records, Infinity);
+    while (!await finishesWithin(systemClock, PRINT_MS, printing)) if (signal !== null) return false;
+    return isRead = await printing;
+  }
+  try {
+    while (room() > 0) if (!await member.poll({ room, take }) && !follows) break;
+  } finally {
+    await member.leave();
+  }
+  if (signal !== null && !follows) throw new CommandFailure(`stopped by ${signal} before the end`);
+}
+
 /** Prints up to `limit` records. */
 class Output {
   count = 0;
 
-  constructor(private readonly streams: Streams, private readonly printer: Printer, private readonly limit: number) {}
+  constructor(private readonly streams: Streams, private readonly printer: Printer, readonly limit: number) {}
 
-  /** Returns false if nobody reads the output any longer. It leaves the rest to the next poll after a second. */
-  async print(records: Iterable<ReadRecord>): Promise<boolean> {
+  /** Returns false if nobody reads the output any longer. It leaves the rest to the next poll after `limitMs`. */
+  async print(records: Iterable<ReadRecord>, limitMs = PRINT_MS): Promise<boolean> {
     const pieces: Uint8Array[] = [];
-    const endMs = performance.now() + PRINT_MS;
+    const endMs = performance.now() + limitMs;
     let bytes = 0;
     for (const record of records) {
       for (const piece of this.printer(record)) {

@@ -79,9 +79,12 @@ export const groupSettings = named({
 
 /** Returns the ms of a reset strategy such as `by_duration:PT1H` (KIP-1106); null for any other text. */
 export function resetDurationMs(strategy: string): number | null {
-  const parts = /^by_duration:\+?P(?!$)(?:(\d+)D)?(?:T(?!$)(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d*)?)S)?)?$/i.exec(
-    strategy,
-  );
+  return strategy.startsWith("by_duration:") ? isoDurationMs(strategy.slice("by_duration:".length)) : null;
+}
+
+/** Returns the ms of an ISO 8601 duration whose largest unit is days; null for any other text. */
+export function isoDurationMs(text: string): number | null {
+  const parts = /^\+?P(?!$)(?:(\d+)D)?(?:T(?!$)(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d*)?)S)?)?$/i.exec(text);
   return parts &&
     Math.round([86_400, 3600, 60, 1].reduce((ms, seconds, at) => ms + 1000 * seconds * Number(parts[at + 1] ?? 0), 0));
 }

@@ -11,6 +11,8 @@ import { run } from "../unit/cli/support.ts";
 import { browserTest } from "./browser.ts";
 import { type Served, startServed } from "./served.ts";
 import { admin, temporaryFolder } from "../backup/support.ts";
+import { Queue, Sharer } from "../support/groups/share_client.ts";
+import { WireClient } from "../support/brokers/wire_broker.ts";
 
 async function beginTransaction({ port }: Served, id: string, partition: number) {
   using client = await RawClient.connect(port);
@@ -63,6 +65,24 @@ browserTest("The console of a single broker", async (tab, t) => {
       assert.equal((await broker.search({ topic })).messages[0].value?.text, "paid");
     }
     await broker.admin("topics delete copy back --yes");
+  });
+
+  await t.step("a queue shows what waits, and who has locked what", async () => {
+    using client = await RawClient.connect(broker.port);
+    const member = new Sharer(client, await new WireClient(client).createTopic("jobs"), "worker-1", "workers");
+    const queue = new Queue(() => client, "jobs", "workers");
+    await broker.write("jobs", Array.from({ length: 10 }, () => ({ value: "job" })));
+    await queue.configure({ "share.retry.backoff.ms": 600_000, "share.record.lock.duration.ms": 60_000 });
+    await queue.begin();
+    await queue.heartbeat("worker-1");
+    await member.take({ maxRecords: 4, shareAcquireMode: 1 });
+    await member.acknowledge([0, 1, "release", "accept"]);
+    await tab.go("Groups");
+    await tab.sees(/^workersStablesharejobs9/, "tr");
+    await tab.go("workers");
+    await tab.sees(/Waiting6Locked2Delayed1.*on 127.0.0.1worker-1jobs\/02/);
+    await tab.inspect("queue");
+    await broker.admin("topics delete jobs --yes");
   });
 
   await t.step("stays small with 10,000 partitions", async () => {

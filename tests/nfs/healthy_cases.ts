@@ -15,6 +15,7 @@ import { createTopicsRequest, createTopicsResponse } from "../../lib/protocol/me
 import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import { servedUsers, storePassword } from "../../lib/admin/operations/users.ts";
 import { servedAcls } from "../../lib/admin/operations/acls.ts";
+import { startCommand } from "../support/clients/record_commands.ts";
 
 const RECREATIONS = 30;
 
@@ -198,4 +199,19 @@ export async function changesReachAllBrokers(cluster: LabCluster): Promise<void>
   } finally {
     for (const client of clients) client.close();
   }
+}
+
+export async function queuesMove(cluster: LabCluster): Promise<void> {
+  await cluster.createTopic("jobs", 1);
+  for (const broker of [...cluster.brokers, cluster.brokers[0]]) {
+    const value = crypto.randomUUID();
+    await cluster.produce("jobs", 0, value);
+    await cluster.move("jobs", 0, broker);
+    const consumer = startCommand(cluster.bootstrap, "consume jobs --share-group workers");
+    await consumer.output();
+    assert.deepEqual(new Set(consumer.lines()), new Set([value]));
+  }
+  await admin(cluster.brokers[0], `groups delete workers --timeout=${PATIENCE_MS / 1000}`);
+  assert.doesNotMatch(await cluster.lab.server.sh(`ls -A ${DATA}/jobs/0`), /\.nfs/);
+  await deleteTopic(cluster.brokers[0], "jobs");
 }

@@ -14,6 +14,7 @@ import {
   checkAsPair,
   noDelegationIsKept,
   onlyLeadersHoldFiles,
+  queuesMove,
   recreatedTopicsAgree,
   topicsComeBack,
 } from "./healthy_cases.ts";
@@ -41,6 +42,7 @@ const everyMount: Cases = {
   "all brokers agree on a topic that is recreated thirty times": recreatedTopicsAgree,
   "settings, ACLs and users reach all brokers": changesReachAllBrokers,
   "topics come back from their deletion and from snapshots": topicsComeBack,
+  "a share group goes on where it was, on each machine": queuesMove,
   "a leader loses power": async (cluster) => survivesLossOf(cluster, await cluster.plainBroker(), "off"),
   "the controller loses power": async (cluster) => survivesLossOf(cluster, await cluster.controller(), "off"),
   "a leader is cut off": async (cluster) => survivesLossOf(cluster, await cluster.plainBroker(), "cut"),

@@ -12,9 +12,11 @@ import { brokerSetting } from "../../../lib/config/settings.ts";
 import { topicSetting } from "../../../lib/config/topic_settings.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
+import { groupSettings } from "../../../lib/config/group_config.ts";
 
 interface ResourceOptions extends ConnectedOptions {
   readonly topic?: string[] | undefined;
+  readonly group?: string[] | undefined;
   readonly broker?: string[] | undefined;
   readonly allBrokers?: true | undefined;
 }
@@ -56,7 +58,9 @@ export async function alter(
   const settingOf = options.topic === undefined ? brokerSetting : topicSetting;
   for (const name of options.delete ?? []) {
     // The broker accepts this silently, which would hide a typing error.
-    if (settingOf(name) === undefined) context.terminal.err(`warning: --delete ${name}: unknown setting\n`);
+    if (options.group ? !Object.hasOwn(groupSettings, name) : settingOf(name) === undefined) {
+      context.terminal.err(`warning: --delete ${name}: unknown setting\n`);
+    }
   }
   if (changes.size === 0) throw new UsageError(["no change specified: use --set NAME=VALUE or --delete NAME"]);
   await withCluster(context, options, async (client) => {
@@ -75,8 +79,9 @@ export async function alter(
   });
 }
 
-function resourcesOf({ topic, broker, allBrokers }: ResourceOptions): Resource[] {
+function resourcesOf({ topic, group, broker, allBrokers }: ResourceOptions): Resource[] {
   const resources: Resource[] = (topic ?? []).map((name) => ({ type: ResourceType.topic, name }));
+  for (const name of group ?? []) resources.push({ type: ResourceType.group, name });
   for (const id of broker ?? []) {
     if (!/^\d{1,10}$/.test(id)) {
       throw new UsageError([`--broker: ${JSON.stringify(id)} is not accepted, expected a node id`]);
@@ -85,7 +90,7 @@ function resourcesOf({ topic, broker, allBrokers }: ResourceOptions): Resource[]
   }
   if (allBrokers === true) resources.push({ type: ResourceType.broker, name: "" });
   if (resources.length === 0) {
-    throw new UsageError(["no resource specified: use --topic TOPIC, --broker ID or --all-brokers"]);
+    throw new UsageError(["no resource specified: use --topic TOPIC, --group GROUP, --broker ID or --all-brokers"]);
   }
   return resources;
 }

@@ -1,7 +1,7 @@
-/** Implements `kaas admin groups list|describe|delete|delete-offsets`. */
+/** Implements `kaas admin groups` except for `reset-offsets`. */
 
 import { type GroupReport, groupReport } from "../../../lib/admin/operations/group_report.ts";
-import { deleteGroup, groupTypes, listGroups } from "../../../lib/admin/operations/groups.ts";
+import { deleteGroup, groupTypes, isShareGroup, listGroups } from "../../../lib/admin/operations/groups.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
 import { ErrorCode, errorName } from "../../../lib/base/errors.ts";
@@ -11,6 +11,8 @@ import { offsetDeleteRequest, offsetDeleteResponse } from "../../../lib/protocol
 import type { CommandContext } from "../../command_context.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
+import { deleteShareOffsets } from "../../../lib/admin/operations/queues/share_offsets.ts";
+import { redrive } from "../../../lib/admin/operations/queues/redrive.ts";
 
 export async function list(
   context: CommandContext,
@@ -64,7 +66,7 @@ function reportText({ groupId, type, state, assignor, members, offsets, totalLag
     ]),
   );
   const offsetTable = offsets.length === 0 ? "" : table(
-    ["TOPIC", "#PARTITION", "#OFFSET", "#END", "#LAG", "#SECONDS", "MEMBER"],
+    ["TOPIC", "#PARTITION", "#OFFSET", "#END", "#LAG", "#SECONDS", ...type === "share" ? BACKLOG_TITLES : ["MEMBER"]],
     offsets.map((
       one,
     ) => [
@@ -74,10 +76,24 @@ function reportText({ groupId, type, state, assignor, members, offsets, totalLag
       one.logEndOffset,
       one.lag,
       one.lagSeconds?.toFixed(1) ?? null,
-      one.memberId,
+      ...type === "share" ? backlogCells(one) : [one.memberId],
     ]),
   );
   return [head, memberTable, offsetTable].filter((part) => part !== "").join("\n");
+}
+
+const BACKLOG_TITLES = ["#WAITING", "#DELAYED", "#DEAD", "#LOCKED", "LOCKED BY"];
+
+function backlogCells({ backlog }: GroupReport["offsets"][number]) {
+  if (backlog === undefined) return BACKLOG_TITLES.map(() => null);
+  const { waiting, delayed, deadLetters, locked, locks } = backlog;
+  return [
+    waiting,
+    delayed,
+    deadLetters,
+    locked,
+    locks.map(({ memberId, count }) => `${memberId} (${count})`).join(", ") || null,
+  ];
 }
 
 /** Formats partitions as `orders:0,1 payments:3`. */
@@ -111,6 +127,18 @@ export async function deleteOffsets(
 ): Promise<void> {
   await withCluster(context, options, async (client) => {
     const keys = await topicsAndPartitions(client, options.topic, "--topic");
+    if (await isShareGroup(client, groupId)) {
+      if (options.topic.some((name) => name.includes(":"))) {
+        throw new UsageError(["--topic: name whole topics for a share group"]);
+      }
+      for (const topic of new Set(options.topic)) await deleteShareOffsets(client, groupId, topic);
+      return say(
+        context,
+        options,
+        keys.map((key) => ({ ...key, error: null })),
+        () => `offsets deleted: ${partitionsText(keys)}\n`,
+      );
+    }
     const reply = await client.coordinator(
       groupId,
       offsetDeleteRequest,
@@ -139,6 +167,30 @@ export async function deleteOffsets(
       return done.length === 0 ? "" : `offsets deleted: ${partitionsText(done)}\n`;
     });
     failIfAny(outcomes.flatMap(({ refusal }) => refusal ?? []));
+  });
+}
+
+export async function sendBack(
+  context: CommandContext,
+  groupId: string,
+  options: ConnectedOptions & { readonly execute?: true | undefined },
+): Promise<void> {
+  await withCluster(context, options, async (client) => {
+    const isDryRun = options.execute !== true;
+    const report = await redrive(client, groupId, { isDryRun });
+    say(context, options, report, ({ deadLetterTopic, sent, skipped }) => {
+      const lines = Object.entries(sent).map(([topic, count]) =>
+        `${counted(count, "record")} ${isDryRun ? "would be sent" : "sent"} back to ${topic}\n`
+      );
+      if (lines.length + skipped === 0) return `${deadLetterTopic} has no new dead letters of group ${groupId}\n`;
+      return lines.join("") + (isDryRun ? "nothing was changed: add --execute to apply\n" : "");
+    });
+    if (report.skipped === 0) return;
+    throw new CommandFailure(
+      `${
+        counted(report.skipped, "dead letter")
+      } cannot be sent back: the record is gone, or the group no longer reads its topic`,
+    );
   });
 }
 

@@ -19,6 +19,7 @@ import type { CommandContext } from "../../command_context.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
 import { parseDurationMs } from "../../../lib/base/units.ts";
+import { isoDurationMs } from "../../../lib/config/group_config.ts";
 
 export interface ResetOptions extends ConnectedOptions {
   readonly topic?: string[] | undefined;
@@ -111,12 +112,11 @@ function parseTime(text: string): number {
 /** Parses a duration into ms, also in ISO 8601 with units up to days. @throws {UsageError} */
 function parseDuration(text: string): number {
   if (parseDurationMs(text) >= 0) return parseDurationMs(text);
-  const match = /^P(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d+)?)S)?)?$/.exec(text);
-  if (match === null || match.slice(1).every((part) => part === undefined)) {
+  const ms = isoDurationMs(text);
+  if (ms === null) {
     throw new UsageError([`--by-duration: ${JSON.stringify(text)} is not accepted, expected PT1H30M or P1D`]);
   }
-  const [days, hours, minutes, seconds] = match.slice(1).map((part) => Number(part ?? 0));
-  return (((days * 24 + hours) * 60 + minutes) * 60 + seconds) * 1000;
+  return ms;
 }
 
 async function readOffsets(path: string, context: CommandContext): Promise<Target> {

@@ -296,8 +296,18 @@ export interface Group extends GroupSummary {
     partitions: readonly TopicPartition[];
     tasks?: Record<"active" | "standby", readonly string[]>;
   }[];
-  offsets:
-    (TopicPartition & { offset: string | null; end: number | null; lag: number | null; lagSeconds: number | null })[];
+  offsets: (TopicPartition & {
+    offset: string | null;
+    end: number | null;
+    lag: number | null;
+    lagSeconds: number | null;
+    backlog?: Backlog;
+  })[];
+}
+
+/** The parts of a share group's lag. */
+interface Backlog extends Record<"waiting" | "locked" | "delayed" | "deadLetters", number> {
+  locks: readonly { memberId: string; count: number }[];
 }
 
 export type ResetTarget = "earliest" | "latest" | "time" | "offset" | "shift";

@@ -1,4 +1,4 @@
-/** Describes and alters the settings of topics and brokers, and client quotas. Durations and sizes may have units. */
+/** Describes and alters the settings of topics, groups and brokers, and client quotas. Durations and sizes may have units. */
 
 import { ErrorCode } from "../../base/errors.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
@@ -18,11 +18,11 @@ import { alterClientQuotasRequest, alterClientQuotasResponse } from "../../proto
 import { CommandFailure } from "../../base/command_errors.ts";
 
 /** Kafka's config resource types. */
-export const ResourceType = { topic: 2, broker: 4 } as const;
+export const ResourceType = { topic: 2, broker: 4, group: 32 } as const;
 
 export interface Resource {
   readonly type: (typeof ResourceType)[keyof typeof ResourceType];
-  /** A topic's name or a node id; "" for all brokers. */
+  /** A topic's name, a group's ID or a node id; "" for all brokers. */
   readonly name: string;
 }
 
@@ -43,6 +43,7 @@ const sources: Readonly<Record<number, string>> = {
   3: "all brokers",
   4: "static",
   5: "default",
+  8: "group",
 };
 
 /** Returns the settings of each resource. @throws {Refused} */
@@ -109,6 +110,7 @@ export async function alterConfigs(
 /** Formats a resource: `topic orders`, `broker 0`, `all brokers`. */
 export function resourceText({ type, name }: Resource): string {
   if (type === ResourceType.topic) return `topic ${name}`;
+  if (type === ResourceType.group) return `group ${name}`;
   return name === "" ? "all brokers" : `broker ${name}`;
 }
 

@@ -7,6 +7,7 @@ import { LATEST, offsetsAt } from "../../network/client/offsets.ts";
 import { committedOffsets, type DescribedGroup, describeGroup } from "./groups.ts";
 import { existingPartitions } from "./partitions.ts";
 import { secondsBehind } from "./status.ts";
+import { type Backlog, type SharePosition, sharePositions } from "./queues/share_offsets.ts";
 
 /** A group's committed offset and lag in one partition. Unknown values are null. */
 interface PartitionLag extends TopicPartition {
@@ -16,7 +17,11 @@ interface PartitionLag extends TopicPartition {
   /** The age of the first record that the group has not consumed. */
   readonly lagSeconds: number | null;
   readonly memberId: string | null;
+  /** In a share group, whose `currentOffset` is its start offset. */
+  readonly backlog?: Backlog | undefined;
 }
+
+type Position = TopicPartition & { readonly offset: Int64 } & Partial<Pick<SharePosition, "lag" | "backlog">>;
 
 export type GroupReport = DescribedGroup & { readonly offsets: readonly PartitionLag[]; readonly totalLag: number };
 
@@ -27,7 +32,9 @@ export async function groupReport(client: ClusterClient, groupId: string): Promi
   for (const { memberId, partitions } of group.members) {
     for (const { topic, partition } of partitions) owners.set(`${topic}/${partition}`, memberId);
   }
-  const committed = new Map((await committedOffsets(client, groupId)).map((one) => [partitionKey(one), one]));
+  const isShared = group.type === "share";
+  const positions: readonly Position[] = await (isShared ? sharePositions : committedOffsets)(client, groupId);
+  const committed = new Map(positions.map((one) => [partitionKey(one), one]));
   const keys = [...new Set([...committed.keys(), ...owners.keys()])].map(parsePartitionKey).sort(byKey);
   const ends = await endsOf(client, keys);
   const behind = await secondsBehind(client, [...committed.values()]);
@@ -38,8 +45,9 @@ export async function groupReport(client: ClusterClient, groupId: string): Promi
     const logEndOffset = ends.get(partitionKey(key)) ?? null;
     const lag = currentOffset === null || logEndOffset === null
       ? null
-      : Math.max(0, logEndOffset - Number(currentOffset));
-    return { ...key, currentOffset, logEndOffset, lag, lagSeconds, memberId: owners.get(partitionKey(key)) ?? null };
+      : commit?.lag ?? Math.max(0, logEndOffset - Number(currentOffset));
+    const memberId = isShared ? null : owners.get(partitionKey(key)) ?? null;
+    return { ...key, currentOffset, logEndOffset, lag, lagSeconds, memberId, backlog: commit?.backlog };
   });
   return { ...group, offsets, totalLag: offsets.reduce((sum, { lag }) => sum + (lag ?? 0), 0) };
 }

@@ -175,6 +175,12 @@ function memberOf(
   return { memberId, instanceId, clientId, host: clientHost.replace(/^\//, ""), partitions };
 }
 
+/** Returns whether a share group has this ID. @throws {Refused} */
+export async function isShareGroup(client: ClusterClient, groupId: string): Promise<boolean> {
+  return await client.serves((await client.nodeIds())[0], shareGroupDescribeRequest) &&
+    await describeSubscribers(client, groupId, "share") !== null;
+}
+
 /** Returns a group's committed offsets, sorted by topic and partition. */
 export async function committedOffsets(client: ClusterClient, groupId: string): Promise<Committed[]> {
   const reply = await client.coordinator(

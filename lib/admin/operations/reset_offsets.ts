@@ -9,7 +9,8 @@ import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import { EARLIEST, LATEST, offsetsAt } from "../../network/client/offsets.ts";
 import { Refused } from "../../network/client/refused.ts";
 import { offsetCommitRequest, offsetCommitResponse } from "../../protocol/messages/offset_commit.ts";
-import { committedOffsets, describeGroup } from "./groups.ts";
+import { committedOffsets, describeGroup, isShareGroup } from "./groups.ts";
+import { setStartOffsets, sharePositions } from "./queues/share_offsets.ts";
 
 /** A partition's current offset (null if none) and new offset. */
 interface Reset extends TopicPartition {
@@ -41,7 +42,8 @@ export async function refuseActive(client: ClusterClient, groupId: string): Prom
 
 /** Returns the offsets by `TOPIC/PARTITION`. */
 export async function committedOf(client: ClusterClient, groupId: string): Promise<Map<string, Int64>> {
-  const offsets = await committedOffsets(client, groupId).catch((error) => {
+  const read = await isShareGroup(client, groupId) ? sharePositions : committedOffsets;
+  const offsets = await read(client, groupId).catch((error) => {
     if (error instanceof Refused && error.code === ErrorCode.GROUP_ID_NOT_FOUND) return [];
     throw error;
   });
@@ -107,6 +109,9 @@ export async function commitResets(
   groupId: string,
   resets: readonly Omit<Reset, "currentOffset">[],
 ): Promise<void> {
+  if (await isShareGroup(client, groupId)) {
+    return await setStartOffsets(client, groupId, resets.map((one) => ({ ...one, offset: one.newOffset })));
+  }
   const reply = await client.coordinator(
     groupId,
     offsetCommitRequest,

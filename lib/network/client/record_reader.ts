@@ -187,10 +187,10 @@ export class RecordReader {
 }
 
 /** Yields the visible records within `range`, and advances it. @throws {KafkaError} at a damaged batch */
-function* recordsIn(
+export function* recordsIn(
   range: Range,
-  { records, abortedTransactions }: Fetched,
-  maxHeaders: number,
+  { records, abortedTransactions }: Pick<Fetched, "records" | "abortedTransactions">,
+  maxHeaders = Infinity,
 ): Generator<ReadRecord> {
   const bytes = records!;
   const { topic, partition, endOffset } = range;

@@ -118,6 +118,7 @@ function GroupDetails({ group }: { group: Group }) {
           format={seconds}
         />
       </div>
+      {group.type === "share" && <Queue group={group} />}
       <Section title="Members">
         <Table
           name="members"
@@ -149,7 +150,7 @@ function GroupDetails({ group }: { group: Group }) {
           columns={[
             { title: "Partition", value: (one) => `${one.topic}/${one.partition}`, show: nextMessage },
             {
-              title: "Committed",
+              title: group.type === "share" ? "Start" : "Committed",
               show: ({ offset }) => offset && BigInt(offset).toLocaleString("en"),
               class: "number",
             },
@@ -170,6 +171,49 @@ function GroupDetails({ group }: { group: Group }) {
         />
       </Section>
     </>
+  );
+}
+
+/** What a share group has not finished, and who works on it. */
+function Queue({ group: { offsets, members } }: { group: Group }) {
+  const total = (part: "waiting" | "locked" | "delayed" | "deadLetters") =>
+    count(sum(offsets, ({ backlog }) => backlog?.[part] ?? 0));
+  const clients = new Map(members.map(({ memberId, clientId, host }) => [memberId, `${clientId} on ${host}`]));
+  const locks = offsets.flatMap(({ topic, partition, backlog }) =>
+    backlog?.locks.map((lock) => ({ ...lock, partition: `${topic}/${partition}` })) ?? []
+  );
+  return (
+    <Section title="Queue">
+      <Figures
+        of={{
+          Waiting: total("waiting"),
+          Locked: total("locked"),
+          Delayed: total("delayed"),
+          "Unwritten dead letters": total("deadLetters"),
+        }}
+      />
+      <Table
+        name="locks"
+        rows={locks}
+        pageSize={10}
+        keyOf={(one) => `${one.partition} ${one.memberId}`}
+        empty="No member holds a lock."
+        columns={[
+          {
+            title: "Locked by",
+            value: (one) => one.memberId,
+            show: ({ memberId }) => (
+              <>
+                {clients.get(memberId) ?? "A former member"}
+                <small class="wide">{memberId}</small>
+              </>
+            ),
+          },
+          { title: "Partition", value: (one) => one.partition },
+          { title: "Messages", value: (one) => one.count, format: count },
+        ]}
+      />
+    </Section>
   );
 }
 

@@ -1,0 +1,168 @@
+/**
+ * A member of a share group (KIP-932) that asks all partitions in turn. Each fetch opens a session, and its
+ * acknowledgement closes that, which releases whatever was not used.
+ */
+
+import { type Position, type ReadRecord, RecordReader, recordsIn } from "../../lib/network/client/record_reader.ts";
+import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
+import { keysOf, Leaders, type LedTopic } from "../../lib/network/client/leaders.ts";
+import { partitionKey, type TopicPartition } from "../../lib/base/topic_partition.ts";
+import { Refused } from "../../lib/network/client/refused.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
+import { Mutex } from "../../lib/base/async/mutex.ts";
+import {
+  AcknowledgeType,
+  AcquireMode,
+  shareAcknowledgeRequest,
+  shareAcknowledgeResponse,
+  shareFetchRequest,
+  shareFetchResponse,
+  ShareSessionEpoch,
+} from "../../lib/protocol/messages/share_fetch.ts";
+import { setStartOffsets, sharePositions } from "../../lib/admin/operations/queues/share_offsets.ts";
+import {
+  shareGroupHeartbeatRequest,
+  shareGroupHeartbeatResponse,
+} from "../../lib/protocol/messages/share_group_heartbeat.ts";
+
+/** Where records go. */
+export interface RecordSink {
+  /** How many more are wanted. */
+  room(): number;
+  /** Resolves to true once all of them are dealt with, or to false if they may not be. */
+  take(records: readonly ReadRecord[]): Promise<boolean>;
+}
+
+const MAX_RECORDS = 500;
+const WAIT_MS = 200;
+const [JOINING, LEAVING] = [0, -1];
+
+/** Its methods throw {@link Refused}. */
+export class ShareMember {
+  readonly #identity: { readonly groupId: string; readonly memberId: string };
+  readonly #leaders: Leaders;
+  #epoch = JOINING;
+  #dueMs = 0;
+
+  constructor(
+    private readonly client: ClusterClient,
+    groupId: string,
+    private readonly partitions: readonly TopicPartition[],
+  ) {
+    this.#identity = { groupId, memberId: crypto.randomUUID() };
+    this.#leaders = client.leaders();
+  }
+
+  /** Sets where the group starts in the partitions that are new to it, unless it has members already. */
+  async begin(from: Position): Promise<void> {
+    const [{ client }, { groupId }] = [this, this.#identity];
+    const begun = new Set((await sharePositions(client, groupId)).map(partitionKey));
+    const reader = new RecordReader(this.#leaders, "read_uncommitted");
+    await reader.assign(this.partitions.filter((key) => !begun.has(partitionKey(key))), from, null);
+    if (reader.ranges.length === 0) return;
+    await setStartOffsets(client, groupId, reader.ranges).catch((error) => {
+      if (!(error instanceof Refused) || error.code !== ErrorCode.NON_EMPTY_GROUP) throw error;
+    });
+  }
+
+  /** Fetches once from each leader, and accepts what `sink` has taken. Resolves to whether anything was acquired. */
+  async poll(sink: RecordSink): Promise<boolean> {
+    await this.#stayAlive();
+    const turns = new Mutex();
+    let hasAcquired = false;
+    await this.#leaders.ask(this.partitions, (nodeId, led) =>
+      turns.run(async () => {
+        const parts = sink.room() > 0 ? await this.#fetch(nodeId, led, Math.min(sink.room(), MAX_RECORDS)) : [];
+        const acquired = parts.filter(({ acquiredRecords }) => acquiredRecords.length > 0);
+        const records = acquired.flatMap(({ key, records, acquiredRecords }) =>
+          acquiredRecords.flatMap(({ firstOffset: offset, lastOffset }) =>
+            recordsIn({ ...key, offset, endOffset: lastOffset + 1 }, { records, abortedTransactions: null }).toArray()
+          )
+        );
+        hasAcquired ||= acquired.length > 0;
+        if (acquired.length > 0) await this.#accept(nodeId, await sink.take(records) ? acquired : []);
+        return parts;
+      }));
+    return hasAcquired;
+  }
+
+  /** Leaves the group. If that fails, the session times out instead. */
+  async leave(): Promise<void> {
+    await this.#heartbeat(LEAVING).catch(() => {});
+  }
+
+  async #fetch(nodeId: number, led: readonly LedTopic<TopicPartition>[], maxRecords: number) {
+    const reply = await this.client.node(nodeId, shareFetchRequest, shareFetchResponse, {
+      ...{ ...this.#identity, shareSessionEpoch: ShareSessionEpoch.open, forgottenTopicsData: [] },
+      ...{
+        maxWaitMs: WAIT_MS,
+        minBytes: 1,
+        maxRecords,
+        batchSize: maxRecords,
+        shareAcquireMode: AcquireMode.recordLimit,
+      },
+      topics: led.map(({ topicId, keys }) => (
+        {
+          topicId,
+          partitions: Array.from(keys.keys(), (partitionIndex) => ({ partitionIndex, acknowledgementBatches: [] })),
+        }
+      )),
+    });
+    if (reply.errorCode) throw new Refused(`broker ${nodeId}`, reply.errorCode, reply.errorMessage);
+    return reply.responses.flatMap(({ topicId, partitions }) =>
+      partitions.map((part) => ({ ...part, topicId, key: keysOf(led, "", topicId).get(part.partitionIndex)! }))
+    );
+  }
+
+  async #accept(
+    nodeId: number,
+    parts: readonly {
+      topicId: string;
+      partitionIndex: number;
+      acquiredRecords: { firstOffset: number; lastOffset: number }[];
+    }[],
+  ): Promise<void> {
+    const topics = Array.from(Map.groupBy(parts, ({ topicId }) => topicId), ([topicId, some]) => ({
+      topicId,
+      partitions: some.map(({ partitionIndex, acquiredRecords }) => (
+        {
+          partitionIndex,
+          acknowledgementBatches: acquiredRecords.map((run) => ({
+            ...run,
+            acknowledgeTypes: [AcknowledgeType.accept],
+          })),
+        }
+      )),
+    }));
+    const request = { ...this.#identity, shareSessionEpoch: ShareSessionEpoch.close, topics };
+    const reply = await this.client.node(nodeId, shareAcknowledgeRequest, shareAcknowledgeResponse, request);
+    const failed = [reply, ...reply.responses.flatMap(({ partitions }) => partitions)].find(({ errorCode }) =>
+      errorCode
+    );
+    if (failed) throw new Refused("printed records will be delivered again", failed.errorCode, failed.errorMessage);
+  }
+
+  async #stayAlive(): Promise<void> {
+    if (performance.now() < this.#dueMs) return;
+    let reply = await this.#heartbeat(this.#epoch);
+    if (reply.errorCode !== ErrorCode.NONE && this.#epoch !== JOINING) reply = await this.#heartbeat(JOINING);
+    if (reply.errorCode) throw new Refused(`group ${this.#identity.groupId}`, reply.errorCode, reply.errorMessage);
+    this.#epoch = reply.memberEpoch;
+    this.#dueMs = performance.now() + reply.heartbeatIntervalMs;
+  }
+
+  #heartbeat(memberEpoch: number) {
+    const request = {
+      ...this.#identity,
+      memberEpoch,
+      subscribedTopicNames: [...new Set(this.partitions.map(({ topic }) => topic))],
+    };
+    return this.client.coordinator(
+      request.groupId,
+      shareGroupHeartbeatRequest,
+      shareGroupHeartbeatResponse,
+      request,
+      ({ errorCode }) => errorCode,
+    );
+  }
+}
