@@ -9,11 +9,11 @@ import { readSource } from "../../tests/support/source/source_files.ts";
 import { withBrokers } from "../support/brokers.ts";
 import { findTools } from "../support/tools.ts";
 import { resultFiles, type Results } from "./page.ts";
-import { failover, local, type Measure, nfs, start, sync } from "./sections.ts";
+import { failover, local, type Measure, nfs, queues, start, sync } from "./sections.ts";
 import { version } from "../../lib/base/version.ts";
 
 /** In the order of the page. */
-const sections: Record<string, Measure> = { local, nfs, failover, sync, start };
+const sections: Record<string, Measure> = { local, queues, nfs, failover, sync, start };
 
 const FIGURES = "bench/results/figures.json";
 

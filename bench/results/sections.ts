@@ -16,6 +16,7 @@ import { createTopicsRequest, createTopicsResponse } from "../../lib/protocol/me
 import { buildBatch } from "../../lib/protocol/records/record.ts";
 import { produceRequest, produceResponse } from "../../lib/protocol/messages/produce.ts";
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";
+import { counted } from "../../lib/base/counted.ts";
 
 /** With `isSmall`, a section only shows that it runs. */
 export type Measure = (bench: { tools: Tools; brokers: Brokers; isSmall: boolean }) => Promise<Section>;
@@ -53,7 +54,40 @@ class Figures {
   }
 }
 
-export const local: Measure = async ({ tools, brokers, isSmall }) => {
+/** Runs the loads against kaas and both kinds of Kafka in turn. */
+async function compared(
+  { tools, brokers, isSmall }: Parameters<Measure>[0],
+  loads: Loads,
+  warmups: number,
+  settings: string[] = [],
+): Promise<Figure[]> {
+  const running = await Promise.all([
+    brokers.kaas("0", kaasCommand(), settings),
+    brokers.kafka("1", "fsync", settings),
+    brokers.kafka("2", "default", settings),
+  ]);
+  const folder = brokers.folder("figures");
+  if (!isSmall) await touchMemory(folder, 4 * 2 ** 30);
+  await output(tools.compare, [
+    ...[
+      "--kload",
+      tools.kload,
+      "--out",
+      `${folder}/runs`,
+      ...isSmall ? ["--rounds=1", "--warmup=0"] : [`--warmup=${warmups}`],
+    ],
+    ...Object.keys(loads).map((load) => `--scenario=${load}: ${shrunk(load, isSmall)}`),
+    ...running.map(({ name, port, pid }) => `${name}=127.0.0.1:${port},${pid}`),
+  ]);
+  const figures = new Figures(loads);
+  for (const line of Deno.readTextFileSync(`${folder}/runs`).trim().split("\n")) {
+    const run = JSON.parse(line);
+    if (run.round > 0) figures.add([KAAS, FSYNC, DEFAULTS][run.broker], run.label, run);
+  }
+  return figures.all;
+}
+
+export const local: Measure = async (bench) => {
   const loads: Loads = {
     "produce --records 500000 --size 1000": [["Write, large batches", "MB/s", "mb_s"], [
       "CPU for that",
@@ -74,22 +108,24 @@ export const local: Measure = async ({ tools, brokers, isSmall }) => {
       "touch_all_ms",
     ]],
   };
-  const running = await Promise.all([brokers.kaas("0"), brokers.kafka("1", "fsync"), brokers.kafka("2", "default")]);
-  const folder = brokers.folder("figures");
-  if (!isSmall) await touchMemory(folder, 4 * 2 ** 30);
-  await output(tools.compare, [
-    ...["--kload", tools.kload, "--out", `${folder}/runs`, ...isSmall ? ["--rounds=1", "--warmup=0"] : ["--warmup=2"]],
-    ...Object.keys(loads).map((load) => `--scenario=${load}: ${shrunk(load, isSmall)}`),
-    ...running.map(({ name, port, pid }) => `${name}=127.0.0.1:${port},${pid}`),
-  ]);
-  const figures = new Figures(loads);
-  for (const line of Deno.readTextFileSync(`${folder}/runs`).trim().split("\n")) {
-    const run = JSON.parse(line);
-    if (run.round > 0) figures.add([KAAS, FSYNC, DEFAULTS][run.broker], run.label, run);
-  }
   const note =
     "One broker each, in turn, after two rounds to warm up. Records have 1,000 bytes, and `acks=all`. Kafka has a heap of 1 GiB.";
-  return { title: "Local disk", note, figures: figures.all };
+  return { title: "Local disk", note, figures: await compared(bench, loads, 2) };
+};
+
+export const queues: Measure = async (bench) => {
+  const loads: Loads = Object.fromEntries(
+    [1, 10, 100].map((count) => [`queue --members ${count} --records 200000 --duration 2s`, [
+      [`Acknowledged, ${counted(count, "member")}`, "records/s", "records_s"],
+      [`Delivery at 500/s, p99, ${counted(count, "member")}`, "ms", "delivery_ms.p99"],
+      [`Memory, ${counted(count, "member")}`, "MB", "peak_rss_mb"],
+    ]]),
+  );
+  // Members get their partition sooner, which is not measured.
+  const settings = ["group.share.min.heartbeat.interval.ms=500", "group.share.heartbeat.interval.ms=500"];
+  const note =
+    "A share group of franz-go clients on one partition, with the default locks. Records have 100 bytes. Kafka has a heap of 1 GiB.";
+  return { title: "Queues", note, figures: await compared(bench, loads, 1, settings) };
 };
 
 export const nfs: Measure = async ({ tools, isSmall }) => {

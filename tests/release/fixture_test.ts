@@ -20,6 +20,7 @@ for (const { name } of Deno.readDirSync(FIXTURES)) {
           "1ka=b:gzip,2ka=b:snappy,3ka=b:lz4,4ka=b:zstd,5ka=b:last,",
         );
         assert.equal(await says("consume orders -g billing"), "zstd\nlast\n");
+        assert.equal(await says("consume orders --share-group workers"), "lz4\nzstd\nlast\n");
         assert.equal(await says(`consume prices:1 -K: -b ${secured} --username alice`), "edam:3\n");
         assert.match(await says("configs describe --topic orders --all-brokers"), /77777.*all brokers\n.*88888/s);
         assert.match(await says("quotas list"), /alice.*12345/);

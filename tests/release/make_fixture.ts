@@ -20,6 +20,7 @@ await withFolder(async (folder) => {
   await pay("aborted", "abort");
   await pay("committed", "commit");
   await says("consume orders -g billing -n 4");
+  await says("consume orders --share-group workers -n 3");
   await says("snapshots create before");
   await says("delete-records --topic orders --before-offset 1 --yes");
   await says("topics delete gone --yes");

@@ -21,11 +21,11 @@ export async function brokerStatus(
 }
 
 /** Returns the lag of each offset in seconds, where its leader knows the lag. @throws {CommandFailure} */
-export async function secondsBehind(
+export async function secondsBehind<Position extends Omit<Committed, "metadata">>(
   client: ClusterClient,
-  offsets: readonly Committed[],
-): Promise<Map<Committed, number>> {
-  const seconds = new Map<Committed, number>();
+  offsets: readonly Position[],
+): Promise<Map<Position, number>> {
+  const seconds = new Map<Position, number>();
   await client.leaders().ask(await existingPartitions(client, offsets), async (nodeId, topics) => {
     const led = topics.flatMap(({ keys }) => [...keys.values()]);
     const isServed = await client.serves(nodeId, describeLagRequest);

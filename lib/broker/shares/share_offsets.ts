@@ -5,7 +5,7 @@ import { ErrorCode } from "../../base/errors.ts";
 import { shareStateRequest, shareStateResponse } from "../../protocol/messages/share_offsets.ts";
 import type { TopicPartition } from "../../base/topic_partition.ts";
 import { partitionRefusal } from "./share_context.ts";
-import { until } from "../../base/clock.ts";
+import { until, within } from "../../base/clock.ts";
 
 /** A partition, and for a change its new start offset. Without one, the group's state there is removed. */
 interface Position extends TopicPartition {
@@ -13,6 +13,8 @@ interface Position extends TopicPartition {
 }
 
 const PARTITIONS_PER_REQUEST = 100;
+/** A hung partition must not stop the measuring of all groups. */
+const LOCAL_TIMEOUT_MS = 5000;
 /** How long to ask again for partitions that are moving or being opened. */
 const PATIENCE_MS = 2000;
 
@@ -49,7 +51,7 @@ export async function askLeaders(
     while (led.length > 0) {
       const request = { groupId, coordinatorId: nodeId, resets, partitions: led.splice(0, PARTITIONS_PER_REQUEST) };
       const results = leader === nodeId
-        ? await shares.state(request)
+        ? await within(clock, resets ? Infinity : LOCAL_TIMEOUT_MS, shares.state(request), undefined)
         : (await links.call(leader, shareStateRequest, shareStateResponse, 0, request))?.results;
       if (results === undefined) return;
       results.forEach((status, at) => {

@@ -88,7 +88,8 @@ class Model {
       const type = only ?? random.pick(["accept", "accept", "release", "release", "reject"] as const);
       locks.delete(value);
       if (type === "accept") this.accepted.add(value);
-      return { value, type, verdict: [offset, offset, type] as Verdict };
+      const verdict: Verdict = [offset, offset, type];
+      return { value, type, verdict };
     });
     const [before, leader] = [new Set(this.confirmed), this.#leader()];
     const terms = {

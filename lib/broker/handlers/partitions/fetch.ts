@@ -37,7 +37,7 @@ import {
 } from "./fetch_reading.ts";
 import { type WaitedFor, waitForBytes } from "./fetch_wait.ts";
 import { clientOf } from "../../../base/client.ts";
-import { maxResponseBytes, MIN_RESPONSE_BYTES } from "../shared/response_size.ts";
+import { MAX_REFUSED_IN_SESSION, maxResponseBytes, MIN_RESPONSE_BYTES } from "../shared/response_size.ts";
 
 type FetchRequest = ValueOf<typeof fetchRequest>;
 type FetchResponse = InputOf<typeof fetchResponse>;
@@ -50,8 +50,6 @@ const READ_COMMITTED = 1;
 const LEADER_HINTS_SINCE = 16;
 /** First version whose clients know KAFKA_STORAGE_ERROR. */
 const STORAGE_ERROR_SINCE = 6;
-/** Each response of a session repeats its unknown and forbidden partitions. A session with more of these ends. */
-const MAX_REFUSED_IN_SESSION = 100;
 
 export function fetchHandler(broker: Broker): CheckingHandler<FetchRequest, FetchResponse> {
   return {

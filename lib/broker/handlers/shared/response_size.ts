@@ -4,6 +4,8 @@ import type { RequestContext } from "../../../network/server/handler.ts";
 import { clientOf } from "../../../base/client.ts";
 import type { Broker } from "./served_broker.ts";
 
+/** Each response of a session repeats its unknown and forbidden partitions. A session with more of these ends. */
+export const MAX_REFUSED_IN_SESSION = 100;
 /** Responses shrink as their client's memory runs out, down to this size. */
 export const MIN_RESPONSE_BYTES = 1 << 20;
 

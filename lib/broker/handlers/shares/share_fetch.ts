@@ -18,7 +18,7 @@ import { type SessionPartition, shareKey, type ShareSession } from "../../shares
 import { type Delivery, SharePartition } from "../../shares/share_partition.ts";
 import { Access } from "../../../security/authorization/authorizer.ts";
 import { partitionRefusal, type TopicIdPartition } from "../../shares/share_context.ts";
-import { maxResponseBytes } from "../shared/response_size.ts";
+import { MAX_REFUSED_IN_SESSION, maxResponseBytes } from "../shared/response_size.ts";
 import { sleep, yieldToEventLoop } from "../../../base/clock.ts";
 import type { Broker } from "../shared/served_broker.ts";
 
@@ -106,7 +106,7 @@ class ShareFetching {
       const healthy = open.filter((one) => this.#outcomes.get(one) === null).map(({ share }) => share!);
       if (healthy.length === 0) return await this.#wait([], Math.min(maxWaitMs, ERROR_WAIT_MS));
       // A read may have skipped only aborted records, and the next must not follow without a pause.
-      if (this.#isReady(healthy)) await yieldToEventLoop();
+      if (this.#hasNews(healthy)) await yieldToEventLoop();
       else await this.#wait(healthy, deadlineMs - clock.monotonicMs());
     }
   }
@@ -171,6 +171,7 @@ class ShareFetching {
         ),
       );
     }
+    if (all.length - opening.length > MAX_REFUSED_IN_SESSION) void broker.shares.sessions.close(this.session);
     if (await this.context.connectionState.waits.until(Promise.all(opening)) === null) return [];
     const open = all.filter((one) => this.#outcomes.get(one) === null);
     return open.concat(open.splice(0, shareSessionEpoch % open.length));
@@ -220,12 +221,15 @@ class ShareFetching {
         resolve();
         return true;
       };
-      const waiter = { offer: () => (shares.some(({ isClosed }) => isClosed) || this.#isReady(shares)) && end() };
+      const waiter = { offer: () => this.#hasNews(shares) && end() };
       const timer = clock.schedule(Math.ceil(timeoutMs), end);
       signal.addEventListener("abort", end);
       for (const { waiters } of shares) waiters.add(waiter);
-      waiter.offer();
     });
+  }
+
+  #hasNews(shares: readonly SharePartition[]): boolean {
+    return shares.some(({ isClosed }) => isClosed) || this.#isReady(shares);
   }
 
   #isReady(shares: readonly SharePartition[]): boolean {
