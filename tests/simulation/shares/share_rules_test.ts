@@ -317,3 +317,23 @@ shareTest("The window is charged to the client that splits it, until the partiti
   await world.move(true);
   assert.equal(held(), 0);
 });
+
+shareTest("The journal is compacted, and keeps one handle", {}, async (world) => {
+  const { shares } = await world.log();
+  const runs = Array.from(
+    { length: 20_000 },
+    (_, at) => ({ endOffset: at + 21, state: 0, deliveryCount: 1, retryAtMs: 0 }),
+  );
+  for (let startOffset = 1; startOffset <= 20; startOffset++) {
+    await shares.save("big", { groupId: "big", startOffset, runs });
+  }
+  const names = (await world.disk.list("data/t/0")).map(({ name }) => name).filter((name) =>
+    /^share-.*log$/.test(name)
+  );
+  assert.match(names.join(), /^[^,]*02\.log$/);
+  const { openHandles } = world.disk;
+  await shares.close();
+  assert.equal(world.disk.openHandles, openHandles - 1);
+  await world.restart();
+  assert.deepEqual((await (await world.log()).shares.all()).map(({ startOffset }) => startOffset), [0, 20]);
+});
