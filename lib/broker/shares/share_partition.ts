@@ -148,7 +148,10 @@ export class SharePartition {
   acknowledge(memberId: string, all: readonly Acknowledgement[]): Refusal | null {
     const rules = this.#rules();
     if (this.isClosed) return refuse(ErrorCode.NOT_LEADER_OR_FOLLOWER, "The locks have ended.");
-    if (!rules.allowsRenewal && all.some(({ type }) => type === AcknowledgeType.renew)) {
+    if (
+      !rules.allowsRenewal &&
+      all.some(({ type, end }) => type === AcknowledgeType.renew && end > this.window.startOffset)
+    ) {
       return refuse(ErrorCode.INVALID_RECORD_STATE, "share.renew.acknowledge.enable is false for this group.");
     }
     const refusal = this.window.acknowledge(memberId, all, rules, this.home.clock.monotonicMs());

@@ -13,6 +13,7 @@ import {
   deleteShareGroupOffsetsRequest,
   deleteShareGroupOffsetsResponse,
 } from "../../../lib/protocol/messages/share_offsets.ts";
+import { batchOf } from "./?";
 
 const exactly = (maxRecords: number) => ({ maxRecords, shareAcquireMode: AcquireMode.recordLimit });
 const LONG = { maxWaitMs: 1e6 };
@@ -336,4 +337,14 @@ shareTest("The journal is compacted, and keeps one handle", {}, async (world) =>
   assert.equal(world.disk.openHandles, openHandles - 1);
   await world.restart();
   assert.deepEqual((await (await world.log()).shares.all()).map(({ startOffset }) => startOffset), [0, 20]);
+});
+
+Deno.test("With relaxed durability, records are synced before their acknowledgement is", async () => {
+  const world = await new ShareWorld().start({}, { "flush.messages": "100" });
+  const [log, a] = [await world.log(), world.member()];
+  log.append(batchOf(["v"]), 0);
+  await log.durable(1);
+  assert.deepEqual([await a.take(), log.durableOffset], ["0-0#1", 0]);
+  await a.acknowledge([0, 0, "accept"]);
+  assert.equal(log.durableOffset, 1);
 });
