@@ -85,7 +85,7 @@ export class StreamsGroup extends GroupMembership<StreamsMetadata> {
   #shutdownBy: string | null = null;
 
   override get phase(): GroupPhase {
-    return this.isIdle || this.configured.obstacle === null ? super.phase : "NotReady";
+    return this.isIdle || (this.configured.obstacle === null && this.#hasSameTopics) ? super.phase : "NotReady";
   }
 
   override get bytes(): number {
@@ -220,9 +220,9 @@ export class StreamsGroup extends GroupMembership<StreamsMetadata> {
 
   protected noticeChanges({ standbyReplicas, rackAwareTags }: StreamsSettings): void {
     this.#configure();
-    const hasSameTopics = this.currentFingerprint() === this.fingerprint;
     if (
-      hasSameTopics && standbyReplicas === this.standbyReplicas && rackAwareTags.join() === this.rackAwareTags.join()
+      this.#hasSameTopics && standbyReplicas === this.standbyReplicas &&
+      rackAwareTags.join() === this.rackAwareTags.join()
     ) return;
     this.isUrgent = true;
     this.fingerprint = this.currentFingerprint();
@@ -251,7 +251,8 @@ export class StreamsGroup extends GroupMembership<StreamsMetadata> {
   }
 
   protected isComplete(targets: TopicPartitions): boolean {
-    return this.isIdle ||
+    // With other topics, the next heartbeat bumps the epoch anyway.
+    return this.isIdle || !this.#hasSameTopics ||
       this.configured.subtopologies.entries().every(([id, { taskCount }]) =>
         targets.get(taskKey(TaskRole.active, id))?.size === taskCount
       );
@@ -278,6 +279,11 @@ export class StreamsGroup extends GroupMembership<StreamsMetadata> {
     super.takeOut(member);
     this.#setProgress(member.memberId, NO_PROGRESS);
     this.#progress.delete(member.memberId);
+  }
+
+  /** Whether the topics are as they were when the group epoch was last bumped. */
+  get #hasSameTopics(): boolean {
+    return this.currentFingerprint() === this.fingerprint;
   }
 
   /** Fits the topology to the topics, if those have changed. */
