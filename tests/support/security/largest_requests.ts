@@ -40,8 +40,9 @@ type Style = "repeated" | "distinct" | "long";
 /** Yields requests in which one array or byte field has `scale` times its largest size. Other arrays have one item. */
 export function* largestRequests(target: Target, scale = 1): Iterable<LargeRequest> {
   for (const [api, { request }] of servedApis) {
+    const members = unshared(request.members);
     for (const version of versionsOf(request)) {
-      const fields = [...fieldsOf(request.members, version)];
+      const fields = [...fieldsOf(members, version)];
       const shapes = fields.flatMap(({ path, spec }) =>
         stylesOf(spec, version).map((style) => ({ path, spec, style }))
       );
@@ -53,13 +54,23 @@ export function* largestRequests(target: Target, scale = 1): Iterable<LargeReque
         yield {
           title: `${api} v${version}, ${style} ${path}`,
           frame: () =>
-            requestFrame(request, version, valueOf(request, version, target, { large: spec, style, scale }), {
+            requestFrame(request, version, valueOf(members, version, target, { large: spec, style, scale }), {
               correlationId: 0,
             }),
         };
       }
     }
   }
+}
+
+/** Copies a schema, so that a structure that it uses in several places has an identity in each. */
+function unshared(members: readonly MemberSpec[]): MemberSpec[] {
+  const copy = (spec: FieldSpec): FieldSpec => ({
+    ...spec,
+    element: spec.element && copy(spec.element),
+    members: spec.members && unshared(spec.members),
+  });
+  return members.map((member) => ({ ...member, spec: copy(member.spec) }));
 }
 
 /** The latest version, and the latest that names topics instead of giving their ids. */
@@ -91,7 +102,7 @@ function stylesOf(spec: FieldSpec, version: number): Style[] {
 }
 
 function valueOf(
-  request: AnyMessage,
+  request: readonly MemberSpec[],
   version: number,
   target: Target,
   { large, style, scale }: { large: FieldSpec | null; style: Style; scale: number },
@@ -135,5 +146,5 @@ function valueOf(
         return defaultOf(spec);
     }
   };
-  return struct(request.members, large === null ? 0 : null);
+  return struct(request, large === null ? 0 : null);
 }
