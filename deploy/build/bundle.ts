@@ -23,14 +23,15 @@ export function deno(...args: string[]): void {
 /** Writes `main.js` and all that it loads into `folder`. Returns the paths of the files that are not modules. */
 export async function bundle(folder: string): Promise<string[]> {
   deno("cache", "--frozen", "main.ts");
-  deno("bundle", "--quiet", "--check", "--code-splitting", "--sourcemap=inline", "--outdir", folder, "main.ts");
-  trimSourceMaps(folder);
+  // Inline source maps would be decoded at every start. Linked ones are read only for a stack trace.
+  deno("bundle", "--quiet", "--check", "--code-splitting", "--sourcemap=linked", "--outdir", folder, "main.ts");
+  const maps = trimSourceMaps(folder);
   const assets = {
     [`${folder}/NOTICES.txt`]: await noticesOf("main.ts"),
     [`${folder}/${BUNDLED_FILES}`]: JSON.stringify(buildWebFiles()),
   };
   for (const [path, text] of Object.entries(assets)) Deno.writeTextFileSync(path, text);
-  return Object.keys(assets);
+  return [...maps, ...Object.keys(assets)];
 }
 
 /** Bundles into `dist/`. Returns the arguments with which Deno compiles that bundle, given further flags. */
