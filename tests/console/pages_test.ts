@@ -207,7 +207,8 @@ async function moves(tab: Tab, first: Served, last: Served) {
   await last.kill();
   await card(/down/);
   await tab.sees(/2 → [01]failover[\d.]+ m?s/, "tr");
-  await tab.sees(/\d+ failovers: unavailable for .* \d+ handovers: unavailable for .*\d\d:\d\d:\d\d [A-Z]{3}/);
+  await tab.sees(/\d+ failovers: unavailable for /);
+  await tab.sees(/\d+ handovers: unavailable for .*\d\d:\d\d:\d\d [A-Z]{3}/);
   await card(new RegExp(`:${last.port}`));
   await tab.go("Volume");
   await tab.sees("Broker 2down", "tr");
