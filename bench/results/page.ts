@@ -91,7 +91,7 @@ function chart(figures: readonly Figure[]): string {
     `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height}" viewBox="0 0 ${width} ${height}" font-family="sans-serif" fill="#1f2328">`,
     box(0, 0, width, height, "#fff"),
     ...Object.entries(COLOURS).map(([name, colour], at) =>
-      box(375 + 200 * at, 9, 11, 11, colour) + text(392 + 200 * at, 19, `against ${name}`)
+      box(10, 11 + 20 * at, 11, 11, colour) + text(27, 21 + 20 * at, `against ${name}`)
     ),
     text(330, 42, KAAS, "end") + text(middle - 10, 42, "← kaas is behind", "end") +
     text(middle + 10, 42, "kaas is ahead →"),

@@ -155,7 +155,9 @@ export const nfs: Measure = async ({ tools, isSmall }) => {
 
 export const failover: Measure = async ({ brokers, isSmall }) => {
   const outagesOf = (members: readonly ClusterMember[]) =>
-    Array.fromAsync(members.slice(isSmall ? -1 : 0), (victim) => outageOf(victim, members));
+    Array.fromAsync(members.slice(isSmall ? -1 : 0), (victim) => outageOf(victim, members))
+      // Without its quorum, the last Kafka broker would take a minute to stop.
+      .finally(() => members.forEach((one) => one.kill()));
   const rounds = {
     [KAAS]: await outagesOf(await brokers.kaasCluster("kaas", 3)),
     [DEFAULTS]: await outagesOf(await brokers.kafkaCluster("kafka", 3, "default")),

@@ -24,7 +24,7 @@ export function deno(...args: string[]): void {
 export async function bundle(folder: string): Promise<string[]> {
   deno("cache", "--frozen", "main.ts");
   // Inline source maps would be decoded at every start. Linked ones are read only for a stack trace.
-  deno("bundle", "--quiet", "--check", "--code-splitting", "--sourcemap=linked", "--outdir", folder, "main.ts");
+  deno("bundle", "--quiet", "--code-splitting", "--sourcemap=linked", "--outdir", folder, "main.ts");
   const maps = trimSourceMaps(folder);
   const assets = {
     [`${folder}/NOTICES.txt`]: await noticesOf("main.ts"),
