@@ -13,7 +13,7 @@ import {
   deleteShareGroupOffsetsRequest,
   deleteShareGroupOffsetsResponse,
 } from "../../../lib/protocol/messages/share_offsets.ts";
-import { batchOf } from "./?";
+import { batchOf } from "../../support/brokers/wire_broker.ts";
 
 const exactly = (maxRecords: number) => ({ maxRecords, shareAcquireMode: AcquireMode.recordLimit });
 const LONG = { maxWaitMs: 1e6 };
