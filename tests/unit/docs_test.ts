@@ -6,6 +6,7 @@ import { dirname, join } from "node:path";
 import { generatedDocs, withCurrentTables } from "../support/source/doc_tables.ts";
 import { readSource, repositoryFolder, sourceFiles } from "../support/source/source_files.ts";
 import { run } from "./cli/support.ts";
+import { resultFiles } from "../../bench/results/page.ts";
 
 const MAX_README_BYTES = 8000;
 
@@ -37,6 +38,12 @@ function anchorsOf(path: string): string[] {
 Deno.test("The generated tables are current", () => {
   for (const path of generatedDocs) {
     assert.ok(withCurrentTables(path) === readSource(path), `${path} is out of date; run: deno task docs`);
+  }
+});
+
+Deno.test("The benchmark results and their charts are those of the measured figures", () => {
+  for (const [path, text] of resultFiles(JSON.parse(readSource("bench/results/figures.json")))) {
+    assert.ok(text === readSource(path), `${path} is out of date; run: deno task bench results --render`);
   }
 });
 
