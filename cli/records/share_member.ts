@@ -47,7 +47,7 @@ export class ShareMember {
   constructor(
     private readonly client: ClusterClient,
     groupId: string,
-    private readonly partitions: readonly TopicPartition[],
+    private readonly partitions: TopicPartition[],
   ) {
     this.#identity = { groupId, memberId: crypto.randomUUID() };
     this.#leaders = client.leaders();
@@ -68,6 +68,8 @@ export class ShareMember {
   /** Fetches once from each leader, and accepts what `sink` has taken. Resolves to whether anything was acquired. */
   async poll(sink: RecordSink): Promise<boolean> {
     await this.#stayAlive();
+    // A new session serves its first partition first.
+    this.partitions.push(...this.partitions.splice(0, 1));
     const turns = new Mutex();
     let hasAcquired = false;
     await this.#leaders.ask(this.partitions, (nodeId, led) =>

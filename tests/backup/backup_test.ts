@@ -384,6 +384,9 @@ backupTest(
     await admin("topics restore t --snapshot half --execute", wire);
     await wire.opened("t");
     assert.deepEqual(await queue.position(), [1, 2]);
+    await admin("topics clone t along --groups q", wire);
+    await wire.opened("along");
+    assert.deepEqual(await new Queue(() => wire.client, "along").position(), [1, 2]);
     await admin("topics clone t other", wire);
     assert.deepEqual(pathsIn(`${wire.folder}/other`, /share-/), []);
     await admin("topics restore t --to-datetime 2020-01-01T00:00:00Z --execute", wire);

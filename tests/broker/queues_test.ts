@@ -16,7 +16,7 @@ Deno.test("A queue is consumed, described, reset and redriven from the command l
   const member = new Sharer(wire.client, await wire.createTopic("t"));
   const hasLag = (lag: number) =>
     until(async () => (await new Queue(() => wire.client).position())?.[1] === lag, "the lag");
-  await run("produce t -H h=1", "a\nb\nc\nd\ne\n");
+  await run("produce t -H h=1 -f %T:%v,", ...Array.from("abcde", (value) => `${Date.now() + 600_000}:${value},`));
   assert.equal(await run("consume t --share-group q -n 1"), "a\n");
   await run("admin configs alter --group q --set errors.deadletterqueue.topic.name=dlq.t");
   assert.equal(await member.take(), "1-4#1");

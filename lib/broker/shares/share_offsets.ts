@@ -6,6 +6,7 @@ import { shareStateRequest, shareStateResponse } from "../../protocol/messages/s
 import type { TopicPartition } from "../../base/topic_partition.ts";
 import { partitionRefusal } from "./share_context.ts";
 import { until, within } from "../../base/clock.ts";
+import { currentClient } from "../../base/client.ts";
 
 /** A partition, and for a change its new start offset. Without one, the group's state there is removed. */
 interface Position extends TopicPartition {
@@ -46,10 +47,17 @@ export async function askLeaders(
     const status = noShareStatus(exists ? ErrorCode.COORDINATOR_NOT_AVAILABLE : ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
     return { topic, topicId, partition, startOffset, status };
   });
+  const client = new TextEncoder().encode(currentClient());
   const pending = () => items.filter(({ status }) => status.errorCode === ErrorCode.COORDINATOR_NOT_AVAILABLE);
   const ask = async ([leader, led]: [number, typeof items]) => {
     while (led.length > 0) {
-      const request = { groupId, coordinatorId: nodeId, resets, partitions: led.splice(0, PARTITIONS_PER_REQUEST) };
+      const request = {
+        groupId,
+        coordinatorId: nodeId,
+        client,
+        resets,
+        partitions: led.splice(0, PARTITIONS_PER_REQUEST),
+      };
       const results = leader === nodeId
         ? await within(clock, resets ? Infinity : LOCAL_TIMEOUT_MS, shares.state(request), undefined)
         : (await links.call(leader, shareStateRequest, shareStateResponse, 0, request))?.results;

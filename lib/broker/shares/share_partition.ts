@@ -18,6 +18,7 @@ import {
   type Acknowledgement,
   type Demand,
   isDead,
+  isSuspect,
   type Run,
   ShareWindow,
   type Span,
@@ -55,7 +56,6 @@ export interface ShareHome {
 /** A demand, and the limits of its read. */
 export interface ShareRead extends Demand {
   readonly maxBytes: number;
-  readonly minOneBatch: boolean;
   /** Checked after the read: a member that has gone must not be given locks. */
   isWanted(): boolean;
 }
@@ -64,6 +64,8 @@ export interface ShareRead extends Demand {
 export interface Delivery {
   readonly runs: readonly Run[];
   readonly records: Uint8Array;
+  /** Whether they have failed so often that no others may go with them. */
+  readonly isSuspect: boolean;
   release(): void;
 }
 
@@ -146,17 +148,19 @@ export class SharePartition {
 
   /** Applies all acknowledgements or none. They may be confirmed once they are {@link saved}. */
   acknowledge(memberId: string, all: readonly Acknowledgement[]): Refusal | null {
-    const rules = this.#rules();
+    const [rules, { startOffset }] = [this.#rules(), this.window];
     if (this.isClosed) return refuse(ErrorCode.NOT_LEADER_OR_FOLLOWER, "The locks have ended.");
     if (
       !rules.allowsRenewal &&
-      all.some(({ type, end }) => type === AcknowledgeType.renew && end > this.window.startOffset)
+      all.some(({ type, end }) => type === AcknowledgeType.renew && end > startOffset)
     ) {
       return refuse(ErrorCode.INVALID_RECORD_STATE, "share.renew.acknowledge.enable is false for this group.");
     }
     const refusal = this.window.acknowledge(memberId, all, rules, this.home.clock.monotonicMs());
     if (refusal !== null) return refusal;
-    for (const { type, first, end } of all) this.home.counts[TYPE_NAMES[type]] += end - first;
+    for (const { type, first, end } of all) {
+      this.home.counts[TYPE_NAMES[type]] += Math.max(0, end - Math.max(first, startOffset));
+    }
     this.#changed();
     return null;
   }
@@ -191,7 +195,7 @@ export class SharePartition {
     const read = await log.read({
       offset,
       maxBytes: Math.min(request.maxBytes, Math.max(bytes, MIN_READ_BYTES)),
-      minOneBatch: request.minOneBatch,
+      minOneBatch: request.isFirst,
       limit: this.#rules().readsCommitted ? "lastStableOffset" : "highWatermark",
       remoteWaitMs: isRemote ? REMOTE_WAIT_MS : undefined,
     });
@@ -199,7 +203,7 @@ export class SharePartition {
     if (read.kind === "refused") return read.errorCode === ErrorCode.OFFSET_OUT_OF_RANGE ? null : read.errorCode;
     let runs: Run[] = [];
     if (read.bytes.length === 0) {
-      if (request.minOneBatch && !isRemote) this.#barren = { first: offset, end: limit };
+      if (request.isFirst && !isRemote) this.#barren = { first: offset, end: limit };
     } else if (!this.isClosed && request.isWanted()) {
       const stretch = stretchOf(offset, read.bytes, read.abortedTransactions);
       this.#bytesPerOffset = read.bytes.length / (stretch.end - baseOffset(read.bytes));
@@ -213,7 +217,8 @@ export class SharePartition {
     }
     const records = batchesAround(read.bytes, runs[0].first, runs.at(-1)!.end);
     this.home.partition.fetchedBytes += records.length;
-    return { runs, records, release: read.release };
+    const hasFailed = runs.some(({ deliveryCount }) => isSuspect(deliveryCount - 1, this.#rules().deliveryLimit));
+    return { runs, records, isSuspect: hasFailed, release: read.release };
   }
 
   /** Returns the offsets to read next; null if there are none. */

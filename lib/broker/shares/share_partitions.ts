@@ -73,9 +73,7 @@ export class SharePartitions {
   async open(groupId: string, at: TopicIdPartition): Promise<SharePartition> {
     const home = await this.#load(at);
     const present = home.groups.get(groupId);
-    if (!this.#memory.admits(present, SHARE_BYTES)) {
-      throw new KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "The client has used its share of the broker's memory.");
-    }
+    this.#admit(present);
     return present ?? await home.changes.run(groupId, async () => {
       if (!home.groups.has(groupId)) {
         const startOffset = await this.#initialOffset(home.log, groupId);
@@ -87,14 +85,17 @@ export class SharePartitions {
   }
 
   /** Answers a ShareState request. Resets are durable when it resolves. */
-  async state({ groupId, coordinatorId, resets, partitions }: ShareStateRequest): Promise<ShareStatus[]> {
+  async state({ groupId, coordinatorId, client, resets, partitions }: ShareStateRequest): Promise<ShareStatus[]> {
     const statusOf = async (at: ShareStateRequest["partitions"][number]) => {
       const home = await this.#load(at);
       if (resets) {
         await home.changes.run(groupId, () => {
           // Only the present coordinator knows that the group has no members.
           if (coordinatorId !== this.#coordinatorOf(groupId)) throw new KafkaError(ErrorCode.NOT_COORDINATOR);
-          return this.#reset(home, groupId, at.startOffset);
+          return actingFor(new TextDecoder().decode(client), () => {
+            if (at.startOffset >= 0 && !home.groups.has(groupId)) this.#admit(undefined);
+            return this.#reset(home, groupId, at.startOffset);
+          });
         });
       }
       const status = home.groups.get(groupId)?.status();
@@ -116,6 +117,11 @@ export class SharePartitions {
         ([, count]) => count,
       );
     yield counter("kaas_share_dead_letters_total", "Dead letters written.", this.deadLetters.written);
+  }
+
+  #admit(present: SharePartition | undefined): void {
+    if (this.#memory.admits(present, SHARE_BYTES)) return;
+    throw new KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "The client has used its share of the broker's memory.");
   }
 
   async #load(at: TopicIdPartition): Promise<Loaded> {

@@ -53,6 +53,8 @@ export interface Demand {
   readonly maxRecords: number;
   /** Whether `maxRecords` also holds inside a batch. */
   readonly isStrict: boolean;
+  /** Whether the response has no other records yet. */
+  readonly isFirst: boolean;
   /** The preferred length of an acquired run. */
   readonly batchSize: number;
 }
@@ -205,15 +207,15 @@ export class ShareWindow {
   }
 
   /** Chooses among the available runs. `left` is the number of new records that may go with them. */
-  #redeliveries(stretch: Span, { maxRecords, isStrict }: Demand, { deliveryLimit }: DeliveryRules) {
+  #redeliveries(stretch: Span, { maxRecords, isStrict, isFirst }: Demand, { deliveryLimit }: DeliveryRules) {
     const spans: Span[] = [];
     let left = maxRecords;
     const available = this.#runs.filter((run) =>
       run.state === "available" && run.end > stretch.first && run.first < stretch.end
     );
     for (const runs of Map.groupBy(available, ({ origin }) => origin).values()) {
-      const isSuspect = runs.some((run) => suspectLimit(run, deliveryLimit) < Infinity);
-      if (left <= 0 || (isSuspect && spans.length > 0)) return { spans, left: 0 };
+      const goesAlone = runs.some((run) => isSuspect(run.deliveryCount, deliveryLimit));
+      if (left <= 0 || (goesAlone && (!isFirst || spans.length > 0))) return { spans, left: 0 };
       let [most, taken] = [isStrict ? left : Infinity, 0];
       for (const run of runs) {
         most = Math.min(most, suspectLimit(run, deliveryLimit));
@@ -223,7 +225,7 @@ export class ShareWindow {
         spans.push({ first, end });
         taken += end - first;
       }
-      left = isSuspect ? 0 : left - taken;
+      left = goesAlone ? 0 : left - taken;
     }
     return { spans, left };
   }
@@ -317,6 +319,11 @@ export function isDead({ state }: Run): boolean {
   return state === "rejected" || state === "exhausted";
 }
 
+/** Returns whether records have used up half of their attempts, and at least two. */
+export function isSuspect(failedDeliveries: number, deliveryLimit: number): boolean {
+  return failedDeliveries >= Math.max(2, deliveryLimit / 2);
+}
+
 function unseen(first: number, end: number): Run {
   return { first, end, state: "available", deliveryCount: 0, memberId: "", dueMs: Infinity, origin: { first, end } };
 }
@@ -337,8 +344,8 @@ function released(run: Run, rules: DeliveryRules, nowMs: number): Run {
  * halve, and the last has one record, so that a bad record does not take its neighbors along.
  */
 function suspectLimit({ deliveryCount, origin }: Run, deliveryLimit: number): number {
-  const halvings = deliveryCount + 1 - Math.max(2, Math.ceil(deliveryLimit / 2));
-  if (halvings <= 0) return Infinity;
+  if (!isSuspect(deliveryCount, deliveryLimit)) return Infinity;
+  const halvings = deliveryCount + 1 - Math.ceil(deliveryLimit / 2);
   return deliveryCount + 1 >= deliveryLimit ? 1 : Math.max(1, (origin.end - origin.first) >> halvings);
 }
 

@@ -72,14 +72,20 @@ async function entriesIn(disk: Disk, folder: string): Promise<Iterable<JournalEn
   throw new DamagedFileError(folder, "entries are lost");
 }
 
-/** Commits offsets for a topic, which need not exist yet; durable when it resolves. @throws {KafkaError} */
+/** Commits offsets for a topic, which need not exist yet, and tells its share groups; durable at the end. @throws {KafkaError} */
 export async function restoreOffsets(
   context: SnapshotContext,
   { name: topic, topicId }: TopicIdentity,
   all: readonly GroupOffset[],
+  sharing: Iterable<string>,
 ): Promise<void> {
+  for (const [shard, shareGroups] of Map.groupBy(sharing, (groupId) => groupShardOf(groupId))) {
+    await ask(context, { shard, topic, topicId, offsets: [], shareGroups });
+  }
   await settleAll(Array.from(Map.groupBy(all, ({ groupId }) => groupShardOf(groupId)), async ([shard, rest]) => {
-    while (rest.length > 0) await ask(context, { shard, topic, topicId, offsets: rest.splice(0, OFFSETS_PER_REQUEST) });
+    while (rest.length > 0) {
+      await ask(context, { shard, topic, topicId, shareGroups: [], offsets: rest.splice(0, OFFSETS_PER_REQUEST) });
+    }
   }));
 }
 
@@ -90,7 +96,7 @@ export async function activeGroupsOf(
 ): Promise<string[]> {
   const asking = Array.from(
     { length: GROUP_SHARD_COUNT },
-    (_, shard) => ask(context, { shard, topic, topicId, offsets: [] }),
+    (_, shard) => ask(context, { shard, topic, topicId, offsets: [], shareGroups: [] }),
   );
   return (await settleAll(asking)).flatMap(({ activeGroups }) => activeGroups).sort();
 }
@@ -114,7 +120,7 @@ function ask(context: SnapshotContext, request: Request): Promise<Reply> {
 /** Answers a RestoreOffsets request. @throws {DiskError} */
 export async function commitRestored(
   { topics, groups }: Pick<SnapshotContext, "topics" | "groups">,
-  { shard, topic, topicId, offsets }: Request,
+  { shard, topic, topicId, offsets, shareGroups }: Request,
 ): Promise<Reply> {
   const refused = (errorCode: number) => ({ errorCode, errorMessage: null, activeGroups: [] });
   // Offsets are stored by the topic's name, so those of a topic that this broker still knows must be saved first.
@@ -132,6 +138,7 @@ export async function commitRestored(
         offsets: own.map((one) => ({ ...one, topic, topicId, leaderEpoch: -1 })),
       })),
   );
+  outcomes.push(await Promise.all(shareGroups.map((groupId) => coordinator.shareTopics.adopt(groupId, topic))));
   const activeGroups = coordinator.list().map(({ groupId }) => groupId)
     .filter((groupId) => coordinator.memberCount(groupId) > 0)
     .filter((groupId) =>

@@ -27,7 +27,9 @@ import { nextOffset } from "../../protocol/records/batch.ts";
 import { cloneTopicRequest, undeleteTopicRequest } from "../../protocol/messages/snapshots.ts";
 
 /** A topic that is to appear with records. */
-export interface Installation extends TopicContent {
+export interface Installation extends Omit<TopicContent, "write"> {
+  /** Like {@link TopicContent.write}. Resolves to the share groups that have state in the partition. */
+  write(partition: number, directory: string): Promise<readonly string[]>;
   readonly name: string;
   readonly topic: Omit<TopicDefinition, "name" | "topicId">;
   readonly offsets: readonly GroupOffset[];
@@ -115,7 +117,7 @@ export class TopicRecovery {
           return await cut.image(() => Promise.resolve());
         });
         const detachment = { committing: new Set(), nowMs: clock.wallMs() };
-        await writeLog(disk, target, image, { place: sharing(disk, `${directory}/`), detachment });
+        return await writeLog(disk, target, image, { place: sharing(disk, `${directory}/`), detachment });
       },
       isIntact: () => store.deleted.isKept(home),
     });
@@ -166,11 +168,11 @@ export class TopicRecovery {
         topic: replaces ? { ...definitionOf(replaces), partitionCount: Math.max(saved.length, before.length) } : topic,
         folders: [...saved, ...before.slice(saved.length)].map(({ folder }) => folder),
         async write(index, target) {
-          if (index >= saved.length) return;
+          if (index >= saved.length) return [];
           const groups = name === newName ? undefined : order.groups;
           const detachment = { ...images[index], groups, nowMs: context.clock.wallMs() };
           const { shares } = (timeMs >= 0 && replaces?.topicId === topic.topicId ? before[index] : detachment).image;
-          await writeLog(context.disk, target, { ...detachment.image, shares }, {
+          return await writeLog(context.disk, target, { ...detachment.image, shares }, {
             place: sharing(context.disk, saved[index].prefix),
             detachment,
           });
@@ -197,17 +199,18 @@ export class TopicRecovery {
   async install({ name, topic, offsets, replaces, progress, folders, write, isIntact }: Installation): Promise<Topic> {
     const { context } = this;
     const { partitionCount, replicationFactor } = topic;
+    const shareGroups = new Set<string>();
     const content = {
       folders,
       replaces: replaces?.topicId,
-      write(index: number, directory: string) {
+      async write(index: number, directory: string) {
         progress?.(`writing partition ${index + 1} of ${partitionCount}`);
-        return write(index, directory);
+        for (const groupId of await write(index, directory)) shareGroups.add(groupId);
       },
       async beforeCommit(topicId: string) {
         if (await isIntact?.() === false) throw new KafkaError(ErrorCode.RESOURCE_NOT_FOUND, "the source was removed");
         if (replaces) refuseIfActive(await activeGroupsOf(context, replaces));
-        else await restoreOffsets(context, { name, topicId }, offsets);
+        else await restoreOffsets(context, { name, topicId }, offsets, shareGroups);
       },
     };
     const { overrides } = overridesFromJson(topic.config);
@@ -215,7 +218,7 @@ export class TopicRecovery {
     const created = await context.topics.create(name, plan, INSTALL_MS);
     if (isRefusal(created)) throw new KafkaError(created.errorCode, created.message);
     // Until now, the offsets under this name were those of the replaced topic.
-    if (replaces) await restoreOffsets(context, created, offsets);
+    if (replaces) await restoreOffsets(context, created, offsets, shareGroups);
     return created;
   }
 

@@ -77,10 +77,10 @@ export async function restorePartition(
   from: BackupPath,
   folder: string,
   detachment?: Detachment,
-): Promise<void> {
+): Promise<string[]> {
   await stores.download(from, folder, { except: IMAGE_NAME });
   const image = JSON.parse(decoder.decode(await stores.read({ ...from, path: `${from.path}/${IMAGE_NAME}` })));
-  await writeLog(disk, folder, image, { place: () => Promise.resolve(), detachment });
+  return await writeLog(disk, folder, image, { place: () => Promise.resolve(), detachment });
 }
 
 /** Creates `root/__cluster`; durable once `root` is synced. @throws {DiskError} */

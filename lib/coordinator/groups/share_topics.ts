@@ -3,7 +3,7 @@
  * in which topics, and that a group has no members while they are changed.
  */
 
-import { GroupRegistry } from "./group_registry.ts";
+import { type GroupEntry, GroupRegistry } from "./group_registry.ts";
 import { ShareGroup } from "./share/share_group.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
 import { memoryOfTexts } from "./membership/member.ts";
@@ -31,6 +31,18 @@ export class ShareTopics {
     return this.registry.availability || (isUsed ? ErrorCode.NONE : ErrorCode.GROUP_ID_NOT_FOUND);
   }
 
+  /** Records that a restored topic has brought a group's state along, and brings a deleted group back. Durable at the end. */
+  async adopt(groupId: string, topic: string): Promise<ErrorCode> {
+    const { registry } = this;
+    if (registry.writability !== ErrorCode.NONE) return registry.writability;
+    if (registry.get(groupId) === undefined) registry.getOrCreate(groupId).group = this.newGroup(groupId);
+    const entry = registry.getOrCreate(groupId);
+    const { group } = entry;
+    if (group.type !== "share") return ErrorCode.NONE;
+    if (group.isResetting) return ErrorCode.COORDINATOR_LOAD_IN_PROGRESS;
+    return await this.#save(entry, () => group.use(new Set(group.usedTopics).add(topic)));
+  }
+
   /** Runs `change` for a share group without members, and lets none join meanwhile. @throws {KafkaError} */
   async whileEmpty<T>(
     groupId: string,
@@ -54,11 +66,16 @@ export class ShareTopics {
     const setTopics = async (topics: ReadonlySet<string>) => {
       this.#admit(entry, [...topics.difference(new Set(group.usedTopics))]);
       const outcome = registry.writability ||
-        await registry.runSaved<ErrorCode | void>(entry, () => group.use(topics), ErrorCode.COORDINATOR_NOT_AVAILABLE);
+        await this.#save(entry, () => group.use(topics));
       if (outcome) throw new KafkaError(outcome);
     };
     group.isResetting = true;
     return await change({ topics: new Set(group.usedTopics), setTopics }).finally(() => group.isResetting = false);
+  }
+
+  async #save(entry: GroupEntry, change: () => void): Promise<ErrorCode> {
+    return await this.registry.runSaved<ErrorCode | void>(entry, change, ErrorCode.COORDINATOR_NOT_AVAILABLE) ??
+      ErrorCode.NONE;
   }
 
   #admit(entry: object | undefined, texts: readonly string[]): void {

@@ -2,7 +2,7 @@
  * The APIs for the offsets of share groups (KIP-932; lag: KIP-1226), and those with which kaas's brokers serve them.
  */
 
-import { array, bool, int16, int32, int64, message, records, string, struct, uuid } from "../schema.ts";
+import { array, bool, bytes, int16, int32, int64, message, records, string, struct, uuid } from "../schema.ts";
 
 const outcome = { errorCode: int16(), errorMessage: string().nullable().default(null) };
 const position = { startOffset: int64(), leaderEpoch: int32() };
@@ -93,6 +93,8 @@ export const shareStateRequest = message(
   {
     groupId: string(),
     coordinatorId: int32(),
+    /** Whom new state is charged to, in UTF-8. */
+    client: bytes(),
     /** Whether to set the start offsets first. A negative one removes the state. */
     resets: bool(),
     partitions: array(struct({ topicId: uuid(), partition: int32(), startOffset: int64() })),

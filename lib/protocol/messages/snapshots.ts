@@ -124,6 +124,8 @@ export const restoreOffsetsRequest = request(919, "RestoreOffsets", {
   topic: string(),
   topicId: uuid(),
   offsets: array(struct({ groupId: string(), partition: int32(), offset: int64Exact(), metadata: string() })),
+  /** Those that have state in the topic's partitions. */
+  shareGroups: array(string()),
 });
 export const restoreOffsetsResponse = response(919, "RestoreOffsets", {
   /** The shard's groups that have members, and offsets for a topic of that name. */

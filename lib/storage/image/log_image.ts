@@ -61,7 +61,7 @@ export interface Detachment {
 
 /**
  * Fills an empty folder that no broker serves yet; durable when it resolves. A last segment of the folder's own ends the
- * shared segments, so no leader writes to those.
+ * shared segments, so no leader writes to those. Returns the share groups that have state in it.
  * @throws {DiskError}
  */
 export async function writeLog(
@@ -69,7 +69,7 @@ export async function writeLog(
   folder: string,
   image: LogImage,
   { place, detachment }: { readonly place: PlaceFile; readonly detachment?: Detachment | undefined },
-): Promise<void> {
+): Promise<string[]> {
   const { segments, logStartOffset, logEndOffset, undecided, cleaner } = image;
   const epoch = image.epoch + 1;
   for (const segment of segments) {
@@ -99,6 +99,7 @@ export async function writeLog(
   const shares = image.shares.filter(({ groupId }) => detachment?.groups?.includes(groupId) ?? true);
   await writeShares({ disk, folder, epoch, endOffset: highWatermark }, shares);
   await disk.syncFolder(folder);
+  return shares.map(({ groupId }) => groupId);
 }
 
 /** Shares the files whose paths are `prefix` plus their names. A growing segment is copied instead. */

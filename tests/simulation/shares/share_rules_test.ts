@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { DEAD_LETTERS, ShareWorld } from "./share_world.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
-import { AcquireMode } from "../../../lib/protocol/messages/share_fetch.ts";
-import type { Verdict } from "../../support/groups/share_client.ts";
+import { AcquireMode, shareFetchRequest, shareFetchResponse } from "../../../lib/protocol/messages/share_fetch.ts";
+import { Queue, type Verdict } from "../../support/groups/share_client.ts";
 import { TransactionalClient } from "../../support/clients/transactional_client.ts";
 import { findDamage } from "../../../lib/admin/repair.ts";
 import { actingFor } from "../../../lib/base/client.ts";
@@ -14,6 +14,7 @@ import {
   deleteShareGroupOffsetsResponse,
 } from "../../../lib/protocol/messages/share_offsets.ts";
 import { batchOf } from "../../support/brokers/wire_broker.ts";
+import { askLeaders } from "../../../lib/broker/shares/share_offsets.ts";
 
 const exactly = (maxRecords: number) => ({ maxRecords, shareAcquireMode: AcquireMode.recordLimit });
 const LONG = { maxWaitMs: 1e6 };
@@ -347,4 +348,41 @@ Deno.test("With relaxed durability, records are synced before their acknowledgem
   assert.deepEqual([await a.take(), log.durableOffset], ["0-0#1", 0]);
   await a.acknowledge([0, 0, "accept"]);
   assert.equal(log.durableOffset, 1);
+});
+
+shareTest("Partitions take turns, and a record that keeps failing goes alone", {}, async (world) => {
+  await world.create("u", {});
+  await new Queue(() => world.server, "u").reset(0);
+  const [t, u] = ["t", "u"].map((name) => world.server.topicIdOf(name));
+  const fetch = async (shareSessionEpoch: number, maxRecords: number) => {
+    const { responses } = await world.server.call(shareFetchRequest, shareFetchResponse, 2, {
+      ...{
+        groupId: "q",
+        memberId: "a",
+        shareSessionEpoch,
+        maxWaitMs: 0,
+        minBytes: 1,
+        batchSize: 9,
+        ...exactly(maxRecords),
+      },
+      topics: [t, u].map((topicId) => ({ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches: [] }] })),
+      forgottenTopicsData: [],
+    });
+    return responses.filter(({ partitions }) => partitions[0].acquiredRecords.length > 0).map(({ topicId }) => topicId);
+  };
+  (await world.log("u")).append(batchOf(["v"]), 0);
+  await Promise.all([world.append(2), world.pass(0)]);
+  assert.deepEqual([await fetch(0, 1), await fetch(1, 0), await fetch(2, 1)], [[t], [], [u]]);
+  for (const expected of [[t, u], [t, u], [t]]) {
+    await fetch(-1, 0);
+    assert.deepEqual(await fetch(0, 9), expected);
+  }
+});
+
+shareTest("A leader makes no state for a client that has used its share of memory", {}, async (world) => {
+  const { shares, memory: { coordinators } } = world.server.broker;
+  coordinators.charge("greedy", coordinators.limitBytes / 2);
+  const reset = () => askLeaders(shares, "other", [{ topic: "t", partition: 0, startOffset: 0 }], { resets: true });
+  assert.equal((await actingFor("greedy", reset))[0].errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
+  assert.equal((await actingFor("modest", reset))[0].errorCode, ErrorCode.NONE);
 });

@@ -32,6 +32,8 @@ interface Letter extends TopicPartition {
 }
 
 const LETTERS_AT_ONCE = 500;
+/** How far a producer's clock may be ahead: the default of `message.timestamp.after.max.ms`. */
+const MAX_SKEW_MS = 3_600_000;
 
 /**
  * Sends back the letters of a group that exist at the call, and that no earlier call has sent.
@@ -48,6 +50,7 @@ export async function redrive(
     new Map((await sharePositions(client, id)).map((one) => [partitionKey(one), one.offset]));
   // Whoever may write to the dead-letter topic must not get records into any topic by forging a letter.
   const [sources, done] = [await offsetsOf(groupId), await offsetsOf(progressId)];
+  if (sources.size === 0) throw new CommandFailure(`share group ${groupId} reads no topic that this user may describe`);
   const reader = new RecordReader(leaders, "read_committed");
   const partitions = await leaders.partitionsOf(deadLetterTopic);
   await reader.assign(partitions.map((key) => ({ ...key, offset: done.get(partitionKey(key)) })), "start", "end");
@@ -111,7 +114,7 @@ async function recordsOf(leaders: Leaders, letters: readonly Letter[]): Promise<
     const isSame = original &&
       (hasCopy
         ? isEqual(original.key, copy.key) && isEqual(original.value, copy.value)
-        : original.timestamp <= copy.timestamp);
+        : original.timestamp <= Number(copy.timestamp) + MAX_SKEW_MS);
     if (isSame) return { partition, key: original.key, value: original.value, headers: original.headers };
     return hasCopy ? { partition, key: copy.key, value: copy.value } : [];
   });

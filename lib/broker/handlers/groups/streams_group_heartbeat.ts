@@ -33,6 +33,8 @@ type Serving = Pick<Broker, "clock" | "cluster" | "config" | "groups" | "quotas"
 const PROGRESS_REPORTS = { taskOffsetIntervalMs: 60_000, acceptableRecoveryLag: 10_000 };
 /** A heartbeat waits this long for its topics, so that it can report a failure. */
 const CREATION_WAIT_MS = 1000;
+/** Bounds the work that a small request can cause. */
+const TOPICS_PER_HEARTBEAT = 200;
 
 export function streamsGroupHeartbeatHandler(
   broker: Serving,
@@ -50,6 +52,9 @@ export function streamsGroupHeartbeatHandler(
       }
       requireDescribe(access, topics);
       const coordinator = broker.groups.of(request.groupId);
+      // A member with an older topology is told about the topics of the group's.
+      const group = request.topology && coordinator.find("streams", request.groupId);
+      if (group && "topology" in group) requireDescribe(access, topicsOfTopology(group.topology));
       const given = coordinator.streamsHeartbeat({
         ...request,
         ...memberClientOf(context),
@@ -92,25 +97,28 @@ async function createInternalTopics(
   quota: MutationQuota,
 ): Promise<string | undefined> {
   let room = MAX_PARTITIONS_PER_REQUEST;
-  const problems = missing.map(async ({ name, partitions, replicationFactor, topicConfigs }) => {
-    const configs = topicConfigs.map(({ key, value }) => ({ name: key, value }));
-    const spec = {
-      name,
-      numPartitions: partitions,
-      replicationFactor: replicationFactor || -1,
-      assignments: [],
-      configs,
-    };
-    // Every heartbeat tries again, so a hopeless attempt must not reach the volume.
-    let outcome: object = allowsCreation(access, name) ? planTopic(spec, planContext(broker)) : TOPIC_DENIED;
-    if (!isRefusal(outcome) && (room -= partitions) >= 0 && !creating.has(name)) {
-      creating.add(name);
-      outcome = await createTopic(broker, spec, quota).then(audited(access, "topic created", { topic: name })).finally(
-        () => creating.delete(name),
-      );
-    }
-    if (!isRefusal(outcome) || outcome.errorCode === ErrorCode.TOPIC_ALREADY_EXISTS) return undefined;
-    return `The internal topic ${name} cannot be created: ${outcome.message}`;
-  });
+  const problems = missing.slice(0, TOPICS_PER_HEARTBEAT).map(
+    async ({ name, partitions, replicationFactor, topicConfigs }) => {
+      const configs = topicConfigs.map(({ key, value }) => ({ name: key, value }));
+      const spec = {
+        name,
+        numPartitions: partitions,
+        replicationFactor: replicationFactor || -1,
+        assignments: [],
+        configs,
+      };
+      // Every heartbeat tries again, so a hopeless attempt must not reach the volume.
+      let outcome: object = allowsCreation(access, name) ? planTopic(spec, planContext(broker)) : TOPIC_DENIED;
+      if (!isRefusal(outcome) && (room -= partitions) >= 0 && !creating.has(name)) {
+        creating.add(name);
+        outcome = await createTopic(broker, spec, quota).then(audited(access, "topic created", { topic: name }))
+          .finally(
+            () => creating.delete(name),
+          );
+      }
+      if (!isRefusal(outcome) || outcome.errorCode === ErrorCode.TOPIC_ALREADY_EXISTS) return undefined;
+      return `The internal topic ${name} cannot be created: ${outcome.message}`;
+    },
+  );
   return (await within(broker.clock, CREATION_WAIT_MS, Promise.all(problems), [])).find(Boolean);
 }

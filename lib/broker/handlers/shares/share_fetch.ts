@@ -155,9 +155,9 @@ class ShareFetching {
     );
   }
 
-  /** Returns the partitions that can be read. Each request starts with another, so that none starves. */
+  /** Returns the partitions that can be read. */
   async #open(): Promise<SessionPartition[]> {
-    const { broker, access, request: { groupId, shareSessionEpoch } } = this;
+    const { broker, access, request: { groupId } } = this;
     const all = [...this.session.partitions.values()];
     const opening: Promise<unknown>[] = [];
     for (const one of all) {
@@ -173,8 +173,7 @@ class ShareFetching {
     }
     if (all.length - opening.length > MAX_REFUSED_IN_SESSION) void broker.shares.sessions.close(this.session);
     if (await this.context.connectionState.waits.until(Promise.all(opening)) === null) return [];
-    const open = all.filter((one) => this.#outcomes.get(one) === null);
-    return open.concat(open.splice(0, shareSessionEpoch % open.length));
+    return all.filter((one) => this.#outcomes.get(one) === null);
   }
 
   /** During a handover, waits until the response can name the new leader. */
@@ -186,20 +185,20 @@ class ShareFetching {
   }
 
   async #acquire(open: readonly SessionPartition[]): Promise<void> {
-    const { broker, context, request: { batchSize, shareAcquireMode }, session: { memberId } } = this;
+    const { broker, context, request: { batchSize, shareAcquireMode }, session: { memberId, partitions } } = this;
     const [isStrict, isWanted] = [shareAcquireMode === AcquireMode.recordLimit, () => this.#isWanted()];
     const limit = maxResponseBytes(broker, context, this.request.maxBytes);
     let { maxRecords } = this.request;
     for (const one of open) {
       if (maxRecords <= 0 || this.#bytes >= limit) return;
-      const [maxBytes, minOneBatch] = [limit - this.#bytes, this.#bytes === 0];
+      const [maxBytes, isFirst] = [limit - this.#bytes, this.#bytes === 0];
       const outcome = await one.share!.acquire({
         memberId,
         maxRecords,
         isStrict,
         batchSize,
         maxBytes,
-        minOneBatch,
+        isFirst,
         isWanted,
       });
       if (typeof outcome === "number") this.#outcomes.set(one, refuse(outcome, errorName(outcome)));
@@ -207,6 +206,9 @@ class ShareFetching {
         this.#outcomes.set(one, outcome);
         this.#bytes += outcome.records.length;
         for (const { first, end } of outcome.runs) maxRecords -= end - first;
+        // The partition goes to the back, so that none starves.
+        if (partitions.delete(shareKey(one))) partitions.set(shareKey(one), one);
+        if (outcome.isSuspect) return;
       }
     }
   }

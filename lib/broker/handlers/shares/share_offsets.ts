@@ -18,6 +18,7 @@ import {
   describeShareGroupOffsetsRequest,
   describeShareGroupOffsetsResponse,
 } from "../../../protocol/messages/share_offsets.ts";
+import { yieldToEventLoop } from "../../../base/clock.ts";
 
 type AskedGroup = ValueOf<typeof describeShareGroupOffsetsRequest>["groups"][number];
 
@@ -37,6 +38,11 @@ export function describeShareGroupOffsetsHandler(
       const groups = [];
       const whole = new Map<string, Awaited<ReturnType<typeof describe>>>();
       for (const asked of request.groups) {
+        // Local partitions answer without a pause, however large their windows are.
+        if (groups.length > 0 && broker.groups.of(asked.groupId).shareTopics.of(asked.groupId)) {
+          await yieldToEventLoop();
+        }
+        if (context.connectionState.waits.isClosed) return null;
         const { groupId, topics } = asked;
         const answer = (topics === null && whole.get(groupId)) ||
           await describe(broker, access, asked, isOwnTool(context));

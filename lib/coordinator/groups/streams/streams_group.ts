@@ -139,7 +139,12 @@ export class StreamsGroup extends GroupMembership<StreamsMetadata> {
       partitionsByUserEndpoint: knowsEndpoints ? null : this.#endpoints(),
       topologyDescriptionRequired: asksForDescription,
     };
-    return { ...reply, details, missing: this.configured.missing };
+    // Topics are created with the member's rights, so they must be those of the member's own topology.
+    return {
+      ...reply,
+      details,
+      missing: metadata.topologyEpoch === this.topology?.epoch ? this.configured.missing : [],
+    };
   }
 
   /** Keeps a member's description of the topology, or returns why not. */
