@@ -3,7 +3,7 @@
 import { counted } from "../lib/base/counted.ts";
 import { version } from "../lib/base/version.ts";
 import { resolve } from "node:path";
-import { shellWord } from "./suggestions.ts";
+import { shellWord } from "../lib/base/advice.ts";
 
 export interface Served {
   readonly listeners: readonly { readonly host: string; readonly port: number }[];

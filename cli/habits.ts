@@ -30,7 +30,7 @@ const COMMANDS: Readonly<Record<string, readonly string[]>> = {
 
 /** Pairs of words, of which kaas needs only the first or only the second. */
 const LISTINGS = /^(brokers? (list|ls)|cluster (info|describe))$/;
-const NESTED = /^(topics? (produce|consume)|cluster health|brokers? (drain|decommission|forget|unregister))$/;
+const NESTED = /^(topics? (produce|consume)|cluster (health|status)|brokers? (drain|decommission|forget|unregister))$/;
 
 /** Other names of flags. `{}` stands for the value. `<TOPIC>` is the command's first argument, if it has that name. */
 const FLAGS: Readonly<Record<string, readonly string[]>> = {
@@ -76,7 +76,7 @@ const ADVICE: readonly [RegExp, string, string][] = [
   [
     /^--entity-/,
     "--all-brokers",
-    "use --topic TOPIC, --broker ID or --all-brokers; for users and clients, see kaas quotas",
+    "use --topic TOPIC, --group GROUP, --broker ID or --all-brokers; for users and clients, see kaas quotas",
   ],
   [/^--add(-config)?$/, "--set", "use --set NAME=VALUE for each setting"],
   [
@@ -88,6 +88,7 @@ const ADVICE: readonly [RegExp, string, string][] = [
   [/^--to$/, "--to-earliest", "use --to-earliest, --to-latest or --to-datetime"],
   [/^--password$/, "--password-file", "use --password-file, which keeps the password out of the list of processes"],
   [/^(-X|--user|--password)/, "--username", "use --bootstrap, --username and --tls, or --command-config FILE"],
+  [/^--all-groups$/, "--bootstrap", "name the groups; kaas groups list shows them"],
   [/^--zookeeper$/, "--bootstrap", "use --bootstrap HOST:PORT"],
   [/^(-o|--output|--format)$/, "--json", "use --json"],
 ];
@@ -116,9 +117,9 @@ export function translate(
     if (word === "version" && command === program) return { command, path, rest: ["--version"] };
     if (LISTINGS.test(`${word} ${words[1]}`)) words.splice(0, 2, word === "broker" ? "brokers" : word);
     else if (NESTED.test(`${word} ${words[1]}`)) words.shift();
-    else if (word === "--json") late.push(words.shift()!);
+    else if (word === "--json" || word === "--tls") late.push(words.shift()!);
     else if (word === "help") late.push(`--${words.shift()}`);
-    else if ([...CLUSTER_FLAGS, ...FLAGS["--bootstrap={}"]].includes(word.split("=")[0])) {
+    else if ([...CLUSTER_FLAGS, "--username", "--tls-ca", ...FLAGS["--bootstrap={}"]].includes(word.split("=")[0])) {
       late.push(...words.splice(0, word.includes("=") ? 1 : 2));
     } else {
       const child = takeSubcommand(command, words);
@@ -157,6 +158,11 @@ function translateFlags(command: Command, words: string[]): string[] {
   while (words.length > 0 && words[0] !== "--") {
     const word = words.shift()!;
     const [, flag = "", attached] = /^(--[^=]+)(?:=(.*))?$/s.exec(word) ?? /^(-.)(.+)?$/s.exec(word) ?? [];
+    // For kafka-acls, --cluster is a resource. Here it names a cluster on Kubernetes, and would swallow the next flag.
+    if (word === "--cluster" && optionOf(command, "--on-cluster") && (words[0] ?? "-").startsWith("-")) {
+      rest.push("--on-cluster");
+      continue;
+    }
     const own = optionOf(command, flag);
     const ours = Object.keys(FLAGS).find((one) =>
       FLAGS[one].includes(flag) && (one === argument || optionOf(command, one.split("=")[0]))

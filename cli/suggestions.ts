@@ -1,6 +1,7 @@
 /** Makes the command lines that kaas suggests work when they are pasted. */
 
 import { basename, dirname } from "node:path";
+import { shellWord } from "../lib/base/advice.ts";
 
 /** Returns what the user types to run kaas the way that this process was run. */
 export function invocationOf(environment: Readonly<Record<string, string>>): string {
@@ -12,10 +13,6 @@ export function invocationOf(environment: Readonly<Record<string, string>>): str
   const path = environment._ ?? "";
   if (!basename(path).startsWith("kaas")) return "kaas";
   return environment.PATH?.split(":").includes(dirname(path)) ? basename(path) : shellWord(path);
-}
-
-export function shellWord(text: string): string {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 
 /** Rewrites the examples and suggestions in a text. A suggestion that ends the text also gets `flags`. */

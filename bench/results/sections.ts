@@ -115,7 +115,9 @@ export const local: Measure = async (bench) => {
 
 export const queues: Measure = async (bench) => {
   const loads: Loads = Object.fromEntries(
-    [1, 10, 100].map((count) => [`queue --members ${count} --records 150000 --duration 2s`, [
+    [1, 10, 100].map((
+      count,
+    ) => [`queue --members ${count} --records ${count === 1 ? 200_000 : 80_000} --duration 2s --timeout 40s`, [
       [`Acknowledged, ${counted(count, "member")}`, "records/s", "records_s"],
       [`Delivery at 500/s, p99, ${counted(count, "member")}`, "ms", "delivery_ms.p99"],
       [`Memory, ${counted(count, "member")}`, "MB", "peak_rss_mb"],

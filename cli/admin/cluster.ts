@@ -43,7 +43,7 @@ export function partitionsCommand(context: CommandContext) {
     new Command("partitions").description("Show the leader and leader epoch of each partition."),
   )
     .argument("[TOPIC...]", "topic names (default: all)")
-    .option("--broker <ID>", "only partitions led by this broker", integerFrom(0))
+    .option("--broker <ID>", "only partitions led by this broker", integerFrom(0, 2 ** 31 - 1))
     .option("--states", "show each partition's state, with time and reason")
     .option("--health <URL>", "health endpoint to read states from (repeatable)", collect)
     .action(async (topics, options) => {
@@ -54,7 +54,7 @@ export function partitionsCommand(context: CommandContext) {
 
 export function drainCommand(context: CommandContext) {
   return waiting(new Command("drain").description("Move all partitions and coordinators off a broker."))
-    .argument("<ID>", "node id of the broker", integerFrom(0))
+    .argument("<ID>", "node id of the broker", integerFrom(0, 2 ** 31 - 1))
     .option("--timeout <DURATION>", "how long to wait until it leads nothing (default: 60s)", secondsFrom(0))
     .option(
       "--partition-timeout <DURATION>",
@@ -64,7 +64,7 @@ export function drainCommand(context: CommandContext) {
     .option(
       "--retries <N>",
       "how many more partition timeouts to wait before giving up on a partition (default: 2)",
-      integerFrom(0),
+      integerFrom(0, 2 ** 31 - 1),
     )
     .option("--cancel", "cancel the drain: the broker is assigned partitions again")
     .option("--status", "only show the progress")
@@ -83,7 +83,7 @@ the command prints the reason and exits with 1; the drain continues.`,
 
 export function forgetCommand(context: CommandContext) {
   return connected(new Command("forget").description("Forget a broker that is gone for good. No data is lost."))
-    .argument("<ID>", "node id of a broker that is stopped or down", integerFrom(0))
+    .argument("<ID>", "node id of a broker that is stopped or down", integerFrom(0, 2 ** 31 - 1))
     .action(async (nodeId, options) => {
       const { forgetBroker } = await import("../../lib/admin/operations/served_cluster.ts");
       await withCluster(context, options, (client) => forgetBroker(client, nodeId));

@@ -148,9 +148,10 @@ export function commaSeparated(text: string, previous: string[] | undefined): st
 }
 
 /** Returns an option parser for integers of at least `min`. */
-export function integerFrom(min: number): (text: string) => number {
+export function integerFrom(min: number, max = Number.MAX_SAFE_INTEGER): (text: string) => number {
   return (text) => {
     const value = Number(text);
+    if (value > max) throw new InvalidArgumentError(`Expected an integer of at most ${max}.`);
     if (text.trim() !== "" && Number.isSafeInteger(value) && value >= min) return value;
     throw new InvalidArgumentError(`Expected an integer of at least ${min}.`);
   };

@@ -85,6 +85,8 @@ async function settingsOf(
     given("tokenFile"),
   ];
   const settings = { ...file };
+  // The secrets of the file's user must be neither tried for another user, nor saved in that user's profile.
+  if (user && user !== (file["sasl.username"] ?? user)) delete settings["sasl.password"];
   const overrides = {
     "sasl.mechanism": given("saslMechanism") ?? (tokenFile && !options.username ? "OAUTHBEARER" : undefined),
     "sasl.username": user,
@@ -96,6 +98,7 @@ async function settingsOf(
   };
   for (const [name, value] of Object.entries(overrides)) if (value) settings[name] = value;
   if (user && settings["sasl.mechanism"] !== "OAUTHBEARER") {
+    delete settings["sasl.jaas.config"];
     settings["sasl.password"] ??= await askPassword(`Password of ${user}`, "--login-password-file");
   }
   let protocol = (settings["security.protocol"] ?? "PLAINTEXT").toUpperCase();

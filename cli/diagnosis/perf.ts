@@ -28,7 +28,10 @@ export interface PerfOptions extends ConnectedOptions {
 const BATCH_BYTES = 256 * 1024;
 const MAX_RECORD_BYTES = 64 * 2 ** 20;
 /** Frees the space if the command is killed before it deletes its topic. */
-const TOPIC_SETTINGS = [{ name: "cleanup.policy", value: "delete" }, { name: "retention.ms", value: "86400000" }];
+const TOPIC_SETTINGS = [{ name: "cleanup.policy", value: "delete" }, { name: "retention.ms", value: "86400000" }, {
+  name: "max.message.bytes",
+  value: String(2 * MAX_RECORD_BYTES),
+}];
 
 export async function perf(context: CommandContext, options: PerfOptions): Promise<void> {
   if (options.recordSize > MAX_RECORD_BYTES) throw new UsageError(["--record-size: expected 64MiB at most"]);

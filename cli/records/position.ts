@@ -6,7 +6,7 @@ import { parseDurationMs } from "../../lib/base/units.ts";
 
 /** Parses the value of `flag`. Days begin at local midnight. @throws {UsageError} */
 export function parsePosition(flag: string, given: string, nowMs: number): Position {
-  const text = given.trim().toLowerCase();
+  const text = normalized(given);
   if (["start", "beginning", "oldest", "earliest"].includes(text)) return "start";
   if (["end", "newest", "latest"].includes(text)) return "end";
   if (/^\d+$/.test(text)) return { offset: Number(text) };
@@ -20,7 +20,7 @@ export function parsePosition(flag: string, given: string, nowMs: number): Posit
 
 /** Parses a time, such as `2026-01-31T12:00Z` or `2h ago`, into ms since 1970. @throws {UsageError} */
 export function parsePastTime(flag: string, given: string, nowMs: number): number {
-  const timeMs = timeOf(given.trim().toLowerCase(), nowMs);
+  const timeMs = timeOf(normalized(given), nowMs);
   if (timeMs >= 0 && timeMs <= nowMs) return timeMs;
   throw new UsageError([
     `${flag}: ${JSON.stringify(given)} is not accepted, expected a past time, such as 2026-01-31T12:00:00Z or "2h ago"`,
@@ -34,6 +34,11 @@ export function parseInterval(flag: string, given: string): number {
   throw new UsageError([
     `${flag}: ${JSON.stringify(given)} is not accepted, expected a duration, such as 15m, 1h or 1d`,
   ]);
+}
+
+/** Lowers the case, except for the unit M, which is refused because it may mean a month. */
+function normalized(given: string): string {
+  return /\d\s*M(?![A-Za-z])/.test(given) ? given : given.trim().toLowerCase();
 }
 
 /** Returns ms since 1970, or NaN. */

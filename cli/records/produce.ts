@@ -17,7 +17,7 @@ import type { Input } from "../streams.ts";
 import { sizeText } from "../text_table.ts";
 import { DEFAULT_FORMAT, formatLayout, type InputLayout, parseHeader } from "./format.ts";
 import { jsonLayout } from "./json_lines.ts";
-import { shellWord } from "../suggestions.ts";
+import { shellWord } from "../../lib/base/advice.ts";
 
 export interface ProduceOptions extends ConnectedOptions {
   readonly key?: string | undefined;

@@ -89,8 +89,13 @@ func (q *queue) join(ctx context.Context, members int) (clients []*kgo.Client, _
 	group := q.group(0)
 	reset := &kmsg.AlterShareGroupOffsetsRequest{GroupID: group, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{
 		{Topic: q.topic, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{}}}}}
-	if _, err := reset.RequestWith(ctx, q.cl); err != nil {
-		return nil, err
+	for isSet := false; !isSet; time.Sleep(50 * time.Millisecond) { // a new Kafka first makes the topic for this state
+		answer, err := reset.RequestWith(ctx, q.cl)
+		if err != nil {
+			return nil, err
+		}
+		described, err := (&kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group}}}).RequestWith(ctx, q.cl)
+		isSet = answer.ErrorCode == 0 && err == nil && len(described.Groups[0].Topics) == 1 && described.Groups[0].Topics[0].Partitions[0].StartOffset == 0
 	}
 	for range members {
 		client, err := q.client(kgo.ShareGroup(group), kgo.ConsumeTopics(q.topic), kgo.ShareMaxRecords(500),

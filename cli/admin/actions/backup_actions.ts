@@ -26,7 +26,7 @@ import type { CommandContext } from "../../command_context.ts";
 import { ProgressBar, withProgress } from "../../progress_bar.ts";
 import { sizeText, timeText } from "../../text_table.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
-import { shellWord } from "../../suggestions.ts";
+import { shellWord } from "../../../lib/base/advice.ts";
 
 const DEFAULT_REQUEST_TIMEOUT_S = 30;
 

@@ -46,7 +46,9 @@ function asksBroker({ environment }: CommandContext, options: SourceOptions): bo
   if (data !== undefined && options.profile !== undefined) {
     throw new UsageError(["--data and --profile are mutually exclusive"]);
   }
-  return data === undefined && (namesCluster(options) || !environment.KAAS_DATA);
+  return data === undefined &&
+    (namesCluster(options) || !environment.KAAS_DATA ||
+      Boolean(environment.KAAS_PROFILE || environment.KAAS_BOOTSTRAP));
 }
 
 /** Runs `run` on the cluster that the options name. Their `timeout` is for the moves, and not for each request. */

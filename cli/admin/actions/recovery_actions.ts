@@ -72,9 +72,8 @@ export async function clone(
         counted(partitions.length, "partition")
       }\n`,
   );
-  for (
-    const group of options.groups?.filter((group) => !report.offsets.some(({ groupId }) => groupId === group)) ?? []
-  ) {
+  const copied = new Set([...report.offsets.map(({ groupId }) => groupId), ...report.shareGroups]);
+  for (const group of new Set(options.groups).difference(copied)) {
     context.terminal.err(`Group ${group} has no offsets in ${topic}.\n`);
   }
 }

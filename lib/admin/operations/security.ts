@@ -53,7 +53,7 @@ export function propertiesText(settings: Readonly<Record<string, string | null |
   // Java reads the file as ISO 8859-1.
   const escaped = (value: string) =>
     value.replaceAll("\\", "\\\\").replaceAll("\n", "\\n\\\n  ").replace(
-      /[^\n -~]/g,
+      /^ |[^\n -~]/g,
       (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, "0")}`,
     );
   return Object.entries(settings).map(([name, value]) => value ? `${name}=${escaped(value)}\n` : "").join("");

@@ -22,6 +22,7 @@ import {
   rebalanceResponse,
 } from "../../protocol/messages/operations.ts";
 import { unregisterBrokerRequest, unregisterBrokerResponse } from "../../protocol/messages/unregister_broker.ts";
+import { ErrorCode } from "../../base/errors.ts";
 
 /** Returns all partitions, sorted by topic and index. @throws {CommandFailure} */
 export async function servedPartitions(client: ClusterClient): Promise<PartitionRow[]> {
@@ -119,6 +120,7 @@ async function movesOf(client: ClusterClient): Promise<Map<string, number>> {
     timeoutMs: client.timeoutMs,
     topics: null,
   });
+  if (reply.errorCode === ErrorCode.CLUSTER_AUTHORIZATION_FAILED) return new Map();
   if (reply.errorCode !== 0) throw new Refused("moves", reply.errorCode, reply.errorMessage);
   return new Map(
     reply.topics.flatMap(({ name, partitions }) =>

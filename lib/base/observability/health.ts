@@ -9,6 +9,7 @@
  */
 
 import { counted } from "../counted.ts";
+import { repairAdvice } from "../advice.ts";
 
 /** Why a broker is not ready at the end of its shutdown. */
 export const HANDED_OVER = "stopping: everything was handed over";
@@ -145,7 +146,7 @@ export function brokerProblems(
   add(
     "damage",
     lostFiles > 0 &&
-      `${counted(lostFiles, "control file")} lost: run kaas admin repair --data ${state.folders[0].path}`,
+      `${counted(lostFiles, "control file")} lost: ${repairAdvice(state.folders[0].path)}`,
   );
   add("damage", damagedSegments > 0 && `${counted(damagedSegments, "segment")} damaged`);
   for (const folder of state.folders) {

@@ -31,6 +31,7 @@ import type { PartitionStates, PartitionStatus } from "./partition_states.ts";
 import type { LogPhase, PartitionWatcher, ReadablePartition } from "./readable_partition.ts";
 import { Fence, FencedError } from "../../volume/fence.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
+import { repairAdviceAt } from "../../base/advice.ts";
 
 /** How long a request waits for a partition to open before it gets a retriable error. */
 const OPEN_TIMEOUT_MS = 400;
@@ -167,7 +168,9 @@ export class Partition implements ReadablePartition {
       return await acquire().catch((error) => {
         const lacksFolder = error instanceof DiskError && error.kind === "not-found" &&
           error.operation === "make folder";
-        if (lacksFolder) error.message = `${folderOf(error.path)} is missing: put it back, or run kaas admin repair`;
+        if (lacksFolder) {
+          error.message = `${folderOf(error.path)} is missing: put it back, or ${repairAdviceAt(folder)}`;
+        }
         throw error;
       });
     }

@@ -55,6 +55,8 @@ export interface CloneReport {
     presentEndOffset: number | null;
   }[];
   readonly offsets: readonly GroupOffset[];
+  /** The share groups whose state goes along. */
+  readonly shareGroups: readonly string[];
   /** These must stop before a restore. */
   readonly activeGroups: readonly string[];
 }
@@ -189,6 +191,9 @@ export class TopicRecovery {
       return {
         ...{ topic: newName, topicId: installed?.topicId ?? null, snapshot: earlier?.id ?? null },
         ...{ partitions: [...partitions, ...emptied], offsets, activeGroups },
+        shareGroups: [...new Set(saved.flatMap(({ image }) => image.shares.map(({ groupId }) => groupId)))].filter((
+          groupId,
+        ) => name === newName || order.groups.includes(groupId)),
       };
     } finally {
       if (present?.kind === "clone") await snapshots.store.remove(present.id).catch(ignoreDiskError);

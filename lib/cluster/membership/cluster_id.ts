@@ -12,6 +12,7 @@ import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
 import { FORMAT_VERSION } from "../../volume/state/format_version.ts";
 import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
+import { repairAdviceAt } from "../../base/advice.ts";
 
 const clusterSchema = z.looseObject({ clusterId: z.string().min(1) });
 
@@ -47,7 +48,7 @@ export async function clusterIdOf(
   const file = clusterFile(disk, clusterFolder);
   const { inFile, inName, isFileDamaged } = await readClusterId(disk, clusterFolder);
   if (isFileDamaged && inName === null) {
-    throw new Error(`${file.path} is damaged and has no copy: run kaas admin repair`);
+    throw new Error(`${file.path} is damaged and has no copy: ${repairAdviceAt(file.path)}`);
   }
   const clusterId = inName ?? await proposeClusterId(disk, clusterFolder, inFile ?? wanted ?? uuidText(random.uuid()));
   if (inFile !== null) return inFile;

@@ -28,6 +28,7 @@ import { DamagedFileError, JsonFile, type Replacer, unfenced } from "../../volum
 import { type Candidate, Fence } from "../../volume/fence.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
+import { repairAdviceAt } from "../../base/advice.ts";
 
 const knownSchema = z.looseObject({ folders: z.array(z.looseObject({ id: z.string(), path: z.string() })) });
 const clusterSchema = z.looseObject({ clusterId: z.string() });
@@ -54,8 +55,9 @@ export class UnknownLocationError extends DiskError {
   /** @param holders the folders with segments */
   constructor(path: string, readonly holders: readonly (string | null)[]) {
     super("io", "locate partition", path);
-    this.message =
-      `${path} is lost or damaged, and ${holders.length} data folders have segments: run kaas admin repair`;
+    this.message = `${path} is lost or damaged, and ${holders.length} data folders have segments: ${
+      repairAdviceAt(path)
+    }`;
   }
 }
 

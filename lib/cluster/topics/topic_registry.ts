@@ -39,6 +39,7 @@ import { collisionKey, OFFSETS_TOPIC, unknownTopic } from "./topic_name.ts";
 import { type ManualLeaders, nameTaken, type TopicPlan } from "./topic_plan.ts";
 import type { FolderTopicStore, StoredConfig, StoredTopic, TopicIdentity } from "./topic_store.ts";
 import type { TopicDefinition } from "./deleted_topics.ts";
+import { repairAdvice } from "../../base/advice.ts";
 
 /** Limit of topics that are prepared concurrently, so that the first of a large request are done early. */
 const CREATED_AT_ONCE = 64;
@@ -302,7 +303,8 @@ export class Topics {
   #overridesOf({ name, topicId, config, hasConfig }: StoredTopic): TopicOverrides {
     const { logger } = this.#options;
     if (config === null || (config === undefined && hasConfig)) {
-      logger.error("topic settings and their copy are damaged or missing; alter them, or run kaas admin repair", {
+      const [home] = this.#options.config.get("log.dirs") ?? this.#options.config.get("log.dir");
+      logger.error(`topic settings and their copy are damaged or missing; alter them, or ${repairAdvice(home)}`, {
         topic: name,
       });
       this.#lostConfigs.add(topicId);

@@ -39,6 +39,7 @@ import { Witness } from "../../volume/state/witness.ts";
 import { Mutex } from "../../base/async/mutex.ts";
 import { stopOnFailure } from "../../base/lifecycle.ts";
 import { Gate } from "../../base/async/gate.ts";
+import { repairAdviceAt } from "../../base/advice.ts";
 
 /** One change: the value under a key, or null to remove it. */
 export type JournalEntry = KeyValue;
@@ -152,7 +153,7 @@ export class Journal {
       const { live, damaged, consent } = state;
       if (consent?.isGiven === false) {
         options.onLost?.();
-        throw new KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, `${damaged.at(-1)} is damaged: run kaas admin repair`);
+        throw new KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, `${damaged.at(-1)} is damaged: ${repairAdviceAt(folder)}`);
       }
       const sequence = found.highest?.epoch === epoch ? found.highest.sequence + 1 : 1;
       const log = await begin(writer, options, sequence, snapshotOf(live.snapshot(), epoch));

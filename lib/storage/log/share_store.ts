@@ -5,7 +5,7 @@
  * Invariant: stored state covers only synced records, so a crash never leaves state for offsets that are used again.
  */
 
-import { array, int16, int64, int8, string, struct } from "../../protocol/schema.ts";
+import { array, int16, int32, int64, int8, string, struct } from "../../protocol/schema.ts";
 import { entryType } from "../journal/entry_type.ts";
 import { Journal } from "../journal/journal.ts";
 import { type JournalWriter, writeJournal } from "../journal/journal_files.ts";
@@ -34,6 +34,8 @@ export interface StoredShare {
 }
 
 const shareEntry = entryType(0, "Share", { groupId: string() }, {
+  /** Of the writer. */
+  leaderEpoch: int32(),
   startOffset: int64(),
   runs: array(struct({ endOffset: int64(), state: int8(), deliveryCount: int16(), retryAtMs: int64().tagged(0, 0) })),
 });
@@ -86,7 +88,7 @@ export class ShareStore {
         const errorCode = await this.flush();
         if (errorCode !== ErrorCode.NONE) throw new KafkaError(errorCode);
       }
-      await journal.append([shareEntry.encode({ groupId }, share)]);
+      await journal.append([shareEntry.encode({ groupId }, share && { ...share, leaderEpoch: this.log.leaderEpoch })]);
     } catch (error) {
       if (!(error instanceof KafkaError)) throw error;
       if (this.#isClosed) throw new KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER);
@@ -131,7 +133,11 @@ export class ShareStore {
     // The journal has no handle before its first append, so a failure here leaves none open.
     if (!hasExisted) await fence.create(`${folder}/${SHARE_WITNESS}`);
     const entries = [...journal.entries()].flatMap((entry) => shareEntry.decode(entry) ?? []);
-    this.#shares = new Map(entries.map(({ key, value }) => [key.groupId, { ...key, ...value }]));
+    this.#shares = new Map(entries.map(({ key, value }) => {
+      // If a takeover has found the writer's last records lost, other records have their offsets now.
+      const next = this.log.segments.find(({ epoch }) => epoch > value.leaderEpoch);
+      return [key.groupId, below(next?.baseOffset ?? Infinity, { ...key, ...value })];
+    }));
     return journal;
   }
 }
@@ -153,13 +159,18 @@ export async function writeShares(
   { endOffset, ...location }: { disk: Disk; folder: string; epoch: number; endOffset: number },
   shares: readonly StoredShare[],
 ): Promise<void> {
-  const records = shares.map(({ groupId, startOffset, runs }, offset) => {
-    const kept = runs.filter((_, at) => (runs[at - 1]?.endOffset ?? startOffset) < endOffset)
-      .map((run) => ({ ...run, endOffset: Math.min(run.endOffset, endOffset) }));
-    const entry = shareEntry.encode({ groupId }, { startOffset: Math.min(startOffset, endOffset), runs: kept });
+  const records = shares.map((share, offset) => {
+    const entry = shareEntry.encode(share, { ...below(endOffset, share), leaderEpoch: location.epoch });
     return { ...entry, offset, timestamp: NO_TIMESTAMP, isReplaced: false };
   });
   if (records.length > 0) await writeJournal({ ...location, prefix: SHARE_PREFIX }, records);
+}
+
+/** Returns the state of the offsets below `endOffset`. */
+function below(endOffset: number, { groupId, startOffset, runs }: StoredShare): StoredShare {
+  const kept = runs.filter((_, at) => (runs[at - 1]?.endOffset ?? startOffset) < endOffset)
+    .map((run) => ({ ...run, endOffset: Math.min(run.endOffset, endOffset) }));
+  return { groupId, startOffset: Math.min(startOffset, endOffset), runs: kept };
 }
 
 function endOf({ startOffset, runs }: StoredShare): number {

@@ -9,6 +9,7 @@
 import { type Disk, DiskError, type FileHandle } from "../disk/disk.ts";
 import { fillRandom } from "../disk/machine.ts";
 import { createMarker } from "../disk/marker_file.ts";
+import { shellWord } from "../../base/advice.ts";
 
 /** No topic name contains the @. */
 const PREFIX = ".ballast@";
@@ -76,5 +77,5 @@ export class Ballast {
 /** Returns a suffix for the message of a failed start or session: the way out, if `error` is a lack of space. */
 export function adviceIfFull(error: unknown, dataFolder: string): string {
   if (!(error instanceof DiskError) || error.kind !== "no-space") return "";
-  return `; enlarge the volume, or run "kaas admin free-space --data ${dataFolder}"`;
+  return `; enlarge the volume, or run "kaas admin free-space --data ${shellWord(dataFolder)}"`;
 }

@@ -19,6 +19,7 @@ import { JsonFile } from "../disk/json_file.ts";
 import { Coalesced } from "../../base/async/coalesced.ts";
 import { folderOf } from "../disk/atomic_replace.ts";
 import { Witness } from "./witness.ts";
+import { repairAdvice } from "../../base/advice.ts";
 
 const REPAIR_INTERVAL_MS = 5000;
 /** Clients must not grow a file until reading it stalls every broker. */
@@ -157,7 +158,11 @@ export class StateFile<T extends object> {
     const { kind, value } = await this.#file.read();
     this.#setLost(kind === "damaged" || (kind === "missing" && hasExisted));
     if (this.#isLost) {
-      this.#report("state file and its copy are damaged or missing; alter its settings, or run kaas admin repair");
+      this.#report(
+        `state file and its copy are damaged or missing; alter its settings, or ${
+          repairAdvice(this.options.dataFolder)
+        }`,
+      );
     } else this.#problem = "";
     if (kind === "present") return value === this.#current?.value ? value : this.#use(value, true);
     const { initial, fallback = initial } = this.format;

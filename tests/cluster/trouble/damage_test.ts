@@ -63,7 +63,10 @@ troubleTest("Emptied control files are restored, and a person decides where some
 
     empty(cluster, /^groups\/.*\.log$/);
     await broker.restart();
-    await until(() => /\.log is damaged: run kaas admin repair/.test(broker.logs()), "the complaint");
+    await until(
+      () => broker.logs().includes(`.log is damaged: run kaas admin repair --data ${broker.dataFolder}"`),
+      "the complaint",
+    );
     const refused = await repair();
     assert.equal(refused.code, 1);
     assert.match(refused.out, /may go back to older offsets/);

@@ -15,6 +15,7 @@ import {
 } from "../../../lib/protocol/messages/share_offsets.ts";
 import { batchOf } from "../../support/brokers/wire_broker.ts";
 import { askLeaders } from "../../../lib/broker/shares/share_offsets.ts";
+import { segmentStem } from "../../../lib/partition_state.ts";
 
 const exactly = (maxRecords: number) => ({ maxRecords, shareAcquireMode: AcquireMode.recordLimit });
 const LONG = { maxWaitMs: 1e6 };
@@ -321,6 +322,7 @@ shareTest("The window is charged to the client that splits it, until the partiti
 });
 
 shareTest("The journal is compacted, and keeps one handle", {}, async (world) => {
+  await world.append(20);
   const { shares } = await world.log();
   const runs = Array.from(
     { length: 20_000 },
@@ -385,4 +387,18 @@ shareTest("A leader makes no state for a client that has used its share of memor
   const reset = () => askLeaders(shares, "other", [{ topic: "t", partition: 0, startOffset: 0 }], { resets: true });
   assert.equal((await actingFor("greedy", reset))[0].errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
   assert.equal((await actingFor("modest", reset))[0].errorCode, ErrorCode.NONE);
+});
+
+shareTest("Records that get the offsets of a lost tail are delivered", {}, async (world) => {
+  await world.append(2);
+  const a = world.member();
+  await a.take();
+  await a.acknowledge([0, 1, "accept"]);
+  const segment = await world.disk.open(`data/t/0/${segmentStem(1, 0)}.log`, "write");
+  await segment.truncate(0);
+  await segment.sync();
+  await world.restart();
+  await world.append(3);
+  await world.restart();
+  assert.equal(await world.member().take(), "0-2#1");
 });

@@ -8,6 +8,8 @@ import type { CommandContext } from "../../../cli/command_context.ts";
 import { addCommands } from "../../../cli/commands.ts";
 import { translate } from "../../../cli/habits.ts";
 import { withoutUnit } from "../../../lib/base/units.ts";
+import { Profiles } from "../../../cli/profiles/store.ts";
+import { temporaryFolder } from "../../backup/support.ts";
 
 Deno.test("The words of other tools become those of kaas, and values stay as they are", () => {
   const context = { environment: {} } as CommandContext;
@@ -17,6 +19,7 @@ Deno.test("The words of other tools become those of kaas, and values stay as the
     "version": "--version",
     "help produce": "produce --help",
     "status": "health",
+    "--tls acls allow u --cluster --operation Alter": "acls allow --tls u --on-cluster --operation Alter",
     "cluster health": "health",
     "broker list": "brokers",
     "brokers forget 2": "forget 2",
@@ -62,4 +65,20 @@ Deno.test("A value with a unit is converted only where the unit fits the setting
   const valuesOf = (all: string) => all.split(" ").map((one) => withoutUnit(...one.split("=") as [string, string]));
   assert.deepEqual(valuesOf(converted).map(Number), [604_800_000, 90_000, 48, 1536, 2e6, 2 ** 20]);
   assert.deepEqual(valuesOf(kept), kept.match(/(?<==)\S+/g));
+});
+
+Deno.test("A profile for another user has none of the secrets of the profile in use", async () => {
+  using home = temporaryFolder();
+  const environment = { HOME: home.path };
+  await Deno.writeTextFile(
+    `${home.path}/admin`,
+    'sasl.jaas.config=Module required username="admin" password="top-secret";\n',
+  );
+  await run(["profiles", "create", "admin", "--use", "--command-config", `${home.path}/admin`], { environment });
+  await run(["profiles", "create", "bob", "--username", "bob"], {
+    environment: { ...environment, KAAS_CLIENT_PASSWORD: "own" },
+  });
+  const isSecret = async (name: string) =>
+    (await Deno.readTextFile(await new Profiles(environment).fileOf(name))).includes("top-secret");
+  assert.deepEqual([await isSecret("admin"), await isSecret("bob")], [true, false]);
 });

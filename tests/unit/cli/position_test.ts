@@ -21,7 +21,9 @@ Deno.test("Times in words", () => {
 });
 
 Deno.test("What is no position is refused", () => {
-  for (const text of ["", "soon", "2 months ago", "1.5.5h", "2026-02-30", "2026-13-01", "2026-01-31 25:00", "5 ago"]) {
+  for (
+    const text of ["", "soon", "1M", "2 months ago", "1.5.5h", "2026-02-30", "2026-13-01", "2026-01-31 25:00", "5 ago"]
+  ) {
     assert.throws(() => parsePosition("--from", text, nowMs), /--from: .* is not accepted/, text);
   }
 });

@@ -157,14 +157,23 @@ function sizesOf({ subtopologies }: Topology, sourceSize: (name: string) => numb
     for (const name of sourceTopics) sizes.set(name, sourceSize(name));
     for (const { name, partitions } of repartitionSourceTopics) if (partitions !== 0) sizes.set(name, partitions);
   }
-  const pending = new Map(subtopologies.map((one) => [one, sourcesOf(one)]));
-  for (let before = Infinity; pending.size < before;) {
-    before = pending.size;
-    for (const [one, sources] of pending) {
-      const size = largest(sources, sizes);
-      if (size === 0) continue;
-      for (const name of one.repartitionSinkTopics) if (!sizes.has(name)) sizes.set(name, size);
+  const readers = Map.groupBy(
+    subtopologies.flatMap((one) => sourcesOf(one).map((name) => ({ name, one }))),
+    ({ name }) => name,
+  );
+  const pending = new Set(subtopologies);
+  const ready = new Set(subtopologies.filter((one) => largest(sourcesOf(one), sizes) > 0));
+  // The order decides the sizes, so it is Kafka's: repeated passes over the subtopologies.
+  while (pending.size > subtopologies.length - ready.size) {
+    for (const one of pending) {
+      if (!ready.has(one)) continue;
       pending.delete(one);
+      const size = largest(sourcesOf(one), sizes);
+      for (const name of one.repartitionSinkTopics) {
+        if (sizes.has(name)) continue;
+        sizes.set(name, size);
+        for (const reader of readers.get(name) ?? []) ready.add(reader.one);
+      }
     }
   }
   return sizes;

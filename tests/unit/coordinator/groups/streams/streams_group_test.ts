@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { GroupWorld, markerOf, NO_DELAY, offsetOf, withGroups } from "../../../../support/groups/group_world.ts";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
-import { topologyOf, ToyThread } from "../../../../support/groups/streams_group_world.ts";
+import { JOINING_THREAD, topologyOf, ToyThread } from "../../../../support/groups/streams_group_world.ts";
 import { NO_PARTITIONS } from "../../../../../lib/coordinator/groups/membership/topic_partitions.ts";
 import { StreamsStatusCode } from "../../../../../lib/coordinator/groups/streams/topology.ts";
 
@@ -55,6 +55,14 @@ test(
     assert.deepEqual([await commit(a, first, 0), await commit(a, first, 1)], [[NONE], STALE_MEMBER_EPOCH]);
   },
 );
+
+Deno.test("A member with an older topology is not made to create the topics of the group's", () =>
+  withGroups(async (world) => {
+    world.topics.set("t", 2);
+    const missingFor = async (id: string, epoch: number) =>
+      (await new ToyThread(world, id).send({ topology: { ...JOINING_THREAD.topology, epoch } })).missing?.length;
+    assert.deepEqual([await missingFor("a", 1), await missingFor("b", 0)], [1, 0]);
+  }));
 
 test("A known member may join again", async (_, a) => {
   assert.equal(await a.beat({ memberEpoch: 0, owned: NO_PARTITIONS }), "a0_0 a0_1");
