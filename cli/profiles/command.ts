@@ -40,8 +40,10 @@ export function profilesCommand(context: CommandContext) {
         .action(async (options) => {
           const current = await profiles.current();
           const rows = await Array.fromAsync(await profiles.names(), async (name) => {
-            const settings = await clientFileOf(context, { commandConfig: await profiles.fileOf(name) });
-            return { name, inUse: name === current, bootstrap: settings["bootstrap.servers"] ?? null };
+            const settings = await clientFileOf(context, { commandConfig: await profiles.fileOf(name) }).catch((
+              error,
+            ) => context.terminal.err(`warning: ${error.message}\n`));
+            return { name, inUse: name === current, bootstrap: (settings || {})["bootstrap.servers"] ?? null };
           });
           say(
             context,

@@ -27,6 +27,8 @@ import { ProgressBar, withProgress } from "../../progress_bar.ts";
 import { sizeText, timeText } from "../../text_table.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 import { shellWord } from "../../../lib/base/advice.ts";
+import { secureFolder } from "../../secure/settings.ts";
+import { exists } from "../../../lib/volume/disk/exists.ts";
 
 const DEFAULT_REQUEST_TIMEOUT_S = 30;
 
@@ -109,6 +111,7 @@ export async function restore(context: CommandContext, url: string | undefined, 
       (stores, progress) => restoreCluster({ ...machine, stores, url, id, dataFolder, progress }),
     );
   } else throw new UsageError(["expected URL and --data DIR for a whole cluster, or else --topic TOPIC"]);
+  const isSecured = data !== undefined && await exists(machine.disk, secureFolder(data));
   say(context, options, report, ({ topics, id, takenMs, url, pinProblem }) =>
     [
       table(["TOPIC", "#PARTITIONS"], topics.map((one) => [one.topic, one.partitions])),
@@ -119,7 +122,7 @@ export async function restore(context: CommandContext, url: string | undefined, 
         ? ""
         : `Start them with their former settings, retention above all:\n  ${
           context.invocation ?? "kaas"
-        } broker --data ${shellWord(data)}\n`,
+        } broker --data ${shellWord(data)}${isSecured ? " --secure" : ""}\n`,
     ].join("\n"));
 }
 

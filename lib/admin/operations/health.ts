@@ -110,7 +110,11 @@ export async function clusterHealth(client: ClusterClient) {
     }
   }
   if (answering.has(controllerId)) {
-    for (const text of await backupProblems(client)) add("degraded", "backup", null, text);
+    const problems = await backupProblems(client);
+    if (problems === null) {
+      add("healthy", "backup", null, "backups were not checked: that needs Describe on the cluster");
+    }
+    for (const text of problems ?? []) add("degraded", "backup", null, text);
   }
 
   const brokers = brokerRows(nodes).map((row) => {
@@ -135,7 +139,8 @@ export async function clusterHealth(client: ClusterClient) {
   };
 }
 
-async function backupProblems(client: ClusterClient): Promise<string[]> {
+/** Returns null if the user may not know. */
+async function backupProblems(client: ClusterClient): Promise<string[] | null> {
   try {
     const status = await unlessAway(backupStatus(client));
     if (status === null) return ["backup: the controller does not tell its status"];
@@ -146,6 +151,6 @@ async function backupProblems(client: ClusterClient): Promise<string[]> {
     );
   } catch (error) {
     if (!(error instanceof Refused)) throw error;
-    return error.code === ErrorCode.CLUSTER_AUTHORIZATION_FAILED ? [] : [error.message];
+    return error.code === ErrorCode.CLUSTER_AUTHORIZATION_FAILED ? null : [error.message];
   }
 }

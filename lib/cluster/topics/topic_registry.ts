@@ -40,6 +40,7 @@ import { type ManualLeaders, nameTaken, type TopicPlan } from "./topic_plan.ts";
 import type { FolderTopicStore, StoredConfig, StoredTopic, TopicIdentity } from "./topic_store.ts";
 import type { TopicDefinition } from "./deleted_topics.ts";
 import { repairAdvice } from "../../base/advice.ts";
+import { dataFoldersOf } from "../../config/data_folder_settings.ts";
 
 /** Limit of topics that are prepared concurrently, so that the first of a large request are done early. */
 const CREATED_AT_ONCE = 64;
@@ -303,7 +304,7 @@ export class Topics {
   #overridesOf({ name, topicId, config, hasConfig }: StoredTopic): TopicOverrides {
     const { logger } = this.#options;
     if (config === null || (config === undefined && hasConfig)) {
-      const [home] = this.#options.config.get("log.dirs") ?? this.#options.config.get("log.dir");
+      const [home] = dataFoldersOf(this.#options.config);
       logger.error(`topic settings and their copy are damaged or missing; alter them, or ${repairAdvice(home)}`, {
         topic: name,
       });
