@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { type ClientEvent, ClientProcess, type Running } from "../processes/client_process.ts";
 import { allEnded, committed } from "./read_committed.ts";
 
+type Consumed = { records: [offset: number, key: string][]; position: number };
+
 /** Waits for something new of each command; one that has ended meanwhile says why. */
 export async function goesOn(commands: readonly Running<unknown>[], name: ClientEvent["event"]): Promise<void> {
   await Promise.all(commands.map(({ events, until }) => {
@@ -30,12 +32,12 @@ export async function verifyLog(
       config: committed,
     })
       .result;
-    const { records } = await client.start<{ records: [offset: number, key: string][] }>("consume", {
-      ...{ topic, partition, from: 0, keysOnly: true, config: committed, untilPosition: end },
+    const { records, position } = await client.start<Consumed>("consume", {
+      ...{ topic, partition, from: 0, keysOnly: true, config: committed, untilPosition: end, timeoutMs: 120_000 },
     }).result;
     const keys = records.map(([, key]) => Number(key));
     const inOrder = topic === "plain" ? keys.toSorted((a, b) => a - b) : keys;
-    assert.deepEqual(inOrder, acknowledged.map((_, i) => i), `${topic}/${partition}`);
+    assert.deepEqual(inOrder, acknowledged.map((_, i) => i), `${topic}/${partition}, read to ${position} of ${end}`);
     for (const [offset, key] of records) {
       const expected = acknowledged[Number(key)];
       if (expected !== null) assert.equal(offset, expected, `record ${key} of ${topic}/${partition}`);
