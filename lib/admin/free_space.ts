@@ -6,7 +6,7 @@ import { FolderTopicStore, type StoredTopic } from "../cluster/topics/topic_stor
 import { parseSegmentFileName } from "../partition_state.ts";
 import { Ballast } from "../volume/isolation/ballast.ts";
 import type { StateOptions } from "../volume/state/state_file.ts";
-import { SnapshotStore } from "../cluster/snapshots/snapshot_store.ts";
+import { SnapshotStore } from "../backup/snapshots/snapshot_store.ts";
 
 /** A topic, and its segment files in the first data folder. */
 export interface TopicUsage extends StoredTopic {

@@ -5,10 +5,10 @@ import { inOrder, type Part } from "../base/lifecycle.ts";
 import type { ClusterNodeOptions } from "./node_options.ts";
 import type { ClusterNode } from "./join_cluster.ts";
 import { MetricExport } from "../base/observability/metric_export.ts";
-import { Snapshots } from "./snapshots/snapshots.ts";
-import { TopicRecovery } from "./snapshots/topic_recovery.ts";
-import { Housekeeping } from "./snapshots/housekeeping.ts";
-import { Jobs } from "./snapshots/jobs.ts";
+import { Snapshots } from "./backup/snapshots/snapshots.ts";
+import { TopicRecovery } from "./backup/snapshots/topic_recovery.ts";
+import { Housekeeping } from "./backup/snapshots/housekeeping.ts";
+import { Jobs } from "./backup/snapshots/jobs.ts";
 import { backupPart, type ObjectStores } from "./backup_part.ts";
 
 export interface SnapshotPart extends Part {

@@ -5,9 +5,9 @@ import { cpSync } from "node:fs";
 import { until } from "../support/processes/broker_process.ts";
 import { damage } from "../unit/storage/support.ts";
 import { ErrorCode } from "../../lib/base/errors.ts";
-import { backupStateFile, retainedBackups } from "../../lib/cluster/backup/backup_state.ts";
+import { backupStateFile, retainedBackups } from "../../lib/backup/backup_state.ts";
 import type { StaticSettings } from "../../lib/config/broker_config.ts";
-import type { BackupSummary } from "../../lib/storage/backup/repository.ts";
+import type { BackupSummary } from "../../lib/backup/repository/repository.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { WireBroker } from "../support/brokers/wire_broker.ts";
 import {
@@ -21,7 +21,7 @@ import {
   valuesOf,
   write,
 } from "./support.ts";
-import { OBJECT_BYTES } from "../../lib/storage/backup/object_writer.ts";
+import { OBJECT_BYTES } from "../../lib/backup/repository/object_writer.ts";
 import { Queue, Sharer } from "../support/groups/share_client.ts";
 
 const onRequest = { "backup.interval.ms": 0, "remote.log.manager.task.interval.ms": 50 };

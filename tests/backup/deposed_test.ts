@@ -1,6 +1,6 @@
 /** A keeper of backups, or a leader that moves segments, is held at each of its steps while a successor works. */
 
-import { SharedProgress } from "../../lib/storage/backup/progress.ts";
+import { SharedProgress } from "../../lib/backup/repository/progress.ts";
 import { BackupWorld } from "../simulation/backup/backup_world.ts";
 import { assertFenced, type Machines } from "../simulation/fence/late_owner.ts";
 import { SimulatedDisk } from "../simulation/machine/simulated_disk.ts";

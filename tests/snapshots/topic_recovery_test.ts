@@ -16,7 +16,7 @@ import { loggedLines } from "../unit/network/server/toy_broker.ts";
 import { committedValues } from "../support/clients/committed_values.ts";
 import { HookedDisk } from "../unit/storage/support.ts";
 import { DiskError } from "../../lib/volume/disk/disk.ts";
-import { SNAPSHOTS_FOLDER } from "../../lib/cluster/snapshots/snapshot_store.ts";
+import { SNAPSHOTS_FOLDER } from "../../lib/backup/snapshots/snapshot_store.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 
 async function ok(wire: WireBroker, command: string): Promise<string> {

@@ -10,7 +10,7 @@ import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts"
 import { parsePastTime } from "../../records/position.ts";
 import { Refused } from "../../../lib/network/client/refused.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
-import type { CloneReport } from "../../../lib/broker/snapshots/topic_recovery.ts";
+import type { CloneReport } from "../../../lib/broker/backup/snapshots/topic_recovery.ts";
 
 interface CloneOptions extends ConnectedOptions {
   readonly toDatetime?: string;

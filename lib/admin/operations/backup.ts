@@ -1,9 +1,9 @@
 /** The backups of a running cluster. Every function throws `Refused` or `CommandFailure`. */
 
 import type { BackupReport } from "../../broker/backup/backups.ts";
-import type { Progress } from "../../broker/snapshots/jobs.ts";
-import type { Verification } from "../../cluster/backup/catalog.ts";
-import type { RestoreReport } from "../../cluster/backup/restore.ts";
+import type { Progress } from "../../broker/backup/snapshots/jobs.ts";
+import type { Verification } from "../../backup/catalog.ts";
+import type { RestoreReport } from "../../backup/restore.ts";
 import { ClusterClient } from "../../network/client/cluster_client.ts";
 import {
   describeBackupRequest,

@@ -1,4 +1,4 @@
-/** Runs long work on a broker; see `lib/broker/snapshots/jobs.ts`. */
+/** Runs long work on a broker; see `lib/broker/backup/snapshots/jobs.ts`. */
 
 import type { Message } from "../../protocol/schema.ts";
 import { ClusterClient } from "../../network/client/cluster_client.ts";

@@ -4,8 +4,8 @@ import { describeConfigs, ResourceType } from "./configs.ts";
 import { ClusterClient } from "../../network/client/cluster_client.ts";
 import { accepted, runJob } from "./jobs.ts";
 import type { AnyMessage, InputOf, ValueOf } from "../../protocol/schema.ts";
-import type { Progress } from "../../broker/snapshots/jobs.ts";
-import type { CloneReport } from "../../broker/snapshots/topic_recovery.ts";
+import type { Progress } from "../../broker/backup/snapshots/jobs.ts";
+import type { CloneReport } from "../../broker/backup/snapshots/topic_recovery.ts";
 import {
   cloneTopicRequest,
   cloneTopicResponse,

@@ -7,8 +7,8 @@ import { counted } from "../../base/counted.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import { counter, gauge, type Metric } from "../../base/observability/metric.ts";
-import { BackupKeeper } from "../../cluster/backup/backup_keeper.ts";
-import { repositoryUrl } from "../../cluster/backup/backup_state.ts";
+import { BackupKeeper } from "../../backup/backup_keeper.ts";
+import { repositoryUrl } from "../../backup/backup_state.ts";
 import {
   findBackups,
   partitionPath,
@@ -18,21 +18,21 @@ import {
   topicsIn,
   type Verification,
   verifyBackup,
-} from "../../cluster/backup/catalog.ts";
-import type { RestoreReport } from "../../cluster/backup/restore.ts";
-import { snapshotIdOf } from "../../cluster/snapshots/snapshot_store.ts";
+} from "../../backup/catalog.ts";
+import type { RestoreReport } from "../../backup/restore.ts";
+import { snapshotIdOf } from "../../backup/snapshots/snapshot_store.ts";
 import { storeUrl } from "../../config/backup_settings.ts";
 import { describeBackupResponse, restoreTopicRequest } from "../../protocol/messages/snapshots.ts";
 import type { InputOf, ValueOf } from "../../protocol/schema.ts";
-import { SharedProgress } from "../../storage/backup/progress.ts";
-import type { BackupSummary } from "../../storage/backup/repository.ts";
-import type { Stores } from "../../storage/backup/store_work.ts";
+import { SharedProgress } from "../../backup/repository/progress.ts";
+import type { BackupSummary } from "../../backup/repository/repository.ts";
+import type { Stores } from "../../backup/repository/store_work.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
-import { readCoordinators } from "../snapshots/group_offsets.ts";
-import type { Progress } from "../snapshots/jobs.ts";
-import type { SnapshotContext } from "../snapshots/snapshot_context.ts";
-import { Snapshots } from "../snapshots/snapshots.ts";
-import { TopicRecovery } from "../snapshots/topic_recovery.ts";
+import { readCoordinators } from "./snapshots/group_offsets.ts";
+import type { Progress } from "./snapshots/jobs.ts";
+import type { SnapshotContext } from "./snapshots/snapshot_context.ts";
+import { Snapshots } from "./snapshots/snapshots.ts";
+import { TopicRecovery } from "./snapshots/topic_recovery.ts";
 
 /** After a failure, the next backup is tried this soon at the latest. */
 const RETRY_MS = 30_000;

@@ -2,7 +2,7 @@
 
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { errorText } from "../../base/observability/logger.ts";
-import { latestCopies } from "../../cluster/backup/segment_copies.ts";
+import { latestCopies } from "../../backup/segment_copies.ts";
 import { DueTimes } from "../../storage/due_times.ts";
 import { logConfigOf } from "../../storage/log_config_of_topic.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";

@@ -80,7 +80,7 @@ import {
   deleteSnapshotHandler,
   listSnapshotsHandler,
   snapshotStepHandler,
-} from "./snapshots/snapshots.ts";
+} from "./backup/snapshots.ts";
 import {
   checkCopy,
   cloneTopicHandler,
@@ -91,13 +91,8 @@ import {
   purgeTopicHandler,
   restoreOffsetsHandler,
   undeleteTopicHandler,
-} from "./snapshots/topic_recovery.ts";
-import {
-  describeBackupHandler,
-  restoreTopicHandler,
-  runBackupHandler,
-  verifyBackupHandler,
-} from "./snapshots/backup.ts";
+} from "./backup/topic_recovery.ts";
+import { describeBackupHandler, restoreTopicHandler, runBackupHandler, verifyBackupHandler } from "./backup/backup.ts";
 import { shareGroupHeartbeatHandler } from "./groups/share_group_heartbeat.ts";
 import { shareGroupDescribeHandler } from "./groups/share_group_describe.ts";
 import { unregisterBrokerHandler } from "./cluster/unregister_broker.ts";

@@ -23,7 +23,7 @@ import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
 import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
-import { RESTORE_MARK } from "../../cluster/backup/paths.ts";
+import { RESTORE_MARK } from "../../backup/paths.ts";
 
 const BLOCK_IDS = 1000;
 const IDS_PER_NODE = 2 ** 40;

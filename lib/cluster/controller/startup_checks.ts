@@ -8,10 +8,11 @@ import type { Disk } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { brokerIdOf } from "../membership/worker_ids.ts";
-import { UNFINISHED_RESTORE } from "../backup/paths.ts";
 
 /** A file that is in a data folder while an import writes it. No topic can have this name. */
 export const UNFINISHED_IMPORT = "unfinished import";
+/** A folder that is in a data folder while a restore writes it. */
+export const UNFINISHED_RESTORE = "unfinished restore";
 
 /** How long a node waits for a second one, in session timeouts. */
 const WAIT_SESSIONS = 3;

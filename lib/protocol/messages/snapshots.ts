@@ -104,7 +104,7 @@ export const cloneTopicRequest = request(917, "CloneTopic", {
 });
 export const cloneTopicResponse = response(917, "CloneTopic", {});
 
-/** Between brokers; see `lib/broker/snapshots/snapshot_member.ts`. */
+/** Between brokers; see `lib/broker/backup/snapshots/snapshot_member.ts`. */
 export const snapshotStepRequest = request(918, "SnapshotStep", {
   step: string(),
   id: string(),

@@ -1,7 +1,7 @@
 /** Power failures between the steps of backups, tiering, sweeps and restores. The store loses power too. */
 
 import assert from "node:assert/strict";
-import { findBackups } from "../../../lib/cluster/backup/catalog.ts";
+import { findBackups } from "../../../lib/backup/catalog.ts";
 import { refuseKafkaFolders } from "../../../lib/cluster/controller/startup_checks.ts";
 import { idFile } from "../../../lib/cluster/topics/topic_store.ts";
 import { BrokerConfig } from "../../../lib/config/broker_config.ts";

@@ -4,7 +4,7 @@ import type { InputOf, Message, ValueOf } from "../../../protocol/schema.ts";
 import type { RequestContext } from "../../../network/server/handler.ts";
 import type { CheckingHandler } from "./guard.ts";
 import { Access } from "../../../security/authorization/authorizer.ts";
-import { Jobs, type Progress } from "../../snapshots/jobs.ts";
+import { Jobs, type Progress } from "../../backup/snapshots/jobs.ts";
 import { describeJobRequest, describeJobResponse } from "../../../protocol/messages/snapshots.ts";
 import { isRefusal } from "../../../base/errors.ts";
 

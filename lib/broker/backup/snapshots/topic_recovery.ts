@@ -5,26 +5,26 @@
 
 import type { SnapshotContext } from "./snapshot_context.ts";
 import { Snapshots } from "./snapshots.ts";
-import { isListed, type Snapshot, type SnapshotPartition } from "../../cluster/snapshots/snapshot_store.ts";
+import { isListed, type Snapshot, type SnapshotPartition } from "../../../backup/snapshots/snapshot_store.ts";
 import type { Progress } from "./jobs.ts";
-import type { TopicContent } from "../../cluster/topics/topic_store.ts";
-import type { DeletedTopic, GroupOffset, TopicDefinition } from "../../cluster/topics/deleted_topics.ts";
-import { definitionOf, type Topic } from "../../cluster/topics/topic_registry.ts";
-import { ErrorCode, isRefusal, KafkaError } from "../../base/errors.ts";
-import { planTopic } from "../../cluster/topics/topic_plan.ts";
-import { overridesFromJson } from "../../config/topic_config.ts";
+import type { TopicContent } from "../../../cluster/topics/topic_store.ts";
+import type { DeletedTopic, GroupOffset, TopicDefinition } from "../../../cluster/topics/deleted_topics.ts";
+import { definitionOf, type Topic } from "../../../cluster/topics/topic_registry.ts";
+import { ErrorCode, isRefusal, KafkaError } from "../../../base/errors.ts";
+import { planTopic } from "../../../cluster/topics/topic_plan.ts";
+import { overridesFromJson } from "../../../config/topic_config.ts";
 import { activeGroupsOf, latestOf, readCoordinators, restoreOffsets } from "./group_offsets.ts";
-import { type ValueOf, ZERO_UUID } from "../../protocol/schema.ts";
-import { mapLimited } from "../../base/async/map_limited.ts";
-import { PartitionLog } from "../../storage/partition_log.ts";
-import { readPartitionFolder } from "../../storage/takeover/partition_folder.ts";
-import { readManifest } from "../../storage/side_files/manifest.ts";
-import { defaultLogConfig } from "../../storage/log/log_config.ts";
-import { sharing, writeLog } from "../../storage/image/log_image.ts";
-import { type DetachedImage, imageAt } from "../../storage/image/point_in_time.ts";
-import { ignoreDiskError } from "../../volume/disk/disk.ts";
-import { nextOffset } from "../../protocol/records/batch.ts";
-import { cloneTopicRequest, undeleteTopicRequest } from "../../protocol/messages/snapshots.ts";
+import { type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
+import { mapLimited } from "../../../base/async/map_limited.ts";
+import { PartitionLog } from "../../../storage/partition_log.ts";
+import { readPartitionFolder } from "../../../storage/takeover/partition_folder.ts";
+import { readManifest } from "../../../storage/side_files/manifest.ts";
+import { defaultLogConfig } from "../../../storage/log/log_config.ts";
+import { sharing, writeLog } from "../../../storage/image/log_image.ts";
+import { type DetachedImage, imageAt } from "../../../storage/image/point_in_time.ts";
+import { ignoreDiskError } from "../../../volume/disk/disk.ts";
+import { nextOffset } from "../../../protocol/records/batch.ts";
+import { cloneTopicRequest, undeleteTopicRequest } from "../../../protocol/messages/snapshots.ts";
 
 /** A topic that is to appear with records. */
 export interface Installation extends Omit<TopicContent, "write"> {

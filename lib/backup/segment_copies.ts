@@ -1,10 +1,10 @@
 /** Lets a leader find its segments in the cluster's latest backup. */
 
-import type { BrokerConfig } from "../../config/broker_config.ts";
-import type { Backup } from "../../storage/backup/repository.ts";
-import type { Stores } from "../../storage/backup/store_work.ts";
-import type { SegmentCopies } from "../../storage/log/tiering.ts";
-import type { ReadOnlyDisk } from "../../volume/disk/disk.ts";
+import type { BrokerConfig } from "../config/broker_config.ts";
+import type { Backup } from "./repository/repository.ts";
+import type { Stores } from "./repository/store_work.ts";
+import type { SegmentCopies } from "../storage/log/tiering.ts";
+import type { ReadOnlyDisk } from "../volume/disk/disk.ts";
 import { backupStateFile, repositoryUrl } from "./backup_state.ts";
 import { partitionPath } from "./catalog.ts";
 

@@ -7,21 +7,21 @@
  */
 
 import * as z from "zod";
-import { CommandFailure } from "../../base/command_errors.ts";
-import { exactJson, parseExactJson } from "../../base/int64.ts";
-import { errorText } from "../../base/observability/logger.ts";
-import type { Loss } from "../../storage/backup/inventory.ts";
-import { SharedProgress } from "../../storage/backup/progress.ts";
-import type { Backup } from "../../storage/backup/repository.ts";
-import type { BackupPath, Stores } from "../../storage/backup/store_work.ts";
-import type { Source } from "../../storage/backup/upload.ts";
-import { ignoreLost } from "../../storage/remote/object_store.ts";
-import { topicNameProblem } from "../topics/topic_name.ts";
-import { segmentStem } from "../../partition_state.ts";
-import { type Detachment, writeLog } from "../../storage/image/log_image.ts";
-import type { Disk, ReadOnlyDisk } from "../../volume/disk/disk.ts";
-import { type Snapshot, type SnapshotPartition, SnapshotStore } from "../snapshots/snapshot_store.ts";
-import { type TopicDefinition, topicDefinition } from "../topics/deleted_topics.ts";
+import { CommandFailure } from "../base/command_errors.ts";
+import { exactJson, parseExactJson } from "../base/int64.ts";
+import { errorText } from "../base/observability/logger.ts";
+import type { Loss } from "./repository/inventory.ts";
+import { SharedProgress } from "./repository/progress.ts";
+import type { Backup } from "./repository/repository.ts";
+import type { BackupPath, Stores } from "./repository/store_work.ts";
+import type { Source } from "./repository/upload.ts";
+import { ignoreLost } from "../storage/remote/object_store.ts";
+import { topicNameProblem } from "../cluster/topics/topic_name.ts";
+import { segmentStem } from "../partition_state.ts";
+import { type Detachment, writeLog } from "../storage/image/log_image.ts";
+import type { Disk, ReadOnlyDisk } from "../volume/disk/disk.ts";
+import { type Snapshot, type SnapshotPartition, SnapshotStore } from "./snapshots/snapshot_store.ts";
+import { type TopicDefinition, topicDefinition } from "../cluster/topics/deleted_topics.ts";
 
 const IMAGE_NAME = "image.json";
 const topicsSchema = z.array(topicDefinition.refine(({ name }) => topicNameProblem(name) === null));

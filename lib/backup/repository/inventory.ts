@@ -2,9 +2,9 @@
 
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { type Entry, ignoreGone, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
-import { type Extent, lengthOf, readExtent } from "../remote/extent.ts";
-import { isLost, type ObjectStore } from "../remote/object_store.ts";
-import { isStubName, readStub } from "../remote/stub.ts";
+import { type Extent, lengthOf, readExtent } from "../../storage/remote/extent.ts";
+import { isLost, type ObjectStore } from "../../storage/remote/object_store.ts";
+import { isStubName, readStub } from "../../storage/remote/stub.ts";
 import { SharedProgress } from "./progress.ts";
 import { backupKey, locationOf, PINS_ALL, Repository } from "./repository.ts";
 

@@ -1,8 +1,5 @@
 /** The names that backups and restores use in a data folder. A broker without backups loads nothing else of them. */
 
-/** Is in a data folder while a restore writes it. No topic can have this name. */
-export const UNFINISHED_RESTORE = "unfinished restore";
-
 export function backupFolder(dataFolder: string): string {
   return `${dataFolder}/__cluster/backup`;
 }

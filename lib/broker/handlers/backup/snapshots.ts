@@ -14,10 +14,10 @@ import {
   snapshotStepRequest,
   snapshotStepResponse,
 } from "../../../protocol/messages/snapshots.ts";
-import { isListed, type Snapshot } from "../../../cluster/snapshots/snapshot_store.ts";
+import { isListed, type Snapshot } from "../../../backup/snapshots/snapshot_store.ts";
 import { Access } from "../../../security/authorization/authorizer.ts";
 import { ErrorCode, isRefusal, KafkaError } from "../../../base/errors.ts";
-import { refusalOfFailure } from "../../snapshots/snapshot_context.ts";
+import { refusalOfFailure } from "../../backup/snapshots/snapshot_context.ts";
 import { Coalesced } from "../../../base/async/coalesced.ts";
 
 /** Each pattern is compared with each topic, also while acknowledgements are held. */

@@ -5,11 +5,11 @@ import type { Clock, Random } from "../../base/clock.ts";
 import { writeSynced } from "../../volume/disk/atomic_replace.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
 import { compactJson } from "../../volume/disk/json_file.ts";
-import { type Extent, readExtent } from "../remote/extent.ts";
-import { fileStore } from "../remote/file_store.ts";
-import { StoreError } from "../remote/object_store.ts";
-import { RemoteReader } from "../remote/remote_reader.ts";
-import { isStubName, type Stub } from "../remote/stub.ts";
+import { type Extent, readExtent } from "../../storage/remote/extent.ts";
+import { fileStore } from "../../storage/remote/file_store.ts";
+import { StoreError } from "../../storage/remote/object_store.ts";
+import { RemoteReader } from "../../storage/remote/remote_reader.ts";
+import { isStubName, type Stub } from "../../storage/remote/stub.ts";
 import { Inventory, type Loss, referencesOfStubs, survey } from "./inventory.ts";
 import { SharedProgress } from "./progress.ts";
 import { type Backup, backupKey, Repository, REQUESTS_AT_ONCE, type TreeNode } from "./repository.ts";
@@ -188,7 +188,7 @@ export class StoreWork {
   async #connect(url: string): Promise<Repository> {
     const { machine: { disk, clock }, access: { environment, timeoutMs } } = this;
     if (url.startsWith("file:")) return new Repository(fileStore(url, disk, { clock, timeoutMs }));
-    const { s3Store } = await import("../remote/s3_store.ts");
+    const { s3Store } = await import("../../storage/remote/s3_store.ts");
     return new Repository(await s3Store(url, environment, { clock, timeoutMs }));
   }
 }

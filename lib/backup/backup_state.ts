@@ -1,11 +1,11 @@
 /** What a cluster knows about its backups: `DATA/__cluster/backup/state.json`. A backup does not hold this file. */
 
 import * as z from "zod";
-import type { Clock, Random } from "../../base/clock.ts";
-import { BrokerConfig } from "../../config/broker_config.ts";
-import { type BackupSummary, summarySchema } from "../../storage/backup/repository.ts";
-import type { ReadOnlyDisk } from "../../volume/disk/disk.ts";
-import { JsonFile } from "../../volume/disk/json_file.ts";
+import type { Clock, Random } from "../base/clock.ts";
+import { BrokerConfig } from "../config/broker_config.ts";
+import { type BackupSummary, summarySchema } from "./repository/repository.ts";
+import type { ReadOnlyDisk } from "../volume/disk/disk.ts";
+import { JsonFile } from "../volume/disk/json_file.ts";
 import { backupFolder } from "./paths.ts";
 
 const HOUR_MS = 3_600_000;

@@ -9,21 +9,21 @@ import {
   type Snapshot,
   snapshotIdOf,
   SnapshotStore,
-} from "../../cluster/snapshots/snapshot_store.ts";
+} from "../../../backup/snapshots/snapshot_store.ts";
 import { SnapshotMember, type Step, type StepReply, type StepRequest } from "./snapshot_member.ts";
 import type { Progress } from "./jobs.ts";
-import { Mutex } from "../../base/async/mutex.ts";
-import { snapshotStepRequest, snapshotStepResponse } from "../../protocol/messages/snapshots.ts";
-import { ErrorCode, KafkaError } from "../../base/errors.ts";
-import { settleAll } from "../../base/async/settle_all.ts";
-import { definitionOf } from "../../cluster/topics/topic_registry.ts";
-import { coordinatorKinds } from "../../cluster/membership/shard_layout.ts";
-import { readClusterFiles, writeClusterFiles } from "../../cluster/snapshots/cluster_files.ts";
-import { exactJson } from "../../base/int64.ts";
-import { ignoreDiskError } from "../../volume/disk/disk.ts";
-import type { TopicDefinition } from "../../cluster/topics/deleted_topics.ts";
-import { within } from "../../base/clock.ts";
-import { unlessHung } from "../../base/async/unless_hung.ts";
+import { Mutex } from "../../../base/async/mutex.ts";
+import { snapshotStepRequest, snapshotStepResponse } from "../../../protocol/messages/snapshots.ts";
+import { ErrorCode, KafkaError } from "../../../base/errors.ts";
+import { settleAll } from "../../../base/async/settle_all.ts";
+import { definitionOf } from "../../../cluster/topics/topic_registry.ts";
+import { coordinatorKinds } from "../../../cluster/membership/shard_layout.ts";
+import { readClusterFiles, writeClusterFiles } from "../../../backup/snapshots/cluster_files.ts";
+import { exactJson } from "../../../base/int64.ts";
+import { ignoreDiskError } from "../../../volume/disk/disk.ts";
+import type { TopicDefinition } from "../../../cluster/topics/deleted_topics.ts";
+import { within } from "../../../base/clock.ts";
+import { unlessHung } from "../../../base/async/unless_hung.ts";
 
 export interface SnapshotOrder {
   readonly kind: Snapshot["kind"];

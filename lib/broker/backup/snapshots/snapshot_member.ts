@@ -17,19 +17,19 @@ import {
   linkPrefix,
   type SavedPartition,
   SnapshotStore,
-} from "../../cluster/snapshots/snapshot_store.ts";
-import type { ValueOf } from "../../protocol/schema.ts";
-import { snapshotStepRequest, snapshotStepResponse } from "../../protocol/messages/snapshots.ts";
-import { Partition } from "../partitions/partitions.ts";
-import { LogCut } from "../../storage/image/log_cut.ts";
-import type { JournalCut } from "../../storage/journal/journal.ts";
-import type { Timer } from "../../base/clock.ts";
-import { mapLimited } from "../../base/async/map_limited.ts";
-import { GROUP_SHARDS, TRANSACTION_SHARDS } from "../../cluster/membership/shard_layout.ts";
-import { ErrorCode, KafkaError } from "../../base/errors.ts";
-import { folderOf } from "../../volume/disk/atomic_replace.ts";
-import { settleAll } from "../../base/async/settle_all.ts";
-import { DiskError } from "../../volume/disk/disk.ts";
+} from "../../../backup/snapshots/snapshot_store.ts";
+import type { ValueOf } from "../../../protocol/schema.ts";
+import { snapshotStepRequest, snapshotStepResponse } from "../../../protocol/messages/snapshots.ts";
+import { Partition } from "../../partitions/partitions.ts";
+import { LogCut } from "../../../storage/image/log_cut.ts";
+import type { JournalCut } from "../../../storage/journal/journal.ts";
+import type { Timer } from "../../../base/clock.ts";
+import { mapLimited } from "../../../base/async/map_limited.ts";
+import { GROUP_SHARDS, TRANSACTION_SHARDS } from "../../../cluster/membership/shard_layout.ts";
+import { ErrorCode, KafkaError } from "../../../base/errors.ts";
+import { folderOf } from "../../../volume/disk/atomic_replace.ts";
+import { settleAll } from "../../../base/async/settle_all.ts";
+import { DiskError } from "../../../volume/disk/disk.ts";
 
 export type Step = "prepare" | "hold" | "release" | "save" | "discard";
 export type StepRequest = ValueOf<typeof snapshotStepRequest>;

@@ -2,12 +2,12 @@
 
 import { refusalOfFailure, type SnapshotContext } from "./snapshot_context.ts";
 import { Snapshots } from "./snapshots.ts";
-import { isListed, type Snapshot } from "../../cluster/snapshots/snapshot_store.ts";
-import { counter, gauge, type Metric } from "../../base/observability/metric.ts";
-import { ignoreDiskError } from "../../volume/disk/disk.ts";
-import { exists } from "../../volume/disk/exists.ts";
-import type { Part } from "../../base/lifecycle.ts";
-import { finishesWithin, onTicks, type Timer } from "../../base/clock.ts";
+import { isListed, type Snapshot } from "../../../backup/snapshots/snapshot_store.ts";
+import { counter, gauge, type Metric } from "../../../base/observability/metric.ts";
+import { ignoreDiskError } from "../../../volume/disk/disk.ts";
+import { exists } from "../../../volume/disk/exists.ts";
+import type { Part } from "../../../base/lifecycle.ts";
+import { finishesWithin, onTicks, type Timer } from "../../../base/clock.ts";
 
 const TICK_MS = 1000;
 /** How often snapshots expire, and are counted for the metrics. */

@@ -2,8 +2,8 @@
 
 import { Mutex } from "../../base/async/mutex.ts";
 import type { Random } from "../../base/clock.ts";
-import { checksumsOf, type Extent } from "../remote/extent.ts";
-import type { ObjectStore } from "../remote/object_store.ts";
+import { checksumsOf, type Extent } from "../../storage/remote/extent.ts";
+import type { ObjectStore } from "../../storage/remote/object_store.ts";
 import { SharedProgress } from "./progress.ts";
 
 /** The largest object. No upload needs several parts, so an interrupted upload leaves nothing hidden in a bucket. */

@@ -12,19 +12,19 @@
  */
 
 import { fileURLToPath } from "node:url";
-import { Mutex } from "../../base/async/mutex.ts";
-import type { Clock, Random } from "../../base/clock.ts";
-import type { Logger } from "../../base/observability/logger.ts";
-import { BrokerConfig } from "../../config/broker_config.ts";
-import { SharedProgress } from "../../storage/backup/progress.ts";
-import { type Backup, backupKey, type BackupSummary, PINS_ALL } from "../../storage/backup/repository.ts";
-import type { Stores } from "../../storage/backup/store_work.ts";
-import { ignoreLost, StoreError } from "../../storage/remote/object_store.ts";
-import { type Disk, DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
-import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
-import { exists } from "../../volume/disk/exists.ts";
-import { Fence } from "../../volume/fence.ts";
-import { FORMAT_VERSION } from "../../volume/state/format_version.ts";
+import { Mutex } from "../base/async/mutex.ts";
+import type { Clock, Random } from "../base/clock.ts";
+import type { Logger } from "../base/observability/logger.ts";
+import { BrokerConfig } from "../config/broker_config.ts";
+import { SharedProgress } from "./repository/progress.ts";
+import { type Backup, backupKey, type BackupSummary, PINS_ALL } from "./repository/repository.ts";
+import type { Stores } from "./repository/store_work.ts";
+import { ignoreLost, StoreError } from "../storage/remote/object_store.ts";
+import { type Disk, DiskError, ignoreDiskError } from "../volume/disk/disk.ts";
+import { makeDurableFolder } from "../volume/disk/durable_folder.ts";
+import { exists } from "../volume/disk/exists.ts";
+import { Fence } from "../volume/fence.ts";
+import { FORMAT_VERSION } from "../volume/state/format_version.ts";
 import {
   type BackupState,
   backupStateFile,
@@ -35,7 +35,7 @@ import {
 } from "./backup_state.ts";
 import { sourcesOf } from "./catalog.ts";
 import { backupFolder } from "./paths.ts";
-import { type Snapshot, SnapshotStore } from "../snapshots/snapshot_store.ts";
+import { type Snapshot, SnapshotStore } from "./snapshots/snapshot_store.ts";
 
 /** Without the right to delete, older backups are forgotten, and stay in the store. */
 const MAX_DISCARDED = 100;

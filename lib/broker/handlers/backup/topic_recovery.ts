@@ -16,10 +16,10 @@ import {
   undeleteTopicRequest,
   undeleteTopicResponse,
 } from "../../../protocol/messages/snapshots.ts";
-import { commitRestored } from "../../snapshots/group_offsets.ts";
+import { commitRestored } from "../../backup/snapshots/group_offsets.ts";
 import { Access } from "../../../security/authorization/authorizer.ts";
 import { ErrorCode, isRefusal, KafkaError } from "../../../base/errors.ts";
-import { refusalOfFailure } from "../../snapshots/snapshot_context.ts";
+import { refusalOfFailure } from "../../backup/snapshots/snapshot_context.ts";
 import { Coalesced } from "../../../base/async/coalesced.ts";
 import { allowsCreation } from "../shared/topic_creation.ts";
 import { topicNameProblem } from "../../../cluster/topics/topic_name.ts";

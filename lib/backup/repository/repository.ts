@@ -17,9 +17,9 @@ import * as z from "zod";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { withoutChecksum } from "../../volume/disk/json_checksum.ts";
 import { FORMAT_VERSION } from "../../volume/state/format_version.ts";
-import { extentSchema, readExtent } from "../remote/extent.ts";
-import { type ObjectStore, StoreError } from "../remote/object_store.ts";
-import { type Stub, stubSchema } from "../remote/stub.ts";
+import { extentSchema, readExtent } from "../../storage/remote/extent.ts";
+import { type ObjectStore, StoreError } from "../../storage/remote/object_store.ts";
+import { type Stub, stubSchema } from "../../storage/remote/stub.ts";
 
 /** Requests for small extents that run at a time. */
 export const REQUESTS_AT_ONCE = 16;

@@ -5,25 +5,26 @@
  * named after the attempt. A new attempt removes that file first, so an earlier one that still runs cannot finish.
  */
 
-import { mapLimited } from "../../base/async/map_limited.ts";
-import type { Clock, Random } from "../../base/clock.ts";
-import { CommandFailure } from "../../base/command_errors.ts";
-import { silentLogger } from "../../base/observability/logger.ts";
-import { SharedProgress } from "../../storage/backup/progress.ts";
-import type { BackupSummary } from "../../storage/backup/repository.ts";
-import type { Stores } from "../../storage/backup/store_work.ts";
-import { type Disk, ignoreDiskError } from "../../volume/disk/disk.ts";
-import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
-import { exists } from "../../volume/disk/exists.ts";
-import { unfenced } from "../../volume/disk/json_file.ts";
-import { listIfExists } from "../../volume/disk/list_if_exists.ts";
-import { createMarker } from "../../volume/disk/marker_file.ts";
-import { clusterIdOf } from "../membership/cluster_id.ts";
-import { brokersFolder } from "../membership/membership.ts";
-import { writeTopicFiles } from "../topics/topic_store.ts";
+import { mapLimited } from "../base/async/map_limited.ts";
+import type { Clock, Random } from "../base/clock.ts";
+import { CommandFailure } from "../base/command_errors.ts";
+import { silentLogger } from "../base/observability/logger.ts";
+import { SharedProgress } from "./repository/progress.ts";
+import type { BackupSummary } from "./repository/repository.ts";
+import type { Stores } from "./repository/store_work.ts";
+import { type Disk, ignoreDiskError } from "../volume/disk/disk.ts";
+import { makeDurableFolder } from "../volume/disk/durable_folder.ts";
+import { exists } from "../volume/disk/exists.ts";
+import { unfenced } from "../volume/disk/json_file.ts";
+import { listIfExists } from "../volume/disk/list_if_exists.ts";
+import { createMarker } from "../volume/disk/marker_file.ts";
+import { clusterIdOf } from "../cluster/membership/cluster_id.ts";
+import { brokersFolder } from "../cluster/membership/membership.ts";
+import { writeTopicFiles } from "../cluster/topics/topic_store.ts";
 import { backupStateFile, newBackupState } from "./backup_state.ts";
 import { findBackups, partitionPath, pinBackup, restoreClusterFiles, restorePartition, topicsIn } from "./catalog.ts";
-import { backupFolder, RESTORE_MARK, UNFINISHED_RESTORE } from "./paths.ts";
+import { backupFolder, RESTORE_MARK } from "./paths.ts";
+import { UNFINISHED_RESTORE } from "../cluster/controller/startup_checks.ts";
 
 const PARTITIONS_AT_ONCE = 8;
 
