@@ -28,6 +28,9 @@ import { gatherSettings, reportKafkaSettings, withSettingOptions } from "./start
 import { adviceIfFull } from "../lib/volume/isolation/ballast.ts";
 import { dataFoldersOf } from "../lib/config/data_folder_settings.ts";
 import { refuseIfSecured } from "./secure/settings.ts";
+import { readInheritance, reportInherited } from "../lib/backup/settings/inheritance.ts";
+import type { SavedSettings } from "../lib/backup/settings/saved_settings.ts";
+import { realDisk } from "../lib/volume/disk/real_disk.ts";
 
 /** Creates the command. It calls `endWith` if the broker does not stop cleanly. */
 export function brokerCommand(context: CommandContext, endWith: EndWith) {
@@ -45,11 +48,20 @@ SIGTERM or SIGINT stops the broker cleanly; another signal, a second or more lat
     )
     .action(async (flags: Record<string, unknown>) => {
       const secure = flags.secure === true || !/^(false|0|)$/i.test(context.environment.KAAS_SECURE ?? "");
-      const settings = await gatherSettings({ ...flags, secure }, context);
+      const settings = await gatherSettings({ ...flags, secure }, context, formerSettingsIn);
       if (isControllerOnly(settings.config)) return await runController(settings, null, context);
       const clean = await serve(settings, context);
       if (!clean) endWith(exitCode.failure);
     });
+}
+
+/** Returns the settings of the cluster that a data folder was restored from, if any. @throws {CommandFailure} */
+async function formerSettingsIn(dataFolder: string): Promise<SavedSettings | null> {
+  try {
+    return (await readInheritance(realDisk, dataFolder))?.settings ?? null;
+  } catch (error) {
+    throw new CommandFailure(`cannot start: ${errorText(error, { forPeople: true })}`);
+  }
 }
 
 /** Runs the broker until it receives a stop signal or is superseded. Returns whether it stopped cleanly. */
@@ -61,17 +73,18 @@ async function serve(settings: StartSettings, context: CommandContext): Promise<
   reportUnhandled((error) => logger.error("unexpected failure; please report it", { error }));
   const { startBroker } = await import("../lib/broker/start_broker.ts");
   await giveUp("env");
+  reportInherited(logger, settings.inherited);
   let broker: RunningBroker;
   try {
-    const { healthAddress } = settings;
+    const { healthAddress, savedSettings } = settings;
     const config = withWorkerCount(
       await unlessStopped(secured(settings, context), stopSignal),
       navigator.hardwareConcurrency,
     );
-    const setup = { module: Deno.mainModule, log, environment: context.environment };
+    const setup = { module: Deno.mainModule, log, environment: context.environment, savedSettings };
     const workers = config.workers > 1 ? await loadWorkers(config, setup) : undefined;
     const otlp = otlpSettingsOf(context.environment, logger);
-    const environment = { healthAddress, otlp, threadModule: Deno.mainModule, spareDescriptor, workers };
+    const environment = { healthAddress, otlp, threadModule: Deno.mainModule, spareDescriptor, workers, savedSettings };
     broker = await unlessStopped(
       startBroker(config, logger, { ...environment, variables: context.environment }),
       stopSignal,

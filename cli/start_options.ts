@@ -4,13 +4,14 @@ import { type Command, Option } from "@commander-js/extra-typings";
 import { UsageError } from "../lib/base/command_errors.ts";
 import { errorText, type Logger } from "../lib/base/observability/logger.ts";
 import { isProperties } from "../lib/config/properties.ts";
-import { providedValues, resolveSettings, type StartSettings } from "./broker_settings.ts";
+import { brokerFolderOf, providedValues, resolveSettings, type StartSettings } from "./broker_settings.ts";
 import type { CommandContext } from "./command_context.ts";
 import type { GivenSettings } from "./config_file.ts";
 import { imageSecrets } from "./kafka/image_secrets.ts";
 import { propertiesSettings } from "./kafka/kafka_settings.ts";
 import { environmentName, type OwnName, ownNames } from "./setting_names.ts";
 import { BITNAMI_FOLDERS, bitnamiSettings } from "./kafka/bitnami.ts";
+import type { SavedSettings } from "../lib/backup/settings/saved_settings.ts";
 
 /** Adds a flag for each of these short names, plus `--set` and `--config`. */
 export function withSettingOptions<C extends Command>(command: C, names: readonly OwnName[]): C {
@@ -39,11 +40,13 @@ function collect(value: string, previous: unknown): string[] {
 
 /**
  * Resolves the settings from all sources, given the flags added by {@link withSettingOptions}.
+ * @param formerSettingsIn reads what a broker inherits in its data folder
  * @throws {UsageError} listing all problems
  */
 export async function gatherSettings(
   flags: Readonly<Record<string, unknown>>,
   context: CommandContext,
+  formerSettingsIn?: (dataFolder: string) => Promise<SavedSettings | null>,
 ): Promise<StartSettings> {
   const path = (flags.config as string | undefined) ?? (context.environment.KAAS_CONFIG || undefined);
   const isContainer = flags.container === true;
@@ -57,7 +60,10 @@ export async function gatherSettings(
     environment: context.environment,
     file: path === undefined ? mounted : await readConfig(path, flags.config !== undefined, context),
   };
-  const settings = resolveSettings({ ...sources, provided: await providedValues(sources, context) });
+  const provided = await providedValues(sources, context);
+  const dataFolder = brokerFolderOf({ ...sources, provided });
+  const former = dataFolder === null ? null : await formerSettingsIn?.(dataFolder);
+  const settings = resolveSettings({ ...sources, provided, former });
   if ("problems" in settings) throw new UsageError(settings.problems);
   return settings;
 }

@@ -64,5 +64,6 @@ function startWorker(start: WorkerStart, onJoined: () => void): Promise<RunningB
     usage,
     onJoined,
     variables: start.environment,
+    savedSettings: start.savedSettings,
   });
 }

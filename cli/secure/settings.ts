@@ -14,6 +14,11 @@ export function secureFolder(dataFolder: string): string {
   return `${dataFolder}/__cluster/secure`;
 }
 
+/** Returns the path of the administrator's `client.properties`. */
+export function clientFileIn(dataFolder: string): string {
+  return `${secureFolder(dataFolder)}/admin.properties`;
+}
+
 /** Returns the settings that replace or complete the given ones. */
 export function secureSettings(given: GivenValues["given"]): Map<Target, string> {
   const text = (name: Target) => given.get(name)?.texts.join();

@@ -6,6 +6,7 @@
  * 3. It writes `ca.crt`. Until then any broker repeats step 2; afterwards a deleted administrator stays deleted.
  *
  * Each step is durable before the next. At every start, a broker issues itself a certificate for its present addresses.
+ * If `admin.properties` is missing, as after a restore, the broker writes it without a password.
  */
 
 import { BrokerConfig } from "../../lib/config/broker_config.ts";
@@ -24,8 +25,11 @@ import { jaasOptions } from "../../lib/security/sasl/jaas.ts";
 import { planListeners } from "../../lib/network/server/listener_plan.ts";
 import { formatAddress } from "../../lib/base/ip_address.ts";
 import { requireKnownFormat } from "../../lib/volume/state/format_version.ts";
-import { ADMINISTRATOR, KEY_TO_COME, secureFolder } from "./settings.ts";
+import { ADMINISTRATOR, clientFileIn, KEY_TO_COME, secureFolder } from "./settings.ts";
 import type { ListenerAddress } from "../../lib/network/server/listener.ts";
+import { ignoreDiskError } from "../../lib/volume/disk/disk.ts";
+import { exists } from "../../lib/volume/disk/exists.ts";
+import { type Replacer, unfenced } from "../../lib/volume/disk/json_file.ts";
 
 const DAYS = 3650;
 
@@ -53,7 +57,18 @@ async function setUpCluster(state: StateOptions, bootstrap: string, isIssuer: bo
   const read = async (name: string) =>
     new TextDecoder().decode(await readIfExists(disk, `${folder}/${name}`) ?? undefined);
   const authority = async () => identityIn(await read("ca.pem"), null, Date.now());
-  if (await read("ca.crt") !== "") return await authority();
+  const write = (fence: Replacer, name: string, text: string) =>
+    fence.replace([{ path: `${folder}/${name}`, bytes: new TextEncoder().encode(text), isPrivate: true }]);
+  const clientFile = (cert: string, password: string | null) =>
+    clientProperties({ bootstrap, hasTls: true, authorities: isIssuer ? cert : "", user: ADMINISTRATOR, password });
+  if (await read("ca.crt") !== "") {
+    const issuer = await authority();
+    if (!await exists(disk, clientFileIn(dataFolder))) {
+      // The file is a convenience, so a full volume must not keep the broker from starting.
+      await write(unfenced(disk), "admin.properties", clientFile(issuer.cert, null)).catch(ignoreDiskError);
+    }
+    return issuer;
+  }
   await requireKnownFormat(disk, dataFolder);
   for (const path of [`${dataFolder}/__cluster`, folder]) await makeDurableFolder(disk, path);
   const users = await storedUsers(state);
@@ -62,16 +77,8 @@ async function setUpCluster(state: StateOptions, bootstrap: string, isIssuer: bo
     if ((await disk.list(folder)).some(({ name }) => name === "ca.pem")) return;
     // An administrator who exists already keeps the password.
     const password = users.mechanisms.has(ADMINISTRATOR) ? null : randomText();
-    const client = clientProperties({
-      bootstrap,
-      hasTls: true,
-      authorities: isIssuer ? cert : "",
-      user: ADMINISTRATOR,
-      password,
-    });
-    for (const [name, text] of [["admin.properties", client], ["ca.pem", cert + key]]) {
-      await fence.replace([{ path: `${folder}/${name}`, bytes: new TextEncoder().encode(text), isPrivate: true }]);
-    }
+    await write(fence, "admin.properties", clientFile(cert, password));
+    await write(fence, "ca.pem", cert + key);
   });
   const password = jaasOptions(parseProperties(await read("admin.properties")).get("sasl.jaas.config")?.value ?? "")
     .get("password");

@@ -25,6 +25,7 @@ import { backupStateFile, newBackupState } from "./backup_state.ts";
 import { findBackups, partitionPath, pinBackup, restoreClusterFiles, restorePartition, topicsIn } from "./catalog.ts";
 import { backupFolder, RESTORE_MARK } from "./paths.ts";
 import { UNFINISHED_RESTORE } from "../cluster/controller/startup_checks.ts";
+import { recordInheritance } from "./settings/inheritance.ts";
 
 const PARTITIONS_AT_ONCE = 8;
 
@@ -83,6 +84,7 @@ export async function restoreCluster(options: RestoreOptions): Promise<RestoreRe
   const state = { ...newBackupState(options, clusterId), pins: pinProblem === null ? [pin] : [] };
   await backupStateFile(disk, dataFolder).write(unfenced(disk), state);
 
+  await recordInheritance(disk, dataFolder, url);
   await disk.syncFolder(dataFolder);
   await disk.remove(`${marker}/${attempt}`);
   await disk.remove(marker);

@@ -16,6 +16,7 @@ import type { BatchThread } from "./partitions/batch_thread.ts";
 import type { Cluster } from "./partitions/cluster_view.ts";
 import { RemoteReader } from "../storage/remote/remote_reader.ts";
 import type { FairShares } from "./fair_shares.ts";
+import type { SavedSettings } from "../backup/settings/saved_settings.ts";
 
 /** The environment of a cluster node. Simulations supply their own. */
 export interface ClusterNodeOptions extends FairShares {
@@ -26,6 +27,8 @@ export interface ClusterNodeOptions extends FairShares {
   readonly random: Random;
   readonly logger: Logger;
   readonly config: BrokerConfig;
+  /** The static settings for backups; defaults to what follows from `config`. */
+  readonly savedSettings?: SavedSettings | undefined;
   readonly authorizer: Authorizer;
   readonly dataFolder: string;
   readonly machine: MachineIdentity;

@@ -12,6 +12,8 @@ import type { BrokerConfig } from "../config/broker_config.ts";
 import { formatSetting, parseSetting, type SettingValue } from "../config/setting.ts";
 import { type BrokerSettingName, brokerSettings, isBrokerSettingName } from "../config/settings.ts";
 import { StateFile, type StateOptions } from "../volume/state/state_file.ts";
+import type { ReadOnlyDisk } from "../volume/disk/disk.ts";
+import { compactJson, JsonFile } from "../volume/disk/json_file.ts";
 
 const fileSchema = z.looseObject({ version: z.literal(1), settings: z.record(z.string(), z.string()) });
 
@@ -157,6 +159,18 @@ export class ConfigStore {
       },
     });
   }
+}
+
+/**
+ * Returns the bytes of a file of broker settings without the unknown settings, which may be the passwords of Kafka's
+ * plug-ins. A damaged file gives no bytes, so that a copy of it is damaged too.
+ * @throws {DiskError}
+ */
+export async function readWithoutSecrets(disk: ReadOnlyDisk, path: string): Promise<Uint8Array> {
+  const { value } = await new JsonFile(disk, path, fileSchema.parse).read();
+  if (value === undefined) return new Uint8Array();
+  const known = Object.entries(value.settings).filter(([name]) => isBrokerSettingName(name));
+  return compactJson({ ...value, settings: Object.fromEntries(known) });
 }
 
 function parseStored({ settings }: StoredSettings): { values: Values; foreign: Record<string, string> } {

@@ -49,6 +49,11 @@ export const backupSettings = named({
     atLeast(1),
     "Interval at which leaders move segments to or from the store.",
   ),
+  "restore.waived.settings": list(
+    [],
+    null,
+    "Settings of the backed-up cluster that a restored one neither inherits nor requires: their names, or all.",
+  ),
 });
 
 export const snapshotSettings = named({

@@ -37,6 +37,18 @@ Deno.test("With SeaweedFS", { ignore: s3Tool("weed") === null || installedFolder
   await t.step("producers go on while the store hangs or is dead", () => trouble(s3));
 });
 
+Deno.test("A key is sent as it is signed: escaped", async () => {
+  const options = { hostname: "127.0.0.1", port: 0, onListen() {} };
+  await using server = Deno.serve(options, ({ url }) => new Response(new URL(url).pathname));
+  const environment = {
+    AWS_ENDPOINT_URL: `http://127.0.0.1:${server.addr.port}`,
+    AWS_ACCESS_KEY_ID: "id",
+    AWS_SECRET_ACCESS_KEY: "key",
+  };
+  const store = await s3Store("s3://bucket/env=prod", environment, { clock: systemClock, timeoutMs: 60_000 });
+  assert.equal(new TextDecoder().decode(await store.get("data/a")), "/bucket/env%3Dprod/data/a");
+});
+
 /** Clients of the bank. Each record of `orders` becomes a debit and a credit in `accounts`, in one transaction. */
 function bank(brokers: readonly BrokerProcess[], cleanup: AsyncDisposableStack) {
   const kafka = new kafkajs.Kafka({
@@ -195,7 +207,7 @@ async function overTls(s3: S3Server): Promise<void> {
 async function requests({ url, environment }: S3Server): Promise<void> {
   const open = (url: string, changes = {}) =>
     s3Store(url, { ...environment, ...changes }, { clock: systemClock, timeoutMs: 60_000 });
-  const store = await open(`${url}/requests`);
+  const store = await open(`${url}/env=requests`);
   const names = Array.from({ length: 1010 }, (_, i) => String(i)).sort();
   await mapLimited(names, 8, (name) => store.put(`data/${name}`, new Uint8Array(0)));
   assert.deepEqual([await store.list(""), await store.list("data/")], [["data"], names]);

@@ -7,6 +7,7 @@ import { freePort } from "../support/processes/ports.ts";
 import { run } from "../unit/cli/support.ts";
 
 export const FIXTURES = "tests/golden/releases";
+export const BACKUP_FIXTURES = "tests/golden/backups";
 export const PASSWORD = "gouda";
 
 /** Nothing may expire, however old the folder is. */
@@ -20,11 +21,11 @@ const settings = {
   "broker.session.timeout.ms": "6s",
 };
 
-export async function serveFixture(dataFolder: string) {
+export async function serveFixture(dataFolder: string, moreSettings: Readonly<Record<string, string>> = {}) {
   const secured = `127.0.0.1:${freePort()}`;
   const broker = await startBroker({
     dataFolder,
-    settings,
+    settings: { ...settings, ...moreSettings },
     flags: ["--node-id", "0", "--listen", `SASL_PLAINTEXT=${secured}`],
   });
   const kafka = new kafkajs.Kafka({
@@ -47,11 +48,12 @@ export async function serveFixture(dataFolder: string) {
       return out;
     },
     /** Writes a record to `payments` in a transaction. */
-    async pay(value: string, end: "commit" | "abort"): Promise<void> {
+    async pay(value: string, end: "commit" | "abort", whileOpen?: () => Promise<unknown>): Promise<void> {
       const producer = kafka.producer({ transactionalId: "payer" });
       await producer.connect();
       const transaction = await producer.transaction();
       await transaction.send({ topic: "payments", messages: [{ value }] });
+      await whileOpen?.();
       await transaction[end]().finally(() => producer.disconnect());
     },
     [Symbol.asyncDispose]: broker.stop,

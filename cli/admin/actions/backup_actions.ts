@@ -26,9 +26,7 @@ import type { CommandContext } from "../../command_context.ts";
 import { ProgressBar, withProgress } from "../../progress_bar.ts";
 import { sizeText, timeText } from "../../text_table.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
-import { shellWord } from "../../../lib/base/advice.ts";
-import { secureFolder } from "../../secure/settings.ts";
-import { exists } from "../../../lib/volume/disk/exists.ts";
+import { restoreAdvice } from "./restore_advice.ts";
 
 const DEFAULT_REQUEST_TIMEOUT_S = 30;
 
@@ -111,18 +109,15 @@ export async function restore(context: CommandContext, url: string | undefined, 
       (stores, progress) => restoreCluster({ ...machine, stores, url, id, dataFolder, progress }),
     );
   } else throw new UsageError(["expected URL and --data DIR for a whole cluster, or else --topic TOPIC"]);
-  const isSecured = data !== undefined && await exists(machine.disk, secureFolder(data));
+  const advice = data === undefined ? [] : await restoreAdvice(context, data, report.url);
   say(context, options, report, ({ topics, id, takenMs, url, pinProblem }) =>
     [
       table(["TOPIC", "#PARTITIONS"], topics.map((one) => [one.topic, one.partitions])),
       `Restored as of ${timeText(takenMs)}, from backup ${id}.`,
       `Brokers read from ${url} until they have copied the records.`,
       ...pinProblem === null ? [] : [`If its cluster still runs, the backup may expire meanwhile: ${pinProblem}`],
-      data === undefined
-        ? ""
-        : `Start them with their former settings, retention above all:\n  ${
-          context.invocation ?? "kaas"
-        } broker --data ${shellWord(data)}${isSecured ? " --secure" : ""}\n`,
+      ...advice,
+      "",
     ].join("\n"));
 }
 

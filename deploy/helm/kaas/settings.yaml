@@ -852,6 +852,8 @@ request.timeout.ms:
   type: "int"
   wanted: "at least 1"
   least: 1
+restore.waived.settings:
+  type: "list"
 sasl.enabled.mechanisms:
   type: "list"
   wanted: "some of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER; kaas does not have Kerberos (GSSAPI)"

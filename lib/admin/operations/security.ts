@@ -70,7 +70,7 @@ function saslOf(settings: ClientSettings): () => Promise<SaslCredentials> {
     );
   }
   const [user, password] = ["username", "password"].map((name) => settings[`sasl.${name}`] ?? jaas.get(name));
-  if (!user || !password) throw new Error(`${mechanism} needs a user name and a password`);
+  if (!user || !password) throw new Error(`${mechanism} needs a user name and a password; --username NAME asks for it`);
   return () => Promise.resolve({ mechanism, user, password, isDelegationToken: jaas.get("tokenauth") === "true" });
 }
 

@@ -4,6 +4,11 @@ import type { Disk } from "../../volume/disk/disk.ts";
 import { folderOf, type Replacement, writeSynced } from "../../volume/disk/atomic_replace.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { mapLimited } from "../../base/async/map_limited.ts";
+import { readWithoutSecrets } from "../../cluster/broker_config_store.ts";
+import { brokerIdOf } from "../../cluster/membership/worker_ids.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
+import { inheritanceFiles } from "../settings/inheritance.ts";
+import { type SavedSettings, settingsToSave, withOwnDynamicSettings } from "../settings/saved_settings.ts";
 
 /** The names to take, by folder. With its witness, a state file that is lost also counts as lost in the copy. */
 const TAKEN: Readonly<Record<string, RegExp>> = {
@@ -14,14 +19,30 @@ const TAKEN: Readonly<Record<string, RegExp>> = {
   "__cluster/witnesses": /^[^.].*\.json$/,
 };
 
-/** Reads the files. Their paths are relative to the data folder. @throws {DiskError} */
-export async function readClusterFiles(disk: Disk, dataFolder: string): Promise<Replacement[]> {
-  const files: Replacement[] = [];
+const DYNAMIC_BROKER_SETTINGS = /^__cluster\/configs\/broker(s|-\d+)\.json/;
+
+/** The broker that takes a snapshot. */
+export interface ClusterFileSource {
+  readonly disk: Disk;
+  readonly dataFolder: string;
+  readonly nodeId: number;
+  readonly config: BrokerConfig;
+  /** Default: what follows from `config`. */
+  readonly savedSettings?: SavedSettings | undefined;
+}
+
+/** Reads the files, and adds the static settings. The paths are relative to the data folder. @throws {DiskError} */
+export async function readClusterFiles(source: ClusterFileSource): Promise<Replacement[]> {
+  const { disk, dataFolder, nodeId, config, savedSettings = settingsToSave(config) } = source;
+  const files = inheritanceFiles(disk, withOwnDynamicSettings(savedSettings, config, brokerIdOf(nodeId)));
   for (const [folder, pattern] of Object.entries(TAKEN)) {
     for (const { name, isFile } of await listIfExists(disk, `${dataFolder}/${folder}`)) {
       if (!isFile || !pattern.test(name)) continue;
       const path = `${folder}/${name}`;
-      files.push({ path, bytes: await disk.readFile(`${dataFolder}/${path}`), isPrivate: true });
+      const bytes = DYNAMIC_BROKER_SETTINGS.test(path)
+        ? await readWithoutSecrets(disk, `${dataFolder}/${path}`)
+        : await disk.readFile(`${dataFolder}/${path}`);
+      files.push({ path, bytes, isPrivate: true });
     }
   }
   return files;

@@ -4,6 +4,7 @@ import type { HealthVerdict } from "../../base/observability/health_server.ts";
 import type { LoggerOptions } from "../../base/observability/logger.ts";
 import type { StaticSettings } from "../../config/broker_config.ts";
 import type { UsageMemory } from "./shared_usage.ts";
+import type { SavedSettings } from "../../backup/settings/saved_settings.ts";
 
 /** What a worker needs to know of the process. */
 export interface WorkerSetup {
@@ -11,6 +12,7 @@ export interface WorkerSetup {
   readonly module: string;
   readonly log: Pick<LoggerOptions, "level" | "format">;
   readonly environment: Readonly<Record<string, string>>;
+  readonly savedSettings?: SavedSettings;
 }
 
 export interface WorkerStart extends WorkerSetup {

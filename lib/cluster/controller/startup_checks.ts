@@ -4,7 +4,7 @@ import { type Clock, until } from "../../base/clock.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { dataFoldersOf } from "../../config/data_folder_settings.ts";
-import type { Disk } from "../../volume/disk/disk.ts";
+import type { Disk, ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { brokerIdOf } from "../membership/worker_ids.ts";
@@ -35,9 +35,7 @@ export async function refuseKafkaFolders({ disk, logger, config }: Setup): Promi
     if (await stat(`${folder}/${UNFINISHED_IMPORT}`) !== null) {
       throw new Error(`the import into ${folder} has not finished; if it has failed, empty the folder and repeat it`);
     }
-    if (await stat(`${folder}/${UNFINISHED_RESTORE}`) !== null) {
-      throw new Error(`the restore into ${folder} has not finished; if it has failed, run it again`);
-    }
+    await refuseUnfinishedRestore(disk, folder);
     // Match files only: a topic may be named `meta.properties`.
     if ((await stat(`${folder}/meta.properties`))?.isFolder !== false) continue;
     const problem = `${folder} is a log folder of Apache Kafka: copy its topics to a new folder with ` +
@@ -45,6 +43,12 @@ export async function refuseKafkaFolders({ disk, logger, config }: Setup): Promi
     if (await stat(`${folder}/__cluster`) === null) throw new Error(problem);
     logger.warn("Kafka's topics in the data folder are not served", { problem });
   }
+}
+
+/** @throws {Error} if a restore into the folder is running, or has failed */
+export async function refuseUnfinishedRestore(disk: ReadOnlyDisk, folder: string): Promise<void> {
+  if (await disk.stat(`${folder}/${UNFINISHED_RESTORE}`).catch(() => null) === null) return;
+  throw new Error(`the restore into ${folder} has not finished; if it has failed, run it again`);
 }
 
 /**

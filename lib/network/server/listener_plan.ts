@@ -77,6 +77,7 @@ function endpointsOf(setting: string, entries: readonly string[], problems: stri
   return endpoints;
 }
 
-function isWildcard(host: string): boolean {
+/** Returns whether a listener's host stands for all addresses of the machine. */
+export function isWildcard(host: string): boolean {
   return host === "" || host === "0.0.0.0" || host === "::";
 }

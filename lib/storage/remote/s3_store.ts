@@ -26,7 +26,11 @@ export async function s3Store(url: string, environment: Environment, deadline: D
   const credentials = await credentialsOf(environment, region, deadline);
   const signing = { service: "s3", region, cache: new Map() };
 
-  function request(method: string, key: string, { target = prefix + key, headers = {}, body }: RequestParts = {}) {
+  function request(
+    method: string,
+    key: string,
+    { target = escapedPath(prefix + key), headers = {}, body }: RequestParts = {},
+  ) {
     const name = `${url}/${key}`;
     const attempt = async (signal: AbortSignal) => {
       const signer = new AwsV4Signer({ ...signing, ...await credentials(), method, url: `${base}/${target}`, headers });
@@ -79,6 +83,11 @@ export async function s3Store(url: string, environment: Environment, deadline: D
     },
     delete: async (key) => void await request("DELETE", key).catch(ignoreLost),
   };
+}
+
+/** The signature covers the escaped path, and some stores check it against the path as it was sent. */
+function escapedPath(key: string): string {
+  return key.split("/").map(encodeURIComponent).join("/");
 }
 
 interface RequestParts {

@@ -1,4 +1,5 @@
 /** Creates folders that survive a power loss. */
+import { folderOf } from "./atomic_replace.ts";
 import type { Disk } from "./disk.ts";
 
 /**
@@ -7,5 +8,5 @@ import type { Disk } from "./disk.ts";
  */
 export async function makeDurableFolder(disk: Disk, folder: string): Promise<void> {
   await disk.makeFolder(folder);
-  await disk.syncFolder(folder.slice(0, folder.lastIndexOf("/")));
+  await disk.syncFolder(folderOf(folder));
 }

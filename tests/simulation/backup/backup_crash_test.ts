@@ -12,6 +12,7 @@ import { SimulatedClock } from "../machine/simulated_clock.ts";
 import { SimulatedDisk } from "../machine/simulated_disk.ts";
 import { BackupWorld, STORE } from "./backup_world.ts";
 import { ProducerIds } from "../../../lib/broker/shards/producer_ids.ts";
+import { readInheritance } from "../../../lib/backup/settings/inheritance.ts";
 
 /** What has been answered so far. `start` is raised before the request. */
 interface Promised {
@@ -95,6 +96,7 @@ Deno.test("A restore that a crash interrupts is never served, and can be run aga
     const firstIdIn = (root: string) =>
       new ProducerIds(world.broker.disk, `${root}/__cluster/producer_ids`, seed % 2 * 9000).next();
     assert.ok(await firstIdIn(folder) > await firstIdIn("data") + 1e9, "producer IDs are used again");
+    assert.ok((await readInheritance(world.broker.disk, folder))?.settings, "the settings are lost");
     assert.ok(await idFile(world.broker.disk, `${folder}/t`).readOrThrow());
     await world.assertServes(await world.takeOver(`${folder}/t/0`, 99), 0, 2);
   };

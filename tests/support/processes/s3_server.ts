@@ -14,7 +14,7 @@ export function s3Tool(name: string): string | null {
 }
 
 export class S3Server implements AsyncDisposable {
-  readonly url = "s3://bucket";
+  readonly url = "s3://backups";
   readonly #ports = { master: freePort(), volume: freePort(), filer: freePort(), s3: freePort() };
   readonly endpoint = `http://127.0.0.1:${this.#ports.s3}`;
   /** What kaas needs to reach this server. */
@@ -56,7 +56,7 @@ export class S3Server implements AsyncDisposable {
     };
     // The first object may be accepted some 10 s before any other.
     const isReady = async () =>
-      (await Array.fromAsync(["", "/ready/1", "/ready/2"], (key) => put(`bucket${key}`, key)))[2];
+      (await Array.fromAsync(["", "/ready/1", "/ready/2"], (key) => put(`backups${key}`, key)))[2];
     await until(() => isReady().catch(() => false), "SeaweedFS", 120_000);
   }
 

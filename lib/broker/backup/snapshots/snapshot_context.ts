@@ -17,12 +17,14 @@ import { ErrorCode, KafkaError, type Refusal, refuse } from "../../../base/error
 import { DamagedFileError } from "../../../volume/disk/json_file.ts";
 import { refusalOfChange } from "../../../volume/state/change_lock.ts";
 import { retry } from "../../../base/async/retry.ts";
+import type { SavedSettings } from "../../../backup/settings/saved_settings.ts";
 
 export interface SnapshotContext extends SnapshotStoreOptions {
   readonly nodeId: number;
   readonly random: Random;
   readonly logger: Logger;
   readonly config: BrokerConfig;
+  readonly savedSettings?: SavedSettings | undefined;
   readonly session: Session;
   readonly cluster: Cluster;
   readonly topics: Topics;

@@ -80,7 +80,7 @@ export class Snapshots {
   }
 
   async #attempt({ kind, topics: patterns, name = null, progress }: SnapshotOrder, unlessDigest?: string) {
-    const { disk, clock, random, cluster, dataFolder } = this.context;
+    const { disk, clock, random, cluster } = this.context;
     const selected = () => [...this.context.topics.all()].filter(({ name }) => isSelected(patterns, name));
     // A schedule must go on when one of its topics is deleted.
     for (const pattern of kind === "scheduled" ? [] : patterns ?? []) {
@@ -98,7 +98,7 @@ export class Snapshots {
       const released = await everywhere("release");
       const topics = present.map(definitionOf).sort((a, b) => a.name < b.name ? -1 : 1);
       const hash = createHash("sha256").update(exactJson([topics, versionsOf(topics, released)]));
-      const files = patterns === null ? await readClusterFiles(disk, dataFolder) : [];
+      const files = patterns === null ? await readClusterFiles(this.context) : [];
       for (const { path, bytes } of files) hash.update(path).update(bytes);
       const digest = hash.digest("hex");
       if (digest === unlessDigest) return await everywhere("discard").then(() => null);

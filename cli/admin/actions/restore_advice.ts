@@ -1,0 +1,81 @@
+/** What a person must know and do after the restore of a whole cluster. Each indented line is a command to paste. */
+
+import { storedUsers } from "../../../lib/admin/operations/users.ts";
+import { readInheritance } from "../../../lib/backup/settings/inheritance.ts";
+import { type SavedSettings, startFlags, WAIVER } from "../../../lib/backup/settings/saved_settings.ts";
+import { shellWord } from "../../../lib/base/advice.ts";
+import { formatAddress } from "../../../lib/base/ip_address.ts";
+import { isWildcard } from "../../../lib/network/server/listener_plan.ts";
+import { exists } from "../../../lib/volume/disk/exists.ts";
+import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
+import type { CommandContext } from "../../command_context.ts";
+import { ADMINISTRATOR, clientFileIn, secureFolder } from "../../secure/settings.ts";
+import { withState } from "../volume_state.ts";
+
+interface Restored {
+  /** What the user types to run kaas. */
+  readonly kaas: string;
+  readonly dataFolder: string;
+  readonly settings: SavedSettings | null;
+  readonly isSecure: boolean;
+}
+
+/** Returns lines of text. @param url the repository of the backup @throws {CommandFailure} @throws {DiskError} */
+export async function restoreAdvice(context: CommandContext, dataFolder: string, url: string): Promise<string[]> {
+  const { settings } = (await readInheritance(realDisk, dataFolder))!;
+  const isSecure = settings?.isSecure ?? await exists(realDisk, secureFolder(dataFolder));
+  const restored = { kaas: context.invocation ?? "kaas", dataFolder, settings, isSecure };
+  const { mechanisms } = await withState(context, dataFolder, storedUsers);
+  return [
+    `Every broker needs ${
+      url.startsWith("file:") ? "that folder at the same path" : "this command's AWS_* variables"
+    }.`,
+    "",
+    "Topics, records, group offsets, settings, quotas, users, passwords, tokens and ACLs went back to that time.",
+    "Repeat later changes: a deleted user, an old password or a revoked right is valid again.",
+    "",
+    ...startAdvice(restored),
+    "",
+    ...loginAdvice(restored, [...mechanisms.keys()]),
+  ];
+}
+
+function startAdvice({ kaas, dataFolder, settings, isSecure }: Restored): string[] {
+  const command = `  ${kaas} broker --data ${shellWord(dataFolder)}`;
+  if (settings === null) {
+    return [
+      "This backup lacks the brokers' static settings, such as retention, listeners, the authorizer and backup.url.",
+      `A broker refuses to start until you add them, and confirm that with --set ${WAIVER}=all:`,
+      isSecure ? `${command} --secure` : command,
+    ];
+  }
+  const lines = ["Brokers inherit these settings unless they are given others, and need the files that these name:"];
+  for (const [name, text] of Object.entries(settings.values)) lines.push(`- ${name}=${text}`);
+  if (settings.secrets.length > 0) {
+    lines.push("A backup holds no secrets. A broker refuses to start until it is given these again:");
+    for (const name of settings.secrets) lines.push(`- ${name}`);
+  }
+  return [
+    ...lines,
+    "Start the brokers as before, or with this command and their own --advertise and --node-id, if they need those:",
+    `${command} ${startFlags(settings).join(" ")}`,
+  ];
+}
+
+/** @param users those who have a stored password */
+function loginAdvice({ kaas, dataFolder, settings, isSecure }: Restored, users: readonly string[]): string[] {
+  const logIn = (user: string, flags: string) => [
+    `Former passwords and client files work. If the password of ${user} is lost, set a new one, and log in:`,
+    `  ${kaas} admin users ${users.includes(user) ? "set-password" : "create"} ${shellWord(user)} ` +
+    `--data ${shellWord(dataFolder)}`,
+    `  ${kaas} admin topics list ${flags} --username ${shellWord(user)}`,
+  ];
+  if (isSecure) return logIn(ADMINISTRATOR, `--command-config ${shellWord(clientFileIn(dataFolder))}`);
+  const listener = settings?.listeners.find(({ protocol }) => protocol.startsWith("SASL"));
+  const superUsers = settings?.values["super.users"]?.split(";").map((principal) => principal.trim());
+  const user = users.find((name) => superUsers?.includes(`User:${name}`));
+  if (listener === undefined || user === undefined) return ["Clients connect and log in as before."];
+  const address = formatAddress({ host: isWildcard(listener.host) ? "localhost" : listener.host, port: listener.port });
+  const lines = logIn(user, `--bootstrap ${shellWord(address)}${listener.protocol === "SASL_SSL" ? " --tls" : ""}`);
+  return [...lines, "Add the --tls-ca, --tls-cert or --sasl-mechanism that your clients use."];
+}

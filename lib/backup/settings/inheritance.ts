@@ -1,0 +1,135 @@
+/**
+ * `DATA/__cluster/inherited.json`: what a restored data folder knows of the lost cluster's static settings. Every broker
+ * and controller reads the file at each start, and none changes it. `saved_settings.ts` has the rules.
+ *
+ * A backup's file is made from the settings in force, so it passes inherited settings on to the next restore.
+ */
+
+import { fileURLToPath } from "node:url";
+import * as z from "zod";
+import type { Logger } from "../../base/observability/logger.ts";
+import { refuseUnfinishedRestore } from "../../cluster/controller/startup_checks.ts";
+import { brokersFolder } from "../../cluster/membership/membership.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
+import { dataFoldersOf } from "../../config/data_folder_settings.ts";
+import type { Replacement } from "../../volume/disk/atomic_replace.ts";
+import type { Disk, ReadOnlyDisk } from "../../volume/disk/disk.ts";
+import { exists } from "../../volume/disk/exists.ts";
+import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
+import { listIfExists } from "../../volume/disk/list_if_exists.ts";
+import {
+  definitionOf,
+  givenTexts,
+  inheritedValues,
+  isWaived,
+  missingProtections,
+  type SavedSettings,
+  savedSettingsSchema,
+  WAIVER,
+} from "./saved_settings.ts";
+
+export const INHERITANCE_PATH = "__cluster/inherited.json";
+
+const inheritanceSchema = z.object({
+  /** Null if they are unknown: kaas 0.1.0 saved none, and a file can be damaged. */
+  settings: savedSettingsSchema.nullable(),
+  /** The URL of the repository that the folder was restored from. */
+  repository: z.string().optional(),
+});
+type Inheritance = z.infer<typeof inheritanceSchema>;
+
+interface Setup {
+  readonly disk: ReadOnlyDisk;
+  readonly logger: Logger;
+  readonly config: BrokerConfig;
+}
+
+function inheritanceFile(disk: ReadOnlyDisk, path: string): JsonFile<Inheritance> {
+  return new JsonFile(disk, path, inheritanceSchema.parse, { hasCopy: true, isPrivate: true });
+}
+
+/** Returns the files for a backup. Their paths are relative to the data folder. */
+export function inheritanceFiles(disk: ReadOnlyDisk, settings: SavedSettings): Replacement[] {
+  return inheritanceFile(disk, INHERITANCE_PATH).replacements({ settings });
+}
+
+/** Completes the file that a restore has downloaded, or notes its absence. Durable when it resolves. @throws {DiskError} */
+export async function recordInheritance(disk: Disk, dataFolder: string, repository: string): Promise<void> {
+  const file = inheritanceFile(disk, `${dataFolder}/${INHERITANCE_PATH}`);
+  await file.write(unfenced(disk), { settings: (await file.read()).value?.settings ?? null, repository });
+}
+
+/** Resolves to null unless the folder was restored. @throws {Error} during a restore @throws {DiskError} */
+export async function readInheritance(disk: ReadOnlyDisk, dataFolder: string): Promise<Inheritance | null> {
+  await refuseUnfinishedRestore(disk, dataFolder);
+  const { kind, value } = await inheritanceFile(disk, `${dataFolder}/${INHERITANCE_PATH}`).read();
+  return kind === "missing" ? null : value ?? { settings: null };
+}
+
+/**
+ * Returns a controller's settings with the inherited ones. A controller serves no clients and applies no retention, so it
+ * needs neither secrets nor listeners.
+ * @throws {Error} during a restore @throws {DiskError}
+ */
+export async function inheritAsController(setup: Setup): Promise<BrokerConfig> {
+  const inheritance = await readInheritance(setup.disk, dataFoldersOf(setup.config)[0]);
+  return inheritance?.settings ? withInherited(setup, inheritance.settings) : setup.config;
+}
+
+/**
+ * Returns a broker's settings with the inherited ones.
+ * @throws {Error} that names all that is missing, if the broker would be less safe than the lost one @throws {DiskError}
+ */
+export async function inheritAsBroker(setup: Setup): Promise<BrokerConfig> {
+  const [dataFolder] = dataFoldersOf(setup.config);
+  const inheritance = await readInheritance(setup.disk, dataFolder);
+  if (inheritance === null) return setup.config;
+  const { settings } = inheritance;
+  const config = settings === null ? setup.config : withInherited(setup, settings);
+  const given = givenTexts(config);
+  const problems = await missingMounts({ ...setup, config }, inheritance);
+  if (settings !== null) {
+    // The command line has checked the secrets of the console.
+    const secrets = settings.secrets.filter(definitionOf);
+    problems.push(...missingProtections({ ...settings, secrets }, config, given));
+    if (settings.isSecure && config.get("authorizer.class.name") === "" && !isWaived("secure", given)) {
+      problems.push(`The backed-up cluster ran with --secure; give that flag, or add secure to ${WAIVER}`);
+    }
+  } else if (!isWaived("all", given)) {
+    problems.push(
+      `${INHERITANCE_PATH} lacks the former settings, since the backup is of kaas 0.1.0 or the file is damaged. ` +
+        "The defaults would delete records after 7 days, admit everybody and make no backups. " +
+        `Give the former flags, variables and configuration file, and confirm that with --set ${WAIVER}=all`,
+    );
+  }
+  if (problems.length > 0) throw new Error(`${dataFolder} was restored from a backup. ${problems.join(". ")}`);
+  return config;
+}
+
+/** A setting that an operator removes goes on being inherited, so each start names them. */
+export function reportInherited(logger: Logger, names: readonly string[]): void {
+  if (names.length > 0) logger.info("settings inherited from the backup", { settings: names.join(), waiver: WAIVER });
+}
+
+function withInherited({ config, logger }: Setup, settings: SavedSettings): BrokerConfig {
+  const inherited = inheritedValues(settings, givenTexts(config)).filter(([name]) => definitionOf(name));
+  reportInherited(logger, inherited.map(([name]) => name));
+  return config.with(Object.fromEntries(inherited));
+}
+
+/** Names the stores that the first broker does not find. Later, a store that is away must not keep brokers down. */
+async function missingMounts({ disk, config }: Setup, { repository }: Inheritance): Promise<string[]> {
+  const records = await listIfExists(disk, brokersFolder(dataFoldersOf(config)[0]));
+  if (records.some(({ name }) => name.endsWith(".json"))) return [];
+  const isMissing = async (url?: string | null) => url?.startsWith("file:") && !await exists(disk, fileURLToPath(url));
+  const problems: string[] = [];
+  if (await isMissing(repository)) {
+    problems.push(
+      `Its records are in ${repository}, which does not exist here; mount the backups at that path, ` +
+        "or empty the data folder and restore from the path that the brokers have",
+    );
+  }
+  const url = config.get("backup.url");
+  if (await isMissing(url)) problems.push(`backup.url: ${url} does not exist here; mount it, or give another URL`);
+  return problems;
+}
