@@ -81,7 +81,7 @@ async function measure(s3: S3Server, folder: string, gb: number): Promise<string
   const rounds: number[][] = [];
   for (let round = 0; round < Number(values.rounds); round++) {
     const url = `${s3.url}/${gb}-${round}`;
-    const remote = `:s3,provider=SeaweedFS,env_auth,endpoint='${s3.endpoint}':bucket/rclone-${gb}-${round}`;
+    const remote = `:s3,provider=SeaweedFS,env_auth,endpoint='${s3.endpoint}':backups/rclone-${gb}-${round}`;
     const rclone = values["without-rclone"]
       ? NaN
       : await seconds(() => output(s3Tool("rclone")!, ["-q", "copy", `${dataFolder}/t`, remote]));

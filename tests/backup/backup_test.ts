@@ -335,6 +335,7 @@ backupTest("Users, ACLs and settings come back, and each command needs its right
   const copy = await restored({
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "super.users": "User:ANONYMOUS",
+    "restore.waived.settings": "backup.url",
   });
   for (const command of ["users list", "acls list", "configs describe --all-brokers"]) {
     assert.deepEqual(await admin(command, copy), await admin(command, wire));

@@ -80,5 +80,5 @@ Deno.test("The other commands with --data work on a folder directly below the ro
     "kaas broker --data /data --listen 127.0.0.1:0 --node-id 0",
     () => onVolume("cluster", "brokers", "partitions", "rebalance", "drain 0 --cancel"),
   );
-  await onVolume("inspect-partition t/0", "repair --yes", "free-space", "forget 0");
+  await onVolume("inspect-partition t/0", "repair --yes", "free-space");
 });

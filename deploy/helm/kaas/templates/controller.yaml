@@ -57,7 +57,7 @@ spec:
             - --log-level={{ .Values.controller.logLevel }}
             {{- end }}
             {{- /* The settings that a controller acts on too. */}}
-            {{- range $name, $value := pick (default dict .Values.broker.settings) "broker.session.timeout.ms" "cluster.id" "default.replication.factor" "num.partitions" }}
+            {{- range $name, $value := pick (default dict .Values.broker.settings) "broker.session.timeout.ms" "cluster.id" "default.replication.factor" "num.partitions" "restore.waived.settings" }}
             - {{ printf "--set=%s=%s" $name (include "kaas.settingText" $value) | quote }}
             {{- end }}
             {{- if eq (include "kaas.brokersBy" .) "chart" }}
