@@ -48,17 +48,21 @@ SIGTERM or SIGINT stops the broker cleanly; another signal, a second or more lat
     )
     .action(async (flags: Record<string, unknown>) => {
       const secure = flags.secure === true || !/^(false|0|)$/i.test(context.environment.KAAS_SECURE ?? "");
-      const settings = await gatherSettings({ ...flags, secure }, context, formerSettingsIn);
+      // The volume may hang while the former settings are read, and a signal from then on must not be lost.
+      let stopSignal: Promise<string> | undefined;
+      const nextStopSignal = () => stopSignal ??= context.nextStopSignal();
+      const readFormer = (dataFolder: string) => formerSettingsIn(dataFolder, nextStopSignal());
+      const settings = await gatherSettings({ ...flags, secure }, context, readFormer);
       if (isControllerOnly(settings.config)) return await runController(settings, null, context);
-      const clean = await serve(settings, context);
+      const clean = await serve(settings, { ...context, nextStopSignal });
       if (!clean) endWith(exitCode.failure);
     });
 }
 
 /** Returns the settings of the cluster that a data folder was restored from, if any. @throws {CommandFailure} */
-async function formerSettingsIn(dataFolder: string): Promise<SavedSettings | null> {
+async function formerSettingsIn(dataFolder: string, stopSignal: Promise<string>): Promise<SavedSettings | null> {
   try {
-    return (await readInheritance(realDisk, dataFolder))?.settings ?? null;
+    return (await unlessStopped(readInheritance(realDisk, dataFolder), stopSignal))?.settings ?? null;
   } catch (error) {
     throw new CommandFailure(`cannot start: ${errorText(error, { forPeople: true })}`);
   }

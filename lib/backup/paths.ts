@@ -1,4 +1,4 @@
-/** The names that backups and restores use in a data folder. A broker without backups loads nothing else of them. */
+/** The names that backups and restores use in a data folder. */
 
 export function backupFolder(dataFolder: string): string {
   return `${dataFolder}/__cluster/backup`;

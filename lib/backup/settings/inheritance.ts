@@ -62,8 +62,10 @@ export async function recordInheritance(disk: Disk, dataFolder: string, reposito
 /** Resolves to null unless the folder was restored. @throws {Error} during a restore @throws {DiskError} */
 export async function readInheritance(disk: ReadOnlyDisk, dataFolder: string): Promise<Inheritance | null> {
   await refuseUnfinishedRestore(disk, dataFolder);
-  const { kind, value } = await inheritanceFile(disk, `${dataFolder}/${INHERITANCE_PATH}`).read();
-  return kind === "missing" ? null : value ?? { settings: null };
+  const file = inheritanceFile(disk, `${dataFolder}/${INHERITANCE_PATH}`);
+  // The volume has no threads of its own yet. Reading a missing file would list its folder on the serving thread.
+  const isRestored = (await Promise.all(file.paths.map((path) => exists(disk, path)))).includes(true);
+  return isRestored ? (await file.read()).value ?? { settings: null } : null;
 }
 
 /**
