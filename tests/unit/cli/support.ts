@@ -34,7 +34,7 @@ export async function run(args: readonly string[], context: Partial<CommandConte
     readTextFile: (path) => Promise.reject(new Error(`no file ${path}`)),
     giveUp: () => Promise.resolve(),
     confirm: () => false,
-    nextStopSignal: () => Promise.reject(new Error("no signal in this test")),
+    nextStopSignal: () => new Promise(() => {}),
     reportUnhandled: () => {},
     ...context,
   });
