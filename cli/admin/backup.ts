@@ -3,7 +3,7 @@
 import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
 import { storeUrl } from "../../lib/config/backup_settings.ts";
 import type { CommandContext } from "../command_context.ts";
-import { connected } from "./connected.ts";
+import { collect, connected } from "./connected.ts";
 
 const actions = () => import("./actions/backup_actions.ts");
 const URL_HELP = "s3://BUCKET/PREFIX or file:///FOLDER";
@@ -41,6 +41,7 @@ export function restoreCommand(context: CommandContext) {
     .option("--data <DIR>", "restore the whole cluster into this new or empty data folder")
     .option("--topic <TOPIC>", "restore this topic into a running cluster")
     .option("--as <NAME>", "give the topic another name")
+    .option("--config <NAME=VALUE>", "a setting of each restored topic (repeatable)", collect)
     .option("--backup <ID>", "the backup (default: the latest, or the latest that has the topic)")
     .addHelpText(
       "after",

@@ -69,7 +69,8 @@ function recoveryCommands(context: CommandContext) {
   const fromThePast = (name: string, description: string) =>
     connected(new Command(name).description(description))
       .option("--to-datetime <TIME>", 'only the records up to 2026-01-31T12:00:00Z, or "10m ago"')
-      .option("--snapshot <SNAPSHOT>", "take the records from the snapshot with this ID or name");
+      .option("--snapshot <SNAPSHOT>", "take the records from the snapshot with this ID or name")
+      .option("--config <NAME=VALUE>", "a setting of the topic, over its former settings (repeatable)", collect);
   return [
     connected(new Command("deleted").description("List the deleted topics that can be undeleted."))
       .action(async (options) => await (await actions()).deleted(context, options)),
@@ -80,6 +81,7 @@ function recoveryCommands(context: CommandContext) {
       .option("--id <ID>", "which one, if several had that name")
       .option("--as <NAME>", "give it another name")
       .option("--replace", "delete the topic that has taken the name, in the same step")
+      .option("--config <NAME=VALUE>", "a setting of the topic, over its former settings (repeatable)", collect)
       .action(async (topic, options) => await (await actions()).undelete(context, topic, options)),
     fromThePast("clone", "Make a new topic that shares the files of another.")
       .argument("<TOPIC>", "the source")

@@ -76,7 +76,7 @@ export async function restorePartition(
   { disk, stores }: { readonly disk: Disk; readonly stores: Stores },
   from: BackupPath,
   folder: string,
-  detachment?: Detachment,
+  detachment: Detachment,
 ): Promise<string[]> {
   await stores.download(from, folder, { except: IMAGE_NAME });
   const image = JSON.parse(decoder.decode(await stores.read({ ...from, path: `${from.path}/${IMAGE_NAME}` })));

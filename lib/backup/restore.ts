@@ -23,9 +23,15 @@ import { brokersFolder } from "../cluster/membership/membership.ts";
 import { writeTopicFiles } from "../cluster/topics/topic_store.ts";
 import { backupStateFile, newBackupState } from "./backup_state.ts";
 import { findBackups, partitionPath, pinBackup, restoreClusterFiles, restorePartition, topicsIn } from "./catalog.ts";
-import { backupFolder, RESTORE_MARK } from "./paths.ts";
+import { backupFolder } from "./paths.ts";
 import { UNFINISHED_RESTORE } from "../cluster/controller/startup_checks.ts";
-import { recordInheritance } from "./settings/inheritance.ts";
+import { recordInheritance, savedTopicDefaults } from "./settings/inheritance.ts";
+import { storedBrokerConfigs } from "../cluster/broker_config_store.ts";
+import type { TopicDefinition } from "../cluster/topics/deleted_topics.ts";
+import { overridesToJson, type TopicOverrides } from "../config/topic_config.ts";
+import { RemoteReader } from "../storage/remote/remote_reader.ts";
+import { beginGeneration } from "./generation.ts";
+import { type GivenSettings, parseGiven, RestoredSettings, type RetentionReport } from "./restored_settings.ts";
 
 const PARTITIONS_AT_ONCE = 8;
 
@@ -39,6 +45,8 @@ export interface RestoreOptions {
   readonly id?: string | undefined;
   /** Must be missing or empty, or hold an unfinished restore. */
   readonly dataFolder: string;
+  /** Settings for every topic. */
+  readonly configs?: GivenSettings;
   /** Counts partitions. */
   readonly progress: SharedProgress;
 }
@@ -47,14 +55,21 @@ export interface RestoreReport extends Pick<BackupSummary, "id" | "takenMs"> {
   readonly url: string;
   /** A restored cluster has a new ID. */
   readonly clusterId: string;
-  readonly topics: readonly { readonly topic: string; readonly partitions: number }[];
+  readonly topics: readonly {
+    readonly topic: string;
+    readonly partitions: number;
+    readonly retention: RetentionReport;
+  }[];
   /** Why the backup could not be protected from expiry; null if it is protected. */
   readonly pinProblem: string | null;
+  /** Of a whole cluster: why the store has no record of the new generation; null if it has. */
+  readonly generationProblem?: string | null;
 }
 
-/** Durable when it resolves. @throws {CommandFailure} before anything is written @throws {DiskError} */
+/** Durable when it resolves. @throws {CommandFailure} @throws {KafkaError} for invalid `configs` @throws {DiskError} */
 export async function restoreCluster(options: RestoreOptions): Promise<RestoreReport> {
   const { disk, stores, random, dataFolder, progress } = options;
+  const given = parseGiven(options.configs);
   await requireEmpty(options);
   const { url, ids: [id] } = await findBackups(stores, options.url, options.id);
   const backup = { ...await stores.backup(url, id), url };
@@ -66,7 +81,7 @@ export async function restoreCluster(options: RestoreOptions): Promise<RestoreRe
 
   const clusterFolder = `${dataFolder}/__cluster`;
   await restoreClusterFiles(disk, stores, backup, dataFolder);
-  await skipProducerIds(options, `${clusterFolder}/producer_ids`);
+  const { detachment, problem: generationProblem } = await beginGeneration(options, url);
   for (const { name } of topics) await disk.makeFolder(`${dataFolder}/${name}`, { parents: false });
   const partitions = topics.flatMap((topic) =>
     Array.from({ length: topic.partitionCount }, (_, index) => ({ topic, index }))
@@ -75,10 +90,10 @@ export async function restoreCluster(options: RestoreOptions): Promise<RestoreRe
   await mapLimited(partitions, PARTITIONS_AT_ONCE, async ({ topic, index }) => {
     const folder = `${dataFolder}/${topic.name}/${index}`;
     await disk.makeFolder(folder, { parents: false });
-    await restorePartition(options, { ...backup, path: partitionPath(topic.topicId, index) }, folder);
+    await restorePartition(options, { ...backup, path: partitionPath(topic.topicId, index) }, folder, detachment);
     progress.advance(1);
   });
-  await mapLimited(topics, PARTITIONS_AT_ONCE, (topic) => writeTopicFiles(disk, `${dataFolder}/${topic.name}`, topic));
+  const restored = await finishTopics(options, topics, given);
   const clusterId = await clusterIdOf({ disk, random, logger: silentLogger, clusterFolder });
   await makeDurableFolder(disk, backupFolder(dataFolder));
   const state = { ...newBackupState(options, clusterId), pins: pinProblem === null ? [pin] : [] };
@@ -89,16 +104,26 @@ export async function restoreCluster(options: RestoreOptions): Promise<RestoreRe
   await disk.remove(`${marker}/${attempt}`);
   await disk.remove(marker);
   await disk.syncFolder(dataFolder);
-  const restored = topics.map(({ name, partitionCount }) => ({ topic: name, partitions: partitionCount }));
-  return { url, id, takenMs: backup.takenMs, clusterId, topics: restored, pinProblem };
+  return { url, id, takenMs: backup.takenMs, clusterId, topics: restored, pinProblem, generationProblem };
 }
 
-/** Clients may hold IDs that were given out after the backup; see `lib/broker/shards/producer_ids.ts`. */
-async function skipProducerIds({ disk, random }: RestoreOptions, folder: string): Promise<void> {
-  await disk.makeFolder(folder);
-  for (const { name } of await disk.list(folder)) if (name.endsWith(".json")) await disk.remove(`${folder}/${name}`);
-  await createMarker(disk, `${folder}/${RESTORE_MARK}${random.uuid()}`);
-  await disk.syncFolder(folder);
+/** Durably writes the IDs and settings of topics whose logs are written. */
+async function finishTopics(
+  { disk, clock, stores, dataFolder }: RestoreOptions,
+  topics: readonly TopicDefinition[],
+  given: TopicOverrides,
+): Promise<RestoreReport["topics"]> {
+  const brokers = await storedBrokerConfigs(disk, dataFolder, await savedTopicDefaults(disk, dataFolder));
+  const remote = new RemoteReader(clock, (url, extent) => stores.extent(url, extent));
+  return await mapLimited(topics, PARTITIONS_AT_ONCE, async (topic) => {
+    const folder = `${dataFolder}/${topic.name}`;
+    const settings = new RestoredSettings({ disk, clock, remote, brokers, former: topic.config, given });
+    const logs = Array.from({ length: topic.partitionCount }, (_, index) => `${folder}/${index}`);
+    await mapLimited(logs, PARTITIONS_AT_ONCE, (log) => settings.protect(log));
+    const config = { ...topic.config, ...overridesToJson(settings.overrides) };
+    await writeTopicFiles(disk, folder, { ...topic, config });
+    return { topic: topic.name, partitions: topic.partitionCount, retention: settings.retention };
+  }).finally(() => remote.clear());
 }
 
 /** Returns what an unfinished restore has left beside its marker. @throws {CommandFailure} if there is anything else */

@@ -22,6 +22,7 @@ import { ProducerIds } from "./shards/producer_ids.ts";
 import { TransactionCoordinators } from "./shards/transaction_coordinators.ts";
 import { TransactionGuards } from "./shards/transaction_guards.ts";
 import { writeMarkers } from "./shards/transaction_markers.ts";
+import { readGeneration } from "../cluster/membership/generation_file.ts";
 
 /** The coordinators of a broker and the state they share with handlers. */
 export interface Coordinators {
@@ -85,6 +86,7 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
     resources,
     guard,
     logConfigOf: logSettings,
+    firstLeaderEpoch: (await readGeneration(disk, dataFolder)).firstLeaderEpoch,
     isPresent: (name, topicId) => store.isPresent({ name, topicId }),
     folders,
     mayLead: () => membership.confirm(),
@@ -165,6 +167,7 @@ function createCoordinators(
   const transactions = new TransactionCoordinators({
     ...shards(TRANSACTION_SHARDS),
     producerIds,
+    deleted,
     writeMarkers: (participants, marker) =>
       writeMarkers(
         { partitions, topics, groups, guards, clock, session, cluster, nodeId, links },

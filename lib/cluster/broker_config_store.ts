@@ -14,6 +14,7 @@ import { type BrokerSettingName, brokerSettings, isBrokerSettingName } from "../
 import { StateFile, type StateOptions } from "../volume/state/state_file.ts";
 import type { ReadOnlyDisk } from "../volume/disk/disk.ts";
 import { compactJson, JsonFile } from "../volume/disk/json_file.ts";
+import { listIfExists } from "../volume/disk/list_if_exists.ts";
 
 const fileSchema = z.looseObject({ version: z.literal(1), settings: z.record(z.string(), z.string()) });
 
@@ -171,6 +172,32 @@ export async function readWithoutSecrets(disk: ReadOnlyDisk, path: string): Prom
   if (value === undefined) return new Uint8Array();
   const known = Object.entries(value.settings).filter(([name]) => isBrokerSettingName(name));
   return compactJson({ ...value, settings: Object.fromEntries(known) });
+}
+
+/**
+ * Returns `base` with the dynamic settings in a data folder that no broker serves: first as they are for all brokers, and
+ * then for each broker that has its own.
+ * @throws {DiskError}
+ */
+export async function storedBrokerConfigs(
+  disk: ReadOnlyDisk,
+  dataFolder: string,
+  base: BrokerConfig,
+): Promise<BrokerConfig[]> {
+  const folder = `${dataFolder}/__cluster/configs`;
+  async function valuesIn(name: string): Promise<Values> {
+    const { value } = await new JsonFile(disk, `${folder}/${name}`, fileSchema.parse, { hasCopy: true }).read();
+    return value === undefined ? new Map() : parseStored(value).values;
+  }
+  const defaults = await valuesIn("brokers.json");
+  const files = (await listIfExists(disk, folder)).filter(({ name }) => /^broker-\d+\.json$/.test(name));
+  const layers = await Array.fromAsync(files, ({ name }) => valuesIn(name));
+  return [new Map(), ...layers].map((own) => {
+    const config = base.with({});
+    config.replaceAltered("dynamic-default", defaults);
+    config.replaceAltered("dynamic-broker", own);
+    return config;
+  });
 }
 
 function parseStored({ settings }: StoredSettings): { values: Values; foreign: Record<string, string> } {

@@ -264,6 +264,24 @@ Deno.test("A point in time has exactly the transactions that were committed by t
   }
 });
 
+Deno.test("A restore to a time whose records were deleted names the snapshot that has them", async () => {
+  await using wire = await WireBroker.start();
+  await wire.createTopic("t");
+  await wire.append("t", batchOf(["a"]));
+  const { id } = await json(wire, "snapshots create");
+  await wire.append("t", batchOf(["b"]));
+  const restore = `topics restore t --to-datetime @${await moment()}`;
+  await wire.append("t", batchOf(["later"]));
+  await wire.deleteRecords("t", 1);
+  assert.match(await ok(wire, restore), new RegExp(`Snapshot ${id} still has some`));
+  for (const offset of [2, 3]) {
+    await wire.deleteRecords("t", offset);
+    await fails(wire, `${restore} --execute`, new RegExp(`have been deleted: use --snapshot ${id}`));
+  }
+  await ok(wire, `${restore} --snapshot ${id} --execute`);
+  assert.equal(await valuesOf(wire, "t"), "a");
+});
+
 Deno.test("A compacted topic goes back to a time only with a snapshot that has its values", async () => {
   await using wire = await WireBroker.start({ "log.cleaner.backoff.ms": 20 });
   await wire.createTopic("t", {
@@ -317,7 +335,15 @@ Deno.test("Each operation needs its rights, and is audited", async () => {
   };
   const { TOPIC_AUTHORIZATION_FAILED: TOPIC, GROUP_AUTHORIZATION_FAILED: GROUP } = ErrorCode;
   for (
-    const api of ["ListSnapshots", "CreateSnapshot", "DeleteSnapshot", "CloneTopic", "SnapshotStep", "RestoreOffsets"]
+    const api of [
+      "ListSnapshots",
+      "CreateSnapshot",
+      "DeleteSnapshot",
+      "CloneTopic",
+      "SnapshotStep",
+      "RestoreOffsets",
+      "AbortTransactions",
+    ]
   ) {
     assert.equal(await codeOf(api), ErrorCode.CLUSTER_AUTHORIZATION_FAILED, api);
   }
@@ -333,6 +359,10 @@ Deno.test("Each operation needs its rights, and is audited", async () => {
   }
   await root.grant({ operation: "Read" });
   assert.equal(await codeOf("UndeleteTopic", { topic: "t", newName: "theirs", replaces: true }), TOPIC);
+  const configs = [{ name: "retention.ms", value: "1" }];
+  for (const api of ["UndeleteTopic", "CloneTopic", "RestoreTopic"]) {
+    assert.equal(await codeOf(api, { topic: "t", newName: "t", configs }), TOPIC);
+  }
   assert.equal(await codeOf("UndeleteTopic", { topic: "t", newName: "t" }), 0);
   assert.equal(await codeOf("CloneTopic", { topic: "t", newName: "mine", groups: ["g"] }), GROUP);
   assert.equal(await codeOf("CloneTopic", { topic: "t", newName: "mine" }), 0);

@@ -27,6 +27,9 @@ import { ProgressBar, withProgress } from "../../progress_bar.ts";
 import { sizeText, timeText } from "../../text_table.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 import { restoreAdvice } from "./restore_advice.ts";
+import { KafkaError } from "../../../lib/base/errors.ts";
+import { liftedLines, limitsText } from "./retention_text.ts";
+import { configsOf } from "./topics_actions.ts";
 
 const DEFAULT_REQUEST_TIMEOUT_S = 30;
 
@@ -94,11 +97,16 @@ export async function verify(context: CommandContext, from: string | undefined, 
   }
 }
 
-export async function restore(context: CommandContext, url: string | undefined, options: Options): Promise<void> {
+export async function restore(
+  context: CommandContext,
+  url: string | undefined,
+  options: Options & { readonly config?: string[] },
+): Promise<void> {
   const { data, topic, backup: id } = options;
+  const configs = configsOf(options);
   let report: RestoreReport;
   if (topic !== undefined && data === undefined) {
-    const order = { url: url ?? null, backup: id ?? null, topic, newName: options.as ?? topic };
+    const order = { url: url ?? null, backup: id ?? null, topic, newName: options.as ?? topic, configs };
     report = await withJob(context, options, (client, show) => restoreBackedUpTopic(client, order, show));
   } else if (url !== undefined && data !== undefined && (topic ?? options.as ?? options.bootstrap) === undefined) {
     const dataFolder = resolve(data).replaceAll(sep, "/");
@@ -106,16 +114,20 @@ export async function restore(context: CommandContext, url: string | undefined, 
     report = await withStores(
       context,
       options,
-      (stores, progress) => restoreCluster({ ...machine, stores, url, id, dataFolder, progress }),
+      (stores, progress) => restoreCluster({ ...machine, stores, url, id, dataFolder, configs, progress }),
     );
   } else throw new UsageError(["expected URL and --data DIR for a whole cluster, or else --topic TOPIC"]);
   const advice = data === undefined ? [] : await restoreAdvice(context, data, report.url);
-  say(context, options, report, ({ topics, id, takenMs, url, pinProblem }) =>
+  say(context, options, report, ({ topics, id, takenMs, url, pinProblem, generationProblem }) =>
     [
-      table(["TOPIC", "#PARTITIONS"], topics.map((one) => [one.topic, one.partitions])),
+      table(["TOPIC", "#PARTITIONS", "RETENTION"], topics.map((one) => [one.topic, one.partitions, limitsText(one)])),
+      ...liftedLines(topics),
       `Restored as of ${timeText(takenMs)}, from backup ${id}.`,
       `Brokers read from ${url} until they have copied the records.`,
       ...pinProblem === null ? [] : [`If its cluster still runs, the backup may expire meanwhile: ${pinProblem}`],
+      ...generationProblem
+        ? [`The store has no record of this restore; the next needs a correct clock: ${generationProblem}`]
+        : [],
       ...advice,
       "",
     ].join("\n"));
@@ -148,6 +160,7 @@ async function withStores<T>(
   try {
     return await keepAlive(work(new StoreWork(machine, { environment, timeoutMs: timeout * 1000 }), progress));
   } catch (error) {
+    if (error instanceof KafkaError) throw new CommandFailure(error.message);
     throw error instanceof DiskError ? new CommandFailure(errorText(error, { forPeople: true })) : error;
   } finally {
     redraws.cancel();

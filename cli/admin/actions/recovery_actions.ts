@@ -11,8 +11,14 @@ import { parsePastTime } from "../../records/position.ts";
 import { Refused } from "../../../lib/network/client/refused.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
 import type { CloneReport } from "../../../lib/broker/backup/snapshots/topic_recovery.ts";
+import { retentionText } from "./retention_text.ts";
+import { configsOf } from "./topics_actions.ts";
 
-interface CloneOptions extends ConnectedOptions {
+interface RecoveryOptions extends ConnectedOptions {
+  readonly config?: string[];
+}
+
+interface CloneOptions extends RecoveryOptions {
   readonly toDatetime?: string;
   readonly snapshot?: string;
   readonly groups?: string[];
@@ -25,9 +31,10 @@ export async function deleted(context: CommandContext, options: ConnectedOptions
 export async function undelete(
   context: CommandContext,
   topic: string,
-  options: ConnectedOptions & { readonly id?: string; readonly as?: string; readonly replace?: true },
+  options: RecoveryOptions & { readonly id?: string; readonly as?: string; readonly replace?: true },
 ): Promise<void> {
   const { id, as: newName = topic, replace: replaces = false } = options;
+  const configs = configsOf(options);
   const undeleted = await withCluster(context, options, async (client) => {
     const found = (await listDeletedTopics(client)).filter((one) =>
       one.name === topic && one.topicId === (id ?? one.topicId)
@@ -41,7 +48,7 @@ export async function undelete(
       context.terminal.err(deletedTable(found));
       throw new CommandFailure(`several deleted topics are named ${topic}: choose one with --id`);
     }
-    const order = { topic, topicId: found[0].topicId, newName, replaces };
+    const order = { topic, topicId: found[0].topicId, newName, replaces, configs };
     return await withProgress(context.terminal, (report) => undeleteTopic(client, order, report)).catch((error) => {
       if (!(error instanceof Refused && error.code === ErrorCode.TOPIC_ALREADY_EXISTS)) throw error;
       throw new CommandFailure(`${error.message}: use --as NAME, or --replace`);
@@ -51,7 +58,7 @@ export async function undelete(
     context,
     options,
     undeleted,
-    (one) => `topic ${one.topic} is back with ${counted(one.partitions, "partition")}\n`,
+    (one) => `topic ${one.topic} is back with ${counted(one.partitions, "partition")}\n${retentionText(one)}`,
   );
 }
 
@@ -70,7 +77,7 @@ export async function clone(
     ({ partitions, snapshot }) =>
       `topic ${newName} created from ${topic}${snapshot ? ` in snapshot ${snapshot}` : ""}, with ${
         counted(partitions.length, "partition")
-      }\n`,
+      }\n${olderRecordsText(report)}${retentionText(report)}`,
   );
   const copied = new Set([...report.offsets.map(({ groupId }) => groupId), ...report.shareGroups]);
   for (const group of new Set(options.groups).difference(copied)) {
@@ -101,7 +108,7 @@ function run(
 ): Promise<CloneReport> {
   const { toDatetime, snapshot = null, groups = [] } = options;
   const timeMs = toDatetime === undefined ? -1 : parsePastTime("--to-datetime", toDatetime, Date.now());
-  const order = { ...target, snapshot, groups, timeMs };
+  const order = { ...target, snapshot, groups, timeMs, configs: configsOf(options) };
   return withCluster(
     context,
     options,
@@ -109,7 +116,12 @@ function run(
   );
 }
 
-function restoreText({ topic, topicId, snapshot, partitions, offsets, activeGroups }: CloneReport): string {
+function olderRecordsText({ olderRecordsIn }: CloneReport): string {
+  return olderRecordsIn ? `Older records have been deleted. Snapshot ${olderRecordsIn} still has some.\n` : "";
+}
+
+function restoreText(report: CloneReport): string {
+  const { topic, topicId, snapshot, partitions, offsets, activeGroups } = report;
   return [
     table(
       ["#PARTITION", "#END BEFORE", "#NEW START", "#NEW END"],
@@ -118,6 +130,9 @@ function restoreText({ topic, topicId, snapshot, partitions, offsets, activeGrou
     offsets.length > 0 &&
     table(["GROUP", "#PARTITION", "#NEW OFFSET"], offsets.map((one) => [one.groupId, one.partition, one.offset])),
     snapshot !== null && `The records come from snapshot ${snapshot}.\n`,
+    olderRecordsText(report),
+    retentionText(report),
+    topicId === null && "A limit that would delete records at once becomes -1, unless --config names it.\n",
     activeGroups.length > 0 && `Stop these groups first: ${activeGroups.map((id) => JSON.stringify(id)).join(", ")}\n`,
     topicId === null ? "Nothing was changed. Add --execute to restore the topic.\n" : `topic ${topic} restored\n`,
   ].filter(Boolean).join("\n");

@@ -45,6 +45,7 @@ function startAdvice({ kaas, dataFolder, settings, isSecure }: Restored): string
   if (settings === null) {
     return [
       "This backup lacks the brokers' static settings, such as retention, listeners, the authorizer and backup.url.",
+      "So the retention above assumes the defaults. A restore with --config retention.ms=-1 keeps records of any age.",
       `A broker refuses to start until you add them, and confirm that with --set ${WAIVER}=all:`,
       isSecure ? `${command} --secure` : command,
     ];

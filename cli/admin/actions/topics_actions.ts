@@ -123,10 +123,7 @@ export async function create(
     readonly ifNotExists?: true | undefined;
   },
 ): Promise<void> {
-  const configs = Array.from(
-    changesOf({ set: options.config }, "--config"),
-    ([name, value]) => ({ name, value: withoutUnit(name, value!) }),
-  );
+  const configs = configsOf(options);
   await withCluster(context, options, async (client) => {
     const { topics } = await client.controller(createTopicsRequest, createTopicsResponse, {
       topics: names.map((name) => ({
@@ -241,4 +238,10 @@ function failIfAny(
     new Refused(`${what} ${name}`, errorCode, errorMessage).message
   );
   throw new CommandFailure(sentences.join("; "));
+}
+
+/** Returns the settings of `--config` for a new topic. @throws {UsageError} */
+export function configsOf({ config }: { readonly config?: string[] | undefined }): { name: string; value: string }[] {
+  const changes = changesOf({ set: config }, "--config");
+  return Array.from(changes, ([name, value]) => ({ name, value: withoutUnit(name, value!) }));
 }

@@ -46,11 +46,11 @@ export interface Changes {
   deleteTopic: { topic: string };
   /** By default in all partitions, and up to their ends. */
   deleteRecords: { topic: string; partition?: number; beforeOffset?: number };
-  undeleteTopic: { topic: string; topicId: string; newName: string };
+  undeleteTopic: { topic: string; topicId: string; newName: string; settings?: Record<string, string> };
   purgeTopic: { topic: string; topicId: string };
   createSnapshot: { name: string | null; topics: string[] | null };
   deleteSnapshot: { snapshot: string };
-  cloneTopic: { snapshot: string; topic: string; newName: string };
+  cloneTopic: { snapshot: string; topic: string; newName: string; settings?: Record<string, string> };
   alterSetting: SettingsOwner & { setting: string; value: string | null };
   produce: {
     topic: string;
@@ -66,7 +66,7 @@ export interface Changes {
   runBackup: Nothing;
   /** Fails if objects are missing or damaged. */
   verifyBackup: { backup: string };
-  restoreBackedUpTopic: { backup: string; topic: string; newName: string };
+  restoreBackedUpTopic: { backup: string; topic: string; newName: string; settings?: Record<string, string> };
   setPassword: { user: string; password: string };
   deleteUser: { user: string };
   alterQuota: Omit<Quota, "value"> & { value: string | null };

@@ -22,6 +22,7 @@ import {
   undeleteTopicRequest,
   undeleteTopicResponse,
 } from "../../protocol/messages/snapshots.ts";
+import type { RetentionReport } from "../../backup/restored_settings.ts";
 
 type Order<Request extends AnyMessage> = Omit<InputOf<Request>, "jobId">;
 export type ListedSnapshot = ValueOf<typeof listSnapshotsResponse>["snapshots"][number];
@@ -79,7 +80,7 @@ export async function undeleteTopic(
 ) {
   const options = { subject: `topic ${order.newName}`, onProgress };
   const result = await runJob(client, undeleteTopicRequest, undeleteTopicResponse, order, options);
-  return result as { topic: string; topicId: string; partitions: number };
+  return result as { topic: string; topicId: string; partitions: number; retention: RetentionReport };
 }
 
 export async function cloneTopic(client: ClusterClient, order: Order<typeof cloneTopicRequest>, onProgress?: Progress) {

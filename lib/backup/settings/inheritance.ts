@@ -10,7 +10,7 @@ import * as z from "zod";
 import type { Logger } from "../../base/observability/logger.ts";
 import { refuseUnfinishedRestore } from "../../cluster/controller/startup_checks.ts";
 import { brokersFolder } from "../../cluster/membership/membership.ts";
-import type { BrokerConfig } from "../../config/broker_config.ts";
+import { BrokerConfig } from "../../config/broker_config.ts";
 import { dataFoldersOf } from "../../config/data_folder_settings.ts";
 import type { Replacement } from "../../volume/disk/atomic_replace.ts";
 import type { Disk, ReadOnlyDisk } from "../../volume/disk/disk.ts";
@@ -27,6 +27,7 @@ import {
   savedSettingsSchema,
   WAIVER,
 } from "./saved_settings.ts";
+import { brokerSynonyms } from "../../config/topic_settings.ts";
 
 export const INHERITANCE_PATH = "__cluster/inherited.json";
 
@@ -57,6 +58,15 @@ export function inheritanceFiles(disk: ReadOnlyDisk, settings: SavedSettings): R
 export async function recordInheritance(disk: Disk, dataFolder: string, repository: string): Promise<void> {
   const file = inheritanceFile(disk, `${dataFolder}/${INHERITANCE_PATH}`);
   await file.write(unfenced(disk), { settings: (await file.read()).value?.settings ?? null, repository });
+}
+
+/** Returns the saved settings on which those of topics depend, during a restore. @throws {DiskError} */
+export async function savedTopicDefaults(disk: ReadOnlyDisk, dataFolder: string): Promise<BrokerConfig> {
+  const { value } = await inheritanceFile(disk, `${dataFolder}/${INHERITANCE_PATH}`).read();
+  const names = new Set(Object.values(brokerSynonyms).flat().map(({ name }) => name));
+  const defaults = Object.entries(value?.settings?.values ?? {}).filter(([name]) => names.has(name));
+  // A cluster that has a backup had a store for tiered topics.
+  return BrokerConfig.of({ ...Object.fromEntries(defaults), "remote.log.storage.system.enable": true });
 }
 
 /** Resolves to null unless the folder was restored. @throws {Error} during a restore @throws {DiskError} */

@@ -12,7 +12,7 @@ import { type SavedSettings, settingsToSave, withOwnDynamicSettings } from "../s
 
 /** The names to take, by folder. With its witness, a state file that is lost also counts as lost in the copy. */
 const TAKEN: Readonly<Record<string, RegExp>> = {
-  "__cluster": /^(acls|balance|credentials|secret|tokens)\.json(\.copy)?$/,
+  "__cluster": /^(acls|balance|credentials|generation|secret|tokens)\.json(\.copy)?$/,
   "__cluster/configs": /^[^.]/,
   "__cluster/producer_ids": /^[^.]/,
   "__cluster/secure": /^ca\.(pem|crt)$/,

@@ -172,13 +172,20 @@ export class Backups {
       const scratch = snapshotIdOf(clock.wallMs(), random.uuid());
       const { committing, offsetsOf } = await restoreClusterFiles(disk, stores, backup, store.folderOf(scratch))
         .then(() => readCoordinators(disk, store.folderOf(scratch))).finally(() => store.remove(scratch));
-      const detachment = { committing, groups: order.newName === topic.name ? undefined : [], nowMs: clock.wallMs() };
-      await recovery.install({
-        ...{ name: order.newName, topic, progress },
+      const groups = order.newName === topic.name ? undefined : [];
+      const { retention } = await recovery.install({
+        name: order.newName,
+        topic,
+        configs: order.configs,
+        progress,
         offsets: order.newName === topic.name ? offsetsOf(topic) : [],
         folders: await context.folders?.choose(topic.partitionCount) ?? new Array(topic.partitionCount).fill(null),
-        write: (index, folder) =>
-          restorePartition(context, { ...backup, path: partitionPath(topic.topicId, index) }, folder, detachment),
+        write: (index, folder, ending) =>
+          restorePartition(context, { ...backup, path: partitionPath(topic.topicId, index) }, folder, {
+            ...ending,
+            committing,
+            groups,
+          }),
       });
       const { url, id, takenMs } = backup;
       return {
@@ -186,7 +193,7 @@ export class Backups {
         id,
         takenMs,
         clusterId,
-        topics: [{ topic: order.newName, partitions: topic.partitionCount }],
+        topics: [{ topic: order.newName, partitions: topic.partitionCount, retention }],
         pinProblem,
       };
     });

@@ -82,6 +82,7 @@ import {
   snapshotStepHandler,
 } from "./backup/snapshots.ts";
 import {
+  abortTransactionsHandler,
   checkCopy,
   cloneTopicHandler,
   listDeletedTopicsHandler,
@@ -209,6 +210,7 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     guard(appendDeadLettersHandler(broker), brokersOnly),
     guard(snapshotStepHandler(broker), brokersOnly),
     guard(restoreOffsetsHandler(broker), brokersOnly),
+    guard(abortTransactionsHandler(broker), brokersOnly),
   ];
   return [...handlers, guard(apiVersionsHandler(handlers, featureLevels, broker), anyone)];
 }

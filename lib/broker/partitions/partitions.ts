@@ -56,6 +56,8 @@ export interface PartitionsOptions {
   readonly folders?: DataFolders | undefined;
   /** Returns a topic's current log settings. */
   logConfigOf(topic: string): LogConfig;
+  /** The leader epoch of a partition that was just created. Default: 0. */
+  readonly firstLeaderEpoch?: number;
   /** Returns whether the folder still belongs to this topic id; the topic may be recreated. @throws {DiskError} */
   isPresent?(topic: string, topicId: string): Promise<boolean>;
   /** Records state changes. */
@@ -224,7 +226,8 @@ export class Partition implements ReadablePartition {
     const [oldestMs] = this.openings.values();
     // Wait only early in an open, or a request that names many slow partitions would wait for each in turn.
     const timeoutMs = nowMs < this.#retryAtMs ? OPEN_TIMEOUT_MS : 0;
-    return this.leaderEpoch === 0 ? Math.max(timeoutMs, oldestMs + FIRST_OPEN_TIMEOUT_MS - nowMs) : timeoutMs;
+    const isNew = this.leaderEpoch === (this.options.firstLeaderEpoch ?? 0);
+    return isNew ? Math.max(timeoutMs, oldestMs + FIRST_OPEN_TIMEOUT_MS - nowMs) : timeoutMs;
   }
 
   /** Opens the log if needed. Resolves when it is open, the attempt has failed, or it is hung. */

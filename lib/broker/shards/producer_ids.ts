@@ -12,7 +12,7 @@
  *
  * These claims, and a second file for each range, are in `producer_ids.claims/`. Either folder restores the other.
  *
- * Each restore from a backup skips ids, since the lost cluster has given out more than its backup knows.
+ * In a restored cluster, all brokers share other ids; see `lib/coordinator/transactions/producer_id_space.ts`.
  */
 import * as z from "zod";
 import { assert } from "../../base/errors.ts";
@@ -23,13 +23,16 @@ import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
 import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
-import { RESTORE_MARK } from "../../backup/paths.ts";
+import {
+  BAND_IDS,
+  HALF_BAND_IDS,
+  producerIdFolders,
+  type ProducerIdSpace,
+  readProducerIdSpace,
+} from "../../coordinator/transactions/producer_id_space.ts";
 
 const BLOCK_IDS = 1000;
-const IDS_PER_NODE = 2 ** 40;
-const FIRST_SHARED_ID = 2 ** 39;
 const RANGE_IDS = 1000 * BLOCK_IDS;
-const RANGES_PER_RESTORE = 2000;
 
 const fileSchema = z.looseObject({ nextBlock: z.int().nonnegative() });
 
@@ -42,7 +45,7 @@ export class ProducerIds {
   #reserving: Promise<void> | null = null;
 
   constructor(private readonly disk: Disk, private readonly folder: string, private readonly nodeId: number) {
-    const base = (nodeId + 1) * IDS_PER_NODE;
+    const base = (nodeId + 1) * BAND_IDS;
     this.#base = Number.isSafeInteger(base) ? base : 0;
   }
 
@@ -59,7 +62,7 @@ export class ProducerIds {
   }
 
   get #claimsFolder(): string {
-    return `${this.folder}.claims`;
+    return producerIdFolders(this.folder)[1];
   }
 
   async #reserve(): Promise<void> {
@@ -71,14 +74,13 @@ export class ProducerIds {
     const claims = new LeaseMarks(this.disk, `${this.#claimsFolder}/${brokerName(this.nodeId)}.json`);
     // Without any record of its own ids, a broker takes shared ones from then on.
     const isUnknown = content.kind === "damaged" && this.#blockEnd === 0 && await claims.highestEpoch() === 0;
-    const restores = (await this.disk.list(this.folder)).filter(({ name }) => name.startsWith(RESTORE_MARK)).length;
-    const skippedRanges = restores * RANGES_PER_RESTORE;
+    const space = await readProducerIdSpace(this.disk, this.folder);
     let first: number;
     do {
-      first = Math.max(found?.nextBlock ?? skippedRanges * RANGE_IDS, this.#blockEnd, await claims.highestEpoch());
-      if (isUnknown || first > FIRST_SHARED_ID) this.#base = 0;
-      const isInsideRange = first > FIRST_SHARED_ID && (first - FIRST_SHARED_ID) % RANGE_IDS !== 0;
-      if (this.#base === 0 && !isInsideRange) first = await this.#claimRange(skippedRanges);
+      first = Math.max(found?.nextBlock ?? space.skippedIds, this.#blockEnd, await claims.highestEpoch());
+      if (isUnknown || space.isRestored || first > HALF_BAND_IDS) this.#base = 0;
+      const isInsideRange = first > space.firstSharedId && (first - space.firstSharedId) % RANGE_IDS !== 0;
+      if (this.#base === 0 && !isInsideRange) first = await this.#claimRange(space);
     } while (!await claims.claim(first + BLOCK_IDS) || await claims.isChallenged(first + BLOCK_IDS));
     await file.write(unfenced(this.disk), { ...found, nextBlock: first + BLOCK_IDS });
     await this.disk.syncFolder(this.#claimsFolder);
@@ -88,15 +90,13 @@ export class ProducerIds {
   }
 
   /** Claims a range of the shared ids and returns its first id. The claim is durable when it resolves. */
-  async #claimRange(skipped: number): Promise<number> {
+  async #claimRange({ firstSharedId, skippedIds }: ProducerIdSpace): Promise<number> {
     const { disk, folder } = this;
     // A stale listing only costs more attempts.
-    for (
-      let range = skipped + (await disk.list(folder)).filter(({ name }) => name.startsWith("range-")).length;;
-      range++
-    ) {
-      const first = FIRST_SHARED_ID + range * RANGE_IDS;
-      assert(first + RANGE_IDS <= IDS_PER_NODE, "the shared producer ids are exhausted");
+    const claimed = (await disk.list(folder)).filter(({ name }) => name.startsWith("range-")).length;
+    for (let range = skippedIds / RANGE_IDS + claimed;; range++) {
+      const first = firstSharedId + range * RANGE_IDS;
+      assert(first % BAND_IDS + RANGE_IDS < BAND_IDS, "the shared producer ids are exhausted");
       const claim = (at: string) => createMarker(disk, `${at}/range-${range}`);
       if (!await claim(folder) || !await claim(this.#claimsFolder)) continue;
       await settleAll([disk.syncFolder(folder), disk.syncFolder(this.#claimsFolder)]);

@@ -3,9 +3,9 @@
  * hashes to, and a shard to the broker that the assignment names.
  */
 
-import { errorName } from "../../base/errors.ts";
+import { ErrorCode, errorName } from "../../base/errors.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
-import { transactionShardOf } from "../../cluster/membership/shard_layout.ts";
+import { GROUP_SHARDS, transactionShardOf } from "../../cluster/membership/shard_layout.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { Transaction } from "../../coordinator/transactions/transaction.ts";
 import {
@@ -13,13 +13,17 @@ import {
   type TransactionCoordinatorOptions,
   type TransactionEnvironment,
 } from "../../coordinator/transactions/transaction_coordinator.ts";
-import { DiskError } from "../../volume/disk/disk.ts";
+import { DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
 import { OwnedShards, type OwnedShardsOptions } from "./owned_shards.ts";
 import type { ProducerIds } from "./producer_ids.ts";
+import type { DeletedTopics } from "../../cluster/topics/deleted_topics.ts";
+import type { Topics } from "../../cluster/topics/topic_registry.ts";
 
 export interface TransactionCoordinatorsOptions extends OwnedShardsOptions {
   readonly config: BrokerConfig;
   readonly producerIds: ProducerIds;
+  readonly topics: Pick<Topics, "get">;
+  readonly deleted: DeletedTopics;
   readonly writeMarkers: TransactionEnvironment["writeMarkers"];
 }
 
@@ -36,11 +40,15 @@ export class TransactionCoordinators extends OwnedShards<TransactionCoordinator,
 }
 
 function coordinatorOptions(options: TransactionCoordinatorsOptions): Omit<TransactionCoordinatorOptions, "journal"> {
-  const { clock, config, logger, producerIds, writeMarkers } = options;
+  const { clock, config, logger, producerIds, topics } = options;
   return {
     clock,
     memory: options.memory,
-    environment: { newProducerId: () => newProducerId(producerIds, logger), writeMarkers },
+    environment: {
+      newProducerId: () => newProducerId(producerIds, logger),
+      writeMarkers: reachingDeletedTopics(options),
+      topicIdOf: (topic) => topics.get(topic)?.topicId,
+    },
     settings: () => ({
       maxTimeoutMs: config.get("transaction.max.timeout.ms"),
       timeoutIntervalMs: config.get("transaction.abort.timed.out.transaction.cleanup.interval.ms"),
@@ -49,6 +57,23 @@ function coordinatorOptions(options: TransactionCoordinatorsOptions): Omit<Trans
     }),
     onProblem: (problem, error) =>
       logger.error(problem, { error: typeof error === "number" ? errorName(error) : errorText(error) }),
+  };
+}
+
+/** Extends `writeMarkers`: a topic that was deleted during the transaction gets the result too, for an undelete. */
+function reachingDeletedTopics(
+  { writeMarkers, topics, deleted }: TransactionCoordinatorsOptions,
+): TransactionEnvironment["writeMarkers"] {
+  return async (participants, marker, topicIds) => {
+    const codes = await writeMarkers(participants, marker, topicIds);
+    const mayBeDeleted = (topic: string) =>
+      topic !== GROUP_SHARDS && (!topicIds.has(topic) || topicIds.get(topic) !== topics.get(topic)?.topicId);
+    const names = new Set(participants.map(({ topic }) => topic).filter(mayBeDeleted));
+    if (names.size === 0) return codes;
+    const isSaved = await deleted.saveResult(names, marker).then(() => true, ignoreDiskError);
+    return participants.map(({ topic }, at) =>
+      isSaved || !names.has(topic) ? codes[at] : ErrorCode.KAFKA_STORAGE_ERROR
+    );
   };
 }
 

@@ -64,6 +64,8 @@ export interface PlanInput {
   readonly wallMs: number;
   /** Returns the highest epoch in the segment names of an unassigned or stalled partition; -1 for none. */
   epochOnDisk(topic: string, partition: number): number;
+  /** The lowest epoch of a new entry. Default: 0. */
+  readonly firstLeaderEpoch?: number | undefined;
   /** Returns whether some broker may still lead an unassigned partition. If so, those with segments are skipped. */
   mayBeLed(): boolean;
   /** Returns a manually chosen replica list that is not yet in the assignment, if any. */
@@ -285,7 +287,7 @@ class Plan {
     const wanted = this.input.wanted(topic, partition);
     const broker = wanted?.find((id) => this.#eligible.includes(id)) ?? this.#leastLoaded();
     this.#count(broker, { topic, partition }, 1);
-    const epoch = this.input.epochOnDisk(topic, partition) + 1;
+    const epoch = Math.max(this.input.epochOnDisk(topic, partition) + 1, this.input.firstLeaderEpoch ?? 0);
     return {
       topic,
       partition,

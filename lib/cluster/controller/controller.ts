@@ -61,6 +61,8 @@ export interface ControllerOptions {
   readonly heartbeats?: Heartbeats;
   readonly topics: TopicSource;
   readonly coordinators: readonly { readonly name: string; readonly partitionCount: number }[];
+  /** Returns the first leader epoch of the cluster's generation. Default: 0. @throws {DiskError} */
+  firstLeaderEpoch?(): Promise<number>;
   /** Returns the highest epoch in the segment names of a partition or shard; -1 for none. @throws {DiskError} */
   epochOnDisk(topic: string, partition: number): Promise<number>;
   /** Reads the operator requests. @throws {DiskError} */
@@ -111,6 +113,7 @@ export class Controller {
   /** How many changes of each broker are in the revisions. */
   readonly #changes = new Map<string, number>();
   readonly #epochs = new Map<string, number>();
+  #firstLeaderEpoch: number | undefined;
   readonly #inputs: PlanningInputs;
   readonly #schedule = new PlanSchedule();
   readonly #file: JsonFile<Assignment>;
@@ -373,6 +376,7 @@ export class Controller {
       controller: { name: this.options.lease.holder, epoch: lease.epoch },
       wallMs: clock.wallMs(),
       epochOnDisk: (topic, partition) => this.#epochs.get(`${topic}/${partition}`) ?? -1,
+      firstLeaderEpoch: this.#firstLeaderEpoch,
       mayBeLed: () => awaitsBrokers = isBehind,
       wanted: (topic, partition) => leaderChoices.get(topic, partition)?.replicas,
       movesAtOnce: movesAtOnce(
@@ -419,6 +423,7 @@ export class Controller {
     given: BrokerRecord["given"],
     previous: Assignment | null,
   ): Promise<void> {
+    this.#firstLeaderEpoch ??= await this.options.firstLeaderEpoch?.();
     this.#epochs.clear();
     const [partitions, shards] = [indexOf(previous?.partitions ?? []), indexOf(previous?.coordinators ?? [])];
     const ids = new Map(previous?.topics?.map(({ name, topicId }) => [name, topicId]));

@@ -22,6 +22,7 @@ import { Controller } from "./controller.ts";
 import { readDrainRequests } from "./drain_requests.ts";
 import type { JsonFile } from "../../volume/disk/json_file.ts";
 import { Heartbeats } from "../membership/heartbeats.ts";
+import { readGeneration } from "../membership/generation_file.ts";
 
 /** A process's identity and its access to the volume. */
 export interface VolumeView {
@@ -136,6 +137,7 @@ export function createController(options: CreateControllerOptions): Controller {
       },
     },
     coordinators: coordinatorKinds,
+    firstLeaderEpoch: async () => (await readGeneration(disk, dataFolder)).firstLeaderEpoch,
     epochOnDisk: (topic, partition) => {
       const home = `${dataFolder}/${topic}/${partition}`;
       const topicId = topics.get(topic)?.topicId;

@@ -3,6 +3,7 @@
  *
  *     <topic>-<topic id>/.deletion.json               the topic, and when it was deleted
  *     <topic>-<topic id>/.offsets-<shard>-<epoch>.json   its groups' offsets, saved before a coordinator drops them
+ *     <topic>-<topic id>/.commit-<producer id>        empty, or `.abort-`: how a transaction ended after the deletion
  *
  * The record is durably removed before any other file, so a folder that has its record is complete.
  */
@@ -16,6 +17,8 @@ import { MAX_NAME_BYTES } from "../../volume/disk/atomic_replace.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import type { Int64 } from "../../base/int64.ts";
+import type { SentMarker } from "../../protocol/records/control.ts";
+import { createMarker } from "../../volume/disk/marker_file.ts";
 
 /** All that a topic is, apart from its records. `config` has the overrides in their JSON form. */
 export const topicDefinition = z.object({
@@ -112,6 +115,29 @@ export class DeletedTopics {
     );
     const saved = await mapLimited(files, READ_AT_ONCE, ({ name }) => this.#offsetsFile(topic, name).readOrThrow());
     return saved.flatMap((file) => file?.offsets ?? []);
+  }
+
+  /**
+   * Saves the result of a transaction in the deleted topics of these names. Only a producer's first result counts: its
+   * later transactions have no records there.
+   */
+  async saveResult(names: ReadonlySet<string>, { producerId, result }: SentMarker): Promise<void> {
+    const { disk } = this.options;
+    const save = async (folder: string) => {
+      const opposite = `.${result === "commit" ? "abort" : "commit"}-${producerId}`;
+      if ((await disk.list(folder)).some(({ name }) => name === opposite)) return;
+      await createMarker(disk, `${folder}/.${result}-${producerId}`);
+      await disk.syncFolder(folder);
+    };
+    for (const topic of await this.list()) {
+      if (names.has(topic.name)) await save(this.folderOf(topic)).catch(ignoreGone);
+    }
+  }
+
+  /** Returns the producers whose transactions were committed after the deletion. */
+  async committedIn(topic: TopicIdentity): Promise<Set<number>> {
+    const entries = await this.options.disk.list(this.folderOf(topic));
+    return new Set(entries.flatMap(({ name }) => /^\.commit-(\d+)$/.exec(name)?.[1] ?? []).map(Number));
   }
 
   #recordIn(folder: string): JsonFile<DeletedTopic> {

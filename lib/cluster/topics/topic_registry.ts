@@ -427,7 +427,7 @@ export class Topics {
         if (taken !== null) return taken;
         await publish(fence);
         // Compute the settings only now: the broker's defaults may have changed during the write.
-        const topic = this.#snapshotOf(stored, partitionCount, overrides);
+        const topic = this.#snapshotOf(stored, partitionCount, content?.overrides() ?? overrides);
         this.#put(topic);
         if (content === undefined) this.#created.add(topic);
         return topic;

@@ -23,7 +23,7 @@ import { Coalesced } from "../../base/async/coalesced.ts";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
 import type { Random } from "../../base/clock.ts";
-import { KEEP_RECORDS, overridesToJson } from "../../config/topic_config.ts";
+import { KEEP_RECORDS, overridesToJson, type TopicOverrides } from "../../config/topic_config.ts";
 import { parseSegmentFileName } from "../../partition_state.ts";
 import type { StorageLogger } from "../../storage/log/log_state.ts";
 import { replaceFiles, writeSynced } from "../../volume/disk/atomic_replace.ts";
@@ -71,6 +71,8 @@ export interface TopicContent {
   readonly folders?: readonly (string | null)[] | undefined;
   /** Durably fills the empty directory of a partition. */
   write(partition: number, directory: string): Promise<void>;
+  /** Returns the topic's overrides, which may depend on its records. Called once all partitions are written. */
+  overrides(): TopicOverrides;
 }
 
 export interface TopicStoreOptions extends DeletedTopicsOptions {
@@ -164,7 +166,8 @@ export class FolderTopicStore {
     return this.#inStagingFolder(topicId, async (staging, onMoved) => {
       await this.#staged.after(async () => {
         await this.#makePartitions(staging, topicId, partitions, content);
-        await settleAll(topicFiles(disk, staging, topic).map((file) => writeSynced(disk, file.path, file)));
+        const final = content ? { ...topic, config: overridesToJson(content.overrides()) } : topic;
+        await settleAll(topicFiles(disk, staging, final).map((file) => writeSynced(disk, file.path, file)));
         await disk.syncFolder(staging);
       });
       return await commit(async (fence) => {

@@ -16,7 +16,7 @@ import type { AnyGroup } from "./group_types.ts";
 export type Subscribed = ReadonlySet<string> | "all";
 
 /** Stands for the group as a whole. No topic has this name. */
-const WHOLE_GROUP = "";
+export const WHOLE_GROUP = "";
 
 /** Converts a stored wall-clock time to monotonic ms. A time in the future counts as now. */
 export function toMonotonic(clock: Clock, wallMs: number): number {

@@ -86,6 +86,8 @@ export class Transaction {
   /** How often markers of this id had to be sent again. Never decreases. */
   markerRetries = 0;
   readonly partitions = new Map<string, Set<number>>();
+  /** The ID that each topic had when it joined the transaction, if the coordinator knew the topic. */
+  readonly topicIds = new Map<string, string>();
 
   constructor(readonly transactionalId: string) {}
 
@@ -232,6 +234,7 @@ export class Transaction {
     this.state = this.state === "PrepareCommit" ? "CompleteCommit" : "CompleteAbort";
     if (this.nextProducerId >= 0) this.#changeId(this.nextProducerId);
     this.partitions.clear();
+    this.topicIds.clear();
     this.updatedAtMs = nowMs;
   }
 

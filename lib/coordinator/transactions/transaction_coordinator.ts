@@ -53,8 +53,24 @@ export interface TransactionEnvironment {
   /**
    * Writes the end marker to these partitions. Resolves with one code per partition: NONE if the marker is
    * durable or the partition no longer exists. The coordinator retries on any other code.
+   * @param topicIds see {@link Transaction.topicIds}
    */
-  writeMarkers(participants: readonly TopicPartition[], marker: SentMarker): Promise<ErrorCode[]>;
+  writeMarkers(
+    participants: readonly TopicPartition[],
+    marker: SentMarker,
+    topicIds: ReadonlyMap<string, string>,
+  ): Promise<ErrorCode[]>;
+  /** Returns the ID of the topic that has this name now. */
+  topicIdOf(topic: string): string | undefined;
+}
+
+/** Selects the transactions that include a topic of some name. */
+export interface TopicAbort {
+  readonly topic: string;
+  /** Transactions that the topic has joined under this ID go on. */
+  readonly sparedTopicId: string;
+  /** For this long, or until the next abort for the topic, producers that add the topic must retry. */
+  readonly pauseMs: number;
 }
 
 export interface TransactionCoordinatorOptions {
@@ -103,6 +119,8 @@ export class TransactionCoordinator {
   readonly #options: Omit<TransactionCoordinatorOptions, "journal">;
   readonly #coordinatorEpoch: number;
   readonly #entries = new Map<string, TransactionEntry>();
+  /** Until when a topic joins no transaction, in monotonic ms. */
+  readonly #pausedUntilMs = new Map<string, number>();
   readonly #memory: StateMemory;
   readonly #stopping = new AbortController();
   #journal: Journal | null = null;
@@ -181,7 +199,8 @@ export class TransactionCoordinator {
     const entry = this.#entries.get(transactionalId);
     const refusal = this.#refusalFor(transactionalId, entry);
     if (refusal !== ErrorCode.NONE || entry === undefined) return refusal;
-    const { clock } = this.#options;
+    if (participants.some(({ topic }) => this.#isPaused(topic))) return ErrorCode.CONCURRENT_TRANSACTIONS;
+    const { clock, environment } = this.#options;
     const { transaction } = entry;
     const added = participants.filter(({ topic, partition }) => !transaction.partitions.get(topic)?.has(partition));
     if (!this.#memory.admits(entry, added.length * PARTITION_BYTES)) return ErrorCode.COORDINATOR_NOT_AVAILABLE;
@@ -190,7 +209,35 @@ export class TransactionCoordinator {
     if (outcome.kind === "refused") return outcome.errorCode;
     if (outcome.kind === "unchanged") return entry.saving ?? ErrorCode.NONE;
     if (!wasOngoing) this.#setDeadline(entry, clock.monotonicMs() + transaction.timeoutMs);
+    for (const { topic } of added) {
+      const topicId = transaction.topicIds.get(topic) ?? environment.topicIdOf(topic);
+      if (topicId !== undefined) transaction.topicIds.set(topic, topicId);
+    }
     return this.#saveAdded(entry, participants);
+  }
+
+  /**
+   * Aborts the selected transactions that are ongoing, as a timeout does. Resolves with NONE once that is durable, or with
+   * CONCURRENT_TRANSACTIONS while a decided commit has yet to reach the topic.
+   */
+  async abortIn({ topic, sparedTopicId, pauseMs }: TopicAbort): Promise<ErrorCode> {
+    if (this.availability !== ErrorCode.NONE) return this.availability;
+    if (pauseMs > 0) this.#pausedUntilMs.set(topic, this.#options.clock.monotonicMs() + pauseMs);
+    else this.#pausedUntilMs.delete(topic);
+    const selected = [...this.#entries.values()].filter(({ transaction }) =>
+      transaction.partitions.has(topic) && transaction.topicIds.get(topic) !== sparedTopicId
+    );
+    for (const entry of selected) if (entry.transaction.state === "Ongoing") this.#fence(entry);
+    if (selected.some(({ transaction }) => transaction.state === "PrepareCommit")) {
+      return ErrorCode.CONCURRENT_TRANSACTIONS;
+    }
+    const saved = await Promise.all(selected.map(({ saving }) => saving ?? ErrorCode.NONE));
+    return saved.find((errorCode) => errorCode !== ErrorCode.NONE) ?? ErrorCode.NONE;
+  }
+
+  #isPaused(topic: string): boolean {
+    const untilMs = this.#pausedUntilMs.get(topic);
+    return untilMs !== undefined && this.#options.clock.monotonicMs() < untilMs;
   }
 
   /** Returns NONE if the transaction may write to these partitions now, or else the error. */
@@ -351,7 +398,9 @@ export class TransactionCoordinator {
       const coordinatorEpoch = this.#coordinatorEpoch + transaction.markerRetries;
       const marker: SentMarker = { result, producerId, producerEpoch, coordinatorEpoch, bumpsEpoch, decidedMs };
       const participants = transaction.participants();
-      const codes = participants.length === 0 ? [] : await environment.writeMarkers(participants, marker);
+      const codes = participants.length === 0
+        ? []
+        : await environment.writeMarkers(participants, marker, transaction.topicIds);
       const problem = codes.find((code) => code !== ErrorCode.NONE);
       if (problem === undefined) break;
       if (backoff.failures === REPORTED_RETRIES && !this.#stopping.signal.aborted) {

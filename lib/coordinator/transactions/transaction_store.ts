@@ -1,7 +1,7 @@
 /** How transactions are stored in the journal: one entry per transactional id. */
 
 import { MalformedFrame } from "../../protocol/malformed_frame.ts";
-import { array, bool, int32, int64, int8, string, struct } from "../../protocol/schema.ts";
+import { array, bool, int32, int64, int8, string, struct, uuid, ZERO_UUID } from "../../protocol/schema.ts";
 import { entryType } from "../../storage/journal/entry_type.ts";
 import type { JournalEntry } from "../../storage/journal/journal.ts";
 import { Transaction, type TransactionState, transactionStates } from "./transaction.ts";
@@ -16,7 +16,9 @@ const transactionType = entryType(0, "Transaction", { transactionalId: string() 
   timeoutMs: int32(),
   startedAtMs: int64(),
   updatedAtMs: int64(),
-  topics: array(struct({ topic: string(), partitions: array(int32()) })),
+  topics: array(
+    struct({ topic: string(), partitions: array(int32()), topicId: uuid().default(ZERO_UUID).tagged(0, 0) }),
+  ),
   endBumpedEpoch: bool(),
   markerRetries: int32(),
 });
@@ -32,7 +34,11 @@ const stateNumbers: Readonly<Record<TransactionState, number>> = {
 };
 
 export function transactionEntry(transaction: Transaction): JournalEntry {
-  const topics = Array.from(transaction.partitions, ([topic, partitions]) => ({ topic, partitions: [...partitions] }));
+  const topics = Array.from(transaction.partitions, ([topic, partitions]) => ({
+    topic,
+    partitions: [...partitions],
+    topicId: transaction.topicIds.get(topic) ?? ZERO_UUID,
+  }));
   return transactionType.encode(transaction, { ...transaction, state: stateNumbers[transaction.state], topics });
 }
 
@@ -48,6 +54,9 @@ export function readTransaction(entry: JournalEntry): Transaction | null {
   const state = transactionStates.find((name) => stateNumbers[name] === fields.state);
   if (state === undefined) throw new MalformedFrame(`unknown transaction state ${fields.state}`, 0);
   const transaction = Object.assign(new Transaction(stored.key.transactionalId), { ...fields, state });
-  for (const { topic, partitions } of topics) transaction.partitions.set(topic, new Set(partitions));
+  for (const { topic, partitions, topicId } of topics) {
+    transaction.partitions.set(topic, new Set(partitions));
+    if (topicId !== ZERO_UUID) transaction.topicIds.set(topic, topicId);
+  }
   return transaction;
 }

@@ -74,6 +74,9 @@ export const listDeletedTopicsResponse = response(914, "ListDeletedTopics", {
   ),
 });
 
+/** Settings for a topic that comes back, over its former settings. */
+const configs = array(struct({ name: string(), value: string() })).tagged(0, 0);
+
 /** Without an id, the request means every deleted topic of that name. */
 const deletedTopic = { topic: string(), topicId: uuid().default(ZERO_UUID) };
 
@@ -86,6 +89,7 @@ export const undeleteTopicRequest = request(916, "UndeleteTopic", {
   newName: string(),
   /** Whether a topic that has the new name is deleted. */
   replaces: bool().default(false),
+  configs,
 });
 export const undeleteTopicResponse = response(916, "UndeleteTopic", {});
 
@@ -101,6 +105,7 @@ export const cloneTopicRequest = request(917, "CloneTopic", {
   /** The groups whose offsets are copied. A restore takes all. */
   groups: array(string()),
   validateOnly: bool().default(false),
+  configs,
 });
 export const cloneTopicResponse = response(917, "CloneTopic", {});
 
@@ -132,6 +137,15 @@ export const restoreOffsetsResponse = response(919, "RestoreOffsets", {
   activeGroups: array(string()),
 });
 
+/** Between brokers; see `lib/broker/backup/snapshots/topic_transactions.ts`. */
+export const abortTransactionsRequest = request(929, "AbortTransactions", {
+  shard: int32(),
+  topic: string(),
+  sparedTopicId: uuid(),
+  pauseMs: int32(),
+});
+export const abortTransactionsResponse = response(929, "AbortTransactions", {});
+
 export const describeBackupRequest = request(920, "DescribeBackup", {});
 export const describeBackupResponse = response(920, "DescribeBackup", {
   /** The cluster's repository; null without `backup.url`. */
@@ -161,5 +175,6 @@ export const restoreTopicRequest = request(923, "RestoreTopic", {
   backup: string().nullable(),
   topic: string(),
   newName: string(),
+  configs,
 });
 export const restoreTopicResponse = response(923, "RestoreTopic", {});

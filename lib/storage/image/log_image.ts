@@ -44,13 +44,28 @@ export interface LogImage {
   readonly cleaner: CleanerCheckpoint | null;
 }
 
+export const EMPTY_IMAGE: LogImage = {
+  epoch: 0,
+  logStartOffset: 0,
+  logEndOffset: 0,
+  segments: [],
+  producers: [],
+  undecided: [],
+  shares: [],
+  cleaner: null,
+};
+
 /** Creates a file of a segment at `path`, with durable content. */
 export type PlaceFile = (segment: SegmentImage, name: string, path: string) => Promise<void>;
 
-/** How a log ends that no transaction coordinator knows. Its producers are forgotten. */
+/** How a log ends that no transaction coordinator knows. See `lib/backup/generation.ts`. */
 export interface Detachment {
   /** The producers whose open transactions commit. All others abort. */
   readonly committing: { has(producerId: number): boolean };
+  /** Returns the leader epoch with which the log goes on, given that of its image. */
+  epochAfter(epoch: number): number;
+  /** Whether the producers' sequences stay. Under a new topic ID they must not: a producer may begin there at 0. */
+  readonly keepsProducers?: boolean;
   /** The share groups that keep their state. Default: all. */
   readonly groups?: readonly string[] | undefined;
   /** The timestamp of the markers. */
@@ -71,12 +86,14 @@ export async function writeLog(
   { place, detachment }: { readonly place: PlaceFile; readonly detachment?: Detachment | undefined },
 ): Promise<string[]> {
   const { segments, logStartOffset, logEndOffset, undecided, cleaner } = image;
-  const epoch = image.epoch + 1;
+  const epoch = detachment?.epochAfter(image.epoch) ?? image.epoch + 1;
   for (const segment of segments) {
     await settleAll(segment.files.map((name) => place(segment, name, `${folder}/${name}`)));
   }
-  const producers = detachment ? image.producers.filter(isInTransaction) : image.producers;
-  const batches = detachment ? closingBatches(producers, detachment) : [];
+  const open = image.producers.filter(isInTransaction);
+  const forgetsProducers = detachment !== undefined && !detachment.keepsProducers;
+  const producers = forgetsProducers ? open.map((producer) => ({ ...producer, window: [] })) : image.producers;
+  const batches = detachment ? closingBatches(open, detachment) : [];
   let highWatermark = logEndOffset;
   for (const batch of batches) {
     setBaseOffset(batch, 0, highWatermark);
@@ -89,7 +106,11 @@ export async function writeLog(
     manifestFile(folder, { epoch, highWatermark, logStartOffset, others: {} }),
     snapshotFile(folder, { entries: () => producers, undecided }, { offset: logEndOffset, abortedIn }),
     checkpointFile(folder, {
-      ...{ segmentBase: logEndOffset, position: 0, highWatermark: logEndOffset, leaderEpoch: epoch, logStartOffset },
+      segmentBase: logEndOffset,
+      position: 0,
+      highWatermark: logEndOffset,
+      leaderEpoch: epoch,
+      logStartOffset,
       sealedSizes: new Map(segments.map((segment) => [logNameOf(segment), segment.bytes])),
       damaged: segments.filter(({ isDamaged }) => isDamaged).map(logNameOf),
     }),

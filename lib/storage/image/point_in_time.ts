@@ -33,7 +33,7 @@ interface ImagedLog {
 }
 
 /** An image, and how its log is to end. */
-export interface DetachedImage extends Omit<Detachment, "nowMs"> {
+export interface DetachedImage extends Pick<Detachment, "committing" | "lastBatch"> {
   readonly image: LogImage;
 }
 

@@ -13,6 +13,7 @@ import { SimulatedDisk } from "../machine/simulated_disk.ts";
 import { BackupWorld, STORE } from "./backup_world.ts";
 import { ProducerIds } from "../../../lib/broker/shards/producer_ids.ts";
 import { readInheritance } from "../../../lib/backup/settings/inheritance.ts";
+import { readGeneration } from "../../../lib/cluster/membership/generation_file.ts";
 
 /** What has been answered so far. `start` is raised before the request. */
 interface Promised {
@@ -97,8 +98,12 @@ Deno.test("A restore that a crash interrupts is never served, and can be run aga
       new ProducerIds(world.broker.disk, `${root}/__cluster/producer_ids`, seed % 2 * 9000).next();
     assert.ok(await firstIdIn(folder) > await firstIdIn("data") + 1e9, "producer IDs are used again");
     assert.ok((await readInheritance(world.broker.disk, folder))?.settings, "the settings are lost");
+    const { number } = await readGeneration(world.broker.disk, folder);
+    assert.ok(number > 0);
+    await world.restore("store/next");
+    assert.ok((await readGeneration(world.broker.disk, "store/next")).number > number, "the store has no record");
     assert.ok(await idFile(world.broker.disk, `${folder}/t`).readOrThrow());
-    await world.assertServes(await world.takeOver(`${folder}/t/0`, 99), 0, 2);
+    await world.assertServes(await world.takeOver(`${folder}/t/0`, 2 ** 31 - 1), 0, 2);
   };
   await run(0);
   await forEachSeed(15, run);

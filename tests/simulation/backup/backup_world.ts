@@ -114,7 +114,7 @@ export class BackupWorld {
   async assertRestores(start: number, end: number): Promise<void> {
     const folder = `store/${this.broker.random.uuid()}`;
     await this.restore(folder);
-    await this.assertServes(await this.takeOver(`${folder}/t/0`, 99), start, end);
+    await this.assertServes(await this.takeOver(`${folder}/t/0`, 2 ** 31 - 1), start, end);
     const { pins: [pin] } = (await backupStateFile(this.broker.disk, folder).readOrThrow())!;
     await this.stores.delete(pin.url, [pin.key]);
   }

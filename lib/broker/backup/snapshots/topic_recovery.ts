@@ -1,43 +1,57 @@
 /**
  * Makes topics from deleted topics and from snapshots. Each is a new topic with a new id, whose folder is prepared with
  * hard links and appears by one rename. So an interrupted attempt leaves its source as it was, and can be run again.
+ *
+ * `install` is the one way by which a topic comes back. It applies `lib/backup/generation.ts` and
+ * `lib/backup/restored_settings.ts`.
  */
 
 import type { SnapshotContext } from "./snapshot_context.ts";
 import { Snapshots } from "./snapshots.ts";
-import { isListed, type Snapshot, type SnapshotPartition } from "../../../backup/snapshots/snapshot_store.ts";
+import type { Snapshot } from "../../../backup/snapshots/snapshot_store.ts";
 import type { Progress } from "./jobs.ts";
 import type { TopicContent } from "../../../cluster/topics/topic_store.ts";
 import type { DeletedTopic, GroupOffset, TopicDefinition } from "../../../cluster/topics/deleted_topics.ts";
 import { definitionOf, type Topic } from "../../../cluster/topics/topic_registry.ts";
 import { ErrorCode, isRefusal, KafkaError } from "../../../base/errors.ts";
 import { planTopic } from "../../../cluster/topics/topic_plan.ts";
-import { overridesFromJson } from "../../../config/topic_config.ts";
 import { activeGroupsOf, latestOf, readCoordinators, restoreOffsets } from "./group_offsets.ts";
 import { type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
 import { mapLimited } from "../../../base/async/map_limited.ts";
-import { PartitionLog } from "../../../storage/partition_log.ts";
-import { readPartitionFolder } from "../../../storage/takeover/partition_folder.ts";
-import { readManifest } from "../../../storage/side_files/manifest.ts";
-import { defaultLogConfig } from "../../../storage/log/log_config.ts";
-import { sharing, writeLog } from "../../../storage/image/log_image.ts";
-import { type DetachedImage, imageAt } from "../../../storage/image/point_in_time.ts";
+import { type Detachment, EMPTY_IMAGE, sharing, writeLog } from "../../../storage/image/log_image.ts";
 import { ignoreDiskError } from "../../../volume/disk/disk.ts";
-import { nextOffset } from "../../../protocol/records/batch.ts";
+import { topicEpochs } from "../../../backup/generation.ts";
+import {
+  type GivenSettings,
+  parseGiven,
+  RestoredSettings,
+  type RetentionReport,
+} from "../../../backup/restored_settings.ts";
+import { type PastTopic, TopicHistory, withUnservedLog } from "./topic_history.ts";
+import { abortTransactionsIn } from "./topic_transactions.ts";
 import { cloneTopicRequest, undeleteTopicRequest } from "../../../protocol/messages/snapshots.ts";
 
 /** A topic that is to appear with records. */
-export interface Installation extends Omit<TopicContent, "write"> {
+export interface Installation extends Pick<TopicContent, "folders"> {
   /** Like {@link TopicContent.write}. Resolves to the share groups that have state in the partition. */
-  write(partition: number, directory: string): Promise<readonly string[]>;
+  write(
+    partition: number,
+    directory: string,
+    ending: Pick<Detachment, "epochAfter" | "nowMs">,
+  ): Promise<readonly string[]>;
   readonly name: string;
   readonly topic: Omit<TopicDefinition, "name" | "topicId">;
+  readonly configs?: GivenSettings;
   readonly offsets: readonly GroupOffset[];
   /** The topic that has the name now, and is to be deleted. */
   readonly replaces?: Topic | undefined;
   readonly progress?: Progress;
   /** Returns whether the source, from which all has been read, still exists. */
   isIntact?(): Promise<boolean>;
+}
+
+export interface InstalledTopic extends Topic {
+  readonly retention: RetentionReport;
 }
 
 /** What a clone or restore has done, or would do. */
@@ -47,6 +61,10 @@ export interface CloneReport {
   readonly topicId: string | null;
   /** Null if the records come from the topic itself. */
   readonly snapshot: string | null;
+  /** A snapshot from before the chosen time that has older records, which were deleted since; or null. */
+  readonly olderRecordsIn: string | null;
+  /** No limit is lifted yet if nothing was done. */
+  readonly retention: RetentionReport;
   /** `presentEndOffset` is that of the topic to be replaced. */
   readonly partitions: readonly {
     partition: number;
@@ -61,18 +79,33 @@ export interface CloneReport {
   readonly activeGroups: readonly string[];
 }
 
-type UndeleteOrder = Omit<ValueOf<typeof undeleteTopicRequest>, "jobId">;
-type CloneOrder = Omit<ValueOf<typeof cloneTopicRequest>, "jobId">;
+type Order<Request> = Omit<Request, "jobId" | "configs"> & Pick<Installation, "configs">;
+type UndeleteOrder = Order<ValueOf<typeof undeleteTopicRequest>>;
+type CloneOrder = Order<ValueOf<typeof cloneTopicRequest>>;
+
+/** What a clone or restore is made from. */
+interface CloneSources {
+  /** Has the records. */
+  readonly source: Snapshot;
+  /** The topic that a restore replaces, and a snapshot of its present state. */
+  readonly replaced: { readonly topic: Topic; readonly snapshot: Snapshot } | undefined;
+}
 
 /** Less than the time after which an unfinished topic is swept. */
 const INSTALL_MS = 45 * 60_000;
+/** How long transactions stay out of a topic if the broker that replaces the topic dies. */
+const REPLACE_PAUSE_MS = 30_000;
 const AT_ONCE = 4;
 /** The end of the year 9999. */
 const MAX_DATE_MS = 253_402_300_799_000;
 
 /** Every method resolves when its change is durable, and throws `KafkaError`, `DiskError` or `DamagedFileError`. */
 export class TopicRecovery {
-  constructor(private readonly context: SnapshotContext, private readonly snapshots: Snapshots) {}
+  readonly #history: TopicHistory;
+
+  constructor(private readonly context: SnapshotContext, private readonly snapshots: Snapshots) {
+    this.#history = new TopicHistory(context, snapshots.store);
+  }
 
   /** Returns the topics that can be undeleted, oldest first. */
   async deleted(): Promise<(DeletedTopic & { readonly expiresMs: number })[]> {
@@ -89,9 +122,9 @@ export class TopicRecovery {
     return found.length;
   }
 
-  /** Brings a deleted topic back, with its settings and offsets. Transactions that were open in it abort. */
-  async undelete(order: UndeleteOrder, progress?: Progress): Promise<Topic> {
-    const { disk, clock, dataFolder, folders, store, topics } = this.context;
+  /** Brings a deleted topic back, with its settings and offsets. Transactions that are still open in it abort. */
+  async undelete(order: UndeleteOrder, progress?: Progress): Promise<InstalledTopic> {
+    const { disk, dataFolder, folders, store, topics } = this.context;
     const [topic, other] = (await this.deleted()).filter((one) => isMeant(order, one));
     if (topic === undefined) {
       throw new KafkaError(ErrorCode.RESOURCE_NOT_FOUND, `no deleted topic ${order.topic} is kept`);
@@ -99,6 +132,13 @@ export class TopicRecovery {
     if (other !== undefined) {
       throw new KafkaError(ErrorCode.DUPLICATE_RESOURCE, `several deleted topics are named ${order.topic}`);
     }
+    const { newName: name, configs } = order;
+    const replaces = order.replaces ? topics.get(name) : undefined;
+    // An order that is refused must abort nothing.
+    this.#plan(name, replaces);
+    this.#settingsOf({ topic, configs });
+    await abortTransactionsIn(this.context, topic.name, { sparedTopicId: topics.get(topic.name)?.topicId });
+    const committing = await store.deleted.committedIn(topic);
     const home = store.deleted.folderOf(topic);
     const locations = await mapLimited(
       Array.from({ length: topic.partitionCount }, (_, index) => `${home}/${index}`),
@@ -108,17 +148,20 @@ export class TopicRecovery {
     // A coordinator saves offsets before it drops them, and one that was away at the time still has them.
     const remaining = (await readCoordinators(disk, dataFolder)).offsetsOf(topic);
     const undeleted = await this.install({
-      ...{ name: order.newName, topic, progress },
+      name,
+      topic,
+      configs,
+      replaces,
+      progress,
       offsets: latestOf([...await store.deleted.offsetsOf(topic), ...remaining]),
-      replaces: order.replaces ? topics.get(order.newName) : undefined,
       folders: locations.map(({ folder }) => folder),
-      write: async (index, target) => {
+      write: async (index, target, ending) => {
         const { directory } = locations[index];
-        const image = await this.#withLog(directory, async (log) => {
+        const image = await withUnservedLog(this.context, directory, async (log) => {
           using cut = log.cut(Promise.resolve());
           return await cut.image(() => Promise.resolve());
         });
-        const detachment = { committing: new Set(), nowMs: clock.wallMs() };
+        const detachment = { ...ending, committing };
         return await writeLog(disk, target, image, { place: sharing(disk, `${directory}/`), detachment });
       },
       isIntact: () => store.deleted.isKept(home),
@@ -130,101 +173,133 @@ export class TopicRecovery {
   /** Clones or restores a topic; see `cloneTopicRequest`. A restored topic's former state stays as a snapshot. */
   async clone(order: CloneOrder, progress?: Progress): Promise<CloneReport> {
     const { context, snapshots } = this;
-    const { topic: name, newName, timeMs, validateOnly } = order;
+    const { topic: name, newName, validateOnly } = order;
     const replaces = name === newName ? context.topics.get(name) : undefined;
     this.#plan(newName, replaces);
     const activeGroups = replaces ? await activeGroupsOf(context, replaces) : [];
     if (!validateOnly) refuseIfActive(activeGroups);
-    const earlier = await this.#snapshotFor(order);
+    const chosen = await this.#snapshotFor(order);
     const kind = replaces && !validateOnly ? "restore" : "clone";
-    const present = !earlier || replaces ? await snapshots.take({ kind, topics: [name], progress }) : undefined;
+    const present = !chosen || replaces ? await snapshots.take({ kind, topics: [name], progress }) : undefined;
     try {
-      const snapshot = earlier ?? present!;
-      const topic = snapshot.topics.find((one) => one.name === name);
-      if (!topic) throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `the snapshot has no topic ${name}`);
-      const coordinatorsOf = ({ id }: Snapshot) => readCoordinators(context.disk, snapshots.store.folderOf(id));
-      const { committing: decided, offsetsOf } = await coordinatorsOf(snapshot);
-      const committing = new Set(decided.keys().filter((id) => timeMs < 0 || decided.get(id)! <= timeMs));
-      const saved = await snapshots.store.partitionsOf(snapshot, topic.topicId);
-      const images = await mapLimited(saved, AT_ONCE, async (partition): Promise<DetachedImage> => {
-        progress?.(`reading partition ${partition.index + 1} of ${saved.length}`);
-        return timeMs < 0 ? { image: partition.image, committing } : await this.#imageAt(partition, timeMs, committing);
-      });
-      const before = replaces ? await snapshots.store.partitionsOf(present!) : [];
-      const partitions = images.map(({ image, lastBatch }, partition) => ({
-        partition,
-        startOffset: image.logStartOffset,
-        endOffset: Math.max(image.logStartOffset, lastBatch ? nextOffset(lastBatch) : image.logEndOffset),
-        presentEndOffset: before[partition]?.image.logEndOffset ?? null,
-      }));
-      // Groups need not read again what they have read since an earlier snapshot.
-      const later = earlier && present && timeMs >= 0 ? (await coordinatorsOf(present)).offsetsOf(topic) : [];
-      const offsets = latestOf([...offsetsOf(topic), ...later])
-        .filter(({ groupId, partition }) =>
-          partition in partitions && (name === newName || order.groups.includes(groupId))
-        )
-        .map((one) => ({ ...one, offset: Math.min(Number(one.offset), partitions[one.partition].endOffset) }));
-      const installed = validateOnly ? null : await this.install({
-        ...{ name: newName, offsets, replaces, progress },
-        // A restore takes back records, not settings or added partitions.
-        topic: replaces ? { ...definitionOf(replaces), partitionCount: Math.max(saved.length, before.length) } : topic,
-        folders: [...saved, ...before.slice(saved.length)].map(({ folder }) => folder),
-        async write(index, target) {
-          if (index >= saved.length) return [];
-          const groups = name === newName ? undefined : order.groups;
-          const detachment = { ...images[index], groups, nowMs: context.clock.wallMs() };
-          const { shares } = (timeMs >= 0 && replaces?.topicId === topic.topicId ? before[index] : detachment).image;
-          return await writeLog(context.disk, target, { ...detachment.image, shares }, {
-            place: sharing(context.disk, saved[index].prefix),
-            detachment,
-          });
-        },
-        isIntact: () => snapshots.store.has(snapshot.id),
-      });
-      const emptied = before.slice(saved.length)
-        .map(({ index, image }) => ({
-          partition: index,
-          startOffset: 0,
-          endOffset: 0,
-          presentEndOffset: image.logEndOffset,
-        }));
-      return {
-        ...{ topic: newName, topicId: installed?.topicId ?? null, snapshot: earlier?.id ?? null },
-        ...{ partitions: [...partitions, ...emptied], offsets, activeGroups },
-        shareGroups: [...new Set(saved.flatMap(({ image }) => image.shares.map(({ groupId }) => groupId)))].filter((
-          groupId,
-        ) => name === newName || order.groups.includes(groupId)),
-      };
+      const sources = { source: chosen ?? present!, replaced: replaces && { topic: replaces, snapshot: present! } };
+      return { ...await this.#cloneFrom(sources, order, progress), snapshot: chosen?.id ?? null, activeGroups };
     } finally {
       if (present?.kind === "clone") await snapshots.store.remove(present.id).catch(ignoreDiskError);
     }
   }
 
+  /** Returns the existing snapshot that has the records, or undefined for the topic itself. */
+  async #snapshotFor(order: CloneOrder): Promise<Snapshot | undefined> {
+    if (order.snapshot !== null) return await this.snapshots.find(order.snapshot);
+    return order.timeMs < 0 ? undefined : await this.#history.firstAfter(order);
+  }
+
+  async #cloneFrom(
+    { source, replaced }: CloneSources,
+    order: CloneOrder,
+    progress?: Progress,
+  ): Promise<Omit<CloneReport, "snapshot" | "activeGroups">> {
+    const { disk } = this.context;
+    const { store } = this.snapshots;
+    const isToTime = order.timeMs >= 0;
+    const past = await this.#history.read(source, order, progress);
+    const olderRecordsIn = isToTime ? await this.#history.checkDeletions(past, order) : null;
+    const present = replaced ? await store.partitionsOf(replaced.snapshot) : [];
+    // A restore takes back records, not settings or added partitions.
+    const partitions = [...past.partitions, ...present.slice(past.partitions.length)];
+    const definition = replaced ? definitionOf(replaced.topic) : past.definition;
+
+    // Groups need not read again what they have read since an earlier snapshot.
+    const keepsProgress = isToTime && replaced?.topic.topicId === past.definition.topicId;
+    const coordinators = keepsProgress ? await readCoordinators(disk, store.folderOf(replaced.snapshot.id)) : undefined;
+    const isCopied = ({ groupId }: { groupId: string }) =>
+      order.topic === order.newName || order.groups.includes(groupId);
+    const offsets = offsetsWithin(past, coordinators?.offsetsOf(past.definition) ?? []).filter(isCopied);
+    const shares = (keepsProgress ? present : past.partitions).map(({ image }) => image.shares.filter(isCopied));
+
+    const installation: Installation = {
+      name: order.newName,
+      topic: { ...definition, partitionCount: partitions.length },
+      configs: order.configs,
+      offsets,
+      replaces: replaced?.topic,
+      progress,
+      folders: partitions.map(({ folder }) => folder),
+      write(index, target, ending) {
+        const partition = past.partitions.at(index);
+        const image = partition ? { ...partition.image, shares: shares[index] } : EMPTY_IMAGE;
+        const detachment = {
+          ...ending,
+          committing: partition?.committing ?? new Set(),
+          lastBatch: partition?.lastBatch,
+        };
+        return writeLog(disk, target, image, { place: sharing(disk, partitions[index].prefix), detachment });
+      },
+      isIntact: () => store.has(source.id),
+    };
+    const installed = order.validateOnly ? null : await this.install(installation);
+    return {
+      topic: order.newName,
+      topicId: installed?.topicId ?? null,
+      olderRecordsIn,
+      retention: (installed ?? this.#settingsOf(installation)).retention,
+      partitions: partitions.map(({ index }) => ({
+        partition: index,
+        startOffset: past.partitions.at(index)?.startOffset ?? 0,
+        endOffset: past.partitions.at(index)?.endOffset ?? 0,
+        presentEndOffset: present.at(index)?.image.logEndOffset ?? null,
+      })),
+      offsets,
+      shareGroups: [...new Set(shares.flat().map(({ groupId }) => groupId))],
+    };
+  }
+
   /** Makes a topic appear. Its offsets come first, so that no waiting consumer starts from `auto.offset.reset`. */
-  async install({ name, topic, offsets, replaces, progress, folders, write, isIntact }: Installation): Promise<Topic> {
+  async install(installation: Installation): Promise<InstalledTopic> {
     const { context } = this;
-    const { partitionCount, replicationFactor } = topic;
+    const { name, offsets, replaces, progress, folders, write, isIntact } = installation;
+    const { partitionCount, replicationFactor } = installation.topic;
+    const settings = this.#settingsOf(installation);
+    const epochAbove = await topicEpochs(context);
+    const nowMs = context.clock.wallMs();
     const shareGroups = new Set<string>();
     const content = {
       folders,
       replaces: replaces?.topicId,
+      overrides: () => settings.overrides,
       async write(index: number, directory: string) {
         progress?.(`writing partition ${index + 1} of ${partitionCount}`);
-        for (const groupId of await write(index, directory)) shareGroups.add(groupId);
+        const replacedEpoch = context.cluster.leadershipOf(name, index)?.leaderEpoch ?? 0;
+        const epochAfter = (epoch: number) => epochAbove(Math.max(epoch, replacedEpoch));
+        for (const groupId of await write(index, directory, { epochAfter, nowMs })) shareGroups.add(groupId);
+        await settings.protect(directory);
       },
       async beforeCommit(topicId: string) {
         if (await isIntact?.() === false) throw new KafkaError(ErrorCode.RESOURCE_NOT_FOUND, "the source was removed");
         if (replaces) refuseIfActive(await activeGroupsOf(context, replaces));
         else await restoreOffsets(context, { name, topicId }, offsets, shareGroups);
+        await abortTransactionsIn(context, name, { pauseMs: replaces ? REPLACE_PAUSE_MS : 0 });
       },
     };
-    const { overrides } = overridesFromJson(topic.config);
-    const plan = () => ({ ...this.#plan(name, replaces), partitionCount, replicationFactor, overrides, content });
+    const plan = () => ({ ...this.#plan(name, replaces), partitionCount, replicationFactor, content });
     const created = await context.topics.create(name, plan, INSTALL_MS);
     if (isRefusal(created)) throw new KafkaError(created.errorCode, created.message);
-    // Until now, the offsets under this name were those of the replaced topic.
-    if (replaces) await restoreOffsets(context, created, offsets, shareGroups);
-    return created;
+    if (replaces) {
+      // Until now, the offsets under this name were those of the replaced topic.
+      await restoreOffsets(context, created, offsets, shareGroups);
+      // This ends the pause, which a coordinator that has moved meanwhile has not kept.
+      await abortTransactionsIn(context, name, { sparedTopicId: created.topicId });
+    }
+    return { ...created, retention: settings.retention };
+  }
+
+  /** Checks the settings of a topic that is to come back. */
+  #settingsOf({ topic, configs }: Pick<Installation, "topic" | "configs">): RestoredSettings {
+    const { disk, clock, config, resources } = this.context;
+    const remote = resources?.shared.remote;
+    const given = parseGiven(configs);
+    return new RestoredSettings({ disk, clock, remote, brokers: [config], former: topic.config, given });
   }
 
   /** Checks that a topic of this name can be made. */
@@ -239,48 +314,13 @@ export class TopicRecovery {
     if (isRefusal(plan)) throw new KafkaError(plan.errorCode, plan.message);
     return plan;
   }
+}
 
-  /** The first snapshot after a time has lost the least to retention and compaction. */
-  async #snapshotFor({ topic, snapshot, timeMs }: CloneOrder): Promise<Snapshot | undefined> {
-    if (snapshot !== null) return await this.snapshots.find(snapshot);
-    if (timeMs < 0) return undefined;
-    const { store } = this.snapshots;
-    for (const later of (await store.list()).filter((one) => isListed(one) && one.takenMs > timeMs)) {
-      const topicId = later.topics.find(({ name }) => name === topic)?.topicId;
-      if (topicId === undefined) continue;
-      if (topicId === this.context.topics.get(topic)?.topicId) return later;
-      // Another topic of this name may have been created only after that time.
-      for (const partition of await store.partitionsOf(later, topicId)) {
-        const { image, lastBatch } = await this.#imageAt(partition, timeMs, new Set());
-        if (lastBatch || image.logEndOffset > image.logStartOffset) return later;
-      }
-    }
-  }
-
-  async #imageAt({ index, image, prefix }: SnapshotPartition, timeMs: number, committing: ReadonlySet<number>) {
-    const { disk, random } = this.context;
-    const scratch = `${prefix}${random.uuid()}`;
-    await disk.makeFolder(scratch, { parents: false });
-    try {
-      await writeLog(disk, scratch, image, { place: sharing(disk, prefix) });
-      return await this.#withLog(scratch, (log) => imageAt(log, image, timeMs, committing));
-    } catch (error) {
-      throw error instanceof KafkaError ? new KafkaError(error.code, `partition ${index}: ${error.message}`) : error;
-    } finally {
-      await disk.remove(scratch, { recursive: true }).catch(ignoreDiskError);
-    }
-  }
-
-  /** Recovers a log that no broker serves. */
-  async #withLog<T>(directory: string, use: (log: PartitionLog) => Promise<T>): Promise<T> {
-    const { disk, clock, logger } = this.context;
-    const [{ state }, manifest] = [await readPartitionFolder(disk, directory), await readManifest(disk, directory)];
-    const log = await PartitionLog.takeOver(disk, directory, {
-      ...{ clock, logger, config: defaultLogConfig, resources: this.context.resources?.shared },
-      leaderEpoch: Math.max(state.epoch, manifest.value?.epoch ?? 0) + 1,
-    });
-    return await use(log).finally(() => log.abandon());
-  }
+/** Returns the offsets of `past`, overruled by `later`. Those beyond the end of their partition move back. */
+function offsetsWithin({ offsets, partitions }: PastTopic, later: readonly GroupOffset[]): GroupOffset[] {
+  return latestOf([...offsets, ...later])
+    .filter(({ partition }) => partition in partitions)
+    .map((one) => ({ ...one, offset: Math.min(Number(one.offset), partitions[one.partition].endOffset) }));
 }
 
 function isMeant({ topic, topicId }: Pick<UndeleteOrder, "topic" | "topicId">, deleted: DeletedTopic): boolean {

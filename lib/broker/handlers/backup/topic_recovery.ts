@@ -1,10 +1,12 @@
-/** ListDeletedTopics, PurgeTopic, UndeleteTopic, CloneTopic and RestoreOffsets: APIs of kaas. */
+/** ListDeletedTopics, PurgeTopic, UndeleteTopic, CloneTopic, RestoreOffsets and AbortTransactions: APIs of kaas. */
 
 import type { Broker } from "../shared/served_broker.ts";
 import type { AccessRule, CheckingHandler } from "../shared/guard.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import { isOwnTool, jobHandler } from "../shared/own_apis.ts";
 import {
+  abortTransactionsRequest,
+  abortTransactionsResponse,
   cloneTopicRequest,
   cloneTopicResponse,
   listDeletedTopicsRequest,
@@ -23,6 +25,7 @@ import { refusalOfFailure } from "../../backup/snapshots/snapshot_context.ts";
 import { Coalesced } from "../../../base/async/coalesced.ts";
 import { allowsCreation } from "../shared/topic_creation.ts";
 import { topicNameProblem } from "../../../cluster/topics/topic_name.ts";
+import type { GivenSettings } from "../../../backup/restored_settings.ts";
 
 const MAX_GROUPS = 1000;
 
@@ -33,9 +36,12 @@ function checkDeletion(access: Access, topic: string): ErrorCode {
 /** Records that get another name come under other ACLs, so the caller must be allowed to read them. */
 export function checkCopy(
   access: Access,
-  { topic, newName }: { readonly topic: string; readonly newName: string },
+  { topic, newName, configs }: { readonly topic: string; readonly newName: string; readonly configs: GivenSettings },
 ): ErrorCode {
   if (!allowsCreation(access, newName)) return ErrorCode.TOPIC_AUTHORIZATION_FAILED;
+  if (configs.length > 0 && !access.allows("AlterConfigs", "topic", newName)) {
+    return ErrorCode.TOPIC_AUTHORIZATION_FAILED;
+  }
   return topic === newName ? ErrorCode.NONE : access.check("Read", "topic", topic);
 }
 
@@ -84,9 +90,9 @@ export function purgeTopicHandler(broker: Broker) {
 
 export function undeleteTopicHandler(broker: Broker) {
   return jobHandler(broker, undeleteTopicRequest, undeleteTopicResponse, async (order, access, progress) => {
-    const { name, topicId, partitionCount } = await broker.recovery.undelete(order, progress);
+    const { name, topicId, partitionCount, retention } = await broker.recovery.undelete(order, progress);
     access.changed("topic undeleted", { topic: name, from: order.topic, replaces: order.replaces });
-    return { topic: name, topicId, partitions: partitionCount };
+    return { topic: name, topicId, partitions: partitionCount, retention };
   });
 }
 
@@ -106,6 +112,17 @@ export function cloneTopicHandler(broker: Broker) {
     }
     return { ...report, offsets: report.offsets.filter(({ groupId }) => access.sees("group", groupId)) };
   });
+}
+
+export function abortTransactionsHandler(
+  { transactions }: Broker,
+): CheckingHandler<ValueOf<typeof abortTransactionsRequest>, InputOf<typeof abortTransactionsResponse>> {
+  return {
+    request: abortTransactionsRequest,
+    response: abortTransactionsResponse,
+    betweenBrokers: true,
+    handle: async (request) => ({ errorCode: await transactions.ofShard(request.shard).abortIn(request) }),
+  };
 }
 
 export function restoreOffsetsHandler(

@@ -66,6 +66,7 @@ class World {
       clock: this.clock,
       environment: {
         newProducerId: () => Promise.resolve(this.noProducerIds ? null : this.nextProducerId++),
+        topicIdOf: () => undefined,
         writeMarkers: (participants, marker) => {
           this.lastMarker = marker;
           for (const { topic, partition } of participants) {

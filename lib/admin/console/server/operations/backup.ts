@@ -1,8 +1,9 @@
 /** Backups. */
 
-import { change, query, text } from "./operation.ts";
+import { change, query, text, textsByName } from "./operation.ts";
 import { CommandFailure } from "../../../../base/command_errors.ts";
 import { backupStatus, restoreBackedUpTopic, runBackup, verifyServedBackup } from "../../../operations/backup.ts";
+import { configsOf } from "./topics.ts";
 
 export const backup = {
   backup: query({}, (_, client) => backupStatus(client)),
@@ -14,7 +15,7 @@ export const backup = {
     }
   }),
   restoreBackedUpTopic: change(
-    { backup: text, topic: text, newName: text },
-    (order, client) => restoreBackedUpTopic(client, { ...order, url: null }),
+    { backup: text, topic: text, newName: text, settings: textsByName.optional() },
+    (order, client) => restoreBackedUpTopic(client, { ...order, url: null, configs: configsOf(order.settings) }),
   ),
 };

@@ -98,7 +98,7 @@ export const topics = {
     },
   ),
   createTopic: change({ topic: text, partitions: z.int32(), settings: textsByName }, async (input, client) => {
-    const configs = Object.entries(input.settings).map(([name, value]) => ({ name, value: withoutUnit(name, value) }));
+    const configs = configsOf(input.settings);
     const topics = [{
       name: input.topic,
       numPartitions: input.partitions,
@@ -141,3 +141,8 @@ export const topics = {
       alterConfigs(client, { type: ResourceType[kind], name }, new Map([[setting, value]]), false),
   ),
 };
+
+/** Returns the settings of a new topic as requests take them. */
+export function configsOf(settings: Record<string, string> = {}): { name: string; value: string }[] {
+  return Object.entries(settings).map(([name, value]) => ({ name, value: withoutUnit(name, value) }));
+}

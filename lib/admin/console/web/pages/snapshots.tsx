@@ -7,6 +7,7 @@ import { Loaded, Page, Section } from "../parts/layout.tsx";
 import { Table } from "../parts/table.tsx";
 import { change, useQuery } from "../server.ts";
 import { bytes, count, counted, dateTime } from "../words.ts";
+import { RestoredSettings, settingsOf } from "../parts/restored_settings.tsx";
 
 const REFRESH_MS = 5000;
 const toTheSecond = (ms: number) => dateTime(ms, 0, 19);
@@ -37,10 +38,12 @@ function Snapshots({ mayChange }: { mayChange: boolean }) {
           label="Clone"
           subject={`from ${name ?? snapshot}`}
           isDisabled={topics.length === 0}
-          run={({ topic, newName }) => change("cloneTopic", { snapshot, topic, newName })}
+          run={({ topic, newName, settings }) =>
+            change("cloneTopic", { snapshot, topic, newName, settings: settingsOf(settings) })}
         >
           <Choice label="Topic" name="topic" options={topics} />
           <Field label="New name" name="newName" required />
+          <RestoredSettings />
         </Action>{" "}
         <Action
           label="Delete"
@@ -84,10 +87,12 @@ function DeletedTopics() {
         <Action
           label="Undelete"
           subject={topic}
-          run={({ newName }) => change("undeleteTopic", { topic, topicId, newName })}
+          run={({ newName, settings }) =>
+            change("undeleteTopic", { topic, topicId, newName, settings: settingsOf(settings) })}
         >
           <p>The topic comes back with its messages, its settings and its groups' offsets.</p>
           <Field label="Name" name="newName" defaultValue={topic} required />
+          <RestoredSettings />
         </Action>{" "}
         <Action label="Purge" subject={topic} isDangerous run={() => change("purgeTopic", { topic, topicId })}>
           <p>This frees the topic's space, and cannot be undone.</p>

@@ -7,10 +7,11 @@ import { Action, Field } from "./forms.tsx";
 import { Figures, Loaded, Problem, Section } from "./layout.tsx";
 import { Table } from "./table.tsx";
 import { useAccount } from "../navigation.ts";
+import { RestoredSettings, settingsOf } from "./restored_settings.tsx";
 
 function actionsOf({ id: backup }: { id: string }) {
-  const restore = ({ topic, newName }: Record<string, string>) =>
-    change("restoreBackedUpTopic", { backup, topic, newName: newName || topic });
+  const restore = ({ topic, newName, settings }: Record<string, string>) =>
+    change("restoreBackedUpTopic", { backup, topic, newName: newName || topic, settings: settingsOf(settings) });
   return (
     <>
       <Action label="Verify" subject={backup} run={() => change("verifyBackup", { backup })}>
@@ -19,6 +20,7 @@ function actionsOf({ id: backup }: { id: string }) {
       <Action label="Restore" subject={`a topic from ${backup}`} run={restore}>
         <Field label="Topic" name="topic" required />
         <Field label="New name" name="newName" placeholder="the same" />
+        <RestoredSettings />
       </Action>
     </>
   );

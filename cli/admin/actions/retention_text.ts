@@ -1,0 +1,32 @@
+/** Tells which retention applies to topics that have come back; see `lib/backup/restored_settings.ts`. */
+
+import type { RetentionReport } from "../../../lib/backup/restored_settings.ts";
+
+interface RestoredTopic {
+  readonly topic: string;
+  /** Brokers of kaas 0.1.0 report none. */
+  readonly retention?: RetentionReport | undefined;
+}
+
+/** Returns the limits in one line, without its end. */
+export function limitsText({ retention }: RestoredTopic): string {
+  if (retention === undefined) return "as before: this broker is too old for --config";
+  return retention.map(({ name, value }) => `${name}=${value}`).join(" ") || "no limit by age or size";
+}
+
+/** Returns the lines that name the lifted limits, and the commands that set them again. */
+export function liftedLines(topics: readonly RestoredTopic[]): string[] {
+  const commands = topics.flatMap(({ topic, retention = [] }) => {
+    const flags = retention.flatMap(({ name, liftedFrom }) => liftedFrom ? `--config ${name}=${liftedFrom}` : []);
+    return flags.length > 0 ? `  kaas admin topics alter ${topic} ${flags.join(" ")}` : [];
+  });
+  return commands.length === 0 ? [] : [
+    "Limits that would have deleted records at once are now -1. Set them again when those records may go:",
+    ...commands,
+  ];
+}
+
+/** Returns both for one topic. */
+export function retentionText(topic: RestoredTopic): string {
+  return [`Retention: ${limitsText(topic)}`, ...liftedLines([topic]), ""].join("\n");
+}

@@ -1,0 +1,167 @@
+/**
+ * **Each restore begins a new generation.** The lost cluster went on after its backup, and its clients may still run. They
+ * hold transactions, IDs and epochs of which the backup knows nothing. So:
+ *
+ * 1. Every transaction ends, in the logs and in the groups' offsets. It commits only if its commit was decided.
+ * 2. All transactional IDs and group members are forgotten. A transactional producer gets an error, and then a new
+ *    producer ID, so no producer epoch repeats. A member joins again, and goes on from its group's offsets.
+ * 3. Producer IDs come from a space of the generation's own. Logs keep their producers' sequences, so a retry is still
+ *    recognized, and a gap is an error.
+ * 4. Leader epochs begin above those of all earlier generations, also in partitions that are created later. Clients ignore
+ *    a leader with a lower epoch. A higher epoch makes a consumer check whether its position still exists (KIP-320).
+ *
+ * A backup does not know the generations that came after it. So each restore leaves an empty object
+ * `generations/<origin>.<number>.<first leader epoch>` beside the repositories, in every store that the ancestors were
+ * restored from. Where a store is read-only, the clock keeps leader epochs apart, and chance keeps producer IDs apart.
+ *
+ * A single topic that comes back gets a new topic ID and the epochs of {@link topicEpochs}. Its coordinators live on, and
+ * end its transactions: see `lib/broker/backup/snapshots/topic_transactions.ts`.
+ */
+
+import type { Clock, Random } from "../base/clock.ts";
+import { CommandFailure } from "../base/command_errors.ts";
+import { errorText } from "../base/observability/logger.ts";
+import { type Generation, generationFile, readGeneration } from "../cluster/membership/generation_file.ts";
+import { coordinatorKinds, GROUP_SHARDS, TRANSACTION_SHARDS } from "../cluster/membership/shard_layout.ts";
+import { hasOffsetsTopicRecord } from "../coordinator/groups/offsets_topic_records.ts";
+import { changesAfterRestore } from "../coordinator/groups/restored_groups.ts";
+import { moveProducerIds } from "../coordinator/transactions/producer_id_space.ts";
+import { readTransaction } from "../coordinator/transactions/transaction_store.ts";
+import type { Detachment } from "../storage/image/log_image.ts";
+import { Journal, type JournalEntry } from "../storage/journal/journal.ts";
+import { findJournalFiles } from "../storage/journal/journal_files.ts";
+import { folderOf } from "../volume/disk/atomic_replace.ts";
+import { type Disk, ignoreDiskError } from "../volume/disk/disk.ts";
+import { unfenced } from "../volume/disk/json_file.ts";
+import type { Stores } from "./repository/store_work.ts";
+
+/** How often a partition may change its leader in a generation, on top of once per {@link MS_PER_EPOCH}. */
+const EPOCHS_PER_GENERATION = 2 ** 16;
+/** The same for a topic that comes back. Its files lack the epochs of leaders that never opened the log. */
+const EPOCHS_PER_TOPIC = 2 ** 10;
+const MS_PER_EPOCH = 2000;
+/** The start of 2026. */
+const CLOCK_START_MS = 1_767_225_600_000;
+/** 68 years. No clock, however wrong, takes the other half of the int32 range, which lasts for 16,000 restores. */
+const MAX_CLOCK_EPOCHS = 2 ** 30;
+const MAX_FIRST_EPOCH = 2 ** 31 - 2 ** 24;
+
+interface Volume {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly dataFolder: string;
+}
+
+export interface GenerationOptions extends Volume {
+  readonly random: Random;
+  readonly stores: Stores;
+}
+
+export interface NewGeneration {
+  /** Every log must be written with this. */
+  readonly detachment: Detachment;
+  /** Why the backup's store has no record of this generation; null if it has. */
+  readonly problem: string | null;
+}
+
+/**
+ * Begins a generation in a data folder that has the `__cluster` files of a backup, and that no broker serves. Durable when
+ * it resolves. After a crash, start over from the backup's files: only the result knows which transactions commit.
+ * @param repository the URL of the backup's repository
+ * @throws {DiskError} @throws {CommandFailure} if the leader epochs are used up
+ */
+export async function beginGeneration(options: GenerationOptions, repository: string): Promise<NewGeneration> {
+  const { disk, clock, random, dataFolder } = options;
+  const parent = await readGeneration(disk, dataFolder);
+  const generation = await nextGeneration(options, parent, repository);
+  const problem = await record(options.stores, generation);
+  await generationFile(disk, dataFolder).write(unfenced(disk), generation);
+  await moveProducerIds({ disk, random, folder: `${dataFolder}/__cluster/producer_ids` }, generation.number);
+
+  const nowMs = clock.wallMs();
+  const committing = new Set<number>();
+  await changeJournals(options, TRANSACTION_SHARDS, (entries) => {
+    for (const transaction of entries.map(readTransaction)) {
+      if (transaction?.state === "PrepareCommit") committing.add(transaction.producerId);
+    }
+    return entries.map(({ key }) => ({ key, value: null }));
+  });
+  await changeJournals(options, GROUP_SHARDS, (entries) => changesAfterRestore(entries, committing, nowMs));
+
+  // A log may be ahead of its generation, for example after an undelete.
+  const skipped = (generation.number - parent.number) * EPOCHS_PER_GENERATION;
+  const epochAfter = (epoch: number) => Math.max(generation.firstLeaderEpoch, epoch + skipped);
+  return { detachment: { committing, nowMs, epochAfter, keepsProducers: true }, problem };
+}
+
+/** Returns {@link Detachment.epochAfter} for a topic that comes back into a running cluster. @throws {DiskError} */
+export async function topicEpochs({ disk, clock, dataFolder }: Volume): Promise<Detachment["epochAfter"]> {
+  const { number, firstLeaderEpoch } = await readGeneration(disk, dataFolder);
+  return (epoch) => Math.max(epoch, firstLeaderEpoch, epochByClock(clock, number)) + EPOCHS_PER_TOPIC;
+}
+
+function epochByClock(clock: Clock, generationNumber: number): number {
+  const elapsed = Math.floor((clock.wallMs() - CLOCK_START_MS) / MS_PER_EPOCH);
+  return generationNumber * EPOCHS_PER_GENERATION + Math.min(Math.max(elapsed, 0), MAX_CLOCK_EPOCHS);
+}
+
+/** Returns a generation that follows `parent` and all recorded generations. Its first store is that of `repository`. */
+async function nextGeneration(
+  { clock, stores }: GenerationOptions,
+  parent: Generation,
+  repository: string,
+): Promise<Generation> {
+  // A repository that was copied to another name may be a whole bucket, with no place beside it.
+  const clusterId = /[^/]\/([\w-]+)\.[0-9a-f]{12}$/.exec(repository)?.[1];
+  const store = clusterId === undefined ? repository : folderOf(repository);
+  const origin = parent.origin ?? clusterId ?? "unknown";
+  const urls = [...new Set([store, ...parent.stores])];
+  // An ancestor's store may be gone, and credentials may reach no further than the repository.
+  const listings = await Promise.all(urls.map((url) => stores.names(recordsUrl(url)).catch(ignoreDiskError)));
+  const recorded = listings.flatMap((names) => names ?? []).flatMap((name) => {
+    const parts = /^([\w-]+)\.(\d+)\.(\d+)$/.exec(name);
+    return parts?.[1] === origin ? { number: Number(parts[2]), firstLeaderEpoch: Number(parts[3]) } : [];
+  });
+  const earlier = [parent, ...recorded];
+  const number = Math.max(...earlier.map(({ number }) => number)) + 1;
+  const highestEpoch = Math.max(...earlier.map(({ firstLeaderEpoch }) => firstLeaderEpoch));
+  const firstLeaderEpoch = Math.max(highestEpoch + EPOCHS_PER_GENERATION, epochByClock(clock, number));
+  if (firstLeaderEpoch > MAX_FIRST_EPOCH) {
+    throw new CommandFailure(
+      `earlier restores have used up the leader epochs: stop their clients, and empty ${recordsUrl(store)}`,
+    );
+  }
+  return { number, firstLeaderEpoch, origin, stores: urls };
+}
+
+/** Durably records a generation in the stores that allow it. Resolves to the error of its first store, or null. */
+async function record(stores: Stores, generation: Generation): Promise<string | null> {
+  const name = `${generation.origin}.${generation.number}.${generation.firstLeaderEpoch}`;
+  const [first] = await Promise.allSettled(generation.stores.map((url) => stores.touch(recordsUrl(url), name)));
+  return first.status === "rejected" ? errorText(first.reason, { forPeople: true }) : null;
+}
+
+function recordsUrl(store: string): string {
+  return `${store}/generations`;
+}
+
+/** Durably appends to each journal of a kind of coordinator what `changesOf` returns for its entries. */
+async function changeJournals(
+  { disk, clock, dataFolder }: Volume,
+  kind: string,
+  changesOf: (entries: JournalEntry[]) => JournalEntry[],
+): Promise<void> {
+  const { partitionCount } = coordinatorKinds.find(({ name }) => name === kind)!;
+  const isInFeed = kind === GROUP_SHARDS ? hasOffsetsTopicRecord : () => false;
+  for (let shard = 0; shard < partitionCount; shard++) {
+    const folder = `${dataFolder}/${kind}/${shard}`;
+    const { highest } = await findJournalFiles({ disk, folder, epoch: Infinity }, false);
+    if (highest === undefined) continue;
+    const journal = await Journal.open({ disk, folder, epoch: highest.epoch, isInFeed, wallMs: () => clock.wallMs() });
+    try {
+      await journal.append(changesOf([...journal.entries()]));
+    } finally {
+      await journal.close();
+    }
+  }
+}
