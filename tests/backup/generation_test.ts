@@ -40,7 +40,6 @@ class Site extends AsyncDisposableStack {
       "backup.interval.ms": 0,
       "log.retention.hours": 24,
       "log.retention.check.interval.ms": 50,
-      "log.initial.task.delay.ms": 0,
     };
     this.wire = this.use(await WireBroker.start(settings));
   }

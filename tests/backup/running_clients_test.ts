@@ -5,7 +5,7 @@ import { batchOf, WireBroker } from "../support/brokers/wire_broker.ts";
 import { committedValues } from "../support/clients/committed_values.ts";
 import { clientCommand } from "../support/clients/toolchain.ts";
 import { until } from "../support/processes/broker_process.ts";
-import { ClientError, ClientProcess, type Running } from "../support/processes/client_process.ts";
+import { ClientProcess, type Running } from "../support/processes/client_process.ts";
 import { freePort } from "../support/processes/ports.ts";
 import { admin, temporaryFolder } from "./support.ts";
 
@@ -53,7 +53,7 @@ for (const part of ["kafka-clients-4.4", "confluent"] as const) {
         const producer = client.transact({ transactionalId: "id", transactionTimeoutMs: 600_000, transactions });
         await producer.until(({ event }) => event === "held");
         await disaster();
-        await assert.rejects(client.stop(producer), (error) => error instanceof ClientError && error.code !== null);
+        await assert.rejects(client.stop(producer), /fenced|mapping|InvalidTxnState/i);
         await wire.opened("payments");
         await wire.append("payments", batchOf(["plain"]));
         const values = await committedValues((offset) => wire.fetch("payments", offset, { isolationLevel: 1 }));

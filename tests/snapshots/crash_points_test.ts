@@ -14,6 +14,7 @@ import { SimulatedDisk } from "../simulation/machine/simulated_disk.ts";
 import { getOrCreateTopic } from "../../lib/broker/handlers/shared/topic_creation.ts";
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { PartitionLog } from "../../lib/storage/partition_log.ts";
+import { yieldToEventLoop } from "../../lib/base/clock.ts";
 
 const clone = { topic: "t", newName: "c", snapshot: null, timeMs: -1, groups: ["g"], validateOnly: false };
 const ORIGINAL = "t: a,b at 2";
@@ -47,7 +48,8 @@ const operations: Record<string, { run(broker: Broker): Promise<unknown>; betwee
 class World {
   readonly #clock = new SimulatedClock();
   disk: SimulatedDisk;
-  #epoch = 0;
+  /** No controller reads epochs from the disk here, so these stay above those of a topic that comes back. */
+  #epoch = 2 ** 30;
 
   constructor(private readonly random: SeededRandom) {
     this.disk = new SimulatedDisk({ random, clock: this.#clock, syncTurns: 2 });
@@ -58,7 +60,7 @@ class World {
     this.disk = this.disk.restart();
     this.#clock.jumpWall(1000);
     const { disk, random } = this;
-    return (await SimulatedBroker.open({ disk, random, clock: this.#clock, epoch: this.#epoch += 10 })).broker;
+    return (await SimulatedBroker.open({ disk, random, clock: this.#clock, epoch: this.#epoch += 10_000 })).broker;
   }
 }
 
@@ -118,3 +120,28 @@ for (const [name, { run, between, after }] of Object.entries(operations)) {
       }
     }));
 }
+
+Deno.test("The power may fail at any point of a commit in a deleted topic", () =>
+  forEachSeed(1, async (seed) => {
+    for (let calls = 1, hasCrashed = true; hasCrashed; calls++) {
+      const world = new World(new SeededRandom(seed * 1000 + calls));
+      const first = await world.restart();
+      await fill(first);
+      const topic = first.topics.get("t")!;
+      const coordinator = first.transactions.of("id");
+      const producer = await coordinator.init("id", { expected: null, timeoutMs: 60_000 });
+      assert.equal(await coordinator.add("id", producer, [{ topic: "t", partition: 0 }]), 0);
+      await first.topics.delete(topic);
+      world.disk.crashAfter(world.disk.operations + calls);
+      void coordinator.end("id", { ...producer, commits: true, protocol: 2 });
+      while (!world.disk.crashed && !coordinator.describe("id")!.isIdle) await yieldToEventLoop();
+      await coordinator.journal?.append([]).catch(() => {});
+      hasCrashed = world.disk.crashed;
+      const second = await world.restart();
+      const transaction = second.transactions.of("id").describe("id")!;
+      while (transaction.isPrepared) await yieldToEventLoop();
+      const names = (await world.disk.list(`data/.deleted/t-${topic.topicId}`)).map(({ name }) => name);
+      const isCommitted = transaction.state === "CompleteCommit";
+      assert.equal(names.includes(`.commit-${producer.producerId}`), isCommitted, `after ${calls} calls`);
+    }
+  }));

@@ -93,7 +93,7 @@ interface CloneSources {
 
 /** Less than the time after which an unfinished topic is swept. */
 const INSTALL_MS = 45 * 60_000;
-/** How long transactions stay out of a topic if the broker that replaces the topic dies. */
+/** How long transactions stay out of a topic whose replacement fails halfway. */
 const REPLACE_PAUSE_MS = 30_000;
 const AT_ONCE = 4;
 /** The end of the year 9999. */
