@@ -18,6 +18,7 @@ import { TransactionalClient } from "../support/clients/transactional_client.ts"
 import { until } from "../support/processes/broker_process.ts";
 import { groupParticipant } from "../../lib/cluster/membership/shard_layout.ts";
 import { admin, assertRefused, temporaryFolder, tryAdmin } from "./support.ts";
+import { withSimulatedBroker } from "../support/brokers/simulated_broker.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -221,6 +222,21 @@ Deno.test("A producer's first record in a clone is no duplicate of its record in
   assert.ok(await commits(client));
   assert.equal(await site.valuesOf("c"), "clone");
 });
+
+Deno.test("A topic that is being replaced joins no transaction, until that is done or has taken too long", () =>
+  withSimulatedBroker(async ({ broker }, { pass }) => {
+    const coordinator = broker.transactions.of("id");
+    const producer = await coordinator.init("id", { expected: null, timeoutMs: 60_000 });
+    const add = () => coordinator.add("id", producer, [{ topic: "t", partition: 0 }]);
+    const pause = (pauseMs: number) =>
+      coordinator.abortIn({ topic: "t", sparedTopicId: broker.topics.get("t")!.topicId, pauseMs });
+    for (const end of [() => pause(0), () => pass(1000)]) {
+      await pause(1000);
+      assert.equal(await add(), ErrorCode.CONCURRENT_TRANSACTIONS);
+      await end();
+      assert.equal(await add(), ErrorCode.NONE);
+    }
+  }));
 
 Deno.test("Aborted transactions are listed by their first offsets", async () => {
   await using site = await Site.open("t");

@@ -30,7 +30,11 @@ function check(cluster: TransactionCluster, { id, topics: [topic] }: Snapshot, a
       attempts: cluster.attempts.map((attempt) => ({ ...attempt, acknowledged: acknowledged.has(attempt) })),
       partitions: topic.partitionCount,
       logOf: (index) =>
-        PartitionLog.takeOver(disk, `data/${id}/${index}`, { clock, config: defaultLogConfig, leaderEpoch: 1e6 }),
+        PartitionLog.takeOver(disk, `data/${id}/${index}`, {
+          clock,
+          config: defaultLogConfig,
+          leaderEpoch: 2 ** 31 - 1,
+        }),
       isUnstable: () => false,
       offsetOf: (group) => Number(offsets.find(({ groupId }) => groupId === group)?.offset ?? 0),
     });
