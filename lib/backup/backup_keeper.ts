@@ -15,10 +15,9 @@ import { fileURLToPath } from "node:url";
 import { Mutex } from "../base/async/mutex.ts";
 import type { Clock, Random } from "../base/clock.ts";
 import type { Logger } from "../base/observability/logger.ts";
-import { BrokerConfig } from "../config/broker_config.ts";
-import { SharedProgress } from "./repository/progress.ts";
-import { type Backup, backupKey, type BackupSummary, PINS_ALL } from "./repository/repository.ts";
-import type { Stores } from "./repository/store_work.ts";
+import { backedUpOffsetsFile } from "../cluster/topics/backed_up_offsets.ts";
+import type { FolderTopicStore } from "../cluster/topics/topic_store.ts";
+import type { BrokerConfig } from "../config/broker_config.ts";
 import { ignoreLost, StoreError } from "../storage/remote/object_store.ts";
 import { type Disk, DiskError, ignoreDiskError } from "../volume/disk/disk.ts";
 import { makeDurableFolder } from "../volume/disk/durable_folder.ts";
@@ -26,17 +25,21 @@ import { exists } from "../volume/disk/exists.ts";
 import { Fence } from "../volume/fence.ts";
 import { FORMAT_VERSION } from "../volume/state/format_version.ts";
 import {
-  type BackupState,
-  backupStateFile,
-  newBackupState,
-  repositoryUrl,
-  retainedBackups,
-  unusedFile,
+  type BackupState, backupStateFile, type HeldState, latestBackup, type ListedBackup, neededRepositories, newBackupState, repositoryUrl,
 } from "./backup_state.ts";
-import { sourcesOf } from "./catalog.ts";
+import { retainedBackups } from "./good_copy.ts";
+import { Ownership } from "./ownership.ts";
 import { backupFolder } from "./paths.ts";
-import { type Snapshot, SnapshotStore } from "./snapshots/snapshot_store.ts";
+import { gapText } from "./repository/layout.ts";
+import type { SharedProgress } from "./repository/progress.ts";
+import { backupKey, type BackupSummary, type FoundBackup, summarySchema } from "./repository/repository.ts";
+import type { Stores } from "./repository/store_work.ts";
+import type { Suspect, UploadResult } from "./snapshot_upload.ts";
+import { isListed, type Snapshot, type SnapshotStore } from "./snapshots/snapshot_store.ts";
+import { emptyPlan, findingsFile } from "./sweep.ts";
 
+/** A healed log may show further damage, which is beyond repair. Its leader has to confirm that in a second round. */
+const HEALING_ROUNDS = 2;
 /** Without the right to delete, older backups are forgotten, and stay in the store. */
 const MAX_DISCARDED = 100;
 
@@ -50,24 +53,36 @@ export interface BackupKeeperOptions {
   readonly clusterId: string;
   /** The home folder first. */
   readonly dataFolders: readonly string[];
+  readonly topicStore: Pick<FolderTopicStore, "deleted" | "deletedIds">;
   /** Whether this process is the one that should make backups. */
   isKeeper(): boolean;
   readonly snapshots: {
     readonly store: SnapshotStore;
     take(order: { kind: "backup"; topics: null; unlessDigest: string | undefined }): Promise<Snapshot | null>;
+    /** Resolves when the leaders have tried to heal these partitions. */
+    heal(suspects: readonly Suspect[]): Promise<void>;
   };
 }
 
-/** Durably changes the state. */
-type Save = (changes: Partial<BackupState>) => Promise<void>;
+export interface BackupOrder {
+  /** Whether to check first that the store lists every object that is needed. */
+  readonly checksObjects?: boolean;
+  /** Whether to give up what the volume has lost and cannot be healed. */
+  readonly acceptsLosses?: boolean;
+}
 
 /** Operations run one at a time. They throw `DiskError`, of which `StoreError` and `FencedError` are kinds. */
 export class BackupKeeper {
   /** As last read or written. */
   state: BackupState | null = null;
+  /** The time for which this process has been the keeper since it last saved `uptimeMs`. The caller adds to it. */
+  unsavedUptimeMs = 0;
   readonly #operations = new Mutex();
+  readonly #ownership: Ownership;
 
-  constructor(private readonly options: BackupKeeperOptions) {}
+  constructor(private readonly options: BackupKeeperOptions) {
+    this.#ownership = new Ownership(options);
+  }
 
   /** Resolves when all operations so far have ended. */
   get settled(): Promise<void> {
@@ -76,106 +91,242 @@ export class BackupKeeper {
 
   /** Changes the state. Creates the state if it is missing or damaged, which begins a new repository. */
   update(change: (state: BackupState) => Partial<BackupState> = () => ({})): Promise<void> {
-    return this.#fenced((state, save) => save(change(state)));
+    return this.#fenced((held) => held.save(change(held.state)));
   }
 
-  /** Resolves to a backup that holds all that was acknowledged before the call: the latest, if nothing has changed. */
-  backUp(progress: SharedProgress): Promise<BackupSummary> {
-    const { stores, config, clock } = this.options;
-    return this.#fenced(async (stored, save) => {
+  /** Saves the uptime, and protects the stubs from the sweeps of a twin. To be called far more often than sweeps run. */
+  checkOwnership(): Promise<void> {
+    return this.#fenced(async (held) => {
+      await held.save({});
+      await this.#ownership.renewPins(held);
+      await this.#ownership.checkRepository(held);
+    });
+  }
+
+  /**
+   * Resolves to a backup that holds all that was acknowledged before the call, except for the state's `gaps`. If nothing
+   * has changed, that is the latest backup.
+   */
+  backUp(progress: SharedProgress, order: BackupOrder = {}): Promise<BackupSummary> {
+    const { stores, config, snapshots } = this.options;
+    return this.#fenced(async (held) => {
       // Comes first, so that a store that is away costs the cluster no snapshot.
-      const state = await this.#leaveIfShared(stored, save);
-      const url = repositoryUrl(config, state)!;
-      const { backups, previous } = await this.#findLatest(url, state);
-      const currentMs = clock.wallMs();
-      const upload = await this.#upload(url, state, previous, progress);
-      if (upload?.isChanged) {
-        const summary = { ...this.#nextId(currentMs, state), bytes: upload.bytes };
-        await save({ discarded: [...state.discarded, summary.id].slice(-MAX_DISCARDED) });
-        await stores.publish(url, backupKey(summary.id), {
-          formatVersion: FORMAT_VERSION,
-          ...summary,
-          root: upload.root,
-        });
-        backups.push(summary);
+      await this.#requireMounted(held.state);
+      await this.#ownership.checkRepository(held);
+      const url = repositoryUrl(config, held.state)!;
+      let suspects = await this.#backUpOnce(held, url, order, progress);
+      for (let round = 0; round < HEALING_ROUNDS && suspects.length > 0; round++) {
+        await snapshots.heal(suspects);
+        suspects = await this.#backUpOnce(held, url, {}, progress);
       }
-      const { digest, lost } = upload ?? state;
-      const kept = retainedBackups(backups, clock.wallMs(), config.get("backup.retention.ms"));
-      const discarded = [...state.discarded, ...state.backups.filter((one) => !kept.includes(one)).map(({ id }) => id)];
-      await save({ url, backups: kept, discarded: discarded.slice(-MAX_DISCARDED), currentMs, digest, lost });
+      const needsOthers = neededRepositories(held.state, url).length > 0;
+      if (needsOthers) await stores.moveStubs(url, await this.#unservedFolders(), progress);
+      if (needsOthers || held.state.stubs.unreadable.length > 0) await this.#auditStubs(held);
       // The next sweep reports a failure.
-      await this.#deleteDiscarded(url, save).catch(ignoreDiskError);
-      return kept.at(-1)!;
+      await this.#expire(held, url).catch(ignoreDiskError);
+      return summarySchema.parse(held.state.backups.at(-1));
     });
   }
 
-  /**
-   * Deletes the objects, and releases the pins, for which neither this sweep nor the last has found a use. One sweep alone
-   * may miss a stub that is being renamed or written. Resolves to the number of deleted objects.
-   */
-  sweep(progress: SharedProgress): Promise<number> {
-    const { disk, stores, config, clock, logger, dataFolders } = this.options;
-    return this.#fenced(async (stored, save, fence) => {
-      const state = await this.#leaveIfShared(stored, save);
-      const url = repositoryUrl(config, state);
-      // Backups also expire here, since a full store lets no new backup succeed.
-      const backups = retainedBackups(state.backups, clock.wallMs(), config.get("backup.retention.ms"));
-      const expired = state.backups.filter((one) => !backups.includes(one)).map(({ id }) => id);
-      await save({
-        backups,
-        discarded: [...state.discarded, ...expired],
-        sweptMs: Math.max(clock.wallMs(), state.sweptMs + 1),
-      });
-      if (url !== null) await this.#deleteDiscarded(url, save);
-      const { unused, lost, urls, pinOfAll } = await stores.survey(
-        url,
-        backups.map(({ id }) => id),
-        dataFolders,
-        progress,
-      );
-      if (lost.length > 0) await save({ lost: [...new Set([...state.lost, ...lost])] });
-      if (unused === null) {
-        throw new StoreError("damaged", `${url}/${lost[0]}`, "nothing is deleted while it is in use");
-      }
-      if (pinOfAll) logger.warn("a pin keeps all unused objects", { pin: `${url}/${pinOfAll}` });
-      const file = unusedFile(disk, dataFolders[0]);
-      const before = new Set((await file.read()).value?.keys);
-      const idlePins = state.pins.filter((pin) => !urls.has(pin.url));
-      await file.write(fence, { keys: [...unused, ...idlePins.map(({ key }) => key)] });
-      const doomed = unused.filter((key) => before.has(key));
-      if (url !== null) await stores.delete(url, doomed);
-      for (const pin of idlePins.filter(({ key }) => before.has(key))) {
-        await stores.delete(pin.url, [pin.key]);
-        await save({ pins: this.state!.pins.filter(({ key }) => key !== pin.key) });
-      }
-      return doomed.length;
-    });
+  /** Reads the tiered records of snapshots and deleted topics, which no backup has. Resolves to the unreadable stubs. */
+  async verifyStubs(): Promise<string[]> {
+    const { stores, dataFolders } = this.options;
+    const readPaths = [...await this.#unservedFolders(), ...this.state?.stubs.unreadable ?? []];
+    const stubs = await stores.auditStubs({ dataFolders, readPaths });
+    await this.update(() => ({ stubs }));
+    return stubs.unreadable;
   }
 
-  /**
-   * Begins a new repository if the present one has a newer backup than this cluster has made: the data folder was copied
-   * or rolled back. A pin keeps the other cluster from deleting what this one's stubs need. Returns the state.
-   */
-  async #leaveIfShared(state: BackupState, save: Save): Promise<BackupState> {
-    const { stores, config, random, logger, clusterId } = this.options;
-    const url = repositoryUrl(config, state);
-    const isForeign = (id: string) => id > (state.backups.at(-1)?.id ?? "") && !state.discarded.includes(id);
-    if (url === null) return state;
-    const ids = await stores.ids(url);
-    if (ids.length === 0 && url === state.url) await this.#requireMounted(url);
-    if (!ids.some(isForeign)) return state;
-    // A deposed keeper would take its successor's backup for another cluster's.
-    await save({});
-    const pin = { url, key: `pins/${random.uuid()}${PINS_ALL}` };
-    await stores.touch(url, pin.key);
-    await save({ ...newBackupState(this.options, clusterId), currentMs: state.currentMs, pins: [...state.pins, pin] });
-    logger.warn("a copy of this cluster uses its repository; beginning a new one", { url });
-    return this.state!;
+  /** Deletes what `sweep.ts` finds, and releases unused pins in the same way. Resolves to the number of deleted objects. */
+  async sweep(progress: SharedProgress): Promise<number> {
+    const { disk, stores, dataFolders: [dataFolder] } = this.options;
+    const { url, findings, deleted, trimmed } = await this.#fenced((held) => this.#planSweep(held, progress));
+    if (url === null) return 0;
+    // Nothing will refer to these bytes again, so backups need not wait.
+    await stores.delete(url, deleted);
+    if (trimmed.length === 0) return deleted.length;
+    const lost = await stores.trim(url, trimmed, progress);
+    for (const { key, ranges } of trimmed) if (!lost.includes(key)) findings.packs[key].left = ranges.length;
+    await this.#fenced(async (held) => {
+      await findingsFile(disk, dataFolder).write(held.fence, findings);
+      await noteLost(held, lost);
+    });
+    return deleted.length;
+  }
+
+  async #planSweep(held: HeldState, progress: SharedProgress) {
+    const { disk, stores, config, clock, dataFolders } = this.options;
+    await this.#requireMounted(held.state);
+    await this.#ownership.checkRepository(held);
+    await held.save({ sweptMs: Math.max(clock.wallMs(), held.state.sweptMs + 1) });
+    // Until the first backup at a new URL, the state describes the repository at the old URL.
+    const configured = repositoryUrl(config, held.state);
+    const url = configured === (held.state.url ?? configured) ? configured : null;
+    // Backups also expire here, since a full store lets no new backup succeed.
+    if (url !== null) await this.#expire(held, url);
+    await this.#auditStubs(held);
+    const file = findingsFile(disk, dataFolders[0]);
+    const before = (await file.read()).value;
+    const ids = held.state.backups.map(({ id }) => id);
+    const plan = url === null ? emptyPlan() : await stores.planSweep(url, { ids, dataFolders, before }, progress);
+    await noteLost(held, plan.lost);
+    await held.save({ foreignPins: plan.pins });
+    if (plan.unreadable) throw new StoreError("damaged", plan.unreadable, "nothing is deleted while it is in use");
+    // The claim comes a sweep before the deletion, so a twin has time to pin what it needs.
+    const findsUnused = plan.findings.keys.length + plan.trimmed.length > 0;
+    if (findsUnused && !await this.#ownership.claim(held, url!)) return { ...emptyPlan(), url: null };
+
+    const needed = configured === null ? held.state.stubs.urls : neededRepositories(held.state, configured);
+    const idlePins = held.state.pins.filter((pin) => !needed.includes(pin.url));
+    plan.findings.keys.push(...idlePins.map(({ key }) => key));
+    await file.write(held.fence, plan.findings);
+    for (const pin of idlePins.filter(({ key }) => before?.keys.includes(key))) {
+      // A store that is no longer needed may be gone.
+      const isReleased = await stores.delete(pin.url, [pin.key]).then(() => true, ignoreDiskError);
+      if (isReleased) await held.save({ pins: held.state.pins.filter((other) => other !== pin) });
+    }
+    return { ...plan, url };
+  }
+
+  /** Makes one backup, unless nothing has changed. Resolves to the damage that has kept partitions as they were. */
+  async #backUpOnce(held: HeldState, url: string, order: BackupOrder, progress: SharedProgress): Promise<Suspect[]> {
+    const { stores, clock, snapshots } = this.options;
+    const { backups, previous } = await this.#findBackups(held.state, url);
+    const isLatest = previous?.url === url && url === held.state.url && previous.id === held.state.backups.at(-1)?.id;
+    if (order.checksObjects || !isLatest) {
+      if (previous?.url === url) await noteLost(held, await stores.lostObjects(url, previous.id, progress));
+      await this.#auditStubs(held);
+    }
+    const { lost, gaps, digest } = held.state;
+    const isFinal = isLatest && lost.length === 0 && gaps.every(({ cause }) => cause === "damaged");
+    const takenMs = clock.wallMs();
+    const snapshot = await snapshots.take({ kind: "backup", topics: null, unlessDigest: isFinal ? digest : undefined });
+    if (snapshot === null) {
+      await held.save({ currentMs: takenMs });
+      return [];
+    }
+    const upload = await this.#upload(held, url, { snapshot, previous, order }, progress)
+      .finally(() => snapshots.store.remove(snapshot.id).catch(ignoreDiskError));
+    const isLastOfTopic = upload.dropsTopic || order.acceptsLosses;
+    await this.#commit(held, url, { upload, backups, isLastOfTopic, takenMs, digest: snapshot.digest });
+    return upload.suspects;
+  }
+
+  async #upload(
+    { state: { lost, sweptMs }, fence }: HeldState,
+    url: string,
+    { snapshot, previous, order }: { snapshot: Snapshot; previous: FoundBackup | undefined; order: BackupOrder },
+    progress: SharedProgress,
+  ): Promise<UploadResult> {
+    const { disk, stores, topicStore, dataFolders, snapshots: { store } } = this.options;
+    // The file keeps the tombstones of its topics, also of those that are deleted during a long upload.
+    const offsetsFile = backedUpOffsetsFile(disk, dataFolders[0]);
+    const known = (await offsetsFile.read()).value?.topics ?? {};
+    const added = snapshot.topics.filter(({ topicId }) => !known[topicId]).map(({ topicId }) => [topicId, []]);
+    if (added.length > 0) await offsetsFile.write(fence, { topics: { ...known, ...Object.fromEntries(added) } });
+    const source = {
+      takenMs: snapshot.takenMs,
+      topics: snapshot.topics,
+      partitions: await store.partitionsOf(snapshot),
+      clusterFolder: `${store.folderOf(snapshot.id)}/__cluster`,
+      deletedIds: await topicStore.deletedIds(),
+      acceptsLosses: order.acceptsLosses ?? false,
+    };
+    const upload = await stores.upload(url, source, { previous, lost, sweptMs }, progress);
+    // A listing of a snapshot that is being removed lacks files.
+    if (!await store.has(snapshot.id)) throw new DiskError("not-found", "upload", store.folderOf(snapshot.id));
+    return upload;
+  }
+
+  /** Performs steps 2 and 3. */
+  async #commit(
+    held: HeldState,
+    url: string,
+    { upload, backups, isLastOfTopic, takenMs, digest }: {
+      upload: UploadResult;
+      backups: readonly ListedBackup[];
+      isLastOfTopic: boolean | undefined;
+      takenMs: number;
+      digest: string;
+    },
+  ): Promise<void> {
+    const { disk, stores, random, logger, dataFolders } = this.options;
+    const before = held.state;
+    const sequence = before.sequence + 1;
+    const summary = { id: backupIdOf(sequence, takenMs, random), takenMs, bytes: upload.bytes };
+    const ancestors = [...new Set([...before.ancestors, before.url ?? url])].filter((other) => other !== url);
+    await held.save({ sequence, discarded: [...before.discarded, summary.id].slice(-MAX_DISCARDED) });
+    const backup = { formatVersion: FORMAT_VERSION, ...summary, root: upload.root, ancestors };
+    await stores.publish(url, backupKey(summary.id), backup);
+    const nowMs = held.state.uptimeMs;
+    const unreadable = before.backups.map(({ id }) => id).filter((id) => !backups.some((one) => one.id === id));
+    await held.save({
+      url,
+      ancestors,
+      origin: undefined,
+      backups: [
+        ...backups.map((one) => one === backups.at(-1) ? { ...one, replacedMs: nowMs, isLastOfTopic } : one),
+        { ...summary, madeMs: nowMs, replacedMs: nowMs },
+      ],
+      discarded: [...before.discarded, ...unreadable].slice(-MAX_DISCARDED),
+      currentMs: takenMs,
+      digest,
+      lost: upload.lost,
+      gaps: upload.gaps,
+    });
+    await backedUpOffsetsFile(disk, dataFolders[0]).write(held.fence, { topics: upload.offsets });
+    const reported = new Set(before.gaps.map(gapText));
+    for (const gap of upload.gaps.map(gapText)) {
+      if (!reported.has(gap)) logger.error("the backup is incomplete", { backup: summary.id, gap });
+    }
+  }
+
+  /** Returns the backups at `url`, and the backup that the next is compared with: the newest that can be read. */
+  async #findBackups(state: BackupState, url: string): Promise<{ backups: ListedBackup[]; previous?: FoundBackup | undefined }> {
+    const { stores, logger } = this.options;
+    const place = latestBackup(state);
+    // A repository that was copied to a new URL has the latest backup too.
+    const latest = place && await stores.backup(url, place.key).catch(ignoreLost);
+    if (latest !== undefined) return { backups: state.backups, previous: latest };
+    if (place?.url === url) logger.error("the latest backup is lost", place);
+    const backups: ListedBackup[] = [];
+    let newest: FoundBackup | undefined;
+    for (const id of (await stores.ids(url)).filter((id) => !state.discarded.includes(id))) {
+      const found = await stores.backup(url, backupKey(id)).catch(ignoreLost);
+      if (found === undefined) continue;
+      newest = found;
+      backups.push(state.backups.find((one) => one.id === id) ?? { ...summarySchema.parse(found), replacedMs: state.uptimeMs });
+    }
+    if (place === undefined || place.url === url) return { backups, previous: newest };
+    return { backups, previous: await stores.backup(place.url, place.key).catch(ignoreDiskError) ?? undefined };
+  }
+
+  /** Notes which repositories the stubs need, and which stubs cannot be read. */
+  async #auditStubs(held: HeldState): Promise<void> {
+    const { stores, dataFolders } = this.options;
+    await held.save({ stubs: await stores.auditStubs({ dataFolders, readPaths: held.state.stubs.unreadable }) });
+  }
+
+  /** Returns where the files of snapshots and deleted topics may be. */
+  async #unservedFolders(): Promise<string[]> {
+    const { topicStore: { deleted }, snapshots: { store }, dataFolders } = this.options;
+    const snapshots = (await store.list()).filter(isListed);
+    return [
+      ...snapshots.flatMap(({ id }) => dataFolders.map((folder) => store.folderOf(id, folder))),
+      ...(await deleted.list()).flatMap((topic) => [
+        deleted.folderOf(topic),
+        ...dataFolders.slice(1).map((folder) => `${folder}/${topic.topicId}`),
+      ]),
+    ];
   }
 
   /** Objects that went into an empty mount point would be hidden by the next mount, and tiered records with them. */
-  async #requireMounted(url: string): Promise<void> {
-    if (!url.startsWith("file:") || await exists(this.options.disk, fileURLToPath(url))) return;
+  async #requireMounted(state: BackupState): Promise<void> {
+    const { disk, config } = this.options;
+    const url = repositoryUrl(config, state);
+    if (url !== state.url || !url.startsWith("file:")) return;
+    // The store's thread finds out first whether the volume hangs.
+    if ((await this.options.stores.names(url)).length > 0 || await exists(disk, fileURLToPath(url))) return;
     throw new StoreError(
       "unavailable",
       url,
@@ -183,52 +334,17 @@ export class BackupKeeper {
     );
   }
 
-  /** Takes a snapshot, uploads it and removes it. Resolves to null if the cluster has not changed. */
-  async #upload(
-    url: string,
-    { digest, lost, sweptMs }: BackupState,
-    previous: Backup | undefined,
-    progress: SharedProgress,
-  ) {
-    const { disk, stores, snapshots, snapshots: { store } } = this.options;
-    const unlessDigest = previous !== undefined && lost.length === 0 ? digest : undefined;
-    const snapshot = await snapshots.take({ kind: "backup", topics: null, unlessDigest });
-    if (snapshot === null) return null;
-    try {
-      const sources = await sourcesOf(disk, store, snapshot);
-      const upload = await stores.upload(url, sources, { previous: previous?.root, lost, sweptMs }, progress);
-      // A listing of a snapshot that is being removed lacks files.
-      if (!await store.has(snapshot.id)) throw new DiskError("not-found", "upload", store.folderOf(snapshot.id));
-      return { ...upload, digest: snapshot.digest };
-    } finally {
-      await store.remove(snapshot.id).catch(ignoreDiskError);
-    }
-  }
-
-  /** Reads the latest backup. If that is lost, so may anything be, and the next backup builds on nothing. */
-  async #findLatest(url: string, { backups }: BackupState): Promise<{ backups: BackupSummary[]; previous?: Backup }> {
-    const { stores, logger } = this.options;
-    const latest = backups.at(-1);
-    const previous = latest && await stores.backup(url, latest.id).catch(ignoreLost);
-    if (previous !== undefined) return { backups: [...backups], previous };
-    const present = await stores.ids(url);
-    if (latest !== undefined) {
-      logger.error("the latest backup is lost; uploading everything again", { url, id: latest.id });
-    }
-    return { backups: backups.slice(0, -1).filter(({ id }) => present.includes(id)) };
-  }
-
-  /** Returns an ID that sorts after all earlier ones, even if the clock was set back. */
-  #nextId(nowMs: number, { backups }: BackupState): Pick<BackupSummary, "id" | "takenMs"> {
-    const takenMs = Math.max(nowMs, (backups.at(-1)?.takenMs ?? 0) + 1);
-    const time = new Date(takenMs).toISOString().replace(/[-:]/g, "");
-    return { id: `${time}-${this.options.random.uuid().slice(0, 4)}`, takenMs };
-  }
-
-  async #deleteDiscarded(url: string, save: Save): Promise<void> {
-    if (this.state!.discarded.length === 0) return;
-    await this.options.stores.delete(url, this.state!.discarded.map(backupKey));
-    await save({ discarded: [] });
+  /** Deletes the files of the backups that have expired. A sweep deletes their objects. */
+  async #expire(held: HeldState, url: string): Promise<void> {
+    const { stores, config } = this.options;
+    const { state } = held;
+    const backups = retainedBackups(state.backups, state.uptimeMs, config.get("backup.retention.ms"));
+    const expired = state.backups.filter((one) => !backups.includes(one)).map(({ id }) => id);
+    const discarded = [...state.discarded.slice(-MAX_DISCARDED), ...expired];
+    if (discarded.length === 0) return;
+    await held.save({ backups, discarded });
+    await stores.delete(url, discarded.map(backupKey));
+    await held.save({ discarded: [] });
   }
 
   /** Removes the snapshots that earlier keepers have left. */
@@ -239,7 +355,7 @@ export class BackupKeeper {
     for (const { id } of left) await store.remove(id);
   }
 
-  #fenced<T>(run: (state: BackupState, save: Save, fence: Fence) => Promise<T>): Promise<T> {
+  #fenced<T>(run: (held: HeldState) => Promise<T>): Promise<T> {
     const { disk, dataFolders: [dataFolder], clusterId, isKeeper } = this.options;
     return this.#operations.run(async () => {
       await makeDurableFolder(disk, backupFolder(dataFolder));
@@ -250,15 +366,29 @@ export class BackupKeeper {
       });
       if (fence.hasDeposed || this.state === null) await this.#removeSnapshots(fence);
       const file = backupStateFile(disk, dataFolder);
-      const stored = (await file.read()).value;
-      this.state = stored ?? newBackupState(this.options, clusterId);
-      const save: Save = async (changes) => {
-        const changed = { ...this.state!, ...changes };
-        await file.write(fence, changed);
-        this.state = changed;
+      this.state = (await file.read()).value ?? newBackupState(this.options, clusterId);
+      const held = {
+        fence,
+        state: this.state,
+        save: async (changes: Partial<BackupState>) => {
+          const changed = { ...held.state, ...changes, uptimeMs: held.state.uptimeMs + Math.round(this.unsavedUptimeMs) };
+          this.unsavedUptimeMs = 0;
+          await file.write(fence, changed);
+          this.state = held.state = changed;
+        },
       };
-      if (stored === undefined) await save({});
-      return await run(this.state, save, fence);
+      await this.#ownership.checkFolder(held);
+      return await run(held);
     });
   }
+}
+
+/** Returns an ID such as `b0000000042-20260131T120000Z-1a2b`. It sorts after the IDs of 0.1.0, which begin with a year. */
+function backupIdOf(sequence: number, takenMs: number, random: Random): string {
+  const time = new Date(takenMs).toISOString().replace(/[-+:]|\.\d+/g, "");
+  return `b${String(sequence).padStart(10, "0")}-${time}-${random.uuid().slice(0, 4)}`;
+}
+
+async function noteLost(held: HeldState, keys: readonly string[]): Promise<void> {
+  if (keys.length > 0) await held.save({ lost: [...new Set([...held.state.lost, ...keys])] });
 }

@@ -3,23 +3,35 @@
 import * as z from "zod";
 import type { Clock, Random } from "../base/clock.ts";
 import { BrokerConfig } from "../config/broker_config.ts";
-import { type BackupSummary, summarySchema } from "./repository/repository.ts";
+import { gapSchema } from "./repository/layout.ts";
+import { backupKey, summarySchema } from "./repository/repository.ts";
 import type { ReadOnlyDisk } from "../volume/disk/disk.ts";
 import { JsonFile } from "../volume/disk/json_file.ts";
+import type { Fence } from "../volume/fence.ts";
 import { backupFolder } from "./paths.ts";
 
-const HOUR_MS = 3_600_000;
-const DAY_MS = 24 * HOUR_MS;
-/** So many of the newest backups are not thinned. */
-const NEWEST_KEPT = 10;
+/** Its times are the cluster's `uptimeMs`. */
+const listedSchema = summarySchema.extend({
+  /** Unknown for a backup that this cluster has only found. */
+  madeMs: z.number().optional(),
+  /** When the next backup was made. */
+  replacedMs: z.number().default(0),
+  /** Whether the next backup lacks one of its topics, or records whose loss was accepted. */
+  isLastOfTopic: z.boolean().optional(),
+});
+export type ListedBackup = z.infer<typeof listedSchema>;
 
+/** A backup or a pin. */
+const placeSchema = z.object({ url: z.string(), key: z.string() });
+
+/** The fields with defaults are new since version 0.1.0. */
 const stateSchema = z.object({
   /** The repository's name below `backup.url`. Random, since clusters may be configured with the same ID. */
   name: z.string(),
   /** The repository's URL at the latest backup. */
   url: z.string().optional(),
   /** Oldest first. The cluster deletes no backup that it has not listed here or in `discarded`. */
-  backups: z.array(summarySchema),
+  backups: z.array(listedSchema),
   /** The IDs of backups to delete: those that have expired, and one that is being written. */
   discarded: z.array(z.string()),
   /** When the latest backup last equalled the cluster; without one, when backups were turned on. Wall-clock ms. */
@@ -30,7 +42,25 @@ const stateSchema = z.object({
   /** The keys of objects that were found missing or damaged, until a backup does without them. */
   lost: z.array(z.string()),
   /** This cluster's pins in the repositories that it was restored from. */
-  pins: z.array(z.object({ url: z.string(), key: z.string() })),
+  pins: z.array(placeSchema),
+  /** The keys of other clusters' pins in this repository, at the last sweep. */
+  foreignPins: z.array(z.string()).default([]),
+  /** For how long controllers have run. Backups age by this time. */
+  uptimeMs: z.number().default(0),
+  /** The number of the latest backup. */
+  sequence: z.int().default(0),
+  /** The URLs of the repositories that the cluster has come from, oldest first. */
+  ancestors: z.array(z.string()).default([]),
+  /** The backup that a restored or copied cluster has in place of a first backup of its own. */
+  origin: placeSchema.optional(),
+  /** What the latest backup lacks. */
+  gaps: z.array(gapSchema).default([]),
+  /** See `StubAudit`. */
+  stubs: z.object({ urls: z.array(z.string()), unreadable: z.array(z.string()) }).default({ urls: [], unreadable: [] }),
+  /** See `ownership.ts`: the inode of the data folder's mark, the last claim that held, and the claim being made. */
+  inode: z.string().optional(),
+  claim: z.string().default(""),
+  nextClaim: z.string().optional(),
 });
 export type BackupState = z.infer<typeof stateSchema>;
 
@@ -38,14 +68,18 @@ export function backupStateFile(disk: ReadOnlyDisk, dataFolder: string): JsonFil
   return new JsonFile(disk, `${backupFolder(dataFolder)}/state.json`, stateSchema.parse, { hasCopy: true });
 }
 
-/** The keys for which the last sweep found no use. */
-export function unusedFile(disk: ReadOnlyDisk, dataFolder: string): JsonFile<{ keys: string[] }> {
-  return new JsonFile(disk, `${backupFolder(dataFolder)}/unused.json`, z.object({ keys: z.array(z.string()) }).parse);
+/** The state under its fence. */
+export interface HeldState {
+  readonly fence: Fence;
+  readonly state: BackupState;
+  /** Durably changes the state. @throws {DiskError} */
+  save(changes: Partial<BackupState>): Promise<void>;
 }
 
 export function newBackupState({ clock, random }: { clock: Clock; random: Random }, clusterId: string): BackupState {
-  const [name, nowMs] = [`${clusterId.replace(/[^\w-]/g, "_")}.${random.uuid().slice(-12)}`, clock.wallMs()];
-  return { name, backups: [], discarded: [], currentMs: nowMs, sweptMs: nowMs, lost: [], pins: [] };
+  const name = `${clusterId.replace(/[^\w-]/g, "_")}.${random.uuid().slice(-12)}`;
+  const nowMs = clock.wallMs();
+  return stateSchema.parse({ name, backups: [], discarded: [], currentMs: nowMs, sweptMs: nowMs, lost: [], pins: [] });
 }
 
 /** Returns the URL of a cluster's repository; null without `backup.url`. */
@@ -53,20 +87,14 @@ export function repositoryUrl(config: BrokerConfig, { name }: BackupState): stri
   return config.get("backup.url")?.replace(/\/?$/, `/${name}`) ?? null;
 }
 
-/**
- * Returns the backups to keep: the newest, the last of each hour for a day, and then the last of each day. A backup ages
- * from when the next was made, so that a mistake in a cluster that was idle for long can be undone too.
- */
-export function retainedBackups(
-  backups: readonly BackupSummary[],
-  nowMs: number,
-  retentionMs: number,
-): BackupSummary[] {
-  return backups.filter(({ takenMs }, at) => {
-    const nextMs = backups.at(at + 1)?.takenMs;
-    if (nextMs === undefined) return true;
-    const periodMs = nowMs - nextMs < DAY_MS ? HOUR_MS : DAY_MS;
-    const endsPeriod = Math.floor(takenMs / periodMs) !== Math.floor(nextMs / periodMs);
-    return Math.max(0, nowMs - nextMs) < retentionMs && (endsPeriod || at >= backups.length - NEWEST_KEPT);
-  });
+/** Returns where the cluster's latest backup is. After a restore or a change of `backup.url`, that is another repository. */
+export function latestBackup({ url, backups, origin }: BackupState): BackupState["origin"] {
+  const latest = backups.at(-1);
+  return latest && url ? { url, key: backupKey(latest.id) } : origin;
+}
+
+/** Returns the repositories, besides its own at `url`, without which the cluster would lose records or its only backup. */
+export function neededRepositories(state: BackupState, url: string | null): string[] {
+  const latest = latestBackup(state);
+  return [...new Set([...state.stubs.urls, ...latest ? [latest.url] : []])].filter((other) => other !== url);
 }

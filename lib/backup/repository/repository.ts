@@ -4,7 +4,9 @@
  *     backups/<id>.json    a backup: its time and its root tree; written last
  *     pins/<name>.json     a copy of such a file, which keeps the objects alive for a restored cluster
  *     pins/<name>.all      empty; keeps all objects alive for a cluster that has left the repository
+ *     claims/<n>-<uuid>    empty; shows which data folder may delete, see `ownership.ts`
  *     data/<uuid>          up to 4 MiB of one file, or a *pack* of small extents
+ *     trimmed/<uuid>       in place of a pack of which only a part is still used, see `trimmed_packs.ts`
  *
  * As in Git, a *tree* lists the files and trees of one folder, and backups share all that has not changed. A segment's
  * .log file is listed as its stub, so a restore only has to write out the trees' files.
@@ -19,7 +21,7 @@ import { withoutChecksum } from "../../volume/disk/json_checksum.ts";
 import { FORMAT_VERSION } from "../../volume/state/format_version.ts";
 import { extentSchema, readExtent } from "../../storage/remote/extent.ts";
 import { type ObjectStore, StoreError } from "../../storage/remote/object_store.ts";
-import { type Stub, stubSchema } from "../../storage/remote/stub.ts";
+import { checkedRecordsSchema, type Stub, stubSchema } from "../../storage/remote/stub.ts";
 
 /** Requests for small extents that run at a time. */
 export const REQUESTS_AT_ONCE = 16;
@@ -38,12 +40,14 @@ const nodeSchema = z.object({
   extents: z.array(extentSchema),
   /** The segment's file that this node was made from, to recognize that file without reading it. */
   source: z.object({ size: z.int(), modifiedMs: z.number(), identity: z.string().optional() }).optional(),
+  /** Of a stub. */
+  records: checkedRecordsSchema.optional(),
 });
 /** A file or tree. */
 export type TreeNode = z.infer<typeof nodeSchema>;
 
 export const summarySchema = z.object({
-  /** Sorts by time. */
+  /** Sorts in the order in which the backups were made. */
   id: z.string().regex(/^[\w.-]+$/),
   /** The backup holds everything that was acknowledged before this wall-clock time. */
   takenMs: z.number(),
@@ -52,8 +56,18 @@ export const summarySchema = z.object({
 });
 export type BackupSummary = z.infer<typeof summarySchema>;
 
-const backupSchema = summarySchema.extend({ formatVersion: z.int(), root: nodeSchema });
+const backupSchema = summarySchema.extend({
+  formatVersion: z.int(),
+  root: nodeSchema,
+  /** The URLs of the repositories that the cluster has come from, oldest first. Version 0.1.0 did not record them. */
+  ancestors: z.array(z.string()).optional(),
+});
 export type Backup = z.infer<typeof backupSchema>;
+
+/** A backup and its repository. */
+export interface FoundBackup extends Backup {
+  readonly url: string;
+}
 
 export function backupKey(id: string): string {
   return `backups/${id}.json`;
@@ -66,16 +80,26 @@ export function hashOf(bytes: Uint8Array): string {
 
 /** Reads and verifies. Every method throws {@link StoreError}. */
 export class Repository {
-  /** Trees and stubs by location: those used since the last {@link age}, and those of the period before. */
+  /** Contents by location: those used since the last {@link age}, and those of the period before. */
   #recent = new Map<string, Uint8Array>();
   #older = new Map<string, Uint8Array>();
-  readonly #parsed = new WeakMap<Uint8Array, TreeNode[]>();
+  readonly #parsed = new WeakMap<Uint8Array, ReadonlyMap<string, TreeNode>>();
 
   constructor(readonly store: ObjectStore) {}
 
   /** Returns the IDs of the backups, oldest first. */
   async ids(): Promise<string[]> {
     return (await this.store.list("backups/")).flatMap((name) => /^(.+)\.json$/.exec(name)?.[1] ?? []);
+  }
+
+  /** Returns the keys of the data objects. */
+  async objects(): Promise<Set<string>> {
+    return new Set((await this.store.list("data/")).map((name) => `data/${name}`));
+  }
+
+  /** Returns the key of the object that an error is about. */
+  keyOf({ path }: StoreError): string {
+    return path.slice(this.store.url.length + 1);
   }
 
   /** Reads a backup or a pin. */
@@ -93,23 +117,28 @@ export class Repository {
     return Buffer.concat(await Array.fromAsync(extents, (extent) => readExtent(this.store, extent)));
   }
 
-  async tree(node: TreeNode): Promise<TreeNode[]> {
-    const content = await this.#cached(node);
-    const nodes = this.#parsed.get(content) ?? z.array(nodeSchema).parse(JSON.parse(gunzipSync(content).toString()));
+  /** Returns a tree's nodes by name. */
+  async tree(node: TreeNode): Promise<ReadonlyMap<string, TreeNode>> {
+    const content = await this.cached(node);
+    const known = this.#parsed.get(content);
+    if (known !== undefined) return known;
+    const nodes = z.array(nodeSchema).parse(JSON.parse(gunzipSync(content).toString()));
+    const byName = new Map(nodes.map((node) => [node.name, node]));
     // Each partition is looked up through the same few trees of trees.
-    if (nodes.some(({ isTree }) => isTree)) this.#parsed.set(content, nodes);
-    return nodes;
+    if (nodes.some(({ isTree }) => isTree)) this.#parsed.set(content, byName);
+    return byName;
   }
 
   /** Stored stubs have no URL, so a repository may be copied elsewhere. */
   async stub(node: TreeNode): Promise<Stub> {
-    return stubSchema.parse({ ...JSON.parse(Buffer.from(await this.#cached(node)).toString()), url: this.store.url });
+    const stored = JSON.parse(Buffer.from(await this.cached(node)).toString());
+    return stubSchema.parse({ ...stored, url: this.store.url, records: node.records });
   }
 
   /** Returns the node at a slash-separated path below `root`. */
   async find(root: TreeNode, path: string): Promise<TreeNode | undefined> {
     let node: TreeNode | undefined = root;
-    for (const step of path.split("/")) node = node && (await this.tree(node)).find(({ name }) => name === step);
+    for (const step of path.split("/")) node = node && (await this.tree(node)).get(step);
     return node;
   }
 
@@ -120,13 +149,13 @@ export class Repository {
   async walk(root: TreeNode, visit: (node: TreeNode, path: string) => Promise<boolean | void>): Promise<void> {
     for (let level = [{ node: root, path: "" }]; level.length > 0;) {
       level = (await mapLimited(level, REQUESTS_AT_ONCE, async ({ node, path }) => {
-        const below = await visit(node, path) !== false && node.isTree ? await this.tree(node) : [];
+        const below = await visit(node, path) !== false && node.isTree ? [...(await this.tree(node)).values()] : [];
         return below.map((node) => ({ node, path: `${path}/${node.name}` }));
       })).flat();
     }
   }
 
-  /** Caches the content of a tree or stub. */
+  /** Adds to what {@link cached} finds. */
   remember(node: TreeNode, content: Uint8Array): void {
     if (node.extents.length > 0) this.#recent.set(locationOf(node), content);
   }
@@ -136,7 +165,8 @@ export class Repository {
     [this.#older, this.#recent] = [this.#recent, new Map()];
   }
 
-  async #cached(node: TreeNode): Promise<Uint8Array> {
+  /** Like {@link content}, for what each backup reads again: trees, stubs and images. */
+  async cached(node: TreeNode): Promise<Uint8Array> {
     const location = locationOf(node);
     const content = this.#recent.get(location) ?? this.#older.get(location) ?? await this.content(node);
     this.remember(node, content);
@@ -146,5 +176,5 @@ export class Repository {
 
 /** Equal for nodes that have the same content in the same place. */
 export function locationOf({ hash, extents }: TreeNode): string {
-  return `${hash} ${extents[0]?.key}`;
+  return `${hash} ${extents[0]?.key} ${extents[0]?.position}`;
 }

@@ -1,20 +1,30 @@
 /** All work with object stores. Arguments and results are plain data, so that the work can run on a helper thread. */
 
+import { dirname } from "node:path";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import type { Clock, Random } from "../../base/clock.ts";
-import { writeSynced } from "../../volume/disk/atomic_replace.ts";
-import type { Disk } from "../../volume/disk/disk.ts";
-import { compactJson } from "../../volume/disk/json_file.ts";
+import type { OffsetRange } from "../../base/offset_range.ts";
+import type { TopicDefinition } from "../../cluster/topics/deleted_topics.ts";
+import type { LogImage } from "../../storage/image/log_image.ts";
 import { type Extent, readExtent } from "../../storage/remote/extent.ts";
 import { fileStore } from "../../storage/remote/file_store.ts";
-import { StoreError } from "../../storage/remote/object_store.ts";
-import { RemoteReader } from "../../storage/remote/remote_reader.ts";
-import { isStubName, type Stub } from "../../storage/remote/stub.ts";
-import { Inventory, type Loss, referencesOfStubs, survey } from "./inventory.ts";
+import { ignoreLost, type ObjectStore } from "../../storage/remote/object_store.ts";
+import type { Stub } from "../../storage/remote/stub.ts";
+import { type Disk, ignoreGone } from "../../volume/disk/disk.ts";
+import { compactJson } from "../../volume/disk/json_file.ts";
+import { SnapshotUpload, type UploadedSnapshot, type UploadResult } from "../snapshot_upload.ts";
+import { type Findings, planSweep, type SweepPlan } from "../sweep.ts";
+import { auditStubs, findStubs, moveStubs, type StubAudit } from "../volume_stubs.ts";
+import { downloadLog, downloadTree } from "./download.ts";
+import { inventoryOf } from "./inventory.ts";
+import { type Coverage, readCoverage, readLog, readTopics, type StoredLog } from "./layout.ts";
 import { SharedProgress } from "./progress.ts";
-import { type Backup, backupKey, Repository, REQUESTS_AT_ONCE, type TreeNode } from "./repository.ts";
-import { type Source, Upload } from "./upload.ts";
+import { type Backup, backupKey, type FoundBackup, Repository, REQUESTS_AT_ONCE, type TreeNode } from "./repository.ts";
+import { type PackUse, trimPack, withTrimmedPacks } from "./trimmed_packs.ts";
+import { Upload } from "./upload.ts";
+import { type Verification, type VerificationScope, Verifier } from "./verification.ts";
 
+const TRIMMED_AT_ONCE = 4;
 const READ_BACK_AT_ONCE = 2;
 
 /** How stores are reached. */
@@ -30,12 +40,10 @@ interface Machine {
   readonly random: Random;
 }
 
-/** A folder or file in a backup. */
-export interface BackupPath {
-  /** The repository. */
-  readonly url: string;
-  readonly root: TreeNode;
-  readonly path: string;
+/** The stubs to audit: those below `dataFolders`. The records of those at or below `readPaths` are read. */
+export interface StubSelection {
+  readonly dataFolders: readonly string[];
+  readonly readPaths: readonly string[];
 }
 
 /** The public methods of {@link StoreWork}, on whichever thread. */
@@ -43,9 +51,10 @@ export type Stores = Pick<StoreWork, keyof StoreWork>;
 
 /** Every method throws `StoreError`, or `DiskError` for the volume. */
 export class StoreWork {
+  readonly #stores = new Map<string, Promise<ObjectStore>>();
   readonly #repositories = new Map<string, Promise<Repository>>();
-  /** What failed uploads have stored since the sweep at `sweptMs`. Later sweeps may delete those objects. */
-  #unfinished = { sweptMs: -1, extents: new Map<string, Extent[]>() };
+  /** What failed uploads have stored in one repository since one sweep. Later sweeps may delete those objects. */
+  #unfinished = { period: "", extents: new Map<string, Extent[]>() };
   /** The keys of objects that could not be read back. */
   readonly #suspects = new Set<string>();
   #lastRoot = "";
@@ -67,17 +76,18 @@ export class StoreWork {
     await mapLimited(extents, READ_BACK_AT_ONCE, read);
   }
 
-  /** Returns the names directly below a URL. */
-  async names(url: string): Promise<string[]> {
-    return await (await this.#open(url)).store.list("");
+  /** Returns the names directly below a URL, or in its `folder`, which ends with a slash. */
+  async names(url: string, folder = ""): Promise<string[]> {
+    return await (await this.#open(url)).store.list(folder);
   }
 
   async ids(url: string): Promise<string[]> {
     return await (await this.#open(url)).ids();
   }
 
-  async backup(url: string, id: string): Promise<Backup> {
-    return await (await this.#open(url)).backup(backupKey(id));
+  /** Reads a backup or a pin. */
+  async backup(url: string, key: string): Promise<FoundBackup> {
+    return { ...await (await this.#open(url)).backup(key), url };
   }
 
   /** Durably writes a backup or a pin, and reads it back. */
@@ -97,98 +107,152 @@ export class StoreWork {
     await mapLimited(keys, REQUESTS_AT_ONCE, (key) => store.delete(key));
   }
 
-  /** See {@link Upload}. */
+  /** See {@link SnapshotUpload}. */
   async upload(
     url: string,
-    sources: readonly Source[],
-    { previous, lost, sweptMs }: { previous: TreeNode | undefined; lost: readonly string[]; sweptMs: number },
+    snapshot: UploadedSnapshot,
+    { previous, lost, sweptMs }: { previous: FoundBackup | undefined; lost: readonly string[]; sweptMs: number },
     { cells }: SharedProgress,
-  ) {
-    if (this.#unfinished.sweptMs !== sweptMs) this.#unfinished = { sweptMs, extents: new Map() };
-    const remote = new RemoteReader(this.machine.clock, (url, extent) => this.extent(url, extent));
-    const upload = new Upload({
-      ...{ ...this.machine, repository: await this.#open(url, previous), remote, progress: new SharedProgress(cells) },
+  ): Promise<UploadResult> {
+    const period = `${url} ${sweptMs}`;
+    if (this.#unfinished.period !== period) this.#unfinished = { period, extents: new Map() };
+    const progress = new SharedProgress(cells);
+    return await new SnapshotUpload({
+      disk: this.machine.disk,
+      upload: await this.#newUpload(url, progress, lost),
+      progress,
+      snapshot,
+      previous: previous && { repository: await this.#openAt(previous), backup: previous, isOwn: previous.url === url },
+    }).run();
+  }
+
+  /** See {@link moveStubs}. Folders that are gone are skipped. */
+  async moveStubs(url: string, folders: readonly string[], { cells }: SharedProgress): Promise<void> {
+    const { disk } = this.machine;
+    const found = await Array.fromAsync(folders, async (one) => await findStubs(disk, [one]).catch(ignoreGone) ?? []);
+    await moveStubs(disk, await this.#newUpload(url, new SharedProgress(cells), []), url, found.flat());
+  }
+
+  /** See {@link Verifier}. */
+  async verify(url: string, id: string, scope: VerificationScope, { cells }: SharedProgress): Promise<Verification> {
+    // A restore goes on to read the same trees, so it fills the cache.
+    const repository = await (scope.readsAll ? this.#openUncached(url) : this.#open(url));
+    return await new Verifier(repository, new SharedProgress(cells)).run(id, scope);
+  }
+
+  /** Returns the keys of a backup's objects that the store does not list, and of its trees that cannot be read. */
+  async lostObjects(url: string, id: string, { cells }: SharedProgress): Promise<string[]> {
+    const repository = await this.#openUncached(url);
+    const { extents, unreadable } = await inventoryOf(repository, [backupKey(id)], new SharedProgress(cells));
+    return [...unreadable, ...new Set(extents.map(({ key }) => key)).difference(await repository.objects())];
+  }
+
+  /** See {@link auditStubs}. */
+  async auditStubs({ dataFolders, readPaths }: StubSelection): Promise<StubAudit> {
+    const paths = new Set(readPaths);
+    const isRead = (path: string): boolean => paths.has(path) || (dirname(path) !== path && isRead(dirname(path)));
+    return await auditStubs(await findStubs(this.machine.disk, dataFolders), (url) => this.#open(url), isRead);
+  }
+
+  /** See {@link planSweep}. */
+  async planSweep(
+    url: string,
+    { ids, dataFolders, before }: { ids: string[]; dataFolders: readonly string[]; before: Findings | undefined },
+    { cells }: SharedProgress,
+  ): Promise<SweepPlan> {
+    const stubs = await findStubs(this.machine.disk, dataFolders);
+    return await planSweep(await this.#openUncached(url), { ids, stubs, before }, new SharedProgress(cells));
+  }
+
+  /** See {@link trimPack}. Resolves to the keys of the packs that are lost. */
+  async trim(url: string, packs: readonly PackUse[], { cells }: SharedProgress): Promise<string[]> {
+    const store = await this.#store(url);
+    const progress = new SharedProgress(cells);
+    const lost = await mapLimited(packs, TRIMMED_AT_ONCE, async (pack) => {
+      progress.advance(0);
+      return await trimPack(store, pack).then(() => [], ignoreLost) ?? [pack.key];
+    });
+    return lost.flat();
+  }
+
+  async topics(backup: FoundBackup): Promise<TopicDefinition[]> {
+    return await readTopics(await this.#open(backup.url), backup);
+  }
+
+  async coverage(backup: FoundBackup): Promise<Coverage> {
+    return await readCoverage(await this.#open(backup.url), backup);
+  }
+
+  /** Finds a partition in the cluster's latest backup. */
+  async log(latest: FoundBackup, path: string): Promise<StoredLog | undefined> {
+    return await readLog(await this.#openAt(latest), latest, path);
+  }
+
+  async stub(url: string, node: TreeNode): Promise<Stub> {
+    return await (await this.#open(url)).stub(node);
+  }
+
+  async content(url: string, node: TreeNode): Promise<Uint8Array> {
+    return await (await this.#open(url)).content(node);
+  }
+
+  /** See {@link downloadTree}. */
+  async downloadClusterFiles({ url, root }: FoundBackup, folder: string, skipped: readonly string[]): Promise<void> {
+    const repository = await this.#open(url);
+    const tree = (await repository.find(root, "cluster"))!;
+    await downloadTree({ disk: this.machine.disk, repository, folder }, tree, skipped);
+  }
+
+  /** See {@link downloadLog}. Writes nothing, and resolves to undefined, if the backup does not have the partition. */
+  async downloadLog(
+    backup: FoundBackup,
+    path: string,
+    folder: string,
+    holes: readonly OffsetRange[],
+  ): Promise<LogImage | undefined> {
+    const repository = await this.#open(backup.url);
+    const log = await readLog(repository, backup, path);
+    return log && await downloadLog({ disk: this.machine.disk, repository, folder }, log, holes);
+  }
+
+  async #newUpload(url: string, progress: SharedProgress, lost: readonly string[]): Promise<Upload> {
+    return new Upload({
+      disk: this.machine.disk,
+      random: this.machine.random,
+      repository: await this.#open(url),
+      extentSource: (url, extent) => this.extent(url, extent),
+      progress,
       lost: new Set(lost),
       unfinished: this.#unfinished.extents,
     });
-    const root = await upload.run(sources, previous).finally(() => remote.clear());
-    return { root, isChanged: root !== previous, bytes: upload.segmentBytes, lost: [...upload.stillLost] };
   }
 
-  async verify(url: string, id: string, { cells }: SharedProgress): Promise<Loss[]> {
-    const { store } = await this.#open(url);
-    return await new Inventory(new Repository(store), new SharedProgress(cells)).verify(backupKey(id));
-  }
-
-  /** See {@link survey}. Also returns the repositories that stubs lead to. Without a URL, only those are found. */
-  async survey(url: string | null, ids: readonly string[], dataFolders: readonly string[], { cells }: SharedProgress) {
-    const { keys: keysOfStubs, urls } = await referencesOfStubs(this.machine.disk, dataFolders);
-    if (url === null) return { unused: [], lost: [], urls };
-    return { ...await survey((await this.#open(url)).store, { ids, keysOfStubs }, new SharedProgress(cells)), urls };
-  }
-
-  /** Returns a file's content. */
-  async read(at: BackupPath): Promise<Uint8Array> {
-    return await (await this.#open(at.url)).content(await this.#require(at));
-  }
-
-  /** Returns the bytes of each segment in a partition's folder, by the name of its stub. */
-  async segmentSizes({ url, root, path }: BackupPath): Promise<Map<string, number>> {
-    const repository = await this.#open(url, root);
-    const folder = await repository.find(root, path);
-    const stubs = folder && (await repository.tree(folder)).filter(({ name }) => isStubName(name));
-    return new Map(stubs?.map(({ name, source }) => [name, source!.size]));
-  }
-
-  async stub({ url, root, path }: BackupPath): Promise<Stub | undefined> {
-    const repository = await this.#open(url, root);
-    const node = await repository.find(root, path);
-    return node && await repository.stub(node);
-  }
-
-  /**
-   * Writes a folder's content, with stubs for the segments, into the existing `target`. Durable when it resolves.
-   * @param options `except` names a file to leave out; with `isPrivate`, only the owner may read the files
-   */
-  async download(at: BackupPath, target: string, { except = "", isPrivate = false }): Promise<void> {
-    const { disk } = this.machine;
-    const repository = await this.#open(at.url);
-    const folders: string[] = [];
-    await repository.walk(await this.#require(at), async (node, below) => {
-      const path = target + below;
-      if (node.isTree) {
-        folders.push(path);
-        if (below !== "") await disk.makeFolder(path, { parents: false });
-        return;
-      }
-      if (node.name === except) return;
-      const bytes = isStubName(node.name) ? compactJson(await repository.stub(node)) : await repository.content(node);
-      await writeSynced(disk, path, { path, bytes, isPrivate });
-    });
-    await mapLimited(folders, REQUESTS_AT_ONCE, (folder) => disk.syncFolder(folder));
-  }
-
-  async #require({ url, root, path }: BackupPath): Promise<TreeNode> {
-    const node = await (await this.#open(url)).find(root, path);
-    if (node === undefined) throw new StoreError("damaged", url, `the backup lacks ${path}`);
-    return node;
-  }
-
-  /** @param latest the root of the cluster's latest backup. The cache forgets what only earlier backups have needed. */
-  async #open(url: string, latest?: TreeNode): Promise<Repository> {
-    if (!this.#repositories.has(url)) this.#repositories.set(url, this.#connect(url));
-    const repository = await this.#repositories.get(url)!;
-    if (latest !== undefined && latest.hash !== this.#lastRoot) {
-      this.#lastRoot = latest.hash;
-      repository.age();
-    }
+  /** Opens the repository of the cluster's latest backup. The cache forgets what only earlier backups have needed. */
+  async #openAt({ url, root }: FoundBackup): Promise<Repository> {
+    const repository = await this.#open(url);
+    if (root.hash !== this.#lastRoot) repository.age();
+    this.#lastRoot = root.hash;
     return repository;
   }
 
-  async #connect(url: string): Promise<Repository> {
+  #open(url: string): Promise<Repository> {
+    if (!this.#repositories.has(url)) this.#repositories.set(url, this.#openUncached(url));
+    return this.#repositories.get(url)!;
+  }
+
+  async #openUncached(url: string): Promise<Repository> {
+    return new Repository(withTrimmedPacks(await this.#store(url)));
+  }
+
+  #store(url: string): Promise<ObjectStore> {
+    if (!this.#stores.has(url)) this.#stores.set(url, this.#connect(url));
+    return this.#stores.get(url)!;
+  }
+
+  async #connect(url: string): Promise<ObjectStore> {
     const { machine: { disk, clock }, access: { environment, timeoutMs } } = this;
-    if (url.startsWith("file:")) return new Repository(fileStore(url, disk, { clock, timeoutMs }));
+    if (url.startsWith("file:")) return fileStore(url, disk, { clock, timeoutMs });
     const { s3Store } = await import("../../storage/remote/s3_store.ts");
-    return new Repository(await s3Store(url, environment, { clock, timeoutMs }));
+    return await s3Store(url, environment, { clock, timeoutMs });
   }
 }

@@ -1,5 +1,6 @@
 /**
- * Uploads what a snapshot has that the previous backup lacks. Of a segment that has grown, that is the new bytes.
+ * Stores files, segments and trees, as far as the previous backup lacks them. Of a segment that has grown, that is the
+ * new bytes.
  *
  * Nothing refers to the new objects until the caller writes the backup's file, so a crash leaves only garbage.
  */
@@ -9,249 +10,261 @@ import { basename } from "node:path";
 import { gzipSync } from "node:zlib";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import type { Random } from "../../base/clock.ts";
-import { DiskError, type FileHandle, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
+import type { BoundedSegment } from "../../storage/image/log_image.ts";
 import { blocksOf, type Extent, hasBlocks, lengthOf } from "../../storage/remote/extent.ts";
-import { ignoreLost, isLost } from "../../storage/remote/object_store.ts";
-import { RemoteReader } from "../../storage/remote/remote_reader.ts";
-import { isStubName, readStub, stubFile, stubPathOf } from "../../storage/remote/stub.ts";
+import { ignoreLost, isLost, StoreError } from "../../storage/remote/object_store.ts";
+import type { ExtentSource } from "../../storage/remote/remote_reader.ts";
+import { type CheckedRecords, isStubName, type Stub } from "../../storage/remote/stub.ts";
+import { checkRecords, wholeSegment } from "../../storage/segment/record_check.ts";
+import { readAt } from "../../volume/disk/copy_file.ts";
+import { DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
+import { IMAGE_NAME } from "./layout.ts";
 import { OBJECT_BYTES, ObjectWriter, PACK_BYTES } from "./object_writer.ts";
-import { SharedProgress } from "./progress.ts";
-import { hashOf, Repository, type TreeNode } from "./repository.ts";
+import type { SharedProgress } from "./progress.ts";
+import { hashOf, type Repository, type TreeNode } from "./repository.ts";
 
 /** A content up to this size is kept in its tree, which saves a restore one request. */
 const INLINE_BYTES = 1024;
-/** At each level. Hides the latency of a network volume. */
-const FILES_AT_ONCE = 4;
-
-/** A folder, a content, or a file that does not change. */
-export type Source =
-  | { readonly name: string; readonly children: readonly Source[] }
-  | { readonly name: string; readonly bytes: Uint8Array }
-  | SourceFile;
-
-interface SourceFile {
-  readonly name: string;
-  readonly path: string;
-  /** Set for the .log file of a segment, of which only so many bytes count. */
-  readonly logBytes?: number;
-}
+const COPIED_AT_ONCE = 2;
 
 export interface UploadOptions {
   readonly disk: ReadOnlyDisk;
   readonly repository: Repository;
-  readonly remote: RemoteReader;
+  /** Reads from any repository. */
+  readonly extentSource: ExtentSource;
   readonly random: Random;
   /** Counts the bytes of the segments. */
   readonly progress: SharedProgress;
   /** The keys of objects that are missing or damaged. What the volume still has of them is uploaded again. */
   readonly lost: ReadonlySet<string>;
-  /** What failed uploads have stored of segments, by path in the tree. A failure adds to it. */
+  /** What earlier uploads have stored of segments in vain, by the path of the stub in the tree. */
   readonly unfinished: Map<string, Extent[]>;
 }
 
-/** One upload. */
+/** A segment that has been examined, but not stored yet. */
+export interface ExaminedSegment {
+  readonly records: CheckedRecords;
+  /** Whether the previous backup has other bytes under this name. */
+  readonly differs: boolean;
+  /** Resolves to the node of the stub. */
+  store(): Promise<TreeNode>;
+}
+
+type LocalSegment = Pick<BoundedSegment, "baseOffset" | "endOffset" | "bytes">;
+
+/** One upload. `previous` is always a node of the same repository. Methods throw `DiskError` or `StoreError`. */
 export class Upload {
-  /** The size of all segments seen so far. */
-  segmentBytes = 0;
-  /** The lost objects that hold tiered or restored segments, of which the volume has no copy. */
-  readonly stillLost = new Set<string>();
+  /** The stubs that lead to lost objects, with the keys of those. The volume has no copy of their records. */
+  readonly stillLost = new Map<TreeNode, string[]>();
   readonly #writer: ObjectWriter;
   readonly #begun = new Map<string, { readonly known: readonly Extent[]; readonly extents: Extent[] }>();
+  readonly #verified = new Set<Extent>();
+  readonly #unavailableUrls = new Set<string>();
 
   constructor(private readonly options: UploadOptions) {
     this.#writer = new ObjectWriter(options.repository.store, options.random, options.progress);
   }
 
-  /** Resolves to the root when all is durable: `previous` itself, if nothing has changed. @throws {DiskError} */
-  async run(children: readonly Source[], previous: TreeNode | undefined): Promise<TreeNode> {
-    const { progress, unfinished } = this.options;
-    progress.expect(sizeOf({ name: "", children }));
-    try {
-      const root = await this.#node({ name: "", children }, "", previous);
-      await this.#writer.flush();
-      unfinished.clear();
-      return root;
-    } catch (error) {
-      for (const [path, { known, extents }] of this.#begun) {
-        const count = extents.findIndex((extent, at) => extent !== known[at] && !this.#writer.stored.has(extent.key));
-        unfinished.set(path, count < 0 ? extents : extents.slice(0, count));
-      }
-      throw error;
+  /** Resolves when all that was stored is durable. */
+  flush(): Promise<void> {
+    return this.#writer.flush();
+  }
+
+  /** Verifies extents that are durable. Reads each extent only once. */
+  async readBack(extents: readonly Extent[]): Promise<void> {
+    const { extentSource, repository } = this.options;
+    await mapLimited(extents.filter((extent) => !this.#verified.has(extent)), COPIED_AT_ONCE, async (extent) => {
+      await extentSource(repository.store.url, extent);
+      this.#verified.add(extent);
+    });
+  }
+
+  /** Lets the next upload go on with the segments that have not reached a backup. */
+  saveUnfinished(isInBackup: (path: string) => boolean = () => false): void {
+    const { unfinished } = this.options;
+    for (const [path, { known, extents }] of this.#begun) {
+      const count = extents.findIndex((extent, at) => extent !== known[at] && !this.#writer.stored.has(extent?.key));
+      unfinished.set(path, count < 0 ? extents : extents.slice(0, count));
     }
+    for (const path of unfinished.keys()) if (isInBackup(path)) unfinished.delete(path);
   }
 
-  async #node(source: Source, path: string, previous: TreeNode | undefined): Promise<TreeNode> {
-    const { repository } = this.options;
-    // The cache may still have a lost tree or stub, but nobody has been able to verify what lies below that.
-    if (previous && !this.#isIntact(previous)) previous = undefined;
-    if ("bytes" in source) return await this.#store({ name: source.name }, source.bytes, previous);
-    if ("path" in source) return await this.#file(source, path, previous);
-    const former = previous?.isTree && await repository.tree(previous).catch(ignoreLost);
-    const byName = new Map(former?.map((node) => [node.name, node]));
-    const stubs = new Set(source.children.filter(isLog).map(storedName));
-    const children = source.children.filter(({ name }) => !stubs.has(name)).sort((a, b) => a.name < b.name ? -1 : 1);
-    const nodes = await mapLimited(
-      children,
-      FILES_AT_ONCE,
-      (child) => this.#node(child, `${path}/${storedName(child)}`, byName.get(storedName(child))),
-    );
-    const isSame = nodes.length === former?.length && nodes.every((node) => node === byName.get(node.name));
-    if (isSame) return previous!;
-    return await this.#store({ name: source.name, isTree: true }, gzipSync(JSON.stringify(nodes)));
+  async tree(name: string, nodes: readonly TreeNode[], previous?: TreeNode): Promise<TreeNode> {
+    const sorted = nodes.toSorted((a, b) => a.name < b.name ? -1 : 1).map(inCanonicalOrder);
+    return await this.content({ name, isTree: true }, gzipSync(JSON.stringify(sorted)), previous);
   }
 
-  async #file(file: SourceFile, path: string, previous: TreeNode | undefined): Promise<TreeNode> {
+  /** Stores a file that is a link, and so keeps its time while it is unchanged. */
+  async linkedFile(name: string, path: string, previous?: TreeNode): Promise<TreeNode> {
     const { disk } = this.options;
-    const { name, logBytes } = file;
-    if (isStubName(name)) return await this.#stub(file, path, previous);
-    // The files of segments are links, which keep their time. A snapshot writes the others anew.
-    const stat = logBytes || name.endsWith("index") ? await disk.stat(file.path) : undefined;
-    const source = stat && { size: logBytes ?? stat.size, modifiedMs: stat.modifiedMs };
-    if (logBytes) return await this.#segment(path, source!, () => disk.open(file.path, "read"), previous);
-    if (source && isMadeFrom(previous, source)) return previous!;
-    return await this.#store(
-      { name, source },
-      logBytes === 0 ? new Uint8Array(0) : await disk.readFile(file.path),
-      previous,
-    );
+    const { size, modifiedMs } = await disk.stat(path);
+    if (this.isIntact(previous) && isMadeFrom(previous, size, modifiedMs)) return previous;
+    return await this.content({ name, source: { size, modifiedMs } }, await disk.readFile(path), previous);
   }
 
-  async #stub(file: SourceFile, path: string, previous: TreeNode | undefined): Promise<TreeNode> {
-    const { disk, repository, remote, progress, lost } = this.options;
-    // The leader mends a damaged stub from the backup.
-    const stub = (await stubFile(disk, file.path).read()).value ??
-      await (previous ? repository.stub(previous) : readStub(disk, file.path));
-    const { url, ...content } = stub;
-    const source = { size: lengthOf(stub.extents), modifiedMs: stub.modifiedMs };
-    if (url === repository.store.url) {
-      this.segmentBytes += source.size;
-      for (const { key } of stub.extents) if (lost.has(key)) this.stillLost.add(key);
-      return await this.#store({ name: file.name, source }, Buffer.from(JSON.stringify(content)), previous);
-    }
-    progress.expect(source.size);
-    return await this.#segment(
-      path,
-      source,
-      () => Promise.resolve(remote.open(file.path, stub)),
-      previous,
-      stub.extents,
-    );
-  }
-
-  /**
-   * Uploads a segment's records, and returns the node of its stub.
-   * @param foreign the segment's extents, if it is read from another repository
-   */
-  async #segment(
-    path: string,
-    { size, modifiedMs }: NonNullable<TreeNode["source"]>,
-    open: () => Promise<FileHandle>,
-    previous: TreeNode | undefined,
-    foreign?: readonly Extent[],
+  async content(
+    properties: Omit<TreeNode, "hash" | "inline" | "extents">,
+    content: Uint8Array,
+    previous?: TreeNode,
   ): Promise<TreeNode> {
-    const { repository, progress, lost, unfinished } = this.options;
-    this.segmentBytes += size;
-    const isSame = isMadeFrom(previous, { size, modifiedMs });
-    const former = isSame && lost.size === 0
-      ? undefined
-      : previous && await repository.stub(previous).catch(ignoreLost);
-    if (isSame && (lost.size === 0 || (former && this.#isIntact(former)))) {
-      progress.advance(size);
-      return previous!;
+    const node: TreeNode = { ...properties, hash: hashOf(content), extents: [] };
+    if (this.isIntact(previous) && previous.hash === node.hash) return { ...previous, ...properties };
+    if (content.length <= INLINE_BYTES && !node.isTree) {
+      return { ...node, inline: Buffer.from(content).toString("base64") };
     }
-    const file = await open();
+    for (let start = 0; start < content.length; start += OBJECT_BYTES) {
+      node.extents.push(await this.#write(content.subarray(start, start + OBJECT_BYTES)));
+    }
+    const isReadAgain = node.isTree || isStubName(node.name) || node.name === IMAGE_NAME;
+    // A copy, because zlib returns a view of a much larger buffer.
+    if (isReadAgain) this.options.repository.remember(node, new Uint8Array(content));
+    return node;
+  }
+
+  /** Checks those batches of a .log file that `previous` lacks. @param path that of the stub in the tree */
+  async examine(path: string, logPath: string, segment: LocalSegment, previous?: TreeNode): Promise<ExaminedSegment> {
+    const { disk, repository, progress, lost, unfinished } = this.options;
+    const { endOffset } = segment;
+    const { modifiedMs } = await disk.stat(logPath);
+    const isUnchanged = this.isIntact(previous) && isMadeFrom(previous, segment.bytes, modifiedMs) &&
+      previous.records!.endOffset === endOffset;
+    const former = isUnchanged && lost.size === 0 ? undefined : previous && await repository.stub(previous).catch(ignoreLost);
+    if (isUnchanged && (lost.size === 0 || this.isIntact(former))) {
+      progress.advance(segment.bytes);
+      return { records: previous.records!, differs: false, store: () => Promise.resolve(previous) };
+    }
+    const file = await disk.open(logPath, "read");
     try {
-      // A file that has lost its end must not keep all else from being backed up.
-      size = Math.min(size, await file.size());
+      const size = Math.min(segment.bytes, await file.size());
       const identity = await file.identity();
-      const known = unfinished.get(path) ?? former?.extents ?? [];
-      // Compaction gives another file the same name, and may even reuse the inode. A file itself only grows.
-      const checked = blocksOf(known).slice(identity === previous?.source?.identity ? -1 : 0);
-      const isPrefix = lengthOf(known) <= size && (await hasBlocks(file, checked).catch(ignoreLost) ?? isSame);
-      const extents = await this.#extend(path, file, isPrefix ? known : [], size, foreign);
-      const source = { size, modifiedMs, identity };
-      const content = Buffer.from(JSON.stringify({ extents, modifiedMs }));
-      return await this.#store({ name: basename(path), source }, content, former && previous);
+      const stored = former?.extents ?? [];
+      const storedBytes = lengthOf(stored);
+      // Compaction gives another file the same name. A file itself only grows, so there it is enough to compare the
+      // end, and the blocks that are uploaded again.
+      const hasGrown = identity === previous?.source?.identity && size > storedBytes;
+      const comparedFrom = hasGrown ? lengthOf(withoutSmallEnd(stored, size)) : 0;
+      const compared = blocksOf(stored).filter(({ key, start, length }) =>
+        start + length <= size && (start + length >= comparedFrom || lost.has(key))
+      );
+      const isEqual = await hasBlocks(file, compared);
+      const isPrefix = isEqual && storedBytes <= size;
+      const checked = isPrefix && hasGrown && former?.records?.gaps.length === 0 ? former.records : undefined;
+      const rest = checked && { position: storedBytes, minOffset: checked.endOffset };
+      const found = await checkRecords(file, { ...wholeSegment(segment, size), ...rest }, () => progress.advance(0));
+      const maxTimestamp = Math.max(found.maxTimestamp, checked?.maxTimestamp ?? -1);
+      const records = { endOffset, gaps: found.gaps, maxTimestamp };
+      const begun = unfinished.get(path);
+      const goesOn = begun !== undefined && lengthOf(begun) <= size && await hasBlocks(file, blocksOf(begun));
+      const store = async () => {
+        const extents = await this.#extend(path, logPath, goesOn ? begun : isPrefix ? stored : [], size);
+        return await this.#stubNode(path, { extents, modifiedMs, records }, former && previous, identity);
+      };
+      return { records, differs: !isEqual && this.isIntact(former), store };
     } finally {
       await file.close();
     }
   }
 
-  /** Returns extents for the first `size` bytes of `file`, which begins with the `known` extents. */
-  async #extend(
-    path: string,
-    file: FileHandle,
-    known: readonly Extent[],
-    size: number,
-    foreign: readonly Extent[] = [],
-  ): Promise<Extent[]> {
-    const { progress, lost } = this.options;
-    // Small extents merge like the digits of a binary counter, so frequent backups leave only a few of them.
-    const kept = [...known];
-    for (let rest = size - lengthOf(known); kept.length > 0 && kept.at(-1)!.length < Math.min(2 * rest, PACK_BYTES);) {
-      rest += kept.pop()!.length;
+  /** Stores a stub. Records in another repository are copied, as far as that repository still gives them. */
+  async stub(path: string, stub: Stub, previous?: TreeNode): Promise<TreeNode> {
+    const { repository, lost, unfinished } = this.options;
+    let { extents } = stub;
+    let missing = extents.filter(({ key }) => lost.has(key));
+    if (stub.url !== repository.store.url) {
+      const former = previous && await repository.stub(previous).catch(ignoreLost);
+      const known = unfinished.get(path) ?? former?.extents ?? [];
+      this.#begun.set(path, { known, extents: extents = [] });
+      missing = await this.copy(stub, known, extents);
     }
+    const node = await this.#stubNode(path, { ...stub, extents }, previous);
+    if (missing.length > 0) this.stillLost.set(node, missing.map(({ key }) => key));
+    return node;
+  }
+
+  /**
+   * Fills `copies` with a stub's extents in this repository. Returns those that could not be read; they keep their keys.
+   * @param known an earlier copy, of which the intact extents are used again
+   */
+  async copy({ url, extents }: Stub, known: readonly Extent[], copies: Extent[]): Promise<Extent[]> {
+    const { progress, lost } = this.options;
+    const missing: Extent[] = [];
+    progress.expect(lengthOf(extents));
+    await mapLimited([...extents.entries()], COPIED_AT_ONCE, async ([at, extent]) => {
+      const old = known.at(at);
+      if (old?.length === extent.length && old.crcs.join() === extent.crcs.join() && !lost.has(old.key)) {
+        copies[at] = old;
+      } else {
+        const bytes = await this.#readForeign(url, extent);
+        if (bytes === undefined) missing.push(extent);
+        copies[at] = bytes ? await this.#write(bytes) : extent;
+      }
+      progress.advance(extent.length);
+    });
+    return missing;
+  }
+
+  /** Whether a node or stub exists, and lies in no lost object. */
+  isIntact<T extends Pick<TreeNode, "extents">>(node: T | undefined): node is T & { readonly isIntact?: true } {
+    return node !== undefined && !node.extents.some(({ key }) => this.options.lost.has(key));
+  }
+
+  /** No other repository can stop a backup. If that repository was moved here, the extent is here under its old key. */
+  async #readForeign(url: string, extent: Extent): Promise<Uint8Array | undefined> {
+    const { extentSource, repository } = this.options;
+    try {
+      if (!this.#unavailableUrls.has(url)) return await extentSource(url, extent);
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+      if (!isLost(error)) this.#unavailableUrls.add(url);
+    }
+    return await extentSource(repository.store.url, extent).catch(ignoreLost);
+  }
+
+  #stubNode(path: string, stub: Omit<Stub, "url">, previous: TreeNode | undefined, identity?: string) {
+    const { extents, modifiedMs, tiered, records } = stub;
+    const source = { size: lengthOf(extents), modifiedMs, identity };
+    const content = Buffer.from(JSON.stringify({ extents, modifiedMs, tiered }));
+    return this.content({ name: basename(path), source, records }, content, previous);
+  }
+
+  /** Returns extents for the first `size` bytes of a file, which begins with the `known` extents. */
+  async #extend(path: string, logPath: string, known: readonly Extent[], size: number): Promise<Extent[]> {
+    const { disk, progress, lost } = this.options;
+    const kept = withoutSmallEnd(known, size);
     const extents: Extent[] = [];
     this.#begun.set(path, { known, extents });
     for (let start = 0; start < size;) {
       const old = kept.at(extents.length);
-      const original = lengthOf(foreign.slice(0, extents.length)) === start ? foreign.at(extents.length) : undefined;
-      const length = (old ?? original)?.length ?? Math.min(OBJECT_BYTES, size - start);
+      const length = old?.length ?? Math.min(OBJECT_BYTES, size - start);
       const fill = async (into: Uint8Array) => {
-        if (await file.read(start, into) < length) throw new DiskError("io", "read", file.path);
+        if (await readAt(disk, logPath, start, into) < length) throw new DiskError("io", "read", logPath);
       };
-      // What the other repository has lost is missing from this backup too, but must not prevent the backup.
-      const keepLost = (error: unknown) => {
-        if (!isLost(error) || original?.length !== length) throw error;
-        this.stillLost.add(original.key);
-        return original;
-      };
-      extents.push(old && !lost.has(old.key) ? old : await this.#writer.write(length, fill).catch(keepLost));
+      extents.push(old && !lost.has(old.key) ? old : await this.#writer.write(length, fill));
       progress.advance(length);
       start += length;
     }
     return extents;
   }
 
-  /** Returns a node with this content: `previous`, if that has it. */
-  async #store(
-    properties: Pick<TreeNode, "name" | "isTree" | "source">,
-    content: Uint8Array,
-    previous?: TreeNode,
-  ): Promise<TreeNode> {
-    const node: TreeNode = { ...properties, hash: hashOf(content), extents: [] };
-    if (previous?.hash === node.hash) return previous;
-    if (content.length <= INLINE_BYTES && !node.isTree) {
-      return { ...node, inline: Buffer.from(content).toString("base64") };
-    }
-    for (let start = 0; start < content.length; start += OBJECT_BYTES) {
-      const piece = content.subarray(start, start + OBJECT_BYTES);
-      node.extents.push(await this.#writer.write(piece.length, (into) => into.set(piece)));
-    }
-    // A copy, because zlib returns a view of a much larger buffer.
-    if (node.isTree || isStubName(node.name)) this.options.repository.remember(node, new Uint8Array(content));
-    return node;
-  }
-
-  #isIntact({ extents }: Pick<TreeNode, "extents">): boolean {
-    return !extents.some(({ key }) => this.options.lost.has(key));
+  #write(bytes: Uint8Array): Promise<Extent> {
+    return this.#writer.write(bytes.length, (into) => into.set(bytes));
   }
 }
 
-/** Whether this is a segment's .log file with records. */
-function isLog(source: Source): boolean {
-  return "path" in source && sizeOf(source) > 0;
+/** Small extents merge like the digits of a binary counter, so frequent backups leave only a few of them. */
+function withoutSmallEnd(extents: readonly Extent[], size: number): Extent[] {
+  const kept = [...extents];
+  for (let rest = size - lengthOf(extents); kept.length > 0 && kept.at(-1)!.length < Math.min(2 * rest, PACK_BYTES);) {
+    rest += kept.pop()!.length;
+  }
+  return kept;
 }
 
-function storedName(source: Source): string {
-  return isLog(source) ? stubPathOf(source.name) : source.name;
+function isMadeFrom({ source }: TreeNode, size: number, modifiedMs: number): boolean {
+  return source?.size === size && source.modifiedMs === modifiedMs;
 }
 
-function isMadeFrom(node: TreeNode | undefined, { size, modifiedMs }: NonNullable<TreeNode["source"]>): boolean {
-  return node?.source?.size === size && node.source.modifiedMs === modifiedMs;
-}
-
-function sizeOf(source: Source): number {
-  if ("children" in source) return source.children.reduce((sum, child) => sum + sizeOf(child), 0);
-  return "path" in source ? source.logBytes ?? 0 : 0;
+/** Equal trees must have equal hashes, whether their nodes were parsed or built. */
+function inCanonicalOrder({ name, isTree, hash, inline, extents, source, records }: TreeNode): TreeNode {
+  return { name, isTree, hash, inline, extents, source, records };
 }

@@ -4,7 +4,8 @@ import type { Partition } from "./partitions.ts";
 import { DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import type { Random } from "../../base/clock.ts";
-import { type DamagedOffsets, type VerifiableSegment, verifySealed } from "../../storage/log/sealed_verification.ts";
+import type { OffsetRange } from "../../base/offset_range.ts";
+import { type VerifiableSegment, verifySealed } from "../../storage/log/sealed_verification.ts";
 import { partitionStateOf } from "../../partition_state.ts";
 import { readManifest } from "../../storage/side_files/manifest.ts";
 import { exists } from "../../volume/disk/exists.ts";
@@ -27,7 +28,7 @@ export async function verifyLog(partition: Partition, options: VerificationOptio
   }
   for (const segment of fromRandomStart(segments, random)) {
     const file = segment.logPath;
-    let damage: DamagedOffsets & { readonly error?: string } | null;
+    let damage: OffsetRange & { readonly error?: string } | null;
     try {
       damage = await verifySealed(disk, segment, paced);
     } catch (error) {
@@ -40,8 +41,7 @@ export async function verifyLog(partition: Partition, options: VerificationOptio
     }
     if (damage === null || damage.endOffset <= await logStartOf(partition, disk)) damagedSegments.delete(file);
     else if (!damagedSegments.has(file)) {
-      damagedSegments.add(file);
-      partition.openLog?.markDamaged(damagedSegments);
+      partition.markDamaged(file);
       logger.error("synced records are damaged", { topic, partition: index, file, ...damage });
     }
   }

@@ -31,6 +31,9 @@ import type { PartitionStates, PartitionStatus } from "./partition_states.ts";
 import type { LogPhase, PartitionWatcher, ReadablePartition } from "./readable_partition.ts";
 import { Fence, FencedError } from "../../volume/fence.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
+import type { OffsetRange } from "../../base/offset_range.ts";
+import type { HealingOptions } from "../../storage/image/healing.ts";
+import type { LogBackup } from "../../storage/log/log_damage.ts";
 import { repairAdviceAt } from "../../base/advice.ts";
 
 /** How long a request waits for a partition to open before it gets a retriable error. */
@@ -68,6 +71,16 @@ export interface PartitionsOptions {
   mayLead?(): boolean | Promise<boolean>;
   /** Called when the partition needs a new leader epoch. Repeated periodically while requests for it arrive. */
   onStalled?(partition: Partition): void;
+  /** Set if the cluster has backups. */
+  readonly backup?: PartitionsBackup | undefined;
+}
+
+/** See `LogBackup`. */
+export interface PartitionsBackup {
+  /** @throws {DiskError} */
+  offsetsOf(topicId: string, index: number): Promise<OffsetRange | undefined>;
+  /** The partitions that wait for {@link Partition.heal}. */
+  readonly suspects: Set<Partition>;
 }
 
 /** One partition, led by this broker from `leaderEpoch` on. */
@@ -137,7 +150,7 @@ export class Partition implements ReadablePartition {
   /** Records a stall that no request has hit yet. */
   recordStall(): void {
     const stalled = this.#closed ? null : this.#log?.stalled ?? null;
-    if (stalled !== null) this.#record("stalled", stalled.message);
+    if (stalled !== null && stalled.kind !== "healed") this.#record("stalled", stalled.message);
   }
 
   /** Returns the path of its files; cached, since only the leader moves them. @throws {DiskError} if unavailable */
@@ -261,6 +274,22 @@ export class Partition implements ReadablePartition {
     this.#watchers.delete(watcher);
   }
 
+  /** Notes that the background verification has found damage in a .log file. */
+  markDamaged(path: string): void {
+    this.damagedSegments.add(path);
+    this.#log?.markDamaged(new Set([path]));
+    this.options.backup?.suspects.add(this);
+  }
+
+  /** See {@link PartitionLog.heal}. A healed log is opened again under the next leader epoch. @throws {DiskError} */
+  async heal(options: HealingOptions): Promise<string[]> {
+    try {
+      return await this.#log?.heal(options) ?? [];
+    } finally {
+      if (this.state === "stalled" && !this.isReleased) this.options.onStalled?.(this);
+    }
+  }
+
   /** Hands the new settings to the log, if it is open. */
   applyConfig(config: LogConfig): void {
     this.#log?.applyConfig(config);
@@ -341,6 +370,7 @@ export class Partition implements ReadablePartition {
       this.handover = undefined;
       await this.isFree;
       this.#stepStartMs = clock.monotonicMs();
+      const backup = await this.#logBackup();
       const fence = await this.#acquire();
       if (fence === null) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
       const directory = this.#directory = fence.folder;
@@ -351,6 +381,7 @@ export class Partition implements ReadablePartition {
         logger,
         resources: this.options.resources?.at(directory),
         handover,
+        backup,
         mayLead: this.options.mayLead,
         onStep: (step) => this.#stepStartMs = this.options.steps?.of(step).recordSince(this.#stepStartMs) ?? 0,
         onRecovering: () =>
@@ -388,6 +419,13 @@ export class Partition implements ReadablePartition {
       if (!this.#closed) this.options.onStalled?.(this);
       return ErrorCode.KAFKA_STORAGE_ERROR;
     }
+  }
+
+  async #logBackup(): Promise<LogBackup | undefined> {
+    const { backup } = this.options;
+    if (backup === undefined || this.topicId === null) return undefined;
+    const offsets = await backup.offsetsOf(this.topicId, this.index);
+    return { offsets, onSuspect: () => backup.suspects.add(this) };
   }
 
   /** Returns whether the folder is still this topic's, and the partition has not been closed or released meanwhile. */

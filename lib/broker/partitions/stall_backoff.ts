@@ -31,13 +31,14 @@ export class StallBackoff {
     this.#stalls.delete(key);
     this.#stalls.set(key, { backoff: backoff ?? new Backoff(BACKOFF), atMs: nowMs });
     // "stalled" moves the partition, "closed" keeps it here. A full folder is just as full for other brokers.
-    const why = partition.openLog?.stalled?.kind === "no-space" ? "closed" : "stalled";
+    const kind = partition.openLog?.stalled?.kind;
+    const why = kind === "no-space" || kind === "healed" ? "closed" : "stalled";
     const endedMs = this.clock.wallMs();
     const release = () => {
       partition.isReleased = true;
       void this.membership.release([{ topic, topicId, partition: index, epoch: leaderEpoch, endedMs }], why);
     };
-    if (backoff === undefined) return release();
+    if (backoff === undefined || kind === "healed") return release();
     this.clock.schedule(backoff.nextMs(), () => {
       // Skip a closed partition: the handover or folder move that closed it releases or reopens it.
       if (isStillLed() && partition.state !== "leading" && partition.state !== "closed") release();

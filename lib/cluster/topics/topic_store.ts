@@ -18,6 +18,7 @@
  */
 
 import * as z from "zod";
+import { backedUpOffsetsFile } from "./backed_up_offsets.ts";
 import { Barrier } from "../../base/async/barrier.ts";
 import { Coalesced } from "../../base/async/coalesced.ts";
 import { mapLimited } from "../../base/async/map_limited.ts";
@@ -331,7 +332,7 @@ export class FolderTopicStore {
       const folder = await this.#folderOf(topic);
       await disk.makeFolder(deleted);
       // A deletion must also work on a full volume. Without a tombstone, offsets remain until they expire.
-      await this.#tombstoneOf(topic).record().catch(ignoreDiskError);
+      await this.recordDeletion(topic).catch(ignoreDiskError);
       if ("partitionCount" in topic && this.deleted.retentionMs > 0) {
         await settleAll([this.deleted.record(folder, topic), fence.syncClaim()]).catch((error) => {
           if (!(error instanceof DiskError && error.kind === "no-space")) throw error;
@@ -358,7 +359,29 @@ export class FolderTopicStore {
     return this.#tombstoneOf(topic).exists();
   }
 
-  #tombstoneOf({ topicId }: TopicIdentity): Witness {
+  /** Writes a topic's tombstone, which tells its deletion from its loss. */
+  recordDeletion(topic: TopicIdentity): Promise<void> {
+    return this.#tombstoneOf(topic).record();
+  }
+
+  /** Returns the IDs of the topics that were deleted recently, or since the latest backup. */
+  async deletedIds(): Promise<string[]> {
+    const subjects = (await Witness.all(this.#options.disk, this.#options.dataFolder)).map(({ subject }) => subject);
+    return subjects.filter((one) => one.startsWith(TOMBSTONE_PREFIX)).map((one) => one.slice(TOMBSTONE_PREFIX.length));
+  }
+
+  async #sweepTombstones(): Promise<void> {
+    const ids = await this.deletedIds();
+    if (ids.length === 0) return;
+    // Without its tombstone, a deleted topic would stay in the backups as a lost topic.
+    const backedUp = (await backedUpOffsetsFile(this.#options.disk, this.#options.dataFolder).read()).value?.topics;
+    for (const topicId of ids) {
+      const { path } = this.#tombstoneOf({ topicId });
+      if (!backedUp?.[topicId] && await this.#isAbandoned(path)) await this.#remove(path);
+    }
+  }
+
+  #tombstoneOf({ topicId }: Pick<TopicIdentity, "topicId">): Witness {
     return new Witness(this.#options.disk, this.#options.dataFolder, `${TOMBSTONE_PREFIX}${topicId}`);
   }
 
@@ -366,9 +389,7 @@ export class FolderTopicStore {
   async sweep(): Promise<void> {
     const { disk, dataFolder, logger } = this.#options;
     const deleted = `${dataFolder}/${DELETED_FOLDER}`;
-    for (const { subject, path } of await Witness.all(disk, dataFolder).catch(ignoreDiskError) ?? []) {
-      if (subject.startsWith(TOMBSTONE_PREFIX) && await this.#isAbandoned(path)) await this.#remove(path);
-    }
+    await this.#sweepTombstones().catch(ignoreDiskError);
     let entries: Entry[];
     try {
       entries = await disk.list(deleted);

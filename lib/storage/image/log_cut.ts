@@ -79,15 +79,18 @@ export class LogCut implements Disposable {
     const cleaner = names.includes(CLEANER_CHECKPOINT_NAME) ? await readCleanerCheckpoint(disk, folder) : null;
     // A successor may have changed what the names mean.
     await fence.check();
-    if (state.phase === "closed") throw new DiskError("closed", "list", folder);
-    return { ...this.#end, logStartOffset, segments, shares, cleaner: cleaner?.value ?? null };
+    if (state.phase === "closed" || state.isHealing) throw new DiskError("closed", "list", folder);
+    const { beyondRepair } = state.damage;
+    return { ...this.#end, logStartOffset, segments, shares, cleaner: cleaner?.value ?? null, beyondRepair };
   }
 
   async #imageOf(segment: Segment, names: readonly string[], keep: KeepFile): Promise<SegmentImage> {
     const { epoch, baseOffset, isDamaged, mayHaveAborted } = segment;
     const isGrowing = segment === this.#active;
     const bytes = isGrowing ? this.#activeBytes : segment.sizeBytes;
-    if (names.every((name) => name.endsWith("index"))) throw new DiskError("not-found", "link", segment.logPath);
+    if (names.every((name) => name.endsWith("index"))) {
+this.parts.state.damage.suspect(segment);
+throw new DiskError("not-found", "link", segment.logPath);}
     const files = isGrowing || bytes <= SMALL_SEGMENT_BYTES ? names.filter((name) => !isIndexName(name)) : names;
     // An index may be replaced between the lookup of its name and the link.
     for (const name of files) await keep(name).catch((error) => isGone(error) ? keep(name) : Promise.reject(error));

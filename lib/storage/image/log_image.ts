@@ -3,6 +3,7 @@
  * offset, it is all that a copy of the log needs.
  */
 
+import type { OffsetRange } from "../../base/offset_range.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
 import { type SegmentName, segmentStem } from "../../partition_state.ts";
 import type { ProducerEntry, UndecidedRange } from "../side_files/producer_state.ts";
@@ -42,6 +43,26 @@ export interface LogImage {
   readonly undecided: readonly UndecidedRange[];
   readonly shares: readonly StoredShare[];
   readonly cleaner: CleanerCheckpoint | null;
+  /** The offsets that the leader has found neither on the volume nor in the backup. */
+  readonly beyondRepair?: readonly OffsetRange[] | undefined;
+}
+
+/** A segment of an image, with the stem of its file names and the offset at which the next segment begins. */
+export interface BoundedSegment extends SegmentImage {
+  readonly stem: string;
+  readonly endOffset: number;
+}
+
+export function boundedSegments({ segments, logEndOffset }: LogImage): BoundedSegment[] {
+  return segments.map((segment, at) => ({
+    ...segment,
+    stem: segmentStem(segment.epoch, segment.baseOffset),
+    endOffset: segments[at + 1]?.baseOffset ?? logEndOffset,
+  }));
+}
+
+export function offsetsOf({ logStartOffset, logEndOffset }: LogImage): OffsetRange {
+  return { firstOffset: logStartOffset, endOffset: logEndOffset };
 }
 
 export const EMPTY_IMAGE: LogImage = {

@@ -2,8 +2,9 @@
 
 import { Segment } from "../segment/segment.ts";
 import type { ReadOnlyDisk } from "../../volume/disk/disk.ts";
-import { scanPastDamage, type ScanSource } from "../segment/batch_scan.ts";
-import { baseOffset, nextOffset, sizeInBytes } from "../../protocol/records/batch.ts";
+import type { ScanSource } from "../segment/batch_scan.ts";
+import { checkRecords, wholeSegment } from "../segment/record_check.ts";
+import type { OffsetRange } from "../../base/offset_range.ts";
 import { yieldToEventLoop } from "../../base/clock.ts";
 
 /** Large, because opening a file costs a network volume several operations. */
@@ -11,12 +12,6 @@ const PIECE_BYTES = 8 << 20;
 
 /** A sealed segment. `lend` fails with `"closed"` once the file may be replaced or removed. */
 export type VerifiableSegment = Pick<Segment, "logPath" | "baseOffset" | "endOffset" | "lend">;
-
-/** Offsets `[firstOffset, endOffset)` whose bytes are damaged or missing. */
-export interface DamagedOffsets {
-  readonly firstOffset: number;
-  readonly endOffset: number;
-}
 
 /**
  * Returns the range from a segment's first damage to its last, or null if the segment is intact.
@@ -27,26 +22,11 @@ export async function verifySealed(
   disk: ReadOnlyDisk,
   segment: VerifiableSegment,
   paced: (bytes: number) => Promise<void>,
-): Promise<DamagedOffsets | null> {
+): Promise<OffsetRange | null> {
   const source = new PieceReader(disk, segment, paced);
   await source.load(0);
-  let damage: DamagedOffsets | null = null;
-  let [expectedPosition, expectedOffset] = [0, segment.baseOffset];
-  const damagedUpTo = (endOffset: number) => damage = { firstOffset: damage?.firstOffset ?? expectedOffset, endOffset };
-  const { stop } = await scanPastDamage(source, {
-    position: 0,
-    endPosition: source.sizeBytes,
-    minOffset: segment.baseOffset,
-    endOffset: segment.endOffset,
-    verify: "checksums",
-    onCorrected: (_, offset) => damagedUpTo(offset + 1),
-  }, (bytes, start, position) => {
-    if (position !== expectedPosition) damagedUpTo(baseOffset(bytes, start));
-    expectedPosition = position + sizeInBytes(bytes, start);
-    expectedOffset = nextOffset(bytes, start);
-  });
-  if (stop !== "past-end-offset" && expectedOffset < segment.endOffset) damagedUpTo(segment.endOffset);
-  return damage;
+  const { gaps } = await checkRecords(source, wholeSegment(segment, source.sizeBytes));
+  return gaps.length === 0 ? null : { firstOffset: gaps[0].firstOffset, endOffset: gaps.at(-1)!.endOffset };
 }
 
 class PieceReader implements ScanSource {

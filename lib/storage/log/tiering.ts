@@ -10,7 +10,7 @@
 
 import { basename } from "node:path";
 import { ErrorCode } from "../../base/errors.ts";
-import { DiskError } from "../../volume/disk/disk.ts";
+import { DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
 import { blocksOf, hasBlocks, lengthOf } from "../remote/extent.ts";
 import { ignoreLost } from "../remote/object_store.ts";
 import { type Stub, stubFile } from "../remote/stub.ts";
@@ -43,7 +43,8 @@ export interface TieringOptions {
   confirmSettings(): Promise<void>;
 }
 
-interface TieringParts {
+/** What it takes to change the segments of a log. */
+export interface SegmentChangeParts {
   readonly state: LogState;
   readonly sync: LogSync;
   readonly indexing: SegmentIndexing;
@@ -53,32 +54,41 @@ interface TieringParts {
 }
 
 /** Runs one pass over a log. Passes of the same log must not overlap. @throws {DiskError} */
-export async function tier(parts: TieringParts, options: TieringOptions): Promise<void> {
+export async function tier(parts: SegmentChangeParts, options: TieringOptions): Promise<void> {
   const { state } = parts;
   for (const segment of state.segments.filter(({ hasStub, isRemote }) => hasStub && !isRemote)) {
     await changing(parts, segment, () => removeStub(state, segment));
   }
   if (state.config.tiering === "discard") await discardTiered(parts, options);
+  await retryFailedReads(state);
   const { copies } = options;
   if (copies !== null) {
     // Restored segments that are not tiered are about to be downloaded.
-    const strays = state.segments.filter(({ stub }) =>
-      stub && stub.url !== copies.url && (stub.tiered || stub.url === "")
+    const strays = state.segments.filter(({ stub, remoteFailure }) =>
+      stub && (remoteFailure !== null || (stub.tiered && stub.url !== copies.url))
     );
-    for (const segment of strays) await adoptCopy(parts, segment, copies);
+    for (const segment of strays) await adoptCopy(parts, segment, copies).catch(ignoreLost);
     if (state.config.tiering === "on") await offloadDue(parts, copies);
   }
   await downloadAll(parts, options);
 }
 
+/** Finds out whether the store works again, even if the consumer has given up. */
+async function retryFailedReads({ segments }: LogState): Promise<void> {
+  for (const { remoteFailure, file } of segments) {
+    if (remoteFailure === null) continue;
+    await file.read(remoteFailure.position, new Uint8Array(remoteFailure.length)).catch(ignoreDiskError);
+  }
+}
+
 /** Runs `change` under the log's lock, unless the segment or the leadership is gone. */
-function changing({ state, exclusively }: TieringParts, segment: Segment, change: (rolling: Rolling) => Promise<void>) {
+function changing({ state, exclusively }: SegmentChangeParts, segment: Segment, change: (rolling: Rolling) => Promise<void>) {
   return exclusively(async (rolling) => {
     if (state.refusal() === null && state.segments.includes(segment)) await change(rolling);
   });
 }
 
-async function offloadDue(parts: TieringParts, copies: SegmentCopies): Promise<void> {
+async function offloadDue(parts: SegmentChangeParts, copies: SegmentCopies): Promise<void> {
   const { state, sync } = parts;
   const sizes = state.segments.length > 1 ? await copies.sizes() : new Map();
   const isCopied = (segment: Segment) =>
@@ -100,14 +110,14 @@ async function offloadDue(parts: TieringParts, copies: SegmentCopies): Promise<v
   }
 }
 
-async function offload(parts: TieringParts, segment: Segment, copies: SegmentCopies): Promise<void> {
+async function offload(parts: SegmentChangeParts, segment: Segment, copies: SegmentCopies): Promise<void> {
   const { state, state: { fence }, sync, indexing } = parts;
   const name = basename(segment.stubPath);
   const copy = await copies.stub(name);
   if (copy === undefined || lengthOf(copy.extents) < segment.sizeBytes) return;
   await copies.verify(copy);
-  // The backup may still have the file from before a compaction.
-  if (!await hasBlocks(segment.file, blocksOf(copy.extents))) return;
+  // The file is damaged, or the backup still has the file from before a compaction.
+  if (!await hasBlocks(segment.file, blocksOf(copy.extents))) return void state.damage.suspect(segment);
   await indexing.verifyTimestamps(segment);
   const { maxTimestamp, hasUntimedBatches, hasWrongTimestamps } = segment;
   const stub = {
@@ -128,8 +138,8 @@ async function offload(parts: TieringParts, segment: Segment, copies: SegmentCop
   });
 }
 
-/** Points a stub that is damaged, or that leads to another repository, to the copy in this cluster's own. */
-async function adoptCopy(parts: TieringParts, segment: Segment, copies: SegmentCopies): Promise<void> {
+/** Points a stub that leads to another repository, or to a lost object, to the copy in the latest backup. */
+async function adoptCopy(parts: SegmentChangeParts, segment: Segment, copies: SegmentCopies): Promise<void> {
   const { state } = parts;
   const copy = await copies.stub(basename(segment.stubPath));
   if (copy === undefined || lengthOf(copy.extents) < segment.sizeBytes) return;
@@ -142,7 +152,7 @@ async function adoptCopy(parts: TieringParts, segment: Segment, copies: SegmentC
 }
 
 /** Downloads the remote segments that belong on the volume, newest first. A lost object holds up only its own segment. */
-async function downloadAll(parts: TieringParts, { hasRoom }: TieringOptions): Promise<void> {
+async function downloadAll(parts: SegmentChangeParts, { hasRoom }: TieringOptions): Promise<void> {
   const { state } = parts;
   let loss: unknown;
   for (const segment of state.segments.filter(({ isRemote }) => isRemote).reverse()) {
@@ -154,7 +164,7 @@ async function downloadAll(parts: TieringParts, { hasRoom }: TieringOptions): Pr
   if (loss !== undefined) throw loss;
 }
 
-async function download(parts: TieringParts, segment: Segment): Promise<void> {
+async function download(parts: SegmentChangeParts, segment: Segment): Promise<void> {
   const { state, state: { fence } } = parts;
   const temporary = fence.temporaryFor(segment.logPath);
   try {
@@ -179,7 +189,7 @@ async function removeStub({ fence }: LogState, segment: Segment): Promise<void> 
 }
 
 /** Deletes the oldest segments as far as they were tiered. Those that only wait for their download after a restore stay. */
-async function discardTiered({ state, sync, exclusively }: TieringParts, options: TieringOptions): Promise<void> {
+async function discardTiered({ state, sync, exclusively }: SegmentChangeParts, options: TieringOptions): Promise<void> {
   if (!state.segments[0].stub?.tiered) return;
   await options.confirmSettings();
   await exclusively(async (rolling) => {

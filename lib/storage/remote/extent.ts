@@ -44,7 +44,8 @@ export function blocksOf(extents: readonly Extent[]): Block[] {
   );
 }
 
-function holds({ length, crcs }: Extent, bytes: Uint8Array): boolean {
+/** Returns whether `bytes` are the content of an extent. */
+export function holds({ length, crcs }: Extent, bytes: Uint8Array): boolean {
   return bytes.length === length && checksumsOf(bytes).every((crc, block) => crc === crcs[block]);
 }
 
@@ -53,6 +54,32 @@ export async function readExtent(store: ObjectStore, extent: Extent): Promise<Ui
   const bytes = await store.get(extent.key, extent);
   if (holds(extent, bytes)) return bytes;
   throw new StoreError("damaged", `${store.url}/${extent.key}`, "wrong checksum");
+}
+
+/** Returns a file that consists of `parts`. Keeps the last two parts that `load` has returned, for sequential reads. */
+export function concatenated<Part extends { readonly length: number }>(
+  parts: readonly Part[],
+  load: (part: Part) => Promise<Uint8Array>,
+): Pick<FileHandle, "read"> {
+  const loaded = new Map<Part, Uint8Array>();
+  return {
+    async read(position, into) {
+      let done = 0;
+      let end = 0;
+      for (const part of parts) {
+        const from = position + done - end;
+        end += part.length;
+        if (done === into.length) break;
+        if (from >= part.length) continue;
+        if (!loaded.has(part)) loaded.set(part, await load(part));
+        const bytes = loaded.get(part)!.subarray(from, from + into.length - done);
+        if (loaded.size > 2) loaded.delete(loaded.keys().next().value!);
+        into.set(bytes, done);
+        done += bytes.length;
+      }
+      return done;
+    },
+  };
 }
 
 /** Returns whether `file` has the bytes of these blocks. @throws {DiskError} */

@@ -2,6 +2,7 @@
 
 import { fileURLToPath } from "node:url";
 import { folderOf, replaceFiles } from "../../volume/disk/atomic_replace.ts";
+import { readAt } from "../../volume/disk/copy_file.ts";
 import { type Disk, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { exists } from "../../volume/disk/exists.ts";
@@ -23,9 +24,8 @@ export function fileStore(url: string, disk: Disk, deadline: Deadline): ObjectSt
   }
 
   async function readRange(path: string, { position, length }: ByteRange): Promise<Uint8Array> {
-    const file = await disk.open(path, "read");
     const bytes = new Uint8Array(length);
-    return bytes.subarray(0, await file.read(position, bytes).finally(() => file.close()));
+    return bytes.subarray(0, await readAt(disk, path, position, bytes));
   }
 
   return {

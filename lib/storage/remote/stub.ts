@@ -9,12 +9,22 @@ import { DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
 import { extentSchema } from "./extent.ts";
 
+/** What the upload of a segment has found in its batches; see `RecordCheck`. Version 0.1.0 did not look. */
+export const checkedRecordsSchema = z.object({
+  /** Where the segment ended at the time. */
+  endOffset: z.int(),
+  gaps: z.array(z.object({ firstOffset: z.int(), endOffset: z.int() })),
+  maxTimestamp: z.number(),
+});
+export type CheckedRecords = z.infer<typeof checkedRecordsSchema>;
+
 export const stubSchema = z.object({
   /** The store of the extents. */
   url: z.string(),
   extents: z.array(extentSchema),
   /** When the .log file was last written, in wall-clock ms. */
   modifiedMs: z.number(),
+  records: checkedRecordsSchema.optional(),
   /** Set by tiering, and not by a restore: what the records say, so that retention needs no store. See `Segment`. */
   tiered: z.object({ maxTimestamp: z.number(), hasUntimedBatches: z.boolean(), hasWrongTimestamps: z.boolean() })
     .optional(),

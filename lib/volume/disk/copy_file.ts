@@ -1,6 +1,6 @@
 /** Copies files piece by piece. */
 
-import { type Disk, DiskError, type FileHandle } from "./disk.ts";
+import { type Disk, DiskError, type FileHandle, type ReadOnlyDisk } from "./disk.ts";
 
 const PIECE_BYTES = 1 << 20;
 
@@ -38,6 +38,12 @@ export async function copyInto<Path extends string>(
 export async function copyFile(disk: Disk, from: string, to: string, range: CopiedRange = {}): Promise<void> {
   const source = await disk.open(from, "read");
   await copyInto(disk, source, to, range).finally(() => source.close());
+}
+
+/** Like {@link FileHandle.read}. The file is open only meanwhile, so a slow reader keeps no removed file alive. */
+export async function readAt(disk: ReadOnlyDisk, path: string, position: number, into: Uint8Array): Promise<number> {
+  const file = await disk.open(path, "read");
+  return await file.read(position, into).finally(() => file.close());
 }
 
 /** Links a file, or copies it if the volume has no hard links, or no more for this file. @throws {DiskError} */

@@ -56,7 +56,7 @@ class Content {
 export class FileNode {
   static #count = 0;
   readonly kind = "file";
-  readonly identity = String(FileNode.#count++);
+  identity = String(FileNode.#count++);
   modifiedMs = 0;
   /** Syncs that failed so far. */
   failedSyncs = 0;
@@ -106,6 +106,7 @@ export class FileNode {
   /** The file after a crash. */
   afterCrash(random: SeededRandom): FileNode {
     const left = new FileNode();
+    left.identity = this.identity;
     left.#stable = this.#stable.copy();
     keepPart(left.#stable, this.#waiting, random);
     left.#current = left.#stable.copy();

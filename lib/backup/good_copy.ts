@@ -1,0 +1,88 @@
+/**
+ * **A good copy is never given up.** Records leave the backups only for a reason that kaas has recorded:
+ *
+ * | Reason                   | Its record                                                                          |
+ * |--------------------------|-------------------------------------------------------------------------------------|
+ * | Retention, DeleteRecords | The log start offset. A takeover does not raise it over records that the backup has |
+ * | Compaction               | The cleaner checkpoint. A cleaned segment still reaches to the next segment         |
+ * | Deletion of the topic    | The topic's tombstone, which stays until a backup has seen it                       |
+ *
+ * Any other difference between volume and backup is damage ({@link GoodCopy}). The next backup then keeps the partition
+ * as it was, and names it. The leader heals its log (`lib/storage/image/healing.ts`), and the partition goes on.
+ *
+ * Backups expire by the time for which the cluster has run, never by the wall clock ({@link retainedBackups}). Objects
+ * are deleted only by the repository's owner (`ownership.ts`), after two sweeps have found no use for them (`sweep.ts`).
+ */
+
+import { difference, intersection, type OffsetRange } from "../base/offset_range.ts";
+import { type BoundedSegment, boundedSegments, type LogImage, offsetsOf } from "../storage/image/log_image.ts";
+import type { ListedBackup } from "./backup_state.ts";
+import { gapInFront, gapsOfLog, gapsOfSegment, type StoredLog } from "./repository/layout.ts";
+import type { ExaminedSegment } from "./repository/upload.ts";
+
+const HOUR_MS = 3_600_000;
+const DAY_MS = 24 * HOUR_MS;
+/** So many of the newest backups are not thinned. */
+const NEWEST_KEPT = 10;
+
+/** What the latest backup has of a log, and the next must have too. Methods return offsets that would be given up. */
+export class GoodCopy {
+  readonly #offsets: readonly OffsetRange[];
+
+  /** @param image the log on the volume */
+  constructor(private readonly stored: StoredLog, private readonly image: LogImage) {
+    const deleted = { firstOffset: 0, endOffset: image.logStartOffset };
+    // What is beyond repair has no good copy: the leader has tried to read that copy.
+    this.#offsets = difference([offsetsOf(stored.image)], [deleted, ...gapsOfLog(stored), ...image.beyondRepair ?? []]);
+  }
+
+  /** Judges by the log's ends, and by the names of its segments. */
+  lostByLog(): OffsetRange[] {
+    const { image } = this;
+    const before = boundedSegments(this.stored.image);
+    const now = boundedSegments(image);
+    // A segment of a later leader, amid the backup's offsets, holds other records under those offsets.
+    const rewritten = onlyIn(now, before).filter(({ epoch }) => epoch > this.stored.image.epoch);
+    const missing = image.cleaner === null ? onlyIn(before, now) : [];
+    const behind = { firstOffset: image.logEndOffset, endOffset: Infinity };
+    return this.#among([...gapInFront(image), ...rewritten.map(rangeOf), ...missing.map(rangeOf), behind]);
+  }
+
+  /** @param found undefined if the segment has no readable file */
+  lostBySegment(segment: BoundedSegment, found: ExaminedSegment | undefined): OffsetRange[] {
+    const gaps = gapsOfSegment(segment, found?.records);
+    // No CRC covers a batch's leader epoch.
+    const isAltered = found?.differs && gaps.length === 0 && this.image.cleaner === null &&
+      this.stored.files.get(`${segment.stem}.remote`)?.records?.gaps.length === 0;
+    return this.#among(isAltered ? [rangeOf(segment)] : gaps);
+  }
+
+  #among(ranges: readonly OffsetRange[]): OffsetRange[] {
+    return ranges.flatMap((range) => intersection(this.#offsets, range));
+  }
+}
+
+/**
+ * Returns the backups to keep: the newest, the last with a topic that was deleted, and of the others one for every five
+ * minutes of an hour, one for every hour of a day, and then one a day. A backup ages from when the next was made, so
+ * that a mistake in a cluster that was idle for long can be undone too.
+ * @param uptimeMs see `BackupState`
+ */
+export function retainedBackups(backups: readonly ListedBackup[], uptimeMs: number, retentionMs: number): ListedBackup[] {
+  return backups.filter(({ madeMs, replacedMs, isLastOfTopic }, at) => {
+    if (at === backups.length - 1) return true;
+    const ageMs = uptimeMs - replacedMs;
+    const periodMs = ageMs < HOUR_MS ? HOUR_MS / 12 : ageMs < DAY_MS ? HOUR_MS : DAY_MS;
+    const endsPeriod = madeMs === undefined || Math.floor(madeMs / periodMs) !== Math.floor(replacedMs / periodMs);
+    return ageMs < retentionMs && (endsPeriod || isLastOfTopic || at >= backups.length - NEWEST_KEPT);
+  });
+}
+
+function onlyIn(segments: readonly BoundedSegment[], others: readonly BoundedSegment[]): BoundedSegment[] {
+  const stems = new Set(others.map(({ stem }) => stem));
+  return segments.filter(({ stem }) => !stems.has(stem));
+}
+
+function rangeOf({ baseOffset, endOffset }: BoundedSegment): OffsetRange {
+  return { firstOffset: baseOffset, endOffset };
+}

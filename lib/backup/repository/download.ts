@@ -1,0 +1,116 @@
+/** Writes the folders of a backup to a volume. Every function is durable when it resolves, and throws `DiskError`. */
+
+import { mapLimited } from "../../base/async/map_limited.ts";
+import { contains, intersection, type OffsetRange } from "../../base/offset_range.ts";
+import { baseOffset, nextOffset, setBaseOffset, sizeInBytes } from "../../protocol/records/batch.ts";
+import { buildEndTransactionMarker } from "../../protocol/records/control.ts";
+import { buildBatch } from "../../protocol/records/record.ts";
+import { type BoundedSegment, boundedSegments, type LogImage } from "../../storage/image/log_image.ts";
+import { concatenated, lengthOf, readExtent } from "../../storage/remote/extent.ts";
+import { ignoreLost } from "../../storage/remote/object_store.ts";
+import { isStubName } from "../../storage/remote/stub.ts";
+import { AbortedTransactions } from "../../storage/segment/aborted_transactions.ts";
+import { checkRecords, wholeSegment } from "../../storage/segment/record_check.ts";
+import { MAX_SEGMENT_OFFSETS } from "../../storage/segment/segment.ts";
+import { writeSynced } from "../../volume/disk/atomic_replace.ts";
+import type { Disk } from "../../volume/disk/disk.ts";
+import { compactJson } from "../../volume/disk/json_file.ts";
+import { gapInFront, IMAGE_NAME, type StoredLog } from "./layout.ts";
+import { type Repository, REQUESTS_AT_ONCE, type TreeNode } from "./repository.ts";
+
+interface Target {
+  readonly disk: Disk;
+  readonly repository: Repository;
+  /** Exists, and is empty. */
+  readonly folder: string;
+}
+
+/** Writes files that only their owner may read. @param skipped paths below the tree, each with a leading slash */
+export async function downloadTree({ disk, repository, folder }: Target, tree: TreeNode, skipped: readonly string[]) {
+  const folders: string[] = [];
+  await repository.walk(tree, async (node, below) => {
+    const path = folder + below;
+    if (skipped.includes(below)) return false;
+    if (!node.isTree) return await writeSynced(disk, path, { path, bytes: await repository.content(node), isPrivate: true });
+    folders.push(path);
+    if (below !== "") await disk.makeFolder(path, { parents: false });
+  });
+  await mapLimited(folders, REQUESTS_AT_ONCE, (path) => disk.syncFolder(path));
+}
+
+/**
+ * Writes the stubs and indexes of a partition, and returns the image of what it has written. The caller syncs the folder.
+ * @param holes the offsets to do without. Their segments are downloaded now.
+ */
+export async function downloadLog(target: Target, log: StoredLog, holes: readonly OffsetRange[]): Promise<LogImage> {
+  const { disk, repository, folder } = target;
+  const salvagedBytes = new Map<string, number>();
+  const segments = boundedSegments(log.image);
+  for (const segment of segments) {
+    const range = { firstOffset: segment.baseOffset, endOffset: segment.endOffset };
+    if (intersection(holes, range).length > 0) salvagedBytes.set(segment.stem, await salvage(target, log, segment));
+  }
+  await mapLimited([...log.files.values()], REQUESTS_AT_ONCE, async (node) => {
+    const { name } = node;
+    const isOutdated = salvagedBytes.has(name.split(".")[0]) && !name.endsWith(".txnindex");
+    if (name === IMAGE_NAME || isOutdated) return;
+    // The leader rebuilds a lost index.
+    const bytes = isStubName(name) ? compactJson(await repository.stub(node)) : await repository.content(node).catch(ignoreLost);
+    const path = `${folder}/${name}`;
+    if (bytes) await writeSynced(disk, path, { path, bytes });
+  });
+  return {
+    ...log.image,
+    logStartOffset: gapInFront(log.image)[0]?.endOffset ?? log.image.logStartOffset,
+    segments: segments.map((one) =>
+      salvagedBytes.has(one.stem) ? { ...one, bytes: salvagedBytes.get(one.stem)!, isDamaged: false } : one
+    ),
+  };
+}
+
+/**
+ * Writes a segment with the batches that are left, as compaction would, so that consumers pass the holes. Resolves to
+ * its size. A lost abort marker is made again: a consumer would otherwise drop the producer's later transactions too.
+ */
+async function salvage({ disk, repository, folder }: Target, { files }: StoredLog, segment: BoundedSegment) {
+  const stubNode = files.get(`${segment.stem}.remote`);
+  const abortedNode = files.get(`${segment.stem}.txnindex`);
+  const extents = (stubNode && await repository.stub(stubNode).catch(ignoreLost))?.extents ?? [];
+  const abortedBytes = abortedNode && await repository.content(abortedNode).catch(ignoreLost);
+  const aborted = (abortedBytes && AbortedTransactions.decode(abortedBytes))?.entries() ?? [];
+  const source = concatenated(
+    extents,
+    async (extent) => await readExtent(repository.store, extent).catch(ignoreLost) ?? new Uint8Array(extent.length),
+  );
+  const file = await disk.open(`${folder}/${segment.stem}.log`, "create");
+  let sizeBytes = 0;
+  let offset = segment.baseOffset;
+  const append = async (batch: Uint8Array) => {
+    await file.write(sizeBytes, batch);
+    sizeBytes += batch.length;
+    offset = nextOffset(batch);
+  };
+  const skipTo = async (endOffset: number) => {
+    const hole = { firstOffset: offset, endOffset };
+    for (const { producerId, lastOffset } of aborted.filter(({ lastOffset }) => contains(hole, lastOffset))) {
+      const marker = buildEndTransactionMarker({ result: "abort", producerId, producerEpoch: 0, coordinatorEpoch: 0 }, 0);
+      setBaseOffset(marker, 0, lastOffset);
+      await append(marker);
+    }
+  };
+  try {
+    await checkRecords(source, wholeSegment(segment, lengthOf(extents)), async (bytes, start) => {
+      if (baseOffset(bytes, start) > offset) await skipTo(baseOffset(bytes, start));
+      await append(bytes.subarray(start, start + sizeInBytes(bytes, start)));
+    });
+    await skipTo(segment.endOffset);
+    // An empty batch shows that the segment is whole. Where no index could hold its offset, it lies behind the end.
+    const isTooFar = segment.endOffset - segment.baseOffset > MAX_SEGMENT_OFFSETS;
+    const last = buildBatch({ records: [], baseOffset: segment.endOffset - (isTooFar ? 0 : 1), lastOffsetDelta: 0 });
+    if (offset < segment.endOffset) await append(last);
+    await file.sync();
+  } finally {
+    await file.close();
+  }
+  return sizeBytes;
+}

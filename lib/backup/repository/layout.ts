@@ -1,0 +1,129 @@
+/**
+ * How a cluster is laid out in a backup:
+ *
+ *     topics.json               names, IDs and settings
+ *     coverage.json.gz          the offsets of each partition, and what the backup is known to lack
+ *     topics/<topic id>/<n>/    the files of a partition's segments, and its image
+ *     cluster/                  the files of `__cluster`
+ *
+ * Every function that reads throws `StoreError`.
+ */
+
+import { gunzipSync } from "node:zlib";
+import * as z from "zod";
+import { parseExactJson } from "../../base/int64.ts";
+import { intersection, type OffsetRange } from "../../base/offset_range.ts";
+import { backedUpOffsetsSchema } from "../../cluster/topics/backed_up_offsets.ts";
+import { type TopicDefinition, topicDefinition } from "../../cluster/topics/deleted_topics.ts";
+import { topicNameProblem } from "../../cluster/topics/topic_name.ts";
+import { type BoundedSegment, boundedSegments, type LogImage, offsetsOf } from "../../storage/image/log_image.ts";
+import type { CheckedRecords } from "../../storage/remote/stub.ts";
+import type { Backup, Repository, TreeNode } from "./repository.ts";
+
+export const TOPICS_NAME = "topics.json";
+export const COVERAGE_NAME = "coverage.json.gz";
+export const IMAGE_NAME = "image.json";
+
+const topicsSchema = z.array(topicDefinition.refine(({ name }) => topicNameProblem(name) === null));
+const decoder = new TextDecoder();
+
+/** Records that a backup lacks. */
+export const gapSchema = z.object({
+  topic: z.string(),
+  partition: z.int(),
+  firstOffset: z.int(),
+  /** Exclusive. Null if nobody knows where the partition ended. */
+  endOffset: z.int().nullable(),
+  /**
+   * `damaged`: on the volume, before the upload. `lost`: in the store. For the other causes, the backup has the
+   * partition as an earlier backup had it: the partition was `offline`, `unreadable` or `unhealed`, or its topic had `vanished`.
+   */
+  cause: z.enum(["damaged", "lost", "offline", "unreadable", "unhealed", "vanished"]),
+});
+export type Gap = z.infer<typeof gapSchema>;
+
+const coverageSchema = z.object({ offsets: backedUpOffsetsSchema, gaps: z.array(gapSchema) });
+export type Coverage = z.infer<typeof coverageSchema>;
+
+const CAUSES: Record<Gap["cause"], string> = {
+  damaged: "they were damaged on the volume",
+  lost: "an object is missing or damaged",
+  offline: "the partition was offline",
+  unreadable: "its files could not be read, or had to make room for producers",
+  unhealed: "the volume has lost earlier records, and is not healed yet",
+  vanished: "the topic has vanished from the volume without being deleted",
+};
+
+/** Returns a text such as `orders/0 lacks offsets 20 to 29: an object is missing or damaged`. */
+export function gapText({ topic, partition, firstOffset, endOffset, cause }: Gap): string {
+  const offsets = endOffset === null ? `any records from offset ${firstOffset} on` : `offsets ${firstOffset} to ${endOffset - 1}`;
+  return `${topic}/${partition} lacks ${offsets}: ${CAUSES[cause]}`;
+}
+
+/** Whether a gap lies inside what the backup should have. Otherwise the partition is whole, but older than the rest. */
+export function isHole({ cause }: Gap): boolean {
+  return cause === "damaged" || cause === "lost";
+}
+
+/** A partition in a backup. */
+export interface StoredLog {
+  readonly tree: TreeNode;
+  readonly image: LogImage;
+  /** By name. Each stub has `records`. */
+  readonly files: ReadonlyMap<string, TreeNode>;
+}
+
+export function partitionPath(topicId: string, index: number): string {
+  return `topics/${topicId}/${index}`;
+}
+
+/** Lists the partitions of some topics. */
+export function partitionsOf(topics: readonly TopicDefinition[]) {
+  return topics.flatMap((topic) => Array.from({ length: topic.partitionCount }, (_, index) => ({ topic, index })));
+}
+
+export async function readTopics(repository: Repository, { root }: Backup): Promise<TopicDefinition[]> {
+  const bytes = await repository.content((await repository.find(root, TOPICS_NAME))!);
+  return topicsSchema.parse(parseExactJson(decoder.decode(bytes)));
+}
+
+/** The coverage of a backup by version 0.1.0 is empty. */
+export async function readCoverage(repository: Repository, { root }: Backup): Promise<Coverage> {
+  const node = await repository.find(root, COVERAGE_NAME);
+  if (node === undefined) return { offsets: {}, gaps: [] };
+  return coverageSchema.parse(JSON.parse(gunzipSync(await repository.content(node)).toString()));
+}
+
+export async function readLog(repository: Repository, backup: Backup, path: string): Promise<StoredLog | undefined> {
+  const tree = await repository.find(backup.root, path);
+  if (tree === undefined) return undefined;
+  const files = await repository.tree(tree);
+  const image: LogImage = JSON.parse(decoder.decode(await repository.cached(files.get(IMAGE_NAME)!)));
+  for (const { stem, endOffset } of boundedSegments(image)) {
+    const stub = files.get(`${stem}.remote`);
+    if (stub) stub.records ??= assumedRecords(endOffset, backup.takenMs);
+  }
+  return { tree, image, files };
+}
+
+/** Stands in for the check of a segment that version 0.1.0 has uploaded before `takenMs`. */
+export function assumedRecords(endOffset: number, takenMs: number): CheckedRecords {
+  return { endOffset, gaps: [], maxTimestamp: takenMs };
+}
+
+/** Returns the offsets that a segment lacks. Without `records`, the segment has no file or an empty one. */
+export function gapsOfSegment({ baseOffset, endOffset }: BoundedSegment, records?: CheckedRecords): OffsetRange[] {
+  const rest = { firstOffset: records?.endOffset ?? baseOffset, endOffset };
+  return intersection([...records?.gaps ?? [], rest], { firstOffset: baseOffset, endOffset });
+}
+
+/** Returns the offsets of missing first segments. */
+export function gapInFront(image: LogImage): OffsetRange[] {
+  return intersection([{ firstOffset: 0, endOffset: image.segments[0]?.baseOffset ?? Infinity }], offsetsOf(image));
+}
+
+/** Returns the offsets that a partition lacked when it was uploaded. */
+export function gapsOfLog({ image, files }: StoredLog): OffsetRange[] {
+  const gaps = boundedSegments(image).flatMap((one) => gapsOfSegment(one, files.get(`${one.stem}.remote`)?.records));
+  return intersection([...gapInFront(image), ...gaps], offsetsOf(image));
+}

@@ -1,0 +1,310 @@
+/** Uploads a snapshot of the whole cluster, by the rule of `good_copy.ts`. No single partition can make that fail. */
+
+import { Buffer } from "node:buffer";
+import { basename, dirname } from "node:path";
+import { gzipSync } from "node:zlib";
+import { mapLimited } from "../base/async/map_limited.ts";
+import { exactJson } from "../base/int64.ts";
+import { intersection } from "../base/offset_range.ts";
+import type { TopicDefinition } from "../cluster/topics/deleted_topics.ts";
+import { type BoundedSegment, boundedSegments, type LogImage, offsetsOf } from "../storage/image/log_image.ts";
+import { isLost, StoreError } from "../storage/remote/object_store.ts";
+import { isStubName, stubFile } from "../storage/remote/stub.ts";
+import { type Disk, DiskError, ignoreDiskError } from "../volume/disk/disk.ts";
+import { GoodCopy } from "./good_copy.ts";
+import {
+  assumedRecords, type Coverage, COVERAGE_NAME, type Gap, gapsOfLog, IMAGE_NAME, partitionPath, partitionsOf, readLog, readTopics, type StoredLog, TOPICS_NAME,
+} from "./repository/layout.ts";
+import type { SharedProgress } from "./repository/progress.ts";
+import type { Backup, Repository, TreeNode } from "./repository/repository.ts";
+import type { ExaminedSegment, Upload } from "./repository/upload.ts";
+import type { SnapshotPartition } from "./snapshots/snapshot_store.ts";
+
+/** These two hide the latency of a network volume. */
+const PARTITIONS_AT_ONCE = 6;
+const SEGMENTS_AT_ONCE = 2;
+/**
+ * Smaller files of `__cluster` are uploaded with each backup. A restore cannot do without users and ACLs, so those should
+ * not depend on an old object.
+ */
+const MIN_SHARED_BYTES = 256 << 10;
+
+/** What to upload. */
+export interface UploadedSnapshot {
+  readonly takenMs: number;
+  readonly topics: readonly TopicDefinition[];
+  /** All but those that were offline. */
+  readonly partitions: readonly SnapshotPartition[];
+  /** The path of the snapshot's `__cluster`. */
+  readonly clusterFolder: string;
+  /** The IDs of the topics whose deletion is on record. */
+  readonly deletedIds: readonly string[];
+  /** Whether a person has decided to give up what the volume has lost. */
+  readonly acceptsLosses: boolean;
+}
+
+/** The backup that the next is compared with. After a restore or a move, that backup is in another repository. */
+export interface PreviousBackup {
+  readonly repository: Repository;
+  readonly backup: Backup;
+  readonly isOwn: boolean;
+}
+
+/** Where a leader should compare its log with the backup. */
+export interface Suspect {
+  readonly topic: string;
+  readonly partition: number;
+  readonly offset: number;
+}
+
+export interface UploadResult extends Coverage {
+  readonly root: TreeNode;
+  /** Of all segments. */
+  readonly bytes: number;
+  /** The keys of the lost objects that the backup still refers to. */
+  readonly lost: string[];
+  readonly suspects: Suspect[];
+  /** Whether the previous backup has a topic that this one lacks. */
+  readonly dropsTopic: boolean;
+}
+
+interface SnapshotUploadOptions {
+  readonly disk: Disk;
+  readonly upload: Upload;
+  readonly progress: SharedProgress;
+  readonly snapshot: UploadedSnapshot;
+  readonly previous: PreviousBackup | undefined;
+}
+
+/** A partition on its way into the backup. */
+interface Place {
+  readonly topic: TopicDefinition;
+  readonly index: number;
+  readonly path: string;
+  readonly former: StoredLog | undefined;
+  /** The same, if the new backup can share its nodes. */
+  readonly shared: StoredLog | undefined;
+}
+
+export class SnapshotUpload {
+  readonly #gaps: Gap[] = [];
+  readonly #suspects: Suspect[] = [];
+  readonly #lost = new Set<string>();
+  /** The paths of the partitions that stay as they were. */
+  readonly #kept = new Set<string>();
+  #previous: PreviousBackup | undefined;
+
+  constructor(private readonly options: SnapshotUploadOptions) {
+    this.#previous = options.previous;
+  }
+
+  /** Resolves when all is durable. @throws {StoreError} @throws {DiskError} for the files of `__cluster` */
+  async run(): Promise<UploadResult> {
+    const { upload } = this.options;
+    try {
+      const result = await this.#cluster();
+      await upload.flush();
+      upload.saveUnfinished((path) => !this.#kept.has(dirname(path)));
+      return result;
+    } catch (error) {
+      upload.saveUnfinished();
+      throw error;
+    }
+  }
+
+  async #cluster(): Promise<UploadResult> {
+    const { upload, progress, snapshot } = this.options;
+    const local = snapshot.partitions.flatMap(({ image }) => image.segments).filter(({ files }) => files.some(isLogName));
+    progress.expect(local.reduce((sum, { bytes }) => sum + bytes, 0));
+    const formerTopics = await this.#fromPrevious(readTopics) ?? [];
+    const presentIds = new Set(snapshot.topics.map(({ topicId }) => topicId));
+    const absent = formerTopics.filter(({ topicId }) => !presentIds.has(topicId));
+    const vanished = this.#vanished(absent);
+    const topics = [...snapshot.topics, ...vanished];
+    const saved = new Map(snapshot.partitions.map((one) => [partitionPath(one.topicId, one.index), one]));
+    const partitions = await mapLimited(partitionsOf(topics), PARTITIONS_AT_ONCE, async ({ topic, index }) => {
+      const path = partitionPath(topic.topicId, index);
+      const former = await this.#fromPrevious((repository, backup) => readLog(repository, backup, path));
+      // The cache may still have a lost tree, but nobody has been able to verify what lies below that tree.
+      const isShared = upload.isIntact(former?.tree) && await this.#sharedNode(dirname(path)) !== undefined;
+      const place = { topic, index, path, former, shared: isShared ? former : undefined };
+      const log = await this.#partition(place, saved.get(path) ?? (presentIds.has(topic.topicId) ? "offline" : "vanished"));
+      const offsets: [number, number] = [log?.image.logStartOffset ?? 0, log?.image.logEndOffset ?? 0];
+      const bytes = log?.image.segments.reduce((sum, { bytes }) => sum + bytes, 0) ?? 0;
+      return { topicId: topic.topicId, tree: log?.tree, offsets, bytes };
+    });
+
+    const coverage: Coverage = { offsets: {}, gaps: this.#gaps };
+    const topicTrees: TreeNode[] = [];
+    for (const [topicId, some] of Map.groupBy(partitions, ({ topicId }) => topicId)) {
+      coverage.offsets[topicId] = some.map(({ offsets }) => offsets);
+      const trees = some.flatMap(({ tree }) => tree ?? []);
+      topicTrees.push(await upload.tree(topicId, trees, await this.#sharedNode(`topics/${topicId}`)));
+    }
+    const root = await upload.tree("", [
+      await this.#folder("cluster", snapshot.clusterFolder),
+      await upload.content({ name: TOPICS_NAME }, Buffer.from(exactJson(topics))),
+      await upload.content({ name: COVERAGE_NAME }, gzipSync(JSON.stringify(coverage))),
+      await upload.tree("topics", topicTrees),
+    ]);
+    return {
+      ...coverage,
+      root,
+      bytes: partitions.reduce((sum, { bytes }) => sum + bytes, 0),
+      lost: [...this.#lost],
+      suspects: this.#suspects,
+      dropsTopic: absent.length > vanished.length,
+    };
+  }
+
+  /** Returns the absent topics that nobody has deleted. If a producer has created a namesake, they get another name. */
+  #vanished(absent: readonly TopicDefinition[]): TopicDefinition[] {
+    const { topics, deletedIds, acceptsLosses } = this.options.snapshot;
+    // Version 0.1.0 kept tombstones for only an hour.
+    if (acceptsLosses || this.#previous?.backup.ancestors === undefined) return [];
+    return absent.filter(({ topicId }) => !deletedIds.includes(topicId)).map((topic) => {
+      const hasNamesake = topics.some(({ name }) => name === topic.name);
+      return hasNamesake ? { ...topic, name: `${topic.name.slice(0, 200)}-lost-${topic.topicId.slice(0, 8)}` } : topic;
+    });
+  }
+
+  /** Stores a partition as the volume has it, or else as the previous backup has it. Notes what the result lacks. */
+  async #partition(place: Place, saved: SnapshotPartition | Gap["cause"]): Promise<StoredLog | undefined> {
+    const named = { topic: place.topic.name, partition: place.index };
+    const outcome = typeof saved === "string" ? saved : await this.#fromVolume(place, saved);
+    const log = typeof outcome === "string" ? await this.#asBefore(place) : outcome;
+    if (typeof outcome === "string") {
+      this.#kept.add(place.path);
+      this.#gaps.push({ ...named, firstOffset: log?.image.logEndOffset ?? 0, endOffset: null, cause: outcome });
+    }
+    if (log === undefined) return undefined;
+    for (const range of gapsOfLog(log)) this.#gaps.push({ ...named, ...range, cause: "damaged" });
+    for (const { stem, baseOffset: firstOffset, endOffset } of boundedSegments(log.image)) {
+      const keys = this.options.upload.stillLost.get(log.files.get(`${stem}.remote`)!) ?? [];
+      for (const key of keys) this.#lost.add(key);
+      const [range] = intersection([{ firstOffset, endOffset }], offsetsOf(log.image));
+      if (keys.length > 0 && range) this.#gaps.push({ ...named, ...range, cause: "lost" });
+    }
+    return log;
+  }
+
+  async #fromVolume(place: Place, { image, prefix }: SnapshotPartition): Promise<StoredLog | Gap["cause"]> {
+    const { disk, snapshot } = this.options;
+    const goodCopy = place.former && !snapshot.acceptsLosses ? new GoodCopy(place.former, image) : undefined;
+    const suspects = goodCopy?.lostByLog().map(({ firstOffset }) => firstOffset) ?? [];
+    let isUnreadable = false;
+    const nodes = await mapLimited(boundedSegments(image), SEGMENTS_AT_ONCE, async (segment) => {
+      try {
+        const found = await this.#examine(place, segment, prefix);
+        suspects.push(...goodCopy?.lostBySegment(segment, found).slice(0, 1).map(({ firstOffset }) => firstOffset) ?? []);
+        if (suspects.length > 0 || found === undefined) return [];
+        return [await found.store(), ...await this.#indexes(place, segment, prefix)];
+      } catch (error) {
+        if (error instanceof StoreError || !(error instanceof DiskError)) throw error;
+        if (error.kind === "io") suspects.push(segment.baseOffset);
+        isUnreadable = true;
+        return [];
+      } finally {
+        // Retention may have removed the segment meanwhile, and this link alone holds its space.
+        for (const name of segment.files.filter(isLogName)) await disk.remove(prefix + name).catch(ignoreDiskError);
+      }
+    });
+    for (const offset of suspects) this.#suspects.push({ topic: place.topic.name, partition: place.index, offset });
+    if (suspects.length > 0) return "unhealed";
+    return isUnreadable ? "unreadable" : await this.#log(place, image, nodes.flat());
+  }
+
+  /** Finds nothing if the segment's file is empty, or its stub is damaged. */
+  async #examine(place: Place, segment: BoundedSegment, prefix: string): Promise<ExaminedSegment | undefined> {
+    const { disk, upload, snapshot } = this.options;
+    const name = `${segment.stem}.remote`;
+    const path = `${place.path}/${name}`;
+    const previous = place.shared?.files.get(name);
+    if (segment.bytes === 0) return undefined;
+    if (segment.files.some(isLogName)) return await upload.examine(path, `${prefix}${segment.stem}.log`, segment, previous);
+    const { value: stub } = await stubFile(disk, prefix + name).read();
+    if (stub === undefined) return undefined;
+    const records = stub.records ?? place.former?.files.get(name)?.records ??
+      assumedRecords(segment.endOffset, snapshot.takenMs);
+    return { records, differs: false, store: () => upload.stub(path, { ...stub, records }, previous) };
+  }
+
+  async #indexes({ shared }: Place, { stem, files, sparseIndex }: BoundedSegment, prefix: string): Promise<TreeNode[]> {
+    const { upload } = this.options;
+    const nodes: TreeNode[] = [];
+    for (const name of files.filter((name) => name.endsWith("index"))) {
+      nodes.push(await upload.linkedFile(name, prefix + name, shared?.files.get(name)));
+    }
+    const name = `${stem}.index`;
+    if (sparseIndex) nodes.push(await upload.content({ name }, Uint8Array.fromBase64(sparseIndex), shared?.files.get(name)));
+    return nodes;
+  }
+
+  async #asBefore(place: Place): Promise<StoredLog | undefined> {
+    const { upload } = this.options;
+    const { former, shared, path } = place;
+    if (former === undefined) return undefined;
+    const nodes: TreeNode[] = [];
+    for (const [name, node] of former.files) {
+      if (name === IMAGE_NAME) continue;
+      if (isStubName(name)) {
+        const stub = await this.#fromPrevious((repository) => repository.stub(node));
+        if (stub) nodes.push(await upload.stub(`${path}/${name}`, stub, shared?.files.get(name)));
+      } else if (shared && upload.isIntact(node)) {
+        nodes.push(node);
+      } else {
+        const content = await this.#fromPrevious((repository) => repository.content(node));
+        if (content) nodes.push(await upload.content({ name }, content));
+      }
+    }
+    return await this.#log(place, former.image, nodes);
+  }
+
+  async #log({ index, shared }: Place, image: LogImage, files: readonly TreeNode[]): Promise<StoredLog> {
+    const { upload } = this.options;
+    // The tree lists the files.
+    const segments = image.segments.map((segment) => ({ ...segment, files: [], sparseIndex: undefined }));
+    const content = Buffer.from(JSON.stringify({ ...image, segments, beyondRepair: undefined }));
+    const nodes = [...files, await upload.content({ name: IMAGE_NAME }, content, shared?.files.get(IMAGE_NAME))];
+    const tree = await upload.tree(String(index), nodes, shared?.tree);
+    return { tree, image, files: new Map(nodes.map((node) => [node.name, node])) };
+  }
+
+  async #folder(treePath: string, folder: string): Promise<TreeNode> {
+    const { disk, upload } = this.options;
+    const nodes = await mapLimited(await disk.list(folder), SEGMENTS_AT_ONCE, async ({ name, isFolder }) => {
+      if (isFolder) return await this.#folder(`${treePath}/${name}`, `${folder}/${name}`);
+      const content = await disk.readFile(`${folder}/${name}`);
+      const previous = content.length < MIN_SHARED_BYTES ? undefined : await this.#sharedNode(`${treePath}/${name}`);
+      return await upload.content({ name }, content, previous);
+    });
+    return await upload.tree(basename(treePath), nodes);
+  }
+
+  /** Returns a node of the previous backup, if that backup is in this repository and the way to the node is intact. */
+  async #sharedNode(path: string): Promise<TreeNode | undefined> {
+    if (!this.#previous?.isOwn) return undefined;
+    const { upload } = this.options;
+    return await this.#fromPrevious(async (repository, { root }) => {
+      let node: TreeNode | undefined = root;
+      for (const step of path.split("/")) node = upload.isIntact(node) ? await repository.find(node, step) : undefined;
+      return upload.isIntact(node) ? node : undefined;
+    });
+  }
+
+  /** Finds nothing that is lost. Another repository that is away must not stop the backups into this repository. */
+  async #fromPrevious<T>(read: (repository: Repository, backup: Backup) => Promise<T>): Promise<T | undefined> {
+    const previous = this.#previous;
+    try {
+      return previous && await read(previous.repository, previous.backup);
+    } catch (error) {
+      if (isLost(error)) return undefined;
+      if (!(error instanceof StoreError) || previous!.isOwn) throw error;
+      this.#previous = undefined;
+    }
+  }
+}
+
+function isLogName(name: string): boolean {
+  return name.endsWith(".log");
+}

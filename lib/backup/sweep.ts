@@ -1,0 +1,92 @@
+/**
+ * Decides what leaves a repository: the objects, and the parts of packs, for which two sweeps in a row have found no use.
+ * One sweep alone may miss a stub that is being renamed or written.
+ */
+
+import * as z from "zod";
+import type { Extent } from "../storage/remote/extent.ts";
+import type { ReadOnlyDisk } from "../volume/disk/disk.ts";
+import { JsonFile } from "../volume/disk/json_file.ts";
+import { backupFolder } from "./paths.ts";
+import { inventoryOf } from "./repository/inventory.ts";
+import { PACK_BYTES } from "./repository/object_writer.ts";
+import type { SharedProgress } from "./repository/progress.ts";
+import { backupKey, PINS_ALL, type Repository } from "./repository/repository.ts";
+import type { PackUse } from "./repository/trimmed_packs.ts";
+import type { FoundStub } from "./volume_stubs.ts";
+
+const findingsSchema = z.object({
+  /** The keys of the unused objects, and of this cluster's unused pins. */
+  keys: z.array(z.string()),
+  /** By key: the position and length of each extent in use, and the number of ranges that the last trim has left. */
+  packs: z.record(z.string(), z.object({ used: z.array(z.tuple([z.int(), z.int()])), left: z.int().optional() }))
+    .default({}),
+});
+/** What a sweep tells the next. */
+export type Findings = z.infer<typeof findingsSchema>;
+
+export function findingsFile(disk: ReadOnlyDisk, dataFolder: string): JsonFile<Findings> {
+  return new JsonFile(disk, `${backupFolder(dataFolder)}/unused.json`, findingsSchema.parse, { isCompact: true });
+}
+
+export interface SweepPlan {
+  readonly findings: Findings;
+  /** The keys of the objects to delete. */
+  readonly deleted: string[];
+  readonly trimmed: PackUse[];
+  /** The keys of objects that backups or pins refer to, but that are missing or unreadable. */
+  readonly lost: string[];
+  /** The keys of other clusters' pins. */
+  readonly pins: string[];
+  /** The lost list of references, if there is one. Nothing is unused then. */
+  readonly unreadable?: string | undefined;
+}
+
+export function emptyPlan(): SweepPlan {
+  return { findings: { keys: [], packs: {} }, deleted: [], trimmed: [], lost: [], pins: [] };
+}
+
+/**
+ * Compares a repository's objects with what its backups and pins, and the stubs on the volume, refer to.
+ * @param repository a new one: its cache would hide losses
+ * @param ids the backups that must exist, whatever the store lists
+ * @throws {StoreError}
+ */
+export async function planSweep(
+  repository: Repository,
+  { ids, stubs, before }: { ids: readonly string[]; stubs: readonly FoundStub[]; before: Findings | undefined },
+  progress: SharedProgress,
+): Promise<SweepPlan> {
+  const backups = [...new Set([...ids, ...await repository.ids()])].map(backupKey);
+  // Listed second: a restore writes its pin before the backup expires.
+  const pins = (await repository.store.list("pins/")).map((name) => `pins/${name}`);
+  const inventory = await inventoryOf(repository, [...backups, ...pins.filter((key) => key.endsWith(".json"))], progress);
+  const present = await repository.objects();
+  const missing = new Set(inventory.extents.map(({ key }) => key)).difference(present);
+  const unreadable = inventory.unreadable.map((key) => `${repository.store.url}/${key}`).at(0) ??
+    stubs.find(({ stub }) => stub === undefined)?.path;
+  const plan = { ...emptyPlan(), lost: [...inventory.unreadable, ...missing], pins, unreadable };
+  if (unreadable !== undefined || pins.some((key) => key.endsWith(PINS_ALL))) return plan;
+
+  const used = Map.groupBy([...inventory.extents, ...stubs.flatMap(({ stub }) => stub!.extents)], ({ key }) => key);
+  const unusedBefore = new Set(before?.keys);
+  for (const key of present) {
+    const extents = distinct(used.get(key) ?? []);
+    if (extents.length === 0) {
+      plan.findings.keys.push(key);
+      if (unusedBefore.has(key)) plan.deleted.push(key);
+    } else if (extents[0].length < PACK_BYTES) {
+      const former = before?.packs[key];
+      plan.findings.packs[key] = { used: extents.map(({ position, length }) => [position, length]), left: former?.left };
+      if (former === undefined) continue;
+      const ranges = distinct([...extents, ...former.used.map(([position, length]) => ({ position, length }))]);
+      if (ranges.length !== former.left) plan.trimmed.push({ key, extents, ranges });
+    }
+  }
+  return plan;
+}
+
+/** The extents of an object never overlap. */
+function distinct<T extends Pick<Extent, "position">>(ranges: readonly T[]): T[] {
+  return [...new Map(ranges.map((range) => [range.position, range])).values()];
+}

@@ -1,0 +1,372 @@
+/**
+ * Heals damaged, shortened and missing segments from the latest backup.
+ *
+ * A segment ends where the next begins, so a missing segment is damage at the end of the segment before it. The cure is
+ * always the same: from the first damage on, the backup's segments take their names again, and the last of them gets
+ * the records that the volume has gained since the backup. That also undoes a compaction which the backup has not seen.
+ *
+ * The log serves while the new files are written. It then refuses clients for these steps, each durable before the next:
+ *
+ * 1. Set the side files back to the backup's time. A crash leaves a longer scan and a longer compaction.
+ * 2. Put the new files in place, last to first. Each hides the rest of the damaged file, so a crash leaves less damage.
+ * 3. Stall. The takeover under the next leader epoch derives all else from the files.
+ *
+ * Invariant: no offset that could be read before a healing is unreadable after it.
+ */
+
+import { basename } from "node:path";
+import type { ErrorCode } from "../../base/errors.ts";
+import { difference, intersection, type OffsetRange } from "../../base/offset_range.ts";
+import { baseOffset, nextOffset, sizeInBytes } from "../../protocol/records/batch.ts";
+import type { Replacement } from "../../volume/disk/atomic_replace.ts";
+import { copyInto, readAt } from "../../volume/disk/copy_file.ts";
+import { DiskError, ignoreDiskError, ignoreNotFound } from "../../volume/disk/disk.ts";
+import { exists } from "../../volume/disk/exists.ts";
+import type { TemporaryPath } from "../../volume/fence.ts";
+import { type CleanerCheckpoint, cleanerCheckpointFile, readCleanerCheckpoint } from "../compaction/cleaner_checkpoint.ts";
+import { isTiered } from "../log/log_config.ts";
+import { type LogState, stallKindOf } from "../log/log_state.ts";
+import type { SegmentChangeParts } from "../log/tiering.ts";
+import { blocksOf, concatenated, type Extent, hasBlocks, holds, lengthOf } from "../remote/extent.ts";
+import { type Stub, stubFile } from "../remote/stub.ts";
+import { type AbortedTransaction, AbortedTransactions } from "../segment/aborted_transactions.ts";
+import type { ScanSource } from "../segment/batch_scan.ts";
+import { checkRecords, wholeSegment } from "../segment/record_check.ts";
+import type { Segment } from "../segment/segment.ts";
+import { snapshotFile } from "../side_files/producer_snapshot.ts";
+import { checkpointFile, readCheckpoint } from "../side_files/recovery_checkpoint.ts";
+import { type BoundedSegment, boundedSegments, type LogImage } from "./log_image.ts";
+
+/** A log in a backup. Every method throws `StoreError`, and finds nothing of what the store has lost. */
+export interface BackedUpLog {
+  readonly image: LogImage;
+  stub(stem: string): Promise<Stub | undefined>;
+  file(name: string): Promise<Uint8Array | undefined>;
+  extent(extent: Extent): Promise<Uint8Array | undefined>;
+}
+
+export interface HealingOptions {
+  /** Finds the log in the latest backup. */
+  backup(): Promise<BackedUpLog | undefined>;
+  /** Returns whether the volume can spare so many bytes. */
+  hasRoom(bytes: number): Promise<boolean>;
+}
+
+/** The offsets of a sealed segment, or those in front of the first segment, and what the volume has of them. */
+interface Region extends OffsetRange {
+  readonly segment?: Segment;
+  readonly gaps: readonly OffsetRange[];
+  /** The .log file; empty if there is none. */
+  readonly file: ScanSource;
+  readonly fileBytes: number;
+  /** Where in the file the records begin that are younger than the backup. */
+  readonly youngerPosition: number;
+}
+
+/** A segment as it will be. */
+interface HealedSegment {
+  /** The path of its files, without a suffix. */
+  readonly stemPath: string;
+  readonly content: ScanSource;
+  readonly sizeBytes: number;
+  readonly gaps: readonly OffsetRange[];
+  /** Whether the store has had every block that was needed. */
+  readonly isCopyWhole: boolean;
+  /** Set if the records stay in the store. */
+  readonly stub: Stub | undefined;
+  /** Null if the next reader has to find them in the log. */
+  readonly aborted: AbortedTransactions | null;
+}
+
+const NO_FILE = { file: { read: () => Promise.resolve(0) }, fileBytes: 0, youngerPosition: 0 };
+
+/**
+ * Examines the suspect segments. Resolves to the paths of the healed segments; if there are any, the log has stalled.
+ * Calls must not overlap. @throws {DiskError} the segments stay suspect then
+ */
+export async function heal(parts: SegmentChangeParts, options: HealingOptions): Promise<string[]> {
+  const { state, state: { damage } } = parts;
+  const suspects = new Set(damage.suspects);
+  if (suspects.size === 0 || state.refusal() !== null) return [];
+  try {
+    const backup = await options.backup();
+    if (suspects.has(state.active)) await parts.roll();
+    await parts.exclusively(({ flush }) => flush());
+    const cleaner = (await readCleanerCheckpoint(state.disk, state.folder)).value;
+    const healed = await new Healing(parts, backup, cleaner).run(suspects, options);
+    for (const segment of suspects) damage.suspects.delete(segment);
+    damage.hasHealingFailed = false;
+    return healed;
+  } catch (error) {
+    damage.hasHealingFailed = true;
+    state.stallIfFenced(error);
+    throw error;
+  }
+}
+
+class Healing {
+  readonly #state: LogState;
+  readonly #copies: readonly BoundedSegment[];
+  /** Both in log order. */
+  readonly #replaced: Segment[] = [];
+  readonly #healed: HealedSegment[] = [];
+
+  /** @param cleaner set if the log has been compacted, which is the only good reason for a segment to change */
+  constructor(
+    private readonly parts: SegmentChangeParts,
+    private readonly backup: BackedUpLog | undefined,
+    private readonly cleaner: CleanerCheckpoint | undefined,
+  ) {
+    this.#state = parts.state;
+    const copies = backup ? boundedSegments(backup.image) : [];
+    this.#copies = copies.filter(({ bytes, endOffset }) => bytes > 0 && endOffset > parts.state.logStartOffset);
+  }
+
+  async run(suspects: ReadonlySet<Segment>, { hasRoom }: HealingOptions): Promise<string[]> {
+    const { segments, logStartOffset, disk, fence, folder } = this.#state;
+    const sealed = segments.filter((segment) => this.parts.sync.isFinished(segment));
+    const front = { firstOffset: 0, endOffset: segments[0].baseOffset };
+    if (logStartOffset < front.endOffset) await this.#plan({ ...front, ...NO_FILE, gaps: [front] });
+    for (const segment of sealed) {
+      if (suspects.has(segment) || this.#mustUndoCompaction(segment)) await this.#plan(await this.#examine(segment));
+    }
+    if (this.#healed.length === 0) return [];
+
+    const temporaries = new Map<HealedSegment, TemporaryPath>();
+    try {
+      for (const healed of this.#healed.filter(({ stub }) => stub === undefined)) {
+        if (!await hasRoom(healed.sizeBytes)) throw new DiskError("no-space", "heal", folder);
+        const temporary = fence.temporaryFor(`${healed.stemPath}.log`);
+        temporaries.set(healed, temporary);
+        await copyInto(disk, healed.content, temporary, { end: healed.sizeBytes });
+      }
+      await this.parts.exclusively(({ flush }) => this.#install(temporaries, flush));
+    } finally {
+      for (const temporary of temporaries.values()) await fence.discard(temporary);
+    }
+    return this.#healed.map(({ stemPath }) => `${stemPath}.log`);
+  }
+
+  /** Records from before a compaction need the tombstones and transaction markers from before that compaction. */
+  #mustUndoCompaction({ baseOffset, endOffset, sizeBytes }: Segment): boolean {
+    if (this.cleaner === undefined || this.#healed.length === 0) return false;
+    const copy = this.#copies.find((one) => one.baseOffset === baseOffset);
+    return copy !== undefined && (copy.bytes !== sizeBytes || copy.endOffset !== endOffset);
+  }
+
+  async #examine(segment: Segment): Promise<Region> {
+    const { disk } = this.#state;
+    const offsets = { firstOffset: segment.baseOffset, endOffset: segment.endOffset };
+    if (segment.isRemote) {
+      const { value: stub } = await stubFile(disk, segment.stubPath).read();
+      const copy = this.#copies.find(({ baseOffset }) => baseOffset === segment.baseOffset);
+      const stubEnd = stub ? (stub.records ?? copy ?? segment).endOffset : segment.baseOffset;
+      const gaps = intersection([...stub?.records?.gaps ?? [], { firstOffset: stubEnd, endOffset: Infinity }], offsets);
+      return { ...offsets, ...NO_FILE, segment, gaps };
+    }
+    const fileBytes = await segment.lend(() => currentSize(this.#state, segment.logPath));
+    if (fileBytes === 0) return { ...offsets, ...NO_FILE, segment, gaps: [offsets] };
+    const file: ScanSource = { read: (at, into) => segment.lend(() => readAt(disk, segment.logPath, at, into)) };
+    const backupEnd = this.backup?.image.logEndOffset ?? 0;
+    let youngerPosition = 0;
+    const { gaps } = await checkRecords(pastBadSectors(file), wholeSegment(segment, fileBytes), (bytes, start, at) => {
+      if (nextOffset(bytes, start) <= backupEnd) youngerPosition = at + sizeInBytes(bytes, start);
+      else if (baseOffset(bytes, start) === backupEnd) youngerPosition = at;
+    });
+    return { ...offsets, segment, gaps, file, fileBytes, youngerPosition };
+  }
+
+  /** Adds the segments that would improve a region, and notes what stays unreadable. */
+  async #plan(region: Region): Promise<void> {
+    const { damage, logStartOffset, logger, folder } = this.#state;
+    const { segment } = region;
+    const served = { firstOffset: logStartOffset, endOffset: region.endOffset };
+    const gaps = intersection(region.gaps, served);
+    const copies = this.#copiesIn(region);
+    const changedOffset = await this.#firstChange(region, copies);
+    const firstOffset = Math.min(gaps[0]?.firstOffset ?? Infinity, changedOffset);
+    const needed = copies.filter(({ endOffset }) => endOffset > firstOffset);
+    const healed: HealedSegment[] = [];
+    for (const [at, copy] of needed.entries()) {
+      healed.push(await this.#rebuild(region, copy, needed[at + 1]?.baseOffset ?? region.endOffset));
+    }
+    const gapsInFront = intersection(gaps, { firstOffset: 0, endOffset: needed[0]?.baseOffset ?? Infinity });
+    const gapsAfter = intersection([...gapsInFront, ...healed.flatMap(({ gaps }) => gaps)], served);
+    const undoesChange = changedOffset < Infinity && healed.every(({ isCopyWhole }) => isCopyWhole);
+    const isBetter = difference(gapsAfter, gaps).length === 0 && (undoesChange || difference(gaps, gapsAfter).length > 0);
+    if (isBetter) this.#healed.push(...healed);
+    if (isBetter && segment) this.#replaced.push(segment);
+    const lost = isBetter ? gapsAfter : gaps;
+    for (const range of difference(lost, damage.beyondRepair)) {
+      logger.error("damaged records are not in the backup", { folder, ...range });
+    }
+    damage.beyondRepair = [...difference(damage.beyondRepair, [region]), ...lost];
+  }
+
+  /** Returns the backup's segments that would be live inside a region. */
+  #copiesIn({ segment, firstOffset, endOffset }: Region): BoundedSegment[] {
+    const next = this.#state.segmentAt(endOffset);
+    return this.#copies.filter((copy) =>
+      copy.baseOffset >= firstOffset && copy.endOffset <= endOffset &&
+      copy.epoch >= (segment?.epoch ?? 0) && copy.epoch <= next.epoch
+    );
+  }
+
+  /** Returns from which offset on a region differs from the backup, although its batches may be valid; or Infinity. */
+  async #firstChange({ segment, file, fileBytes }: Region, copies: readonly BoundedSegment[]): Promise<number> {
+    if (segment && this.#mustUndoCompaction(segment)) return segment.baseOffset;
+    if (this.cleaner !== undefined) return Infinity;
+    for (const { baseOffset, stem } of copies) {
+      if (baseOffset !== segment?.baseOffset) return baseOffset;
+      const blocks = blocksOf((await this.backup!.stub(stem))?.extents ?? []);
+      const inFile = blocks.filter(({ start, length }) => start + length <= fileBytes);
+      if (!await hasBlocks(pastBadSectors(file), inFile)) return baseOffset;
+    }
+    return Infinity;
+  }
+
+  /** Joins a segment of the backup and the younger records. Only the blocks that the volume lacks are downloaded. */
+  async #rebuild(region: Region, copy: BoundedSegment, endOffset: number): Promise<HealedSegment> {
+    const state = this.#state;
+    const backup = this.backup!;
+    const stub = await backup.stub(copy.stem);
+    const blocks = blocksOf(stub?.extents ?? []);
+    const hasName = copy.baseOffset === region.segment?.baseOffset;
+    const lostBlocks = new Set<Extent>();
+    let isChecked = false;
+    const stored = concatenated(blocks, async (block) => {
+      if (state.refusal() !== null) throw new DiskError("closed", "heal", state.folder);
+      const local = new Uint8Array(block.length);
+      if (hasName) await pastBadSectors(region.file).read(block.start, local);
+      if (holds(block, local) || lostBlocks.has(block)) return local;
+      const remote = await backup.extent(block);
+      if (remote !== undefined) return remote;
+      if (isChecked) throw new DiskError("io", "download", block.key);
+      lostBlocks.add(block);
+      return local;
+    });
+    const storedBytes = lengthOf(blocks);
+    // In the file of another segment, only compaction leaves younger records. Any others are a deposed leader's.
+    const hasYounger = copy === this.#copies.at(-1) && copy.endOffset < endOffset && (hasName || this.cleaner);
+    const youngerPosition = this.cleaner ? region.youngerPosition : storedBytes;
+    const youngerBytes = hasYounger ? Math.max(0, region.fileBytes - youngerPosition) : 0;
+    const content: ScanSource = {
+      async read(position, into) {
+        const length = await stored.read(position, into);
+        if (length === into.length || youngerBytes === 0) return length;
+        return length + await region.file.read(youngerPosition + position + length - storedBytes, into.subarray(length));
+      },
+    };
+    const sizeBytes = storedBytes + youngerBytes;
+    const { gaps } = await checkRecords(content, wholeSegment({ baseOffset: copy.baseOffset, endOffset }, sizeBytes));
+    isChecked = true;
+    const isCopyWhole = stub !== undefined && lostBlocks.size === 0;
+    const staysRemote = isTiered(state.config) && isCopyWhole && youngerBytes === 0 && stub.tiered !== undefined;
+    return {
+      stemPath: `${state.folder}/${copy.stem}`,
+      content,
+      sizeBytes,
+      gaps,
+      isCopyWhole,
+      stub: staysRemote ? stub : undefined,
+      aborted: await this.#abortedOf(region, copy, endOffset),
+    };
+  }
+
+  async #abortedOf({ segment }: Region, copy: BoundedSegment, endOffset: number): Promise<AbortedTransactions | null> {
+    const bytes = await this.backup!.file(`${copy.stem}.txnindex`);
+    const aborted = bytes ? AbortedTransactions.decode(bytes) : copy.mayHaveAborted ? null : new AbortedTransactions();
+    aborted?.truncate(copy.endOffset);
+    if (segment === undefined || copy.endOffset === endOffset) return aborted;
+    await this.parts.indexing.aborted(segment).catch(ignoreDiskError);
+    if (segment.aborted === null) return null;
+    const isYounger = ({ lastOffset }: AbortedTransaction) => lastOffset >= copy.endOffset && lastOffset < endOffset;
+    for (const transaction of segment.aborted.entries().filter(isYounger)) aborted?.add(transaction);
+    return aborted;
+  }
+
+  async #install(temporaries: ReadonlyMap<HealedSegment, TemporaryPath>, flush: () => Promise<ErrorCode>) {
+    const { state, sync, indexing } = this.parts;
+    if (state.refusal() !== null || !this.#replaced.every((segment) => state.segments.includes(segment))) {
+      throw new DiskError("closed", "heal", state.folder);
+    }
+    state.isHealing = true;
+    try {
+      await sync.checkpoint(flush);
+      for (const segment of this.#replaced) {
+        segment.isReplaced = true;
+        await Promise.all([segment.drain(), indexing.settled(segment)]);
+      }
+      await sync.exclusively(async () => {
+        if (state.stalled !== null) return;
+        await state.fence.replace(await this.#sideFiles());
+        for (const healed of this.#healed.toReversed()) await putInPlace(state, healed, temporaries.get(healed));
+        state.stall("healed", "segments were healed from the backup");
+      });
+      if (state.stalled?.kind !== "healed") throw new DiskError("closed", "heal", state.folder);
+    } catch (error) {
+      if (state.phase !== "closed") state.stall(stallKindOf(error), "segments could not be healed", error);
+      throw error;
+    }
+  }
+
+  async #sideFiles(): Promise<Replacement[]> {
+    const { disk, folder, segments, logStartOffset, damage } = this.#state;
+    const { logEndOffset: offset, producers, undecided, cleaner: formerCleaner } = this.backup!.image;
+    const files: Replacement[] = [];
+    const { value: checkpoint } = await readCheckpoint(disk, folder);
+    if (checkpoint) {
+      const stillDamaged = this.#healed.filter(({ gaps }) => gaps.length > 0).map(({ stemPath }) => `${stemPath}.log`);
+      const others = segments.filter((one) => one.isDamaged && !one.isReplaced).map(({ logPath }) => logPath);
+      const damaged = [...stillDamaged, ...others].map((path) => basename(path));
+      files.push(checkpointFile(folder, { ...checkpoint, sealedSizes: undefined, damaged }));
+    }
+    const cleanedUpTo = this.cleaner?.cleanedUpTo ?? 0;
+    if (this.cleaner) {
+      const horizonMs = formerCleaner?.horizonMs ?? this.cleaner.horizonMs;
+      files.push(cleanerCheckpointFile(folder, { cleanedUpTo: formerCleaner?.cleanedUpTo ?? 0, horizonMs }));
+    }
+    // A takeover may have derived the producers' state from the damaged log.
+    const isReplayable = Math.max(logStartOffset, cleanedUpTo) <= offset &&
+      damage.beyondRepair.every(({ endOffset }) => endOffset <= offset);
+    if (isReplayable) {
+      const abortedIn = segments.filter(({ mayHaveAborted }) => mayHaveAborted).map(({ baseOffset }) => baseOffset);
+      files.push(snapshotFile(folder, { entries: () => producers, undecided }, { offset, abortedIn }));
+    }
+    return files;
+  }
+}
+
+async function putInPlace(
+  { disk, fence }: LogState,
+  { stemPath, stub, aborted }: HealedSegment,
+  temporary: TemporaryPath | undefined,
+): Promise<void> {
+  const abortedPath = `${stemPath}.txnindex`;
+  await fence.remove([`${stemPath}.index`, `${stemPath}.timeindex`]);
+  // An empty file counts as damaged, and is rebuilt from the log.
+  const bytes = aborted?.encode() ?? new Uint8Array(0);
+  if (aborted?.count !== 0 || await exists(disk, abortedPath)) await fence.put([{ path: abortedPath, bytes }]);
+  await fence.sync();
+  if (stub) await stubFile(disk, `${stemPath}.remote`).write(fence, stub);
+  else await fence.install([{ temporary: temporary!, path: `${stemPath}.log` }]).then(() => fence.sync());
+  await fence.remove([stub ? `${stemPath}.log` : `${stemPath}.remote`]);
+  await fence.sync();
+}
+
+/** Returns 0 for a missing file. Opening the file bypasses the attribute cache of a network volume. */
+async function currentSize({ fence }: LogState, path: string): Promise<number> {
+  const file = await fence.open(path, "read").catch(ignoreNotFound);
+  return file ? await file.size().finally(() => file.close()) : 0;
+}
+
+/** Reads zeros where the volume reports an I/O error, as file systems with checksums do for rot. */
+function pastBadSectors(file: ScanSource): ScanSource {
+  return {
+    read: (position, into) =>
+      file.read(position, into).catch((error) => {
+        if (!(error instanceof DiskError && error.kind === "io")) throw error;
+        return into.fill(0).length;
+      }),
+  };
+}

@@ -1,0 +1,39 @@
+/** The segments of a log that wait to be healed from the backup. Whoever meets damage reports it here. */
+
+import { contains, type OffsetRange } from "../../base/offset_range.ts";
+import type { Segment } from "../segment/segment.ts";
+
+/** How a log is connected to the backups of its cluster. */
+export interface LogBackup {
+  /** What the latest backup has of the log, if anything. All of that was once synced on the volume. */
+  readonly offsets: OffsetRange | undefined;
+  /** Asks for a call of `PartitionLog.heal`. */
+  onSuspect(): void;
+}
+
+export class LogDamage {
+  readonly suspects = new Set<Segment>();
+  /** The offsets that neither the volume nor the backup has. */
+  beyondRepair: readonly OffsetRange[] = [];
+  /** Whether the last attempt to heal has failed, for example because the store is away. */
+  hasHealingFailed = false;
+
+  constructor(private readonly backup: LogBackup | undefined) {}
+
+  get hasBackup(): boolean {
+    return this.backup !== undefined;
+  }
+
+  /** Whether retention and compaction wait for the healing. They never wait for a store in trouble. */
+  get holdsRemovals(): boolean {
+    return this.suspects.size > 0 && !this.hasHealingFailed;
+  }
+
+  /** Reports damage in a segment, at `offset` if that is known. Returns whether healing will be tried. */
+  suspect(segment: Segment, offset = -1): boolean {
+    if (this.backup === undefined || this.beyondRepair.some((range) => contains(range, offset))) return false;
+    this.suspects.add(segment);
+    this.backup.onSuspect();
+    return true;
+  }
+}

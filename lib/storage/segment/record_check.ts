@@ -1,0 +1,43 @@
+/** Finds the offsets of a segment that cannot be read, by the CRCs and offsets of its batches. */
+
+import type { OffsetRange } from "../../base/offset_range.ts";
+import { baseOffset, nextOffset, roundedMaxTimestamp, sizeInBytes } from "../../protocol/records/batch.ts";
+import { type BatchVisitor, scanPastDamage, type ScanRange, type ScanSource } from "./batch_scan.ts";
+
+export interface RecordCheck {
+  /** The offsets whose bytes are damaged or missing, ascending. Those that compaction has removed are no gap. */
+  readonly gaps: OffsetRange[];
+  /** Of the valid batches, in ms; −1 if they have none. */
+  readonly maxTimestamp: number;
+}
+
+/** @param visit called for each valid batch @throws {DiskError} when a read fails */
+export async function checkRecords(
+  source: ScanSource,
+  range: Omit<ScanRange, "verify" | "onCorrected">,
+  visit?: BatchVisitor,
+): Promise<RecordCheck> {
+  const gaps: OffsetRange[] = [];
+  let maxTimestamp = -1;
+  let expectedPosition = range.position;
+  let expectedOffset = range.minOffset;
+  const damagedUpTo = (endOffset: number) => gaps.push({ firstOffset: expectedOffset, endOffset });
+  const checked: ScanRange = { ...range, verify: "checksums", onCorrected: (_, offset) => damagedUpTo(offset + 1) };
+  const { stop } = await scanPastDamage(source, checked, (bytes, start, position) => {
+    if (position !== expectedPosition) damagedUpTo(baseOffset(bytes, start));
+    expectedPosition = position + sizeInBytes(bytes, start);
+    expectedOffset = nextOffset(bytes, start);
+    maxTimestamp = Math.max(maxTimestamp, roundedMaxTimestamp(bytes, start));
+    return visit?.(bytes, start, position);
+  });
+  if (stop !== "past-end-offset" && expectedOffset < range.endOffset) damagedUpTo(range.endOffset);
+  return { gaps, maxTimestamp };
+}
+
+/** Returns the range for a check of all `sizeBytes` of a segment. */
+export function wholeSegment(
+  { baseOffset, endOffset }: { readonly baseOffset: number; readonly endOffset: number },
+  sizeBytes: number,
+) {
+  return { position: 0, endPosition: sizeBytes, minOffset: baseOffset, endOffset };
+}
