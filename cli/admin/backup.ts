@@ -18,6 +18,7 @@ export function backupCommand(context: CommandContext) {
     .description("Make, list and verify the backups at backup.url.")
     .addCommand(
       connected(new Command("run").description("Back up all that the cluster has acknowledged, and wait for that."))
+        .option("--accept-losses", "give up the records and topics that the volume has lost and cannot be healed")
         .action(async (options) => await (await actions()).run(context, options)),
     )
     .addCommand(
@@ -27,10 +28,13 @@ export function backupCommand(context: CommandContext) {
         .action(async (from, options) => await (await actions()).status(context, from, options)),
     )
     .addCommand(
-      connected(new Command("verify").description("Read a backup, and name the objects that are missing or damaged."))
+      connected(new Command("verify").description("Read a backup, and name the records that cannot be read back."))
         .argument("[URL]", `read this store without a cluster: ${URL_HELP}`, url)
         .option("--backup <ID>", "the backup (default: the latest)")
-        .addHelpText("after", "\nExits with 1 if it names any. Without URL, the cluster's next backup replaces them.")
+        .addHelpText(
+          "after",
+          "\nExits with 1 if it names any. Without URL, the cluster's next backup replaces lost objects.",
+        )
         .action(async (from, options) => await (await actions()).verify(context, from, options)),
     );
 }
@@ -41,6 +45,7 @@ export function restoreCommand(context: CommandContext) {
     .option("--data <DIR>", "restore the whole cluster into this new or empty data folder")
     .option("--topic <TOPIC>", "restore this topic into a running cluster")
     .option("--as <NAME>", "give the topic another name")
+    .option("--allow-incomplete", "read the whole backup, and restore what is left of it")
     .option("--config <NAME=VALUE>", "a setting of each restored topic (repeatable)", collect)
     .option("--backup <ID>", "the backup (default: the latest, or the latest that has the topic)")
     .addHelpText(

@@ -25,7 +25,14 @@ import { exists } from "../volume/disk/exists.ts";
 import { Fence } from "../volume/fence.ts";
 import { FORMAT_VERSION } from "../volume/state/format_version.ts";
 import {
-  type BackupState, backupStateFile, type HeldState, latestBackup, type ListedBackup, neededRepositories, newBackupState, repositoryUrl,
+  type BackupState,
+  backupStateFile,
+  type HeldState,
+  latestBackup,
+  type ListedBackup,
+  neededRepositories,
+  newBackupState,
+  repositoryUrl,
 } from "./backup_state.ts";
 import { retainedBackups } from "./good_copy.ts";
 import { Ownership } from "./ownership.ts";
@@ -207,9 +214,11 @@ export class BackupKeeper {
     }
     const upload = await this.#upload(held, url, { snapshot, previous, order }, progress)
       .finally(() => snapshots.store.remove(snapshot.id).catch(ignoreDiskError));
+    const isKnownOffline = ({ topic, partition }: Suspect) =>
+      gaps.some((gap) => gap.cause === "offline" && gap.topic === topic && gap.partition === partition);
     const isLastOfTopic = upload.dropsTopic || order.acceptsLosses;
     await this.#commit(held, url, { upload, backups, isLastOfTopic, takenMs, digest: snapshot.digest });
-    return upload.suspects;
+    return upload.suspects.filter((suspect) => suspect.offset >= 0 || !isKnownOffline(suspect));
   }
 
   async #upload(
@@ -282,7 +291,10 @@ export class BackupKeeper {
   }
 
   /** Returns the backups at `url`, and the backup that the next is compared with: the newest that can be read. */
-  async #findBackups(state: BackupState, url: string): Promise<{ backups: ListedBackup[]; previous?: FoundBackup | undefined }> {
+  async #findBackups(
+    state: BackupState,
+    url: string,
+  ): Promise<{ backups: ListedBackup[]; previous?: FoundBackup | undefined }> {
     const { stores, logger } = this.options;
     const place = latestBackup(state);
     // A repository that was copied to a new URL has the latest backup too.
@@ -295,7 +307,9 @@ export class BackupKeeper {
       const found = await stores.backup(url, backupKey(id)).catch(ignoreLost);
       if (found === undefined) continue;
       newest = found;
-      backups.push(state.backups.find((one) => one.id === id) ?? { ...summarySchema.parse(found), replacedMs: state.uptimeMs });
+      backups.push(
+        state.backups.find((one) => one.id === id) ?? { ...summarySchema.parse(found), replacedMs: state.uptimeMs },
+      );
     }
     if (place === undefined || place.url === url) return { backups, previous: newest };
     return { backups, previous: await stores.backup(place.url, place.key).catch(ignoreDiskError) ?? undefined };
@@ -371,7 +385,11 @@ export class BackupKeeper {
         fence,
         state: this.state,
         save: async (changes: Partial<BackupState>) => {
-          const changed = { ...held.state, ...changes, uptimeMs: held.state.uptimeMs + Math.round(this.unsavedUptimeMs) };
+          const changed = {
+            ...held.state,
+            ...changes,
+            uptimeMs: held.state.uptimeMs + Math.round(this.unsavedUptimeMs),
+          };
           this.unsavedUptimeMs = 0;
           await file.write(fence, changed);
           this.state = held.state = changed;

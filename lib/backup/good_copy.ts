@@ -68,7 +68,11 @@ export class GoodCopy {
  * that a mistake in a cluster that was idle for long can be undone too.
  * @param uptimeMs see `BackupState`
  */
-export function retainedBackups(backups: readonly ListedBackup[], uptimeMs: number, retentionMs: number): ListedBackup[] {
+export function retainedBackups(
+  backups: readonly ListedBackup[],
+  uptimeMs: number,
+  retentionMs: number,
+): ListedBackup[] {
   return backups.filter(({ madeMs, replacedMs, isLastOfTopic }, at) => {
     if (at === backups.length - 1) return true;
     const ageMs = uptimeMs - replacedMs;

@@ -47,7 +47,8 @@ export class Ownership {
     if (url === null) return true;
     const isForeignBackup = (id: string) => id > (backups.at(-1)?.id ?? "") && !discarded.includes(id);
     const isForeignClaim = (name: string) => numberOf(name) > numberOf(claim) && name !== nextClaim;
-    const isShared = (await stores.ids(url)).some(isForeignBackup) || (await stores.names(url, "claims/")).some(isForeignClaim);
+    const isShared = (await stores.ids(url)).some(isForeignBackup) ||
+      (await stores.names(url, "claims/")).some(isForeignClaim);
     if (isShared) await this.#leave(held, inode);
     return !isShared;
   }
@@ -68,7 +69,7 @@ export class Ownership {
 
   /** Begins a new repository. New pins keep what the stubs need; the pins so far are the other folder's to release. */
   async #leave(held: HeldState, inode: string | undefined): Promise<void> {
-    const { stores, random, logger, clusterId } = this.options;
+    const { random, logger, clusterId } = this.options;
     const { state } = held;
     // A deposed keeper would take its successor's backup for another cluster's.
     await held.save({});

@@ -10,7 +10,7 @@ import type { Clock, Random } from "../base/clock.ts";
 import { CommandFailure } from "../base/command_errors.ts";
 import { silentLogger } from "../base/observability/logger.ts";
 import { SharedProgress } from "./repository/progress.ts";
-import type { BackupSummary } from "./repository/repository.ts";
+import { backupKey, type BackupSummary } from "./repository/repository.ts";
 import type { Stores } from "./repository/store_work.ts";
 import { type Disk, ignoreDiskError } from "../volume/disk/disk.ts";
 import { makeDurableFolder } from "../volume/disk/durable_folder.ts";
@@ -21,8 +21,11 @@ import { createMarker } from "../volume/disk/marker_file.ts";
 import { clusterIdOf } from "../cluster/membership/cluster_id.ts";
 import { brokersFolder } from "../cluster/membership/membership.ts";
 import { writeTopicFiles } from "../cluster/topics/topic_store.ts";
-import { backupStateFile, newBackupState } from "./backup_state.ts";
-import { findBackups, partitionPath, pinBackup, restoreClusterFiles, restorePartition, topicsIn } from "./catalog.ts";
+import { type BackupState, backupStateFile, newBackupState } from "./backup_state.ts";
+import { findBackups } from "./catalog.ts";
+import { partitionsOf } from "./repository/layout.ts";
+import { type Incompleteness, RestoreSource } from "./restore_source.ts";
+import { backedUpOffsetsFile } from "../cluster/topics/backed_up_offsets.ts";
 import { backupFolder } from "./paths.ts";
 import { UNFINISHED_RESTORE } from "../cluster/controller/startup_checks.ts";
 import { recordInheritance, savedTopicDefaults } from "./settings/inheritance.ts";
@@ -47,6 +50,8 @@ export interface RestoreOptions {
   readonly dataFolder: string;
   /** Settings for every topic. */
   readonly configs?: GivenSettings;
+  /** See `RestoreSource`. */
+  readonly allowsIncomplete?: boolean;
   /** Counts partitions. */
   readonly progress: SharedProgress;
 }
@@ -60,6 +65,8 @@ export interface RestoreReport extends Pick<BackupSummary, "id" | "takenMs"> {
     readonly partitions: number;
     readonly retention: RetentionReport;
   }[];
+  /** Brokers of version 0.1.0 do not tell. */
+  readonly lacks?: Incompleteness;
   /** Why the backup could not be protected from expiry; null if it is protected. */
   readonly pinProblem: string | null;
   /** Of a whole cluster: why the store has no record of the new generation; null if it has. */
@@ -68,43 +75,62 @@ export interface RestoreReport extends Pick<BackupSummary, "id" | "takenMs"> {
 
 /** Durable when it resolves. @throws {CommandFailure} @throws {KafkaError} for invalid `configs` @throws {DiskError} */
 export async function restoreCluster(options: RestoreOptions): Promise<RestoreReport> {
-  const { disk, stores, random, dataFolder, progress } = options;
+  const { disk, stores, random, dataFolder, progress, allowsIncomplete = false } = options;
   const given = parseGiven(options.configs);
   await requireEmpty(options);
   const { url, ids: [id] } = await findBackups(stores, options.url, options.id);
-  const backup = { ...await stores.backup(url, id), url };
-  const topics = await topicsIn(stores, backup);
-  const [marker, attempt] = [`${dataFolder}/${UNFINISHED_RESTORE}`, `${random.uuid()}.json`];
+  const source = await RestoreSource.open({ disk, stores, url, id, allowsIncomplete });
+  const { backup, lacks } = source;
+  const topics = await stores.topics(backup);
+  const marker = `${dataFolder}/${UNFINISHED_RESTORE}`;
+  const attempt = `${random.uuid()}.json`;
   await begin(options, url, marker, attempt);
   const pin = { url, key: `pins/${attempt}` };
-  const pinProblem = await pinBackup(stores, backup, pin.key);
+  const pinProblem = await source.pin(pin.key);
 
   const clusterFolder = `${dataFolder}/__cluster`;
-  await restoreClusterFiles(disk, stores, backup, dataFolder);
+  await source.writeClusterFiles(dataFolder);
   const { detachment, problem: generationProblem } = await beginGeneration(options, url);
   for (const { name } of topics) await disk.makeFolder(`${dataFolder}/${name}`, { parents: false });
-  const partitions = topics.flatMap((topic) =>
-    Array.from({ length: topic.partitionCount }, (_, index) => ({ topic, index }))
-  );
+  const partitions = partitionsOf(topics);
   progress.expect(partitions.length);
   await mapLimited(partitions, PARTITIONS_AT_ONCE, async ({ topic, index }) => {
     const folder = `${dataFolder}/${topic.name}/${index}`;
     await disk.makeFolder(folder, { parents: false });
-    await restorePartition(options, { ...backup, path: partitionPath(topic.topicId, index) }, folder, detachment);
+    await source.writePartition(topic, index, folder, detachment);
     progress.advance(1);
   });
   const restored = await finishTopics(options, topics, given);
   const clusterId = await clusterIdOf({ disk, random, logger: silentLogger, clusterFolder });
-  await makeDurableFolder(disk, backupFolder(dataFolder));
-  const state = { ...newBackupState(options, clusterId), pins: pinProblem === null ? [pin] : [] };
-  await backupStateFile(disk, dataFolder).write(unfenced(disk), state);
+  await writeBackupState(options, source, clusterId, pinProblem === null ? [pin] : []);
 
   await recordInheritance(disk, dataFolder, url);
   await disk.syncFolder(dataFolder);
   await disk.remove(`${marker}/${attempt}`);
   await disk.remove(marker);
   await disk.syncFolder(dataFolder);
-  return { url, id, takenMs: backup.takenMs, clusterId, topics: restored, pinProblem, generationProblem };
+  return { url, id, takenMs: backup.takenMs, clusterId, topics: restored, lacks, pinProblem, generationProblem };
+}
+
+/** Durably records what the folder depends on. Until its own first backup, the cluster heals from `source`. */
+async function writeBackupState(
+  options: RestoreOptions,
+  source: RestoreSource,
+  clusterId: string,
+  pins: BackupState["pins"],
+) {
+  const { disk, dataFolder } = options;
+  const { url, id, ancestors = [] } = source.backup;
+  await makeDurableFolder(disk, backupFolder(dataFolder));
+  await backupStateFile(disk, dataFolder).write(unfenced(disk), {
+    ...newBackupState(options, clusterId),
+    pins,
+    ancestors: [...ancestors, url],
+    stubs: { urls: [url], unreadable: [] },
+    // Salvaged segments differ from their copies.
+    origin: source.isWhole ? pins.at(0) ?? { url, key: backupKey(id) } : undefined,
+  });
+  if (source.isWhole) await backedUpOffsetsFile(disk, dataFolder).write(unfenced(disk), { topics: source.offsets });
 }
 
 /** Durably writes the IDs and settings of topics whose logs are written. */

@@ -46,7 +46,11 @@ export async function latestCopies(
 }
 
 /** For healing. Also throws if the backup itself is missing: its volume may only be unmounted. */
-export async function backedUpLog(options: CopiesOptions, topicId: string, index: number): Promise<BackedUpLog | undefined> {
+export async function backedUpLog(
+  options: CopiesOptions,
+  topicId: string,
+  index: number,
+): Promise<BackedUpLog | undefined> {
   const { stores } = options;
   const place = await findLatest(options);
   if (place === undefined) return undefined;

@@ -13,7 +13,18 @@ import { isStubName, stubFile } from "../storage/remote/stub.ts";
 import { type Disk, DiskError, ignoreDiskError } from "../volume/disk/disk.ts";
 import { GoodCopy } from "./good_copy.ts";
 import {
-  assumedRecords, type Coverage, COVERAGE_NAME, type Gap, gapsOfLog, IMAGE_NAME, partitionPath, partitionsOf, readLog, readTopics, type StoredLog, TOPICS_NAME,
+  assumedRecords,
+  type Coverage,
+  COVERAGE_NAME,
+  type Gap,
+  gapsOfLog,
+  IMAGE_NAME,
+  partitionPath,
+  partitionsOf,
+  readLog,
+  readTopics,
+  type StoredLog,
+  TOPICS_NAME,
 } from "./repository/layout.ts";
 import type { SharedProgress } from "./repository/progress.ts";
 import type { Backup, Repository, TreeNode } from "./repository/repository.ts";
@@ -54,6 +65,7 @@ export interface PreviousBackup {
 export interface Suspect {
   readonly topic: string;
   readonly partition: number;
+  /** −1 if only the leader can know. */
   readonly offset: number;
 }
 
@@ -114,7 +126,9 @@ export class SnapshotUpload {
 
   async #cluster(): Promise<UploadResult> {
     const { upload, progress, snapshot } = this.options;
-    const local = snapshot.partitions.flatMap(({ image }) => image.segments).filter(({ files }) => files.some(isLogName));
+    const local = snapshot.partitions.flatMap(({ image }) => image.segments).filter(({ files }) =>
+      files.some(isLogName)
+    );
     progress.expect(local.reduce((sum, { bytes }) => sum + bytes, 0));
     const formerTopics = await this.#fromPrevious(readTopics) ?? [];
     const presentIds = new Set(snapshot.topics.map(({ topicId }) => topicId));
@@ -128,7 +142,10 @@ export class SnapshotUpload {
       // The cache may still have a lost tree, but nobody has been able to verify what lies below that tree.
       const isShared = upload.isIntact(former?.tree) && await this.#sharedNode(dirname(path)) !== undefined;
       const place = { topic, index, path, former, shared: isShared ? former : undefined };
-      const log = await this.#partition(place, saved.get(path) ?? (presentIds.has(topic.topicId) ? "offline" : "vanished"));
+      const log = await this.#partition(
+        place,
+        saved.get(path) ?? (presentIds.has(topic.topicId) ? "offline" : "vanished"),
+      );
       const offsets: [number, number] = [log?.image.logStartOffset ?? 0, log?.image.logEndOffset ?? 0];
       const bytes = log?.image.segments.reduce((sum, { bytes }) => sum + bytes, 0) ?? 0;
       return { topicId: topic.topicId, tree: log?.tree, offsets, bytes };
@@ -173,6 +190,8 @@ export class SnapshotUpload {
     const named = { topic: place.topic.name, partition: place.index };
     const outcome = typeof saved === "string" ? saved : await this.#fromVolume(place, saved);
     const log = typeof outcome === "string" ? await this.#asBefore(place) : outcome;
+    // The partition may only have been moving, or may lack a file that its leader can heal.
+    if (outcome === "offline") this.#suspects.push({ ...named, offset: -1 });
     if (typeof outcome === "string") {
       this.#kept.add(place.path);
       this.#gaps.push({ ...named, firstOffset: log?.image.logEndOffset ?? 0, endOffset: null, cause: outcome });
@@ -196,7 +215,9 @@ export class SnapshotUpload {
     const nodes = await mapLimited(boundedSegments(image), SEGMENTS_AT_ONCE, async (segment) => {
       try {
         const found = await this.#examine(place, segment, prefix);
-        suspects.push(...goodCopy?.lostBySegment(segment, found).slice(0, 1).map(({ firstOffset }) => firstOffset) ?? []);
+        suspects.push(
+          ...goodCopy?.lostBySegment(segment, found).slice(0, 1).map(({ firstOffset }) => firstOffset) ?? [],
+        );
         if (suspects.length > 0 || found === undefined) return [];
         return [await found.store(), ...await this.#indexes(place, segment, prefix)];
       } catch (error) {
@@ -221,7 +242,9 @@ export class SnapshotUpload {
     const path = `${place.path}/${name}`;
     const previous = place.shared?.files.get(name);
     if (segment.bytes === 0) return undefined;
-    if (segment.files.some(isLogName)) return await upload.examine(path, `${prefix}${segment.stem}.log`, segment, previous);
+    if (segment.files.some(isLogName)) {
+      return await upload.examine(path, `${prefix}${segment.stem}.log`, segment, previous);
+    }
     const { value: stub } = await stubFile(disk, prefix + name).read();
     if (stub === undefined) return undefined;
     const records = stub.records ?? place.former?.files.get(name)?.records ??
@@ -236,7 +259,9 @@ export class SnapshotUpload {
       nodes.push(await upload.linkedFile(name, prefix + name, shared?.files.get(name)));
     }
     const name = `${stem}.index`;
-    if (sparseIndex) nodes.push(await upload.content({ name }, Uint8Array.fromBase64(sparseIndex), shared?.files.get(name)));
+    if (sparseIndex) {
+      nodes.push(await upload.content({ name }, Uint8Array.fromBase64(sparseIndex), shared?.files.get(name)));
+    }
     return nodes;
   }
 

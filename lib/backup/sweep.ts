@@ -60,7 +60,11 @@ export async function planSweep(
   const backups = [...new Set([...ids, ...await repository.ids()])].map(backupKey);
   // Listed second: a restore writes its pin before the backup expires.
   const pins = (await repository.store.list("pins/")).map((name) => `pins/${name}`);
-  const inventory = await inventoryOf(repository, [...backups, ...pins.filter((key) => key.endsWith(".json"))], progress);
+  const inventory = await inventoryOf(
+    repository,
+    [...backups, ...pins.filter((key) => key.endsWith(".json"))],
+    progress,
+  );
   const present = await repository.objects();
   const missing = new Set(inventory.extents.map(({ key }) => key)).difference(present);
   const unreadable = inventory.unreadable.map((key) => `${repository.store.url}/${key}`).at(0) ??
@@ -77,7 +81,10 @@ export async function planSweep(
       if (unusedBefore.has(key)) plan.deleted.push(key);
     } else if (extents[0].length < PACK_BYTES) {
       const former = before?.packs[key];
-      plan.findings.packs[key] = { used: extents.map(({ position, length }) => [position, length]), left: former?.left };
+      plan.findings.packs[key] = {
+        used: extents.map(({ position, length }) => [position, length]),
+        left: former?.left,
+      };
       if (former === undefined) continue;
       const ranges = distinct([...extents, ...former.used.map(([position, length]) => ({ position, length }))]);
       if (ranges.length !== former.left) plan.trimmed.push({ key, extents, ranges });

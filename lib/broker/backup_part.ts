@@ -1,6 +1,7 @@
 /** The part of a broker that makes backups and moves segments. Its code is loaded only if the cluster has a use for it. */
 
 import type { BackupContext, Backups } from "./backup/backups.ts";
+import type { Healer } from "./backup/healer.ts";
 import type { SegmentMover } from "./backup/segment_mover.ts";
 import { finishesWithin, onTicks, repeat, type Timer } from "../base/clock.ts";
 import { inOrder, type Part } from "../base/lifecycle.ts";
@@ -45,6 +46,7 @@ export function objectStores(
 export function backupPart(
   context: BackupContext,
   reader: RemoteReader,
+  healer: Healer,
   exported: MetricExport,
 ): Part & Pick<Broker, "backups"> {
   const { disk, clock, config, dataFolder, partitions } = context;
@@ -60,7 +62,7 @@ export function backupPart(
     ]);
     if (isStopped) return;
     const { backups } = loaded = { backups: new Backups(context), mover: new SegmentMover(context) };
-    timers.push(onTicks(clock, TICK_MS, () => backups.tick()));
+    timers.push(onTicks(clock, TICK_MS, () => backups.tick()), onTicks(clock, TICK_MS, () => healer.run()));
   }
 
   exported.add(function* () {
@@ -69,6 +71,7 @@ export function backupPart(
     yield gauge("kaas_remote_bytes", "Size of the led segments that are only in an object store.", remoteBytes);
     yield counter("kaas_remote_read_bytes_total", "Bytes read of such segments.", reader.counts.bytes);
     yield counter("kaas_remote_read_failures_total", "Failed reads of such segments.", reader.counts.failures);
+    yield* healer.metrics();
     yield* loaded.backups.metrics();
   });
   return {

@@ -13,7 +13,8 @@ import type { ClusterNodeOptions } from "./node_options.ts";
 import { Leadership } from "./partitions/leadership.ts";
 import { PartitionMoves } from "./partitions/partition_moves.ts";
 import { PartitionStates } from "./partitions/partition_states.ts";
-import { Partitions } from "./partitions/partitions.ts";
+import { backedUpOffsetsReader } from "../cluster/topics/backed_up_offsets.ts";
+import { type Partition, Partitions } from "./partitions/partitions.ts";
 import { StallBackoff } from "./partitions/stall_backoff.ts";
 import { TopicPropagation } from "./partitions/topic_propagation.ts";
 import type { SessionPart } from "./session_part.ts";
@@ -40,6 +41,8 @@ export interface LeadingPart extends Part, Coordinators {
   readonly store: FolderTopicStore;
   readonly topics: Topics;
   readonly partitions: Partitions;
+  /** The partitions that wait to be healed. */
+  readonly suspects: Set<Partition>;
   readonly resources: FolderResources;
   readonly states: PartitionStates;
   readonly moves: PartitionMoves;
@@ -77,7 +80,11 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
   const moves = new PartitionMoves(clock);
   const resources = storageResources(options);
   if (guard) guard.descriptors.cache = resources.handles;
+  const suspects = new Set<Partition>();
   const partitions: Partitions = new Partitions({
+    backup: config.get("backup.url") === null
+      ? undefined
+      : { suspects, offsetsOf: backedUpOffsetsReader(disk, clock, dataFolder) },
     states,
     steps: moves.steps,
     disk,
@@ -123,7 +130,20 @@ export async function leadingPart(options: ClusterNodeOptions, session: SessionP
     const list = failures.map(({ partition: { topic, index }, error }) => `${topic}/${index}: ${errorText(error)}`);
     throw new Error(`partitions not relinquished: ${list.join("; ")}`);
   };
-  return { ...coordinators, lock, store, topics, partitions, resources, states, moves, leadership, logSettings, stop };
+  return {
+    ...coordinators,
+    lock,
+    store,
+    topics,
+    partitions,
+    suspects,
+    resources,
+    states,
+    moves,
+    leadership,
+    logSettings,
+    stop,
+  };
 }
 
 /** Returns storage resources that read records without stalling the event loop. */

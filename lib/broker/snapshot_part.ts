@@ -9,6 +9,7 @@ import { Snapshots } from "./backup/snapshots/snapshots.ts";
 import { TopicRecovery } from "./backup/snapshots/topic_recovery.ts";
 import { Housekeeping } from "./backup/snapshots/housekeeping.ts";
 import { Jobs } from "./backup/snapshots/jobs.ts";
+import { Healer } from "./backup/healer.ts";
 import { backupPart, type ObjectStores } from "./backup_part.ts";
 
 export interface SnapshotPart extends Part {
@@ -29,9 +30,11 @@ export function snapshotPart(
   // Responses keep their order, so on shared connections a step would wait for a marker that the snapshot holds.
   const links = options.connect(node.cluster, node.brokers);
   const context = { ...options, ...node, session, nodeId: session.nodeId };
-  const snapshots = new Snapshots({ ...context, links });
+  const { disk, clock, logger, config, dataFolder } = options;
+  const healer = new Healer({ disk, clock, logger, config, dataFolder, stores, suspects: node.suspects });
+  const snapshots = new Snapshots({ ...context, links, healer });
   const recovery = new TopicRecovery(context, snapshots);
-  const backup = backupPart({ ...context, clusterId, stores, snapshots, recovery }, reader, exported);
+  const backup = backupPart({ ...context, clusterId, stores, snapshots, recovery }, reader, healer, exported);
   const housekeeping = new Housekeeping(context, snapshots);
   for (const space of options.guard?.spaces ?? []) {
     space.makeRoom = (isShort) => housekeeping.makeRoom(space.folder, isShort);

@@ -26,7 +26,12 @@ export const backupSettings = named({
   "backup.retention.ms": long(
     604800000,
     atLeast(0),
-    "How long a backup is kept after the next one was made. Older backups are thinned to one an hour, and then one a day.",
+    "For how much of the cluster's running time a backup is kept after the next one was made. Older backups are thinned.",
+  ),
+  "backup.restore.urls": list(
+    [],
+    null,
+    "The repositories of other clusters, or the URLs above them, from which `restore --topic` may read.",
   ),
   "backup.sweep.interval.ms": long(
     21600000,

@@ -5,9 +5,9 @@ import { cpSync } from "node:fs";
 import { until } from "../support/processes/broker_process.ts";
 import { damage } from "../unit/storage/support.ts";
 import { ErrorCode } from "../../lib/base/errors.ts";
-import { backupStateFile, retainedBackups } from "../../lib/backup/backup_state.ts";
+import { backupStateFile, type ListedBackup } from "../../lib/backup/backup_state.ts";
 import type { StaticSettings } from "../../lib/config/broker_config.ts";
-import type { BackupSummary } from "../../lib/backup/repository/repository.ts";
+import { retainedBackups } from "../../lib/backup/good_copy.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { WireBroker } from "../support/brokers/wire_broker.ts";
 import {
@@ -102,13 +102,13 @@ backupTest("A restored cluster makes backups although the old repository has los
   await wire.createTopic("t");
   await write(wire, "t", "abcdefg", 1e6);
   await admin("backup run", wire);
-  Deno.removeSync(pathsIn(store.path, OBJECT).find((path) => Deno.statSync(path).size === OBJECT_BYTES)!);
   const copy = await restored({ "backup.url": second.url, "backup.interval.ms": 0 });
+  Deno.removeSync(pathsIn(store.path, OBJECT).find((path) => Deno.statSync(path).size === OBJECT_BYTES)!);
   await admin("backup run", copy);
   await write(copy, "t", "h");
   assert.ok((await admin("backup run", copy)).uploadedBytes < 10_000);
   await assertRefused(/missing or damaged/, "backup status", copy);
-  assert.deepEqual(await valuesOf(await restored({}, second.url), "t", 6), [..."gh"]);
+  assert.deepEqual(await valuesOf(await restored({}, `${second.url} --allow-incomplete`), "t"), [..."fgh"]);
 });
 
 backupTest(
@@ -308,7 +308,7 @@ backupTest(
     await assertRefused(/is not empty/, `restore ${store.url} --data ${wire.folder}`);
     await assertRefused(/already exists/, "restore --topic t", wire);
     await assertRefused(/has a topic u/, "restore --topic u", wire);
-    await assertRefused(/only from its backup.url/, "restore file:///etc --topic t --as u", wire);
+    await assertRefused(/only from its own repository/, "restore file:///etc --topic t --as u", wire);
     await assertRefused(/Expected s3:/, `restore ${store.url}/../x --topic t`, wire);
     await assertRefused(/expected URL and --data/, `restore ${store.url}`);
     await admin("topics delete t --purge --yes", wire);
@@ -351,10 +351,14 @@ backupTest("Users, ACLs and settings come back, and each command needs its right
 
 Deno.test("Backups are thinned to hours and days, and age from when they were replaced", () => {
   const [HOUR, DAY] = [36e5, 864e5];
-  let kept: BackupSummary[] = [];
-  const add = (takenMs: number) => kept = retainedBackups([...kept, { id: "", takenMs, bytes: 0 }], takenMs, 7 * DAY);
+  let kept: ListedBackup[] = [];
+  const add = (nowMs: number) => {
+    if (kept.length > 0) kept.at(-1)!.replacedMs = nowMs;
+    const backup = { id: "", takenMs: nowMs, bytes: 0, madeMs: nowMs, replacedMs: nowMs };
+    return kept = retainedBackups([...kept, backup], nowMs, 7 * DAY);
+  };
   for (let nowMs = 0; nowMs <= 20.5 * DAY; nowMs += HOUR / 12) add(nowMs);
-  assert.deepEqual([kept.length, kept[0].takenMs], [10 + 24 + 7, 13 * DAY - HOUR / 12]);
+  assert.deepEqual([kept.length, kept[0].takenMs], [13 + 23 + 6, 14 * DAY - HOUR / 12]);
   assert.deepEqual(add(100 * DAY).map(({ takenMs }) => takenMs / DAY), [20.5, 100]);
 });
 

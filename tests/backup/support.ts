@@ -32,9 +32,19 @@ export function temporaryFolder() {
 
 /** Returns the paths of the files below `folder` that match. */
 export function pathsIn(folder: string, pattern: RegExp): string[] {
-  return [...Deno.readDirSync(folder)]
+  return entriesOf(folder)
     .flatMap(({ name, isDirectory }) => isDirectory ? pathsIn(`${folder}/${name}`, pattern) : `${folder}/${name}`)
     .filter((path) => pattern.test(path) && !path.endsWith(".tmp")).sort();
+}
+
+/** A running broker may just have removed the folder. */
+function entriesOf(folder: string): Deno.DirEntry[] {
+  try {
+    return [...Deno.readDirSync(folder)];
+  } catch (error) {
+    if (error instanceof Deno.errors.NotFound) return [];
+    throw error;
+  }
 }
 
 /** Returns the values of partition 0 from an offset to its end. Retries like a consumer. */

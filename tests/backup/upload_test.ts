@@ -6,35 +6,63 @@ import { segmentStem } from "../../lib/partition_state.ts";
 import { concatenate } from "../../lib/protocol/records/concatenate.ts";
 import { OBJECT_BYTES } from "../../lib/backup/repository/object_writer.ts";
 import { SharedProgress } from "../../lib/backup/repository/progress.ts";
-import { hashOf, type TreeNode } from "../../lib/backup/repository/repository.ts";
+import { type FoundBackup, hashOf } from "../../lib/backup/repository/repository.ts";
 import { StoreWork } from "../../lib/backup/repository/store_work.ts";
-import { stubPathOf } from "../../lib/storage/remote/stub.ts";
 import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { temporaryFolder } from "./support.ts";
 
-const NAME = `${segmentStem(0, 0)}.log`;
+const STEM = segmentStem(0, 0);
 
 function setUp(folder: { path: string; url: string }, bytes: number) {
-  const [path, url] = [`${folder.path}/${NAME}`, `${folder.url}/repository`];
+  const [path, url] = [`${folder.path}/${STEM}.log`, `${folder.url}/repository`];
   // Objects get the keys data/1, data/2 and so on.
   let count = 0;
   const [disk, random] = [{ ...realDisk }, { ...systemRandom, uuid: () => String(++count) }];
   const content = new Uint8Array(Uint32Array.from({ length: bytes / 4 }, (_, i) => i).buffer);
-  Deno.writeFileSync(path, content);
+  Deno.writeFileSync(`${folder.path}/segment`, content);
+  const clusterFolder = Deno.makeTempDirSync({ dir: folder.path });
   const stores = new StoreWork({ disk, clock: systemClock, random }, { environment: {}, timeoutMs: 60_000 });
-  async function upload(logBytes: number, { previous, sweptMs = 0 }: { previous?: TreeNode; sweptMs?: number } = {}) {
+  async function upload(
+    logBytes: number,
+    { previous, sweptMs = 0 }: { previous?: FoundBackup; sweptMs?: number } = {},
+  ) {
     const progress = new SharedProgress();
-    const { root } = await stores.upload(
-      url,
-      [{ name: NAME, path, logBytes }],
-      { previous, lost: [], sweptMs },
-      progress,
-    );
-    const { extents } = (await stores.stub({ url, root, path: stubPathOf(NAME) }))!;
+    Deno.linkSync(`${folder.path}/segment`, path);
+    const segment = {
+      epoch: 0,
+      baseOffset: 0,
+      bytes: logBytes,
+      isGrowing: true,
+      isDamaged: false,
+      mayHaveAborted: false,
+      files: [`${STEM}.log`],
+    };
+    const image = {
+      epoch: 0,
+      logStartOffset: 0,
+      logEndOffset: 1,
+      segments: [segment],
+      producers: [],
+      undecided: [],
+      shares: [],
+      cleaner: null,
+    };
+    const snapshot = {
+      takenMs: 0,
+      topics: [{ name: "t", topicId: "id", partitionCount: 1, replicationFactor: 1, config: {} }],
+      partitions: [{ topicId: "id", index: 0, folder: null, image, prefix: `${folder.path}/` }],
+      clusterFolder,
+      deletedIds: [],
+      acceptsLosses: false,
+    };
+    const { root, bytes } = await stores.upload(url, snapshot, { previous, lost: [], sweptMs }, progress);
+    const backup = { url, root, bytes, id: "", takenMs: 0, formatVersion: 1 };
+    const { files } = (await stores.log(backup, "topics/id/0"))!;
+    const { extents } = await stores.stub(url, files.get(`${STEM}.remote`)!);
     const stored = concatenate(await Array.fromAsync(extents, (extent) => stores.extent(url, extent)));
     assert.equal(hashOf(stored), hashOf(content.subarray(0, logBytes)));
-    return { root, extents, objects: Math.floor(progress.uploadedBytes / OBJECT_BYTES) };
+    return { backup, extents, objects: Math.floor(progress.uploadedBytes / OBJECT_BYTES) };
   }
   return { disk, upload };
 }
@@ -53,10 +81,10 @@ Deno.test("An upload that a full store has interrupted goes on from there, unles
 Deno.test("A segment that grows in small steps keeps few extents", async () => {
   using folder = temporaryFolder();
   const { upload } = setUp(folder, 10_000);
-  let previous: TreeNode | undefined;
+  let previous: FoundBackup | undefined;
   for (let size = 100, step = 100; step > 0; size += step--) {
-    const { root, extents } = await upload(size, { previous });
+    const { backup, extents } = await upload(size, { previous });
     assert.ok(extents.length <= Math.log2(size), `${extents.length} extents`);
-    previous = root;
+    previous = backup;
   }
 });

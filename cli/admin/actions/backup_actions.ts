@@ -2,9 +2,9 @@
 
 import { resolve, sep } from "node:path";
 import {
-  backupStatus,
   restoreBackedUpTopic,
   runBackup,
+  unreadableRecords,
   verifyServedBackup,
 } from "../../../lib/admin/operations/backup.ts";
 import { mapLimited } from "../../../lib/base/async/map_limited.ts";
@@ -13,11 +13,18 @@ import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts"
 import { counted } from "../../../lib/base/counted.ts";
 import { errorText } from "../../../lib/base/observability/logger.ts";
 import type { Progress } from "../../../lib/broker/backup/snapshots/jobs.ts";
-import { findBackups, verifyBackup } from "../../../lib/backup/catalog.ts";
+import { backupHealth } from "../../../lib/admin/operations/health.ts";
+import { incompletenessLines } from "../../../lib/backup/restore_source.ts";
+import { findBackups } from "../../../lib/backup/catalog.ts";
 import { restoreCluster, type RestoreReport } from "../../../lib/backup/restore.ts";
 import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 import { SharedProgress } from "../../../lib/backup/repository/progress.ts";
-import { type BackupSummary, REQUESTS_AT_ONCE, summarySchema } from "../../../lib/backup/repository/repository.ts";
+import {
+  backupKey,
+  type BackupSummary,
+  REQUESTS_AT_ONCE,
+  summarySchema,
+} from "../../../lib/backup/repository/repository.ts";
 import { type Stores, StoreWork } from "../../../lib/backup/repository/store_work.ts";
 import { ignoreLost } from "../../../lib/storage/remote/object_store.ts";
 import { DiskError } from "../../../lib/volume/disk/disk.ts";
@@ -35,33 +42,38 @@ const DEFAULT_REQUEST_TIMEOUT_S = 30;
 
 type Options = ConnectedOptions & { readonly [Name in "backup" | "data" | "topic" | "as"]?: string | undefined };
 
-export async function run(context: CommandContext, options: Options): Promise<void> {
-  const report = await withJob(context, options, runBackup);
-  say(
-    context,
-    options,
-    report,
-    ({ id, bytes, uploadedBytes }) =>
-      `backup ${id} is up to date: ${sizeText(bytes)} of records, ${sizeText(uploadedBytes)} uploaded\n`,
-  );
+export async function run(context: CommandContext, options: Options & { readonly acceptLosses?: true }): Promise<void> {
+  const report = await withJob(context, options, (client, show) => runBackup(client, options.acceptLosses, show));
+  say(context, options, report, ({ id, bytes, uploadedBytes, problems = [] }) => {
+    const sizes = `${sizeText(bytes)} of records, ${sizeText(uploadedBytes)} uploaded`;
+    if (problems.length === 0) return `backup ${id} is up to date: ${sizes}\n`;
+    return `backup ${id} was made, but not every record can be read back:\n${bulleted(problems)}`;
+  });
+}
+
+function bulleted(lines: readonly string[]): string {
+  return lines.map((line) => `- ${line}\n`).join("");
 }
 
 export async function status(context: CommandContext, from: string | undefined, options: Options): Promise<void> {
   if (from !== undefined) {
     const found = await withStores(context, options, async (stores) => {
       const { url, ids } = await findBackups(stores, from);
-      const read = async (id: string) => await stores.backup(url, id).then(summarySchema.parse, ignoreLost) ?? [];
+      const read = async (id: string) =>
+        await stores.backup(url, backupKey(id)).then(summarySchema.parse, ignoreLost) ?? [];
       return { url, backups: (await mapLimited(ids.reverse(), REQUESTS_AT_ONCE, read)).flat() };
     });
     return say(context, options, found, ({ url, backups }) => `${url}\n\n${backupTable(backups)}`);
   }
-  const found = await withCluster(context, options, backupStatus);
+  const found = await withCluster(context, options, backupHealth);
   if (found.url === null) throw new CommandFailure("the brokers have no backup.url");
-  say(context, options, found, ({ url, intervalMs, ageMs, running, backups }) =>
+  say(context, options, found, ({ url, intervalMs, ageMs, running, backups, neededUrls, pins }) =>
     [
       `${url}, ${intervalMs === 0 ? "on request" : `every ${intervalMs / 1000} s`}`,
       ...ageMs === null ? [] : [`holds all but the last ${Math.ceil(ageMs / 1000)} s`],
       ...running,
+      ...neededUrls.map((other) => `still needs ${other}`),
+      ...pins.map((pin) => `another cluster keeps objects from expiring: ${pin}`),
       `\n${backupTable(backups)}`,
     ].join("\n"));
   if (found.problems.length > 0 || found.ageMs === null) {
@@ -81,32 +93,37 @@ export async function verify(context: CommandContext, from: string | undefined, 
     ? await withJob(context, options, (client, show) => verifyServedBackup(client, options.backup ?? null, show))
     : await withStores(context, options, async (stores, progress) => {
       const { url, ids: [id] } = await findBackups(stores, from, options.backup);
-      return await verifyBackup(stores, url, id, progress);
+      return { ...await stores.verify(url, id, { readsAll: true }, progress), unreadableStubs: [] };
     });
   const rows = found.losses.flatMap(({ key, problem, paths }) =>
     paths.map((path) => [`${found.url}/${key}`, problem, path])
   );
-  say(
-    context,
-    options,
-    found,
-    ({ id }) => rows.length === 0 ? `backup ${id} is intact\n` : table(["OBJECT", "PROBLEM", "PART OF"], rows),
-  );
+  const lines = unreadableRecords(found);
+  const objects = rows.length === 0 ? "" : table(["OBJECT", "PROBLEM", "PART OF"], rows);
+  say(context, options, found, ({ id }) => objects + bulleted(lines) || `backup ${id} is intact\n`);
   if (rows.length > 0) {
     throw new CommandFailure(`backup ${found.id} has lost ${counted(found.losses.length, "object")}`);
   }
+  if (lines.length > 0) throw new CommandFailure("not every record can be read back");
 }
 
 export async function restore(
   context: CommandContext,
   url: string | undefined,
-  options: Options & { readonly config?: string[] },
+  options: Options & { readonly config?: string[]; readonly allowIncomplete?: true },
 ): Promise<void> {
-  const { data, topic, backup: id } = options;
+  const { data, topic, backup: id, allowIncomplete: allowsIncomplete = false } = options;
   const configs = configsOf(options);
   let report: RestoreReport;
   if (topic !== undefined && data === undefined) {
-    const order = { url: url ?? null, backup: id ?? null, topic, newName: options.as ?? topic, configs };
+    const order = {
+      url: url ?? null,
+      backup: id ?? null,
+      topic,
+      newName: options.as ?? topic,
+      configs,
+      allowsIncomplete,
+    };
     report = await withJob(context, options, (client, show) => restoreBackedUpTopic(client, order, show));
   } else if (url !== undefined && data !== undefined && (topic ?? options.as ?? options.bootstrap) === undefined) {
     const dataFolder = resolve(data).replaceAll(sep, "/");
@@ -114,15 +131,17 @@ export async function restore(
     report = await withStores(
       context,
       options,
-      (stores, progress) => restoreCluster({ ...machine, stores, url, id, dataFolder, configs, progress }),
+      (stores, progress) =>
+        restoreCluster({ ...machine, stores, url, id, dataFolder, configs, allowsIncomplete, progress }),
     );
   } else throw new UsageError(["expected URL and --data DIR for a whole cluster, or else --topic TOPIC"]);
   const advice = data === undefined ? [] : await restoreAdvice(context, data, report.url);
-  say(context, options, report, ({ topics, id, takenMs, url, pinProblem, generationProblem }) =>
+  say(context, options, report, ({ topics, id, takenMs, url, lacks, pinProblem, generationProblem }) =>
     [
       table(["TOPIC", "#PARTITIONS", "RETENTION"], topics.map((one) => [one.topic, one.partitions, limitsText(one)])),
       ...liftedLines(topics),
       `Restored as of ${timeText(takenMs)}, from backup ${id}.`,
+      ...(lacks ? incompletenessLines(lacks) : []).map((line) => `- ${line}`),
       `Brokers read from ${url} until they have copied the records.`,
       ...pinProblem === null ? [] : [`If its cluster still runs, the backup may expire meanwhile: ${pinProblem}`],
       ...generationProblem

@@ -7,7 +7,7 @@ import { LATEST } from "../../../lib/network/client/offsets.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
-import { nameSnapshotsWith } from "./snapshots_actions.ts";
+import { nameOtherCopies } from "./snapshots_actions.ts";
 
 export interface DeleteRecordsOptions extends ConnectedOptions {
   readonly topic?: string | undefined;
@@ -39,7 +39,7 @@ export async function deleteRecords(context: CommandContext, options: DeleteReco
         ["TOPIC", "#PARTITION", "#LOG START"],
         done.map((one) => [one.topic, one.partition, one.logStartOffset]),
       ));
-    if (done.length > 0) await nameSnapshotsWith(context, client, done.map(({ topic }) => topic));
+    if (done.length > 0) await nameOtherCopies(context, client, done.map(({ topic }) => topic));
     if (failure) throw failure;
   });
 }

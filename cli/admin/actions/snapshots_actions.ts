@@ -1,6 +1,7 @@
 /** Implements `kaas admin snapshots`. */
 
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
+import { backupStatus } from "../../../lib/admin/operations/backup.ts";
 import { counted } from "../../../lib/base/counted.ts";
 import { alterConfigs, ResourceType } from "../../../lib/admin/operations/configs.ts";
 import type { CommandContext } from "../../command_context.ts";
@@ -80,8 +81,8 @@ export async function schedule(
   });
 }
 
-/** Tells somebody who erases records where copies remain, if that user may list snapshots. */
-export async function nameSnapshotsWith(
+/** Tells somebody who erases records where copies remain, if that user may describe the cluster. */
+export async function nameOtherCopies(
   { terminal }: CommandContext,
   client: ClusterClient,
   topics: readonly string[],
@@ -89,6 +90,13 @@ export async function nameSnapshotsWith(
   const all = await listSnapshots(client).catch(() => []);
   const ids = all.filter((one) => one.topics.some((name) => topics.includes(name))).map(({ id }) => id);
   if (ids.length > 0) terminal.err(`These snapshots may still have the records: ${ids.join(" ")}\n`);
+  const backup = await backupStatus(client).catch(() => null);
+  if (topics.length === 0 || !backup?.url || backup.erasureMs < 0) return;
+  const { url, intervalMs, erasureMs, neededUrls, pins } = backup;
+  const condition = intervalMs === 0 ? ", if you run kaas admin backup run now" : "";
+  terminal.err(`The last copy leaves ${url} by ${timeText(Date.now() + intervalMs + erasureMs)}${condition}.\n`);
+  const others = [...neededUrls, ...pins];
+  if (others.length > 0) terminal.err(`These may keep a copy for longer: ${others.join(" ")}\n`);
 }
 
 function contentOf({ isOfCluster, topics }: ListedSnapshot): string {

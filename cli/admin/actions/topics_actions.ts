@@ -17,7 +17,7 @@ import { type ConnectedOptions, say, table, withCluster } from "../connected.ts"
 import { listDeletedTopics, purgeTopic } from "../../../lib/admin/operations/snapshots.ts";
 import { listDeletedTopicsRequest } from "../../../lib/protocol/messages/snapshots.ts";
 import { timeText } from "../../text_table.ts";
-import { nameSnapshotsWith } from "./snapshots_actions.ts";
+import { nameOtherCopies } from "./snapshots_actions.ts";
 import { changesOf } from "./configs_actions.ts";
 import { withoutUnit } from "../../../lib/base/units.ts";
 
@@ -224,7 +224,7 @@ export async function deleteTopics(
           `topic ${topic} deleted${expiresMs === null ? "" : `; it can be undeleted until ${timeText(expiresMs)}`}\n`
         ).join(""),
     );
-    if (keepsTopics && options.purge) await nameSnapshotsWith(context, client, done.map(({ topic }) => topic));
+    if (keepsTopics && options.purge) await nameOtherCopies(context, client, done.map(({ topic }) => topic));
     failIfAny(failed, "topic");
   });
 }

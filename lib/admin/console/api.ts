@@ -359,6 +359,7 @@ export interface BackupStatus {
   backups: { id: string; takenMs: number; bytes: number }[];
   running: string[];
   problems: string[];
+  neededUrls: string[];
 }
 
 export interface User {

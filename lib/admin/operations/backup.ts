@@ -1,9 +1,9 @@
 /** The backups of a running cluster. Every function throws `Refused` or `CommandFailure`. */
 
-import type { BackupReport } from "../../broker/backup/backups.ts";
+import type { BackupReport, ClusterVerification } from "../../broker/backup/backups.ts";
 import type { Progress } from "../../broker/backup/snapshots/jobs.ts";
-import type { Verification } from "../../backup/catalog.ts";
 import type { RestoreReport } from "../../backup/restore.ts";
+import { gapText } from "../../backup/repository/layout.ts";
 import { ClusterClient } from "../../network/client/cluster_client.ts";
 import {
   describeBackupRequest,
@@ -21,12 +21,16 @@ import { accepted, runJob } from "./jobs.ts";
 export async function backupStatus(client: ClusterClient) {
   await client.metadata([]);
   const reply = accepted("backup", await client.controller(describeBackupRequest, describeBackupResponse, {}));
-  const { url, intervalMs, ageMs, backups, running, problems } = reply;
-  return { url, intervalMs, ageMs: ageMs < 0 ? null : ageMs, backups, running, problems };
+  const { url, intervalMs, ageMs, backups, running, problems, neededUrls, pins, erasureMs } = reply;
+  return { url, intervalMs, ageMs: ageMs < 0 ? null : ageMs, backups, running, problems, neededUrls, pins, erasureMs };
 }
 
-export async function runBackup(client: ClusterClient, onProgress?: Progress): Promise<BackupReport> {
-  return await runJob(client, runBackupRequest, runBackupResponse, {}, {
+export async function runBackup(
+  client: ClusterClient,
+  acceptsLosses = false,
+  onProgress?: Progress,
+): Promise<BackupReport> {
+  return await runJob(client, runBackupRequest, runBackupResponse, { acceptsLosses }, {
     subject: "backup",
     onProgress,
   }) as BackupReport;
@@ -35,7 +39,14 @@ export async function runBackup(client: ClusterClient, onProgress?: Progress): P
 /** @param backup an ID; null for the latest */
 export async function verifyServedBackup(client: ClusterClient, backup: string | null, onProgress?: Progress) {
   const options = { subject: "backup", onProgress };
-  return await runJob(client, verifyBackupRequest, verifyBackupResponse, { backup }, options) as Verification;
+  const found = await runJob(client, verifyBackupRequest, verifyBackupResponse, { backup }, options);
+  // Brokers of version 0.1.0 only name objects.
+  return { gaps: [], unreadableStubs: [], ...found as Partial<ClusterVerification> } as ClusterVerification;
+}
+
+/** Returns one line for each range of records that cannot be read back. */
+export function unreadableRecords({ gaps, unreadableStubs }: ClusterVerification): string[] {
+  return [...gaps.map(gapText), ...unreadableStubs.map((path) => `the records of ${path} cannot be read`)];
 }
 
 export async function restoreBackedUpTopic(

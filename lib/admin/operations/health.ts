@@ -24,8 +24,6 @@ export interface ReportedPartition {
 }
 
 const TIMEOUT_MS = 5000;
-/** As in the alert `KaasBackupOld`. */
-const LATE_BACKUP_MS = 15 * 60_000;
 
 /** Returns the states of all partitions on the broker with this health URL. @throws {CommandFailure} */
 export async function partitionStates(
@@ -110,11 +108,7 @@ export async function clusterHealth(client: ClusterClient) {
     }
   }
   if (answering.has(controllerId)) {
-    const problems = await backupProblems(client);
-    if (problems === null) {
-      add("healthy", "backup", null, "backups were not checked: that needs Describe on the cluster");
-    }
-    for (const text of problems ?? []) add("degraded", "backup", null, text);
+    for (const { verdict, text } of await backupReasons(client)) add(verdict, "backup", null, text);
   }
 
   const brokers = brokerRows(nodes).map((row) => {
@@ -139,18 +133,29 @@ export async function clusterHealth(client: ClusterClient) {
   };
 }
 
-/** Returns null if the user may not know. */
-async function backupProblems(client: ClusterClient): Promise<string[] | null> {
+/** Returns the status of the backups. Its problems include the remote reads that fail on any broker. */
+export async function backupHealth(client: ClusterClient) {
+  const status = await backupStatus(client);
+  const nodeIds = status.url === null ? [] : await client.nodeIds();
+  const answers = await Promise.all(nodeIds.map((nodeId) => unlessAway(describeHealth(client, nodeId))));
+  const failing = answers.flatMap((answer) => answer?.problems ?? []).filter(({ check }) => check === "store");
+  return { ...status, problems: [...status.problems, ...failing.map(({ text }) => text)] };
+}
+
+async function backupReasons(client: ClusterClient): Promise<Pick<HealthReason, "verdict" | "text">[]> {
   try {
     const status = await unlessAway(backupStatus(client));
-    if (status === null) return ["backup: the controller does not tell its status"];
-    const { problems, intervalMs, ageMs } = status;
-    const isLate = ageMs !== null && intervalMs > 0 && ageMs > intervalMs + LATE_BACKUP_MS;
-    return [...problems, ...isLate ? [`the latest is ${Math.round(ageMs / 60_000)} minutes old`] : []].map((text) =>
-      `backup: ${text}`
-    );
+    if (status === null) return [{ verdict: "degraded", text: "backup: the controller does not tell its status" }];
+    return [
+      ...status.problems.map((text) => ({ verdict: "degraded" as const, text: `backup: ${text}` })),
+      ...status.neededUrls.map((url) => ({
+        verdict: "healthy" as const,
+        text: `backup: the cluster still needs ${url}`,
+      })),
+    ];
   } catch (error) {
     if (!(error instanceof Refused)) throw error;
-    return error.code === ErrorCode.CLUSTER_AUTHORIZATION_FAILED ? null : [error.message];
+    if (error.code !== ErrorCode.CLUSTER_AUTHORIZATION_FAILED) return [{ verdict: "degraded", text: error.message }];
+    return [{ verdict: "healthy", text: "backups were not checked: that needs Describe on the cluster" }];
   }
 }

@@ -31,7 +31,9 @@ export async function downloadTree({ disk, repository, folder }: Target, tree: T
   await repository.walk(tree, async (node, below) => {
     const path = folder + below;
     if (skipped.includes(below)) return false;
-    if (!node.isTree) return await writeSynced(disk, path, { path, bytes: await repository.content(node), isPrivate: true });
+    if (!node.isTree) {
+      return await writeSynced(disk, path, { path, bytes: await repository.content(node), isPrivate: true });
+    }
     folders.push(path);
     if (below !== "") await disk.makeFolder(path, { parents: false });
   });
@@ -55,7 +57,9 @@ export async function downloadLog(target: Target, log: StoredLog, holes: readonl
     const isOutdated = salvagedBytes.has(name.split(".")[0]) && !name.endsWith(".txnindex");
     if (name === IMAGE_NAME || isOutdated) return;
     // The leader rebuilds a lost index.
-    const bytes = isStubName(name) ? compactJson(await repository.stub(node)) : await repository.content(node).catch(ignoreLost);
+    const bytes = isStubName(name)
+      ? compactJson(await repository.stub(node))
+      : await repository.content(node).catch(ignoreLost);
     const path = `${folder}/${name}`;
     if (bytes) await writeSynced(disk, path, { path, bytes });
   });
@@ -93,7 +97,10 @@ async function salvage({ disk, repository, folder }: Target, { files }: StoredLo
   const skipTo = async (endOffset: number) => {
     const hole = { firstOffset: offset, endOffset };
     for (const { producerId, lastOffset } of aborted.filter(({ lastOffset }) => contains(hole, lastOffset))) {
-      const marker = buildEndTransactionMarker({ result: "abort", producerId, producerEpoch: 0, coordinatorEpoch: 0 }, 0);
+      const marker = buildEndTransactionMarker(
+        { result: "abort", producerId, producerEpoch: 0, coordinatorEpoch: 0 },
+        0,
+      );
       setBaseOffset(marker, 0, lastOffset);
       await append(marker);
     }

@@ -56,7 +56,9 @@ const CAUSES: Record<Gap["cause"], string> = {
 
 /** Returns a text such as `orders/0 lacks offsets 20 to 29: an object is missing or damaged`. */
 export function gapText({ topic, partition, firstOffset, endOffset, cause }: Gap): string {
-  const offsets = endOffset === null ? `any records from offset ${firstOffset} on` : `offsets ${firstOffset} to ${endOffset - 1}`;
+  const offsets = endOffset === null
+    ? `any records from offset ${firstOffset} on`
+    : `offsets ${firstOffset} to ${endOffset - 1}`;
   return `${topic}/${partition} lacks ${offsets}: ${CAUSES[cause]}`;
 }
 

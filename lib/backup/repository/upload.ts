@@ -128,7 +128,9 @@ export class Upload {
     const { modifiedMs } = await disk.stat(logPath);
     const isUnchanged = this.isIntact(previous) && isMadeFrom(previous, segment.bytes, modifiedMs) &&
       previous.records!.endOffset === endOffset;
-    const former = isUnchanged && lost.size === 0 ? undefined : previous && await repository.stub(previous).catch(ignoreLost);
+    const former = isUnchanged && lost.size === 0
+      ? undefined
+      : previous && await repository.stub(previous).catch(ignoreLost);
     if (isUnchanged && (lost.size === 0 || this.isIntact(former))) {
       progress.advance(segment.bytes);
       return { records: previous.records!, differs: false, store: () => Promise.resolve(previous) };
@@ -167,10 +169,15 @@ export class Upload {
 
   /** Stores a stub. Records in another repository are copied, as far as that repository still gives them. */
   async stub(path: string, stub: Stub, previous?: TreeNode): Promise<TreeNode> {
-    const { repository, lost, unfinished } = this.options;
+    const { repository, extentSource, lost, unfinished } = this.options;
     let { extents } = stub;
-    let missing = extents.filter(({ key }) => lost.has(key));
-    if (stub.url !== repository.store.url) {
+    let missing: Extent[] = [];
+    if (stub.url === repository.store.url) {
+      // Somebody may have put an object back.
+      for (const extent of extents.filter(({ key }) => lost.has(key))) {
+        if (!await extentSource(stub.url, extent).catch(ignoreLost)) missing.push(extent);
+      }
+    } else {
       const former = previous && await repository.stub(previous).catch(ignoreLost);
       const known = unfinished.get(path) ?? former?.extents ?? [];
       this.#begun.set(path, { known, extents: extents = [] });

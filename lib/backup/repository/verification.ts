@@ -10,7 +10,16 @@ import { isLost } from "../../storage/remote/object_store.ts";
 import { isStubName } from "../../storage/remote/stub.ts";
 import { checkRecords, wholeSegment } from "../../storage/segment/record_check.ts";
 import {
-  type Coverage, type Gap, gapInFront, gapsOfSegment, isHole, partitionPath, partitionsOf, readCoverage, readLog, readTopics,
+  type Coverage,
+  type Gap,
+  gapInFront,
+  gapsOfSegment,
+  isHole,
+  partitionPath,
+  partitionsOf,
+  readCoverage,
+  readLog,
+  readTopics,
 } from "./layout.ts";
 import type { SharedProgress } from "./progress.ts";
 import { type Backup, backupKey, type Repository, REQUESTS_AT_ONCE, type TreeNode } from "./repository.ts";
@@ -88,7 +97,9 @@ export class Verifier {
     }
     const gapsOf = (ranges: readonly OffsetRange[], cause: Gap["cause"]) =>
       intersection(ranges, offsetsOf(log.image)).map((range) => ({ ...named, ...range, cause }));
-    for (const [name, node] of log.files) if (!isStubName(name)) await this.#noting(`${folder}/${name}`, this.#file(node));
+    for (const [name, node] of log.files) {
+      if (!isStubName(name)) await this.#noting(`${folder}/${name}`, this.#file(node));
+    }
     const found = await mapLimited(boundedSegments(log.image), SEGMENTS_AT_ONCE, async (segment) => {
       const node = log.files.get(`${segment.stem}.remote`);
       const known = gapsOfSegment(segment, node?.records);

@@ -148,6 +148,31 @@ export class SnapshotStore {
     }
   }
 
+  /**
+   * Removes a backup's links in a data folder that alone hold the space of a segment, because retention, compaction or a
+   * deletion has removed that segment. The upload then skips those partitions. Resolves to the number of links.
+   */
+  async releaseRemovedSegments({ id, nodeIds, topics }: Snapshot, dataFolder: string): Promise<number> {
+    const { disk } = this.options;
+    const isHome = dataFolder === this.options.dataFolder;
+    const folderNames = new Map(topics.map(({ topicId, name }) => [topicId, isHome ? name : topicId]));
+    const identityOf = async (path: string) => {
+      const file = await disk.open(path, "read").catch(ignoreGone);
+      return file && await file.identity().finally(() => file.close());
+    };
+    let count = 0;
+    for (const links of nodeIds.map((nodeId) => `${this.folderOf(id, dataFolder)}/${nodeId}`)) {
+      await mapLimited(await listIfExists(disk, links), READ_AT_ONCE, async ({ name }) => {
+        const [, topicId, index, logName] = /^([^.]+)-(\d+)\.(.+\.log)$/.exec(name) ?? [];
+        if (logName === undefined) return;
+        const original = `${dataFolder}/${folderNames.get(topicId)}/${index}/${logName}`;
+        if (await identityOf(`${links}/${name}`) === await identityOf(original)) return;
+        await disk.remove(`${links}/${name}`).then(() => count++, ignoreGone);
+      });
+    }
+    return count;
+  }
+
   /** Removes what interrupted attempts and removals have left. */
   async sweep(): Promise<void> {
     const { disk, clock, dataFolder } = this.options;

@@ -123,11 +123,13 @@ export function brokerProblems(
     readonly sinceExpiryMs: number;
     readonly lostFiles: number;
     readonly damagedSegments: number;
+    /** One line for each partition whose remote segments cannot be read, or that cannot be healed now. */
+    readonly storeFailures: readonly string[];
     readonly folders: readonly FolderHealth[];
   },
   withDetails: boolean,
 ) {
-  const { stalled, sinceExpiryMs, lostFiles, damagedSegments } = state;
+  const { stalled, sinceExpiryMs, lostFiles, damagedSegments, storeFailures } = state;
   const problems: { check: string; isOutage: boolean; text: string }[] = [];
   const add = (check: string, text: string | null | false, isOutage = false) =>
     text && problems.push({ check, isOutage, text });
@@ -149,6 +151,13 @@ export function brokerProblems(
       `${counted(lostFiles, "control file")} lost: ${repairAdvice(state.folders[0].path)}`,
   );
   add("damage", damagedSegments > 0 && `${counted(damagedSegments, "segment")} damaged`);
+  add(
+    "store",
+    storeFailures.length > 0 &&
+      `${counted(storeFailures.length, "partition")} cannot get records from the store${
+        withDetails ? `; ${storeFailures[0]}` : ""
+      }`,
+  );
   for (const folder of state.folders) {
     const word = stateOfFolder(folder);
     const syncs = word === "slow" ? `: syncs take ${Math.round(folder.syncP99Ms)} ms (p99)` : "";

@@ -3,29 +3,22 @@
 import { Mutex } from "../../base/async/mutex.ts";
 import { repeat } from "../../base/clock.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
-import { counted } from "../../base/counted.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import { counter, gauge, type Metric } from "../../base/observability/metric.ts";
-import { BackupKeeper } from "../../backup/backup_keeper.ts";
-import { repositoryUrl } from "../../backup/backup_state.ts";
-import {
-  findBackups,
-  partitionPath,
-  pinBackup,
-  restoreClusterFiles,
-  restorePartition,
-  topicsIn,
-  type Verification,
-  verifyBackup,
-} from "../../backup/catalog.ts";
+import { BackupKeeper, type BackupOrder } from "../../backup/backup_keeper.ts";
+import { neededRepositories, repositoryUrl } from "../../backup/backup_state.ts";
+import { findBackups, type FoundRepository, withBackups } from "../../backup/catalog.ts";
+import type { Verification } from "../../backup/repository/verification.ts";
+import { RestoreSource } from "../../backup/restore_source.ts";
+import { lossProblems, overdueProblems, type SeesTopic } from "./backup_problems.ts";
 import type { RestoreReport } from "../../backup/restore.ts";
 import { snapshotIdOf } from "../../backup/snapshots/snapshot_store.ts";
 import { storeUrl } from "../../config/backup_settings.ts";
 import { describeBackupResponse, restoreTopicRequest } from "../../protocol/messages/snapshots.ts";
 import type { InputOf, ValueOf } from "../../protocol/schema.ts";
 import { SharedProgress } from "../../backup/repository/progress.ts";
-import type { BackupSummary } from "../../backup/repository/repository.ts";
+import { backupKey, type BackupSummary } from "../../backup/repository/repository.ts";
 import type { Stores } from "../../backup/repository/store_work.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
 import { readCoordinators } from "./snapshots/group_offsets.ts";
@@ -36,7 +29,12 @@ import { TopicRecovery } from "./snapshots/topic_recovery.ts";
 
 /** After a failure, the next backup is tried this soon at the latest. */
 const RETRY_MS = 30_000;
+/** 1,000 years, which a date can still show. */
+const MAX_ERASURE_MS = 3.2e13;
 const PROGRESS_MS = 250;
+/** A longer time between two ticks is a pause or a jump of the clock, and ages the backups only by this much. */
+const MAX_TICK_MS = 5000;
+const OWNERSHIP_CHECK_MS = 10 * 60_000;
 
 export interface BackupContext extends SnapshotContext {
   readonly clusterId: string;
@@ -50,6 +48,13 @@ type RestoreOrder = Omit<ValueOf<typeof restoreTopicRequest>, "jobId">;
 
 export interface BackupReport extends BackupSummary {
   readonly uploadedBytes: number;
+  /** What cannot be read back, in words. Brokers of version 0.1.0 do not tell. */
+  readonly problems?: readonly string[];
+}
+
+export interface ClusterVerification extends Verification {
+  /** The paths of the stubs on the volume whose records cannot be read. */
+  readonly unreadableStubs: readonly string[];
 }
 
 /** Methods throw `KafkaError`, `CommandFailure` or `DiskError`. */
@@ -63,14 +68,22 @@ export class Backups {
   readonly #problems = new Map<string, string>();
   readonly #counts = { failures: 0, uploadedBytes: 0, deletedObjects: 0 };
   readonly #scheduled = new Mutex();
+  /** These three are monotonic. */
   #retryAtMs = -Infinity;
+  #tickedMs = Infinity;
+  #ownershipCheckMs = -Infinity;
   /** Whether the state was read since this broker became the controller. */
   #isLoaded = false;
   #isStopped = false;
 
   constructor(private readonly context: BackupContext) {
     const dataFolders = context.folders?.paths ?? [context.dataFolder];
-    this.#keeper = new BackupKeeper({ ...context, dataFolders, isKeeper: () => this.#isKeeper });
+    this.#keeper = new BackupKeeper({
+      ...context,
+      dataFolders,
+      topicStore: context.store,
+      isKeeper: () => this.#isKeeper,
+    });
   }
 
   get #isKeeper(): boolean {
@@ -80,6 +93,9 @@ export class Backups {
 
   /** Starts the work that is due. */
   tick(): void {
+    const nowMs = this.context.clock.monotonicMs();
+    if (this.#isKeeper) this.#keeper.unsavedUptimeMs += Math.min(Math.max(nowMs - this.#tickedMs, 0), MAX_TICK_MS);
+    this.#tickedMs = nowMs;
     if (this.context.cluster.controllerId !== this.context.nodeId) this.#isLoaded = false;
     else if (this.#isKeeper && this.#scheduled.isIdle) void this.#scheduled.run(() => this.#runDue());
   }
@@ -100,15 +116,24 @@ export class Backups {
     if (clock.monotonicMs() < this.#retryAtMs) return;
     await this.#load().catch(postpone);
     if (!this.#isLoaded) return;
-    const { backups, pins, currentMs, sweptMs } = this.#keeper.state!;
+    if (clock.monotonicMs() >= this.#ownershipCheckMs) {
+      this.#ownershipCheckMs = clock.monotonicMs() + OWNERSHIP_CHECK_MS;
+      // The next backup or sweep reports a failure.
+      await this.#keeper.checkOwnership().catch(() => {});
+    }
+    const { url, pins, currentMs, sweptMs } = this.#keeper.state!;
     // A restored cluster has its pinned backup, and serves its first clients first.
-    if (intervalMs > 0 && (hasPassed(intervalMs, currentMs) || backups.length + pins.length === 0)) {
-      await this.run().catch(postpone);
+    const isRestored = url === undefined && pins.length > 0;
+    if (intervalMs > 0 && (hasPassed(intervalMs, currentMs) || (url !== this.#url && !isRestored))) {
+      await this.#backUp({}).catch(postpone);
     }
     if (!hasPassed(config.get("backup.sweep.interval.ms"), sweptMs) || !this.#reading.isIdle) return;
-    if (config.get("backup.url") !== null || pins.length > 0) {
-      await this.#reading.run(() => this.#sweep()).catch(postpone);
-    }
+    if (this.#url !== null || pins.length > 0) this.#reading.run(() => this.#sweep()).catch(postpone);
+  }
+
+  /** The cluster's repository, once the state is loaded. */
+  get #url(): string | null {
+    return repositoryUrl(this.context.config, this.#keeper.state!);
   }
 
   async #load(): Promise<void> {
@@ -126,10 +151,15 @@ export class Backups {
   }
 
   /** Makes a backup of all that has been acknowledged. */
-  async run(progress?: Progress): Promise<BackupReport> {
+  async run(acceptsLosses: boolean, sees: SeesTopic, progress?: Progress): Promise<BackupReport> {
     await this.#load();
+    const report = await this.#backUp({ checksObjects: true, acceptsLosses }, progress);
+    return { ...report, problems: lossProblems(this.#keeper.state!, sees) };
+  }
+
+  async #backUp(order: BackupOrder, progress?: Progress): Promise<BackupReport> {
     const backUp = async (shared: SharedProgress) => {
-      const backup = await this.#keeper.backUp(shared).finally(() =>
+      const backup = await this.#keeper.backUp(shared, order).finally(() =>
         this.#counts.uploadedBytes += shared.uploadedBytes
       );
       return { ...backup, uploadedBytes: shared.uploadedBytes };
@@ -138,7 +168,7 @@ export class Backups {
   }
 
   /** Verifies a backup, by default the latest. The next backup replaces what is lost, as far as the volume has that. */
-  verify(id: string | null, progress?: Progress): Promise<Verification> {
+  verify(id: string | null, progress?: Progress): Promise<ClusterVerification> {
     const { stores, logger } = this.context;
     return this.#reading.run(async () => {
       const { url, backups } = await this.status();
@@ -146,14 +176,16 @@ export class Backups {
       if (wanted === undefined) throw new CommandFailure(`${url} has no backup ${id ?? "yet"}`);
       const found = await this.#tracked(
         "verifying",
-        (shared) => verifyBackup(stores, url, wanted.id, shared),
+        (shared) => stores.verify(url, wanted.id, { readsAll: true }, shared),
         progress,
       );
       const keys = found.losses.map(({ key }) => key);
-      if (keys.length === 0) return found;
-      logger.error("objects of a backup are missing or damaged", { url, id: wanted.id, objects: keys.length });
-      await this.#keeper.update(({ lost }) => ({ lost: [...new Set([...lost, ...keys])] }));
-      return found;
+      if (keys.length > 0) {
+        logger.error("objects of a backup are missing or damaged", { url, id: wanted.id, objects: keys.length });
+        await this.#keeper.update(({ lost }) => ({ lost: [...new Set([...lost, ...keys])] }));
+      }
+      progress?.("verifying the remote segments of snapshots and deleted topics");
+      return { ...found, unreadableStubs: await this.#keeper.verifyStubs() };
     });
   }
 
@@ -162,15 +194,20 @@ export class Backups {
     const { context, context: { disk, clock, random, stores, recovery, clusterId, snapshots: { store } } } = this;
     return this.#reading.run(async () => {
       const { url: own } = await this.status();
-      const { backup, topic } = await this.#findTopic(own, order);
-      const pin = { url: backup.url, key: `pins/${random.uuid()}.json` };
-      const pinProblem = backup.url === own ? null : await pinBackup(stores, backup, pin.key);
-      if (backup.url !== own && pinProblem === null) {
-        await this.#keeper.update(({ pins }) => ({ pins: [...pins, pin] }));
+      const { url, id, topic } = await this.#findTopic(own, order);
+      const { allowsIncomplete } = order;
+      const source = await RestoreSource.open({ disk, stores, url, id, topicId: topic.topicId, allowsIncomplete });
+      const pin = { url, key: `pins/${random.uuid()}.json` };
+      const pinProblem = url === own ? null : await source.pin(pin.key);
+      if (url !== own) {
+        await this.#keeper.update(({ pins, stubs }) => ({
+          pins: pinProblem === null ? [...pins, pin] : pins,
+          stubs: { ...stubs, urls: [...stubs.urls, url] },
+        }));
       }
       // After a crash, this folder is swept like an unfinished snapshot.
       const scratch = snapshotIdOf(clock.wallMs(), random.uuid());
-      const { committing, offsetsOf } = await restoreClusterFiles(disk, stores, backup, store.folderOf(scratch))
+      const { committing, offsetsOf } = await source.writeClusterFiles(store.folderOf(scratch))
         .then(() => readCoordinators(disk, store.folderOf(scratch))).finally(() => store.remove(scratch));
       const groups = order.newName === topic.name ? undefined : [];
       const { retention } = await recovery.install({
@@ -181,17 +218,15 @@ export class Backups {
         offsets: order.newName === topic.name ? offsetsOf(topic) : [],
         folders: await context.folders?.choose(topic.partitionCount) ?? new Array(topic.partitionCount).fill(null),
         write: (index, folder, ending) =>
-          restorePartition(context, { ...backup, path: partitionPath(topic.topicId, index) }, folder, {
-            ...ending,
-            committing,
-            groups,
-          }),
+          source.writePartition(topic, index, folder, { ...ending, committing, groups }),
       });
-      const { url, id, takenMs } = backup;
+      // The backups have kept a vanished topic only for this.
+      if (source.lacks.gaps.some(({ cause }) => cause === "vanished")) await context.store.recordDeletion(topic);
       return {
         url,
         id,
-        takenMs,
+        takenMs: source.backup.takenMs,
+        lacks: source.lacks,
         clusterId,
         topics: [{ topic: order.newName, partitions: topic.partitionCount, retention }],
         pinProblem,
@@ -199,38 +234,66 @@ export class Backups {
     });
   }
 
-  /** Finds the newest backup that has the topic. Clients cannot send a broker, with its rights, outside `backup.url`. */
+  /** Finds the newest backup that has the topic. */
   async #findTopic(own: string, order: RestoreOrder) {
     const { stores } = this.context;
-    const [base, given] = [folderOf(own), order.url?.replace(/\/$/, "") ?? own];
-    if (given !== base && (folderOf(given) !== base || !storeUrl.accepts(given))) {
-      throw new CommandFailure(`a running cluster restores only from its backup.url, ${base}`);
+    const given = order.url?.replace(/\/$/, "") ?? own;
+    for (const { url, ids } of await this.#findRepositories(own, given, order.backup ?? undefined)) {
+      for (const id of ids) {
+        // A backup may have expired since the listing.
+        const backup = await stores.backup(url, backupKey(id)).catch((error) =>
+          error.problem === "missing" ? null : Promise.reject(error)
+        );
+        const topic = backup && (await stores.topics(backup)).find(({ name }) => name === order.topic);
+        if (topic) return { url, id, topic };
+      }
     }
-    const { url, ids } = await findBackups(stores, given, order.backup ?? undefined);
-    for (const id of ids) {
-      // A backup may have expired since the listing.
-      const backup = await stores.backup(url, id).catch((error) =>
-        error.problem === "missing" ? null : Promise.reject(error)
-      );
-      const topic = backup && (await topicsIn(stores, { ...backup, url })).find(({ name }) => name === order.topic);
-      if (topic) return { backup: { ...backup, url }, topic };
-    }
-    throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `no backup in ${url} has a topic ${order.topic}`);
+    const backups = order.backup === null ? "no backup" : `no backup ${order.backup}`;
+    throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `${backups} in ${given} has a topic ${order.topic}`);
   }
 
-  async status(): Promise<Status & { url: string; backups: BackupSummary[] }> {
+  /** The broker's credentials may reach other clusters' backups. A client gets to see neither their records nor their names. */
+  async #findRepositories(own: string, given: string, id: string | undefined): Promise<FoundRepository[]> {
+    const { stores, config } = this.context;
+    const isAllowed = (url: string) => [given, folderOf(given)].includes(url.replace(/\/$/, ""));
+    const family = [own, ...this.#keeper.state!.ancestors.toReversed()].filter((url) =>
+      [url, folderOf(url)].includes(given)
+    );
+    if (family.length > 0) return await withBackups(stores, family, id);
+    if (storeUrl.accepts(given) && config.get("backup.restore.urls").some(isAllowed)) {
+      return [await findBackups(stores, given, id)];
+    }
+    throw new CommandFailure(
+      "a running cluster restores only from its own repository, from those that it has come from, and from backup.restore.urls",
+    );
+  }
+
+  async status(sees: SeesTopic = () => false): Promise<Status & { url: string; backups: BackupSummary[] }> {
     if (!this.#isKeeper) throw new KafkaError(ErrorCode.NOT_CONTROLLER, "the controller has changed: try again");
     await this.#load();
     const { config } = this.context;
     const state = this.#keeper.state!;
+    const url = this.#url!;
+    const backups = url === state.url ? state.backups : [];
+    const intervalMs = config.get("backup.interval.ms");
+    const ageMs = this.#ageMs;
     return {
-      ...{ url: repositoryUrl(config, state)!, intervalMs: config.get("backup.interval.ms"), backups: state.backups },
-      ageMs: state.backups.length > 0 ? this.#ageMs : -1,
+      url,
+      intervalMs,
+      backups,
+      ageMs: backups.length > 0 ? ageMs : -1,
       running: Array.from(this.#running, ([progress, what]) => progressText(what, progress)),
       problems: [
         ...this.#problems.values(),
-        ...state.lost.length > 0 ? [`${counted(state.lost.length, "object")} missing or damaged`] : [],
+        ...lossProblems(state, sees),
+        ...overdueProblems(backups.length > 0, { ageMs, intervalMs }),
       ],
+      neededUrls: neededRepositories(state, url),
+      pins: state.foreignPins.map((key) => `${url}/${key}`),
+      erasureMs: Math.min(
+        config.get("backup.retention.ms") + 2 * config.get("backup.sweep.interval.ms"),
+        MAX_ERASURE_MS,
+      ),
     };
   }
 
@@ -245,7 +308,7 @@ export class Backups {
     yield counter("kaas_backup_uploaded_bytes_total", "Bytes that backups have uploaded.", uploadedBytes);
     yield counter("kaas_backup_deleted_objects_total", "Objects that sweeps have deleted.", deletedObjects);
     if (!this.#isLoaded || config.get("backup.url") === null) return;
-    const { backups, lost } = this.#keeper.state!;
+    const { backups, lost, gaps, stubs } = this.#keeper.state!;
     yield gauge("kaas_backup_age_seconds", "Time since the backup last equalled the cluster.", this.#ageMs / 1000);
     yield gauge(
       "kaas_backup_interval_seconds",
@@ -254,6 +317,11 @@ export class Backups {
     );
     yield gauge("kaas_backup_bytes", "Size of the segments in the latest backup.", backups.at(-1)?.bytes ?? 0);
     yield gauge("kaas_backup_lost_objects", "Objects that were found missing or damaged.", lost.length);
+    yield gauge(
+      "kaas_backup_gaps",
+      "Ranges of records that the latest backup lacks, and remote segments that cannot be read.",
+      gaps.length + stubs.unreadable.length,
+    );
   }
 
   async #tracked<T>(what: string, work: (shared: SharedProgress) => Promise<T>, progress?: Progress): Promise<T> {

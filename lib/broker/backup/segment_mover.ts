@@ -6,14 +6,11 @@ import { latestCopies } from "../../backup/segment_copies.ts";
 import { DueTimes } from "../../storage/due_times.ts";
 import { logConfigOf } from "../../storage/log_config_of_topic.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
-import { reserveOf } from "../../volume/isolation/folder_space.ts";
+import { hasRoom } from "./download_room.ts";
 import { Partition } from "../partitions/partitions.ts";
 import type { BackupContext } from "./backups.ts";
 
 const PARTITIONS_AT_ONCE = 2;
-/** Downloads leave producers this share of a data folder above its reserve, up to the maximum. */
-const FREE_SHARE = 0.1;
-const MAX_SPARED_BYTES = 2 ** 31;
 
 export class SegmentMover {
   readonly #dueTimes: DueTimes;
@@ -63,11 +60,7 @@ export class SegmentMover {
     await partition.openLog?.tier({
       copies: copiesOf?.(partition.topicId ?? topic.topicId, partition.index) ?? null,
       confirmSettings: async () => void await topics.reload(topic.name),
-      async hasRoom(bytes) {
-        const { freeBytes, totalBytes } = await disk.space(await partition.located());
-        const neededBytes = PARTITIONS_AT_ONCE * bytes + Math.min(FREE_SHARE * totalBytes, MAX_SPARED_BYTES);
-        return totalBytes === 0 || freeBytes >= neededBytes + reserveOf(config, totalBytes);
-      },
+      hasRoom: async (bytes) => await hasRoom(disk, config, await partition.located(), PARTITIONS_AT_ONCE * bytes),
     });
   }
 }

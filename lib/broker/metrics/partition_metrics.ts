@@ -59,7 +59,7 @@ export class PartitionMetrics {
     for (const one of all) states[one.isHung ? "hung" : one.failedToOpen ? "stalled" : one.state]++;
     yield metricsBy("state", Object.entries(states))
       .gauge("kaas_partitions", "Partitions assigned to this broker.", ([, count]) => count);
-    const damaged = all.reduce((sum, { damagedSegments }) => sum + damagedSegments.size, 0);
+    const damaged = all.reduce((sum, { damagedSegmentCount }) => sum + damagedSegmentCount, 0);
     yield gauge("kaas_damaged_segments", "Segments in which synced records were found damaged or missing.", damaged);
     yield counter(
       "kaas_verified_bytes_total",

@@ -274,6 +274,11 @@ export class Partition implements ReadablePartition {
     this.#watchers.delete(watcher);
   }
 
+  /** The segments in which damage is known, whoever has found it. */
+  get damagedSegmentCount(): number {
+    return new Set([...this.damagedSegments, ...this.#log?.segmentsBeyondRepair ?? []]).size;
+  }
+
   /** Notes that the background verification has found damage in a .log file. */
   markDamaged(path: string): void {
     this.damagedSegments.add(path);

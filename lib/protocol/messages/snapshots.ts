@@ -115,6 +115,10 @@ export const snapshotStepRequest = request(918, "SnapshotStep", {
   id: string(),
   topics: array(string()).nullable(),
   rolls: bool(),
+  /** Whether a partition that cannot be saved is left out. */
+  skipsOffline: bool().tagged(0, 0),
+  /** For the step `heal`. */
+  suspects: array(struct({ topic: string(), partition: int32(), offset: int64() })).tagged(1, 0),
 });
 export const snapshotStepResponse = response(918, "SnapshotStep", {
   /** The partitions and shards that were cut. */
@@ -158,9 +162,15 @@ export const describeBackupResponse = response(920, "DescribeBackup", {
   /** Texts for people. */
   running: array(string()),
   problems: array(string()),
+  /** The other repositories that the cluster still needs. */
+  neededUrls: array(string()).tagged(0, 0),
+  /** The URLs of other clusters' pins in the repository. */
+  pins: array(string()).tagged(1, 0),
+  /** How long deleted records stay in the store after the next backup, at most. */
+  erasureMs: int64().default(-1).tagged(2, 0),
 });
 
-export const runBackupRequest = request(921, "RunBackup", job);
+export const runBackupRequest = request(921, "RunBackup", { ...job, acceptsLosses: bool().tagged(0, 0) });
 export const runBackupResponse = response(921, "RunBackup", {});
 
 /** `backup` is an id, or null for the latest. */
@@ -169,12 +179,13 @@ export const verifyBackupResponse = response(922, "VerifyBackup", {});
 
 export const restoreTopicRequest = request(923, "RestoreTopic", {
   ...job,
-  /** `backup.url`, or a repository below it; null for the cluster's own. */
+  /** A repository, or a URL above it; null for the cluster's own. */
   url: string().nullable(),
   /** An id, or null for the latest backup that has the topic. */
   backup: string().nullable(),
   topic: string(),
   newName: string(),
   configs,
+  allowsIncomplete: bool().tagged(1, 0),
 });
 export const restoreTopicResponse = response(923, "RestoreTopic", {});

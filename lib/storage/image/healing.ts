@@ -16,6 +16,7 @@
 
 import { basename } from "node:path";
 import type { ErrorCode } from "../../base/errors.ts";
+import { errorText } from "../../base/observability/logger.ts";
 import { difference, intersection, type OffsetRange } from "../../base/offset_range.ts";
 import { baseOffset, nextOffset, sizeInBytes } from "../../protocol/records/batch.ts";
 import type { Replacement } from "../../volume/disk/atomic_replace.ts";
@@ -23,7 +24,11 @@ import { copyInto, readAt } from "../../volume/disk/copy_file.ts";
 import { DiskError, ignoreDiskError, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
 import type { TemporaryPath } from "../../volume/fence.ts";
-import { type CleanerCheckpoint, cleanerCheckpointFile, readCleanerCheckpoint } from "../compaction/cleaner_checkpoint.ts";
+import {
+  type CleanerCheckpoint,
+  cleanerCheckpointFile,
+  readCleanerCheckpoint,
+} from "../compaction/cleaner_checkpoint.ts";
 import { isTiered } from "../log/log_config.ts";
 import { type LogState, stallKindOf } from "../log/log_state.ts";
 import type { SegmentChangeParts } from "../log/tiering.ts";
@@ -95,10 +100,10 @@ export async function heal(parts: SegmentChangeParts, options: HealingOptions): 
     const cleaner = (await readCleanerCheckpoint(state.disk, state.folder)).value;
     const healed = await new Healing(parts, backup, cleaner).run(suspects, options);
     for (const segment of suspects) damage.suspects.delete(segment);
-    damage.hasHealingFailed = false;
+    damage.healingFailure = null;
     return healed;
   } catch (error) {
-    damage.hasHealingFailed = true;
+    damage.healingFailure = errorText(error, { forPeople: true });
     state.stallIfFenced(error);
     throw error;
   }
@@ -193,7 +198,8 @@ class Healing {
     const gapsInFront = intersection(gaps, { firstOffset: 0, endOffset: needed[0]?.baseOffset ?? Infinity });
     const gapsAfter = intersection([...gapsInFront, ...healed.flatMap(({ gaps }) => gaps)], served);
     const undoesChange = changedOffset < Infinity && healed.every(({ isCopyWhole }) => isCopyWhole);
-    const isBetter = difference(gapsAfter, gaps).length === 0 && (undoesChange || difference(gaps, gapsAfter).length > 0);
+    const isBetter = difference(gapsAfter, gaps).length === 0 &&
+      (undoesChange || difference(gaps, gapsAfter).length > 0);
     if (isBetter) this.#healed.push(...healed);
     if (isBetter && segment) this.#replaced.push(segment);
     const lost = isBetter ? gapsAfter : gaps;
@@ -254,7 +260,8 @@ class Healing {
       async read(position, into) {
         const length = await stored.read(position, into);
         if (length === into.length || youngerBytes === 0) return length;
-        return length + await region.file.read(youngerPosition + position + length - storedBytes, into.subarray(length));
+        return length +
+          await region.file.read(youngerPosition + position + length - storedBytes, into.subarray(length));
       },
     };
     const sizeBytes = storedBytes + youngerBytes;

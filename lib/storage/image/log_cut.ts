@@ -89,8 +89,9 @@ export class LogCut implements Disposable {
     const isGrowing = segment === this.#active;
     const bytes = isGrowing ? this.#activeBytes : segment.sizeBytes;
     if (names.every((name) => name.endsWith("index"))) {
-this.parts.state.damage.suspect(segment);
-throw new DiskError("not-found", "link", segment.logPath);}
+      this.parts.state.damage.suspect(segment);
+      throw new DiskError("not-found", "link", segment.logPath);
+    }
     const files = isGrowing || bytes <= SMALL_SEGMENT_BYTES ? names.filter((name) => !isIndexName(name)) : names;
     // An index may be replaced between the lookup of its name and the link.
     for (const name of files) await keep(name).catch((error) => isGone(error) ? keep(name) : Promise.reject(error));

@@ -15,8 +15,8 @@ export class LogDamage {
   readonly suspects = new Set<Segment>();
   /** The offsets that neither the volume nor the backup has. */
   beyondRepair: readonly OffsetRange[] = [];
-  /** Whether the last attempt to heal has failed, for example because the store is away. */
-  hasHealingFailed = false;
+  /** Why the last attempt to heal has failed, for example because the store is away. */
+  healingFailure: string | null = null;
 
   constructor(private readonly backup: LogBackup | undefined) {}
 
@@ -26,7 +26,7 @@ export class LogDamage {
 
   /** Whether retention and compaction wait for the healing. They never wait for a store in trouble. */
   get holdsRemovals(): boolean {
-    return this.suspects.size > 0 && !this.hasHealingFailed;
+    return this.suspects.size > 0 && this.healingFailure === null;
   }
 
   /** Reports damage in a segment, at `offset` if that is known. Returns whether healing will be tried. */

@@ -82,7 +82,11 @@ async function retryFailedReads({ segments }: LogState): Promise<void> {
 }
 
 /** Runs `change` under the log's lock, unless the segment or the leadership is gone. */
-function changing({ state, exclusively }: SegmentChangeParts, segment: Segment, change: (rolling: Rolling) => Promise<void>) {
+function changing(
+  { state, exclusively }: SegmentChangeParts,
+  segment: Segment,
+  change: (rolling: Rolling) => Promise<void>,
+) {
   return exclusively(async (rolling) => {
     if (state.refusal() === null && state.segments.includes(segment)) await change(rolling);
   });

@@ -16,6 +16,7 @@ import { defaultLogConfig, type LogConfig } from "../../../lib/storage/log/log_c
 import { FolderResources } from "../../../lib/storage/log/resources.ts";
 import { PartitionLog } from "../../../lib/storage/partition_log.ts";
 import { RemoteReader } from "../../../lib/storage/remote/remote_reader.ts";
+import type { FolderTopicStore } from "../../../lib/cluster/topics/topic_store.ts";
 import type { Disk } from "../../../lib/volume/disk/disk.ts";
 import { appendRecords } from "../../support/brokers/admin_broker.ts";
 import { SimulatedBroker } from "../../support/brokers/simulated_broker.ts";
@@ -29,7 +30,12 @@ const settings = { "backup.url": STORE, "backup.retention.ms": 0 };
 export class BackupWorld {
   readonly keeper: BackupKeeper;
 
-  private constructor(readonly broker: Broker, readonly stores: Stores, readonly resources: FolderResources) {
+  private constructor(
+    readonly broker: Broker,
+    private readonly topicStore: FolderTopicStore,
+    readonly stores: Stores,
+    readonly resources: FolderResources,
+  ) {
     this.keeper = this.keeperOn(broker.disk, stores);
   }
 
@@ -41,14 +47,14 @@ export class BackupWorld {
       remote: new RemoteReader(clock, (url, extent) => stores.extent(url, extent)),
     });
     await disk.makeFolder("store");
-    const { broker } = await SimulatedBroker.open({ disk, clock, random, epoch, settings, resources });
+    const { broker, topicStore } = await SimulatedBroker.open({ disk, clock, random, epoch, settings, resources });
     await getOrCreateTopic(broker, "t");
-    return new BackupWorld(broker, stores, resources);
+    return new BackupWorld(broker, topicStore, stores, resources);
   }
 
   /** Returns a keeper that reaches the volume and the store through `disk`. */
   keeperOn(disk: Disk, stores: Stores = storesOn({ ...this.broker, disk }), isKeeper = () => true): BackupKeeper {
-    return new BackupKeeper({ ...this.broker, disk, stores, isKeeper });
+    return new BackupKeeper({ ...this.broker, disk, stores, isKeeper, topicStore: this.topicStore });
   }
 
   async log(): Promise<PartitionLog> {

@@ -8,17 +8,23 @@ import { baseOffset, isControl, isTransactional, nextOffset, producerId } from "
 export async function committedValues(fetch: (offset: number) => Promise<FetchedPartition>): Promise<string[]> {
   const values: string[] = [];
   for (let offset = 0;;) {
-    const { errorCode, records, abortedTransactions, lastStableOffset, highWatermark } = await fetch(offset);
+    const fetched = await fetch(offset);
+    const { errorCode, records, lastStableOffset, highWatermark } = fetched;
     assert.deepEqual([errorCode, lastStableOffset], [0, highWatermark]);
     if (offset === highWatermark) return values;
-    let aborted = abortedTransactions ?? [];
     assert.ok(records?.length, `nothing at offset ${offset}`);
-    for (const batch of batchesOf(records)) {
-      const covers = (one: typeof aborted[number]) =>
-        one.producerId === producerId(batch) && one.firstOffset <= baseOffset(batch);
-      if (isControl(batch)) aborted = aborted.filter((one) => !covers(one));
-      else if (!isTransactional(batch) || !aborted.some(covers)) values.push(...fetchedValues(batch).map(String));
-      offset = nextOffset(batch);
-    }
+    values.push(...committedBatches(fetched).flatMap(fetchedValues).map(String));
+    offset = nextOffset(batchesOf(records).at(-1)!);
   }
+}
+
+/** Returns the batches of a response that are neither markers nor aborted. */
+export function committedBatches({ records, abortedTransactions }: FetchedPartition): Uint8Array[] {
+  let aborted = abortedTransactions ?? [];
+  return batchesOf(records).filter((batch) => {
+    const covers = (one: typeof aborted[number]) =>
+      one.producerId === producerId(batch) && one.firstOffset <= baseOffset(batch);
+    if (isControl(batch)) aborted = aborted.filter((one) => !covers(one));
+    return !isControl(batch) && (!isTransactional(batch) || !aborted.some(covers));
+  });
 }

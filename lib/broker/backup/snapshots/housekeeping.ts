@@ -91,18 +91,25 @@ export class Housekeeping implements Part {
   }
 
   /**
-   * Removes deleted topics, and then the snapshots that nobody has asked for, oldest first, while a data folder is short
-   * of space. @throws {DiskError}
+   * Frees space while a data folder is short of it: first what only a running upload holds, then deleted topics, and then
+   * the snapshots that nobody has asked for, oldest first. @throws {DiskError}
    */
   async makeRoom(folder: string, isShort: () => Promise<boolean>): Promise<void> {
     const { disk, logger, dataFolder, store } = this.context;
+    const snapshots = await this.snapshots.store.list();
+    for (const snapshot of snapshots.filter(({ kind }) => kind === "backup")) {
+      const files = await this.snapshots.store.releaseRemovedSegments(snapshot, folder);
+      if (files === 0) continue;
+      logger.warn("the upload is too slow: giving up segments that their logs have removed", { folder, files });
+      if (!await isShort()) return;
+    }
     for (const topic of await store.deleted.list()) {
       if (folder !== dataFolder && !await exists(disk, `${folder}/${topic.topicId}`)) continue;
       logger.warn("purging a deleted topic to make room", { topic: topic.name, folder });
       await store.purge(topic);
       if (!await isShort()) return;
     }
-    for (const { id, kind } of await this.snapshots.store.list()) {
+    for (const { id, kind } of snapshots) {
       if (
         (kind !== "scheduled" && kind !== "restore") || !await exists(disk, this.snapshots.store.folderOf(id, folder))
       ) continue;

@@ -8,7 +8,7 @@ import { BrokerConfig } from "../../../config/broker_config.ts";
 import type { Session } from "../../../cluster/membership/session.ts";
 import { Topics } from "../../../cluster/topics/topic_registry.ts";
 import { FolderTopicStore } from "../../../cluster/topics/topic_store.ts";
-import { Partitions } from "../../partitions/partitions.ts";
+import { type Partition, Partitions } from "../../partitions/partitions.ts";
 import { FolderResources } from "../../../storage/log/resources.ts";
 import { GroupCoordinators } from "../../shards/group_coordinators.ts";
 import { TransactionCoordinators } from "../../shards/transaction_coordinators.ts";
@@ -33,6 +33,8 @@ export interface SnapshotContext extends SnapshotStoreOptions {
   readonly resources?: FolderResources;
   readonly groups: GroupCoordinators;
   readonly transactions: TransactionCoordinators;
+  /** Set if the cluster has backups. */
+  readonly healer?: { heal(partition: Partition): Promise<void> } | undefined;
   readonly links: Pick<BrokerConnections, "call">;
 }
 

@@ -8,6 +8,8 @@
  *
  * Nothing after one broker's cut is seen before all have cut. So the cuts together are a state in which a power failure
  * could have left the cluster.
+ *
+ * Between two snapshots of a backup, `heal` has the leaders heal the damage that the upload has found.
  */
 
 import { refusalOfFailure, type SnapshotContext, unavailable } from "./snapshot_context.ts";
@@ -29,9 +31,9 @@ import { GROUP_SHARDS, TRANSACTION_SHARDS } from "../../../cluster/membership/sh
 import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import { folderOf } from "../../../volume/disk/atomic_replace.ts";
 import { settleAll } from "../../../base/async/settle_all.ts";
-import { DiskError } from "../../../volume/disk/disk.ts";
+import { DiskError, isGone } from "../../../volume/disk/disk.ts";
 
-export type Step = "prepare" | "hold" | "release" | "save" | "discard";
+export type Step = "prepare" | "hold" | "release" | "save" | "discard" | "heal";
 export type StepRequest = ValueOf<typeof snapshotStepRequest>;
 export type StepReply = ValueOf<typeof snapshotStepResponse>;
 
@@ -41,10 +43,15 @@ const MAX_HOLD_MS = 1000;
 const MAX_UNSAVED_MS = 5000;
 const AT_ONCE = 8;
 
+/** The version of a partition that a snapshot does without. */
+export const OFFLINE = "offline";
+
 interface Cuts {
   readonly logs: readonly { readonly partition: Partition; readonly topicId: string; readonly cut: LogCut }[];
   /** By their paths in a data folder. */
   readonly journals: ReadonlyMap<string, JournalCut>;
+  /** The keys of the partitions that cannot be opened, and that the snapshot does without. */
+  readonly offline: readonly string[];
   readonly heldAtMs: number;
   release(): void;
   expiry: Timer;
@@ -75,11 +82,21 @@ export class SnapshotMember {
       case "release":
         return await this.#release(id);
       case "save":
-        return { bytes: await this.#save(id).finally(() => this.#discard(id)) };
+        return { bytes: await this.#save(request).finally(() => this.#discard(id)) };
       case "discard":
         return this.#discard(id);
+      case "heal":
+        return await this.#heal(request);
       default:
         throw new KafkaError(ErrorCode.INVALID_REQUEST, "unknown step or malformed id");
+    }
+  }
+
+  async #heal({ suspects }: StepRequest): Promise<void> {
+    const { partitions, healer } = this.context;
+    for (const [partition, some] of Map.groupBy(suspects, (one) => partitions.get(one.topic, one.partition))) {
+      for (const { offset } of some) if (offset >= 0) partition?.openLog?.suspect(offset);
+      if (partition) await healer?.heal(partition);
     }
   }
 
@@ -100,12 +117,15 @@ export class SnapshotMember {
       const isServed = topicId !== undefined && partition.state === "leading" && !partition.isHung;
       return isServed ? { partition, topicId, cut: partition.openLog!.cut(released, request) } : [];
     });
+    const offline = this.#selected(request)
+      .filter((one) => request.skipsOffline && (one.failedToOpen || one.isHung))
+      .map(({ topicId, index }) => `${topicId}/${index}`);
     const journals = new Map<string, JournalCut>();
     for (const [kind, { owned }] of [[GROUP_SHARDS, groups], [TRANSACTION_SHARDS, transactions]] as const) {
       for (const [shard, { journal }] of owned) if (journal) journals.set(`${kind}/${shard}`, journal.cut(released));
     }
     const expiry = clock.schedule(MAX_HOLD_MS, () => this.#discard(request.id));
-    this.#cuts.set(request.id, { logs, journals, heldAtMs, release, expiry });
+    this.#cuts.set(request.id, { logs, journals, offline, heldAtMs, release, expiry });
   }
 
   async #release(id: string): Promise<Partial<StepReply>> {
@@ -123,13 +143,14 @@ export class SnapshotMember {
           key: `${topicId}/${partition.index}`,
           version: cut.version,
         })),
+        ...cuts.offline.map((key) => ({ key, version: OFFLINE })),
         ...Array.from(cuts.journals, ([key, { version }]) => ({ key, version })),
       ],
     };
   }
 
   /** Resolves to the bytes of the segments. */
-  async #save(id: string): Promise<number> {
+  async #save({ id, skipsOffline }: StepRequest): Promise<number> {
     const { disk, nodeId, folders } = this.context;
     const { logs, journals } = this.#claim(id);
     const located = await Array.fromAsync(logs, async (log) => ({ ...log, directory: await log.partition.located() }));
@@ -142,12 +163,16 @@ export class SnapshotMember {
       await mapLimited(some, AT_ONCE, async ({ partition, partition: { topic, index }, topicId, directory, cut }) => {
         using _ = cut;
         const prefix = linkPrefix(links, { topicId, index });
-        const image = await cut.image((name) => disk.link(`${directory}/${name}`, prefix + name)).catch((error) => {
-          if (partition.state !== "leading") throw unavailable(`${topic}/${index} was closed`);
-          if (error instanceof DiskError && error.operation === "link") error.message += "; snapshots need hard links";
-          throw error;
-        });
-        saved.push({ topicId, index, folder, image });
+        const saving = cut.image((name) => disk.link(`${directory}/${name}`, prefix + name)).then(
+          (image) => void saved.push({ topicId, index, folder, image }),
+          (error) => {
+            const lacksLinks = error instanceof DiskError && error.operation === "link" && !isGone(error);
+            if (lacksLinks && partition.state === "leading") error.message += "; snapshots need hard links";
+            else if (skipsOffline && error instanceof DiskError) return;
+            throw partition.state === "leading" ? error : unavailable(`${topic}/${index} was closed`);
+          },
+        );
+        if (!await partition.unlessHung(saving) && !skipsOffline) throw unavailable(`${topic}/${index} is hung`);
       });
       await disk.syncFolder(links);
     }

@@ -10,7 +10,8 @@ import {
   snapshotIdOf,
   SnapshotStore,
 } from "../../../backup/snapshots/snapshot_store.ts";
-import { SnapshotMember, type Step, type StepReply, type StepRequest } from "./snapshot_member.ts";
+import type { Suspect } from "../../../backup/snapshot_upload.ts";
+import { OFFLINE, SnapshotMember, type Step, type StepReply, type StepRequest } from "./snapshot_member.ts";
 import type { Progress } from "./jobs.ts";
 import { Mutex } from "../../../base/async/mutex.ts";
 import { snapshotStepRequest, snapshotStepResponse } from "../../../protocol/messages/snapshots.ts";
@@ -56,7 +57,22 @@ export class Snapshots {
   take(order: SnapshotOrder & { readonly unlessDigest?: string | undefined }): Promise<Snapshot | null> {
     return this.#taking.run(async () => {
       if (typeof order.name === "string") await this.#checkName(order.name);
-      return await throughFailover(this.context, () => this.#attempt(order, order.unlessDigest));
+      const { clock, config } = this.context;
+      // A backup waits for a failover, and then does without the partitions that are still not served.
+      const patienceMs = order.kind === "backup" ? 2 * config.get("broker.session.timeout.ms") : Infinity;
+      const sinceMs = clock.monotonicMs();
+      const needsAll = () => clock.monotonicMs() - sinceMs < patienceMs;
+      return await throughFailover(this.context, () => this.#attempt(order, order.unlessDigest, needsAll()));
+    });
+  }
+
+  /** Resolves when the leaders have tried to heal these partitions. The next snapshot shows whether they could. */
+  heal(suspects: readonly Suspect[]): Promise<void> {
+    const { clock, random, cluster } = this.context;
+    const id = snapshotIdOf(clock.wallMs(), random.uuid());
+    const request = { id, step: "heal", topics: null, rolls: false, skipsOffline: true, suspects: [...suspects] };
+    return this.#taking.run(async () => {
+      await Promise.allSettled(cluster.nodeIds().map((nodeId) => this.#ask(nodeId, request)));
     });
   }
 
@@ -79,7 +95,11 @@ export class Snapshots {
     }
   }
 
-  async #attempt({ kind, topics: patterns, name = null, progress }: SnapshotOrder, unlessDigest?: string) {
+  async #attempt(
+    { kind, topics: patterns, name = null, progress }: SnapshotOrder,
+    unlessDigest: string | undefined,
+    needsAll: boolean,
+  ) {
     const { disk, clock, random, cluster } = this.context;
     const selected = () => [...this.context.topics.all()].filter(({ name }) => isSelected(patterns, name));
     // A schedule must go on when one of its topics is deleted.
@@ -88,7 +108,8 @@ export class Snapshots {
       throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `topic ${pattern} does not exist`);
     }
     const [id, nodeIds] = [snapshotIdOf(clock.wallMs(), random.uuid()), cluster.nodeIds()];
-    const request = { id, topics: patterns && [...patterns], rolls: kind !== "backup" };
+    const isBackup = kind === "backup";
+    const request = { id, topics: patterns && [...patterns], rolls: !isBackup, skipsOffline: isBackup, suspects: [] };
     const everywhere = (step: Step) => settleAll(nodeIds.map((nodeId) => this.#ask(nodeId, { ...request, step })));
     progress?.("opening partitions");
     await everywhere("prepare");
@@ -97,7 +118,7 @@ export class Snapshots {
       await everywhere("hold");
       const released = await everywhere("release");
       const topics = present.map(definitionOf).sort((a, b) => a.name < b.name ? -1 : 1);
-      const hash = createHash("sha256").update(exactJson([topics, versionsOf(topics, released)]));
+      const hash = createHash("sha256").update(exactJson([topics, versionsOf(topics, released, needsAll)]));
       const files = patterns === null ? await readClusterFiles(this.context) : [];
       for (const { path, bytes } of files) hash.update(path).update(bytes);
       const digest = hash.digest("hex");
@@ -131,7 +152,7 @@ export class Snapshots {
 
   async #ask(nodeId: number, request: StepRequest): Promise<StepReply> {
     const { clock, cluster, links } = this.context;
-    const limitMs = request.step === "prepare" || request.step === "save" ? VOLUME_STEP_MS : undefined;
+    const limitMs = ["prepare", "save", "heal"].includes(request.step) ? VOLUME_STEP_MS : undefined;
     const asking = nodeId === this.context.nodeId
       ? within(clock, VOLUME_STEP_MS, this.member.step(request), null)
       : links.call(nodeId, snapshotStepRequest, snapshotStepResponse, 0, request, limitMs);
@@ -142,18 +163,24 @@ export class Snapshots {
   }
 }
 
-/** Returns the version of each partition and shard. @throws {KafkaError} unless each was cut exactly once */
-function versionsOf(topics: readonly TopicDefinition[], replies: readonly StepReply[]): string[] {
+/**
+ * Returns the version of each partition and shard.
+ * @throws {KafkaError} if any was cut twice, or a shard was not cut; with `needsAll`, also if a partition was not
+ */
+function versionsOf(topics: readonly TopicDefinition[], replies: readonly StepReply[], needsAll: boolean): string[] {
   const cuts = replies.flatMap(({ cuts }) => cuts);
   const byKey = new Map(cuts.map(({ key, version }) => [key, version]));
   const kinds = coordinatorKinds.map((kind) => ({ ...kind, topicId: kind.name }));
   const versions = [...topics, ...kinds].flatMap(({ name, topicId, partitionCount }) =>
     Array.from({ length: partitionCount }, (_, index) => {
       const version = byKey.get(`${topicId}/${index}`);
-      if (version === undefined) throw unavailable(`${name}/${index} is not being served`);
-      return version;
+      const isNeeded = needsAll || kinds.some((kind) => kind.name === name);
+      if (version === undefined && isNeeded) throw unavailable(`${name}/${index} is not being served`);
+      return version ?? OFFLINE;
     })
   );
-  if (versions.length !== cuts.length) throw unavailable("partitions keep moving or changing");
+  if (cuts.length !== (needsAll ? versions.length : byKey.size)) {
+    throw unavailable("partitions keep moving or changing");
+  }
   return versions;
 }

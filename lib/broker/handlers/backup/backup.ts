@@ -41,16 +41,19 @@ export function describeBackupHandler(
     response: describeBackupResponse,
     largeReplies: true,
     isListedFor: isOwnTool,
-    handle: () =>
-      broker.backups() === null ? none : withBackups(broker, (backups) => backups.status())
-        .catch(({ code, message }: KafkaError) => ({ ...none, errorCode: code, errorMessage: message })),
+    handle: (_request, _context, access) =>
+      broker.backups() === null
+        ? none
+        : withBackups(broker, (backups) => backups.status((topic) => access.sees("topic", topic)))
+          .catch(({ code, message }: KafkaError) => ({ ...none, errorCode: code, errorMessage: message })),
   };
 }
 
 export function runBackupHandler(broker: Broker) {
-  return jobHandler(broker, runBackupRequest, runBackupResponse, async (_order, access, progress) => {
-    const report = await withBackups(broker, (backups) => backups.run(progress));
-    access.changed("backup made", { backup: report.id });
+  return jobHandler(broker, runBackupRequest, runBackupResponse, async ({ acceptsLosses }, access, progress) => {
+    const sees = (topic: string) => access.sees("topic", topic);
+    const report = await withBackups(broker, (backups) => backups.run(acceptsLosses, sees, progress));
+    access.changed("backup made", { backup: report.id, acceptsLosses });
     return report;
   });
 }

@@ -2,17 +2,17 @@
 
 import { change, query, text, textsByName } from "./operation.ts";
 import { CommandFailure } from "../../../../base/command_errors.ts";
-import { backupStatus, restoreBackedUpTopic, runBackup, verifyServedBackup } from "../../../operations/backup.ts";
+import { backupHealth } from "../../../operations/health.ts";
+import { restoreBackedUpTopic, runBackup, unreadableRecords, verifyServedBackup } from "../../../operations/backup.ts";
 import { configsOf } from "./topics.ts";
 
 export const backup = {
-  backup: query({}, (_, client) => backupStatus(client)),
+  backup: query({}, (_, client) => backupHealth(client)),
   runBackup: change({}, (_, client) => runBackup(client)),
   verifyBackup: change({ backup: text }, async ({ backup }, client) => {
-    const { losses } = await verifyServedBackup(client, backup);
-    if (losses.length > 0) {
-      throw new CommandFailure(losses.map(({ key, problem }) => `${key} is ${problem}.`).join(" "));
-    }
+    const found = await verifyServedBackup(client, backup);
+    const lines = [...unreadableRecords(found), ...found.losses.map(({ key, problem }) => `${key} is ${problem}`)];
+    if (lines.length > 0) throw new CommandFailure(`${lines.join(". ")}.`);
   }),
   restoreBackedUpTopic: change(
     { backup: text, topic: text, newName: text, settings: textsByName.optional() },

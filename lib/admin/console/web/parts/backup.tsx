@@ -15,7 +15,7 @@ function actionsOf({ id: backup }: { id: string }) {
   return (
     <>
       <Action label="Verify" subject={backup} run={() => change("verifyBackup", { backup })}>
-        <p>This reads the whole backup, and names any object that is missing or damaged.</p>
+        <p>This reads the whole backup, and names any records that cannot be read back.</p>
       </Action>
       <Action label="Restore" subject={`a topic from ${backup}`} run={restore}>
         <Field label="Topic" name="topic" required />
@@ -27,10 +27,11 @@ function actionsOf({ id: backup }: { id: string }) {
 }
 
 function Backups({ status, mayAlter }: { status: BackupStatus; mayAlter: boolean }) {
-  const { ageMs, intervalMs, backups, running, problems } = status;
+  const { ageMs, intervalMs, backups, running, problems, neededUrls } = status;
   return (
     <>
       {problems.map((text) => <Problem key={text} error={new Error(text)} />)}
+      {neededUrls.map((url) => <p key={url}>The cluster still needs {url}.</p>)}
       <Figures
         of={{
           "Age": ageMs === null ? <span class="bad">no backup yet</span> : duration(ageMs),

@@ -1,0 +1,50 @@
+/** Random histories of a cluster with backups; see `model/history.ts`. */
+
+import { forEachSeed, isReplay } from "../../support/seeds.ts";
+import { History } from "./model/history.ts";
+
+const ROUTINE = [
+  "write",
+  "transact",
+  "compact",
+  "expire",
+  "tier",
+  "snapshot",
+  "clone",
+  "delete",
+  "undelete",
+  "purge",
+  "backUp",
+  "sweep",
+] as const;
+const ACCIDENTS = [
+  "changeUrl",
+  "copyFolder",
+  "damageVolume",
+  "damageVolume",
+  "loseObject",
+  "jumpClock",
+  "crash",
+  "restore",
+  "transactAcrossRestore",
+] as const;
+const STEPS = 12;
+
+Deno.test("After each step of a history, all that the model calls recoverable is recovered, or reported as lost", () =>
+  forEachSeed(3, async (seed) => {
+    await using history = new History(seed);
+    await history.begin();
+    const steps: string[] = [];
+    try {
+      for (let count = 1; count <= STEPS; count++) {
+        const step = count % 3 === 0 ? history.random.pick(ACCIDENTS) : history.random.pick(ROUTINE);
+        steps.push(step);
+        if (isReplay) console.log(`--- ${step}`);
+        await history[step]();
+        await history.assertServed();
+        await history.assertRecoverable();
+      }
+    } catch (cause) {
+      throw new Error(`after ${steps.join(", ")}: ${cause}`, { cause });
+    }
+  }));

@@ -1,0 +1,83 @@
+/** A whole broker in this process, on real folders, whose timers run fast and whose process can "die" at any disk call. */
+
+import type { Clock } from "../../../../lib/base/clock.ts";
+import { createLogger } from "../../../../lib/base/observability/logger.ts";
+import type { Internals } from "../../../../lib/broker/instruments.ts";
+import type { StaticSettings } from "../../../../lib/config/broker_config.ts";
+import { type Disk, DiskError } from "../../../../lib/volume/disk/disk.ts";
+import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
+import { steadyClock } from "../../../support/brokers/steady_clock.ts";
+import { WireBroker } from "../../../support/brokers/wire_broker.ts";
+import { isReplay } from "../../../support/seeds.ts";
+
+const SPEED = 5;
+
+/** No process of an earlier start is alive. */
+const locks = { lockForLife: () => Promise.resolve("locked" as const), isLockFree: () => Promise.resolve(true) };
+
+export class Site implements AsyncDisposable {
+  wire!: WireBroker;
+  internals!: Internals;
+  /** The broker's log. */
+  readonly lines: string[] = [];
+  /** After so many further calls, the broker reaches neither the volume nor the store. */
+  callsUntilCrash = Infinity;
+
+  /** @param aheadMs how far the wall clock is wrong */
+  static async start(folder: string, settings: StaticSettings, aheadMs = 0): Promise<Site> {
+    const site = new Site();
+    const clock: Clock = {
+      wallMs: () => steadyClock.wallMs() + aheadMs,
+      monotonicMs: () => steadyClock.monotonicMs() * SPEED,
+      schedule: (delayMs, fire) => steadyClock.schedule(delayMs / SPEED, fire),
+    };
+    const write = (line: string) => isReplay ? console.log(line.trimEnd()) : site.lines.push(line);
+    const patient = { "broker.session.timeout.ms": 120_000, "backup.request.timeout.ms": 600_000 };
+    site.wire = await WireBroker.start({ ...patient, ...settings, "log.dir": folder }, {
+      clock,
+      locks,
+      disk: site.#mortal<Disk>(realDisk),
+      logger: createLogger({ level: "warn", format: "text", clock, write }),
+      instruments: { coordinatorClock: steadyClock, wrap: (handler) => handler, attach: (all) => site.internals = all },
+    });
+    return site;
+  }
+
+  get port(): number {
+    return this.wire.port;
+  }
+
+  async crash(): Promise<void> {
+    this.callsUntilCrash = 0;
+    await this.stop();
+  }
+
+  /** May be called again. */
+  async stop(): Promise<void> {
+    await this.wire.stop().catch(async (error) => {
+      if (this.callsUntilCrash > 0) throw error;
+      await Deno.remove(this.wire.folder).catch(() => {});
+    });
+    this.callsUntilCrash = 0;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
+  /** Wraps a disk or a handle. A dead process loses no page cache, so syncs would only cost time. */
+  #mortal<T extends object>(target: T): T {
+    return new Proxy(target, {
+      get: (_, name: string) => {
+        const member = Reflect.get(target, name);
+        if (typeof member !== "function") return member;
+        return async (...args: unknown[]) => {
+          if (name !== "close" && this.callsUntilCrash-- <= 0) throw new DiskError("io", name, "after the crash");
+          if (name === "sync" || name === "syncFolder") return;
+          const result = await Reflect.apply(member, target, args);
+          return name === "open" ? this.#mortal(result) : result;
+        };
+      },
+    });
+  }
+}
