@@ -56,10 +56,10 @@ spec:
           annotations:
             summary: "The backup is {{ $value | humanizeDuration }} overdue. Run kaas admin backup status."
         - alert: KaasBackupDamaged
-          expr: max by (namespace, strimzi_io_cluster) (kaas_backup_lost_objects) > 0
+          expr: max by (namespace, strimzi_io_cluster) (kaas_backup_lost_objects + kaas_backup_gaps) > 0
           labels: { severity: critical }
           annotations:
-            summary: "{{ $value }} objects are missing or damaged. Run kaas admin backup verify."
+            summary: "Not every record can be read back. Run kaas admin backup status."
         - alert: KaasRemoteReadsFail
           expr: rate(kaas_remote_read_failures_total[5m]) > 0
           for: 10m

@@ -4,7 +4,7 @@ import { CommandFailure } from "../base/command_errors.ts";
 import { counted } from "../base/counted.ts";
 import { ignoreLost } from "../storage/remote/object_store.ts";
 import { backupKey } from "./repository/repository.ts";
-import type { Stores } from "./repository/store_work.ts";
+import type { Stores } from "./store_work.ts";
 
 const NAMED_TOPICS = 5;
 

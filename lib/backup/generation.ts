@@ -33,7 +33,7 @@ import { findJournalFiles } from "../storage/journal/journal_files.ts";
 import { folderOf } from "../volume/disk/atomic_replace.ts";
 import { type Disk, ignoreDiskError } from "../volume/disk/disk.ts";
 import { unfenced } from "../volume/disk/json_file.ts";
-import type { Stores } from "./repository/store_work.ts";
+import type { Stores } from "./store_work.ts";
 
 /** How often a partition may change its leader in a generation, on top of once per {@link MS_PER_EPOCH}. */
 const EPOCHS_PER_GENERATION = 2 ** 16;

@@ -52,8 +52,7 @@ export class GoodCopy {
   lostBySegment(segment: BoundedSegment, found: ExaminedSegment | undefined): OffsetRange[] {
     const gaps = gapsOfSegment(segment, found?.records);
     // No CRC covers a batch's leader epoch.
-    const isAltered = found?.differs && gaps.length === 0 && this.image.cleaner === null &&
-      this.stored.files.get(`${segment.stem}.remote`)?.records?.gaps.length === 0;
+    const isAltered = found?.differs && gaps.length === 0 && this.image.cleaner === null;
     return this.#among(isAltered ? [rangeOf(segment)] : gaps);
   }
 

@@ -17,7 +17,7 @@ import { ignoreDiskError } from "../volume/disk/disk.ts";
 import type { Fence } from "../volume/fence.ts";
 import { type HeldState, latestBackup, newBackupState, repositoryUrl } from "./backup_state.ts";
 import { PINS_ALL } from "./repository/repository.ts";
-import type { Stores } from "./repository/store_work.ts";
+import type { Stores } from "./store_work.ts";
 
 interface OwnershipOptions {
   readonly clock: Clock;

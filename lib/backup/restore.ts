@@ -11,7 +11,7 @@ import { CommandFailure } from "../base/command_errors.ts";
 import { silentLogger } from "../base/observability/logger.ts";
 import { SharedProgress } from "./repository/progress.ts";
 import { backupKey, type BackupSummary } from "./repository/repository.ts";
-import type { Stores } from "./repository/store_work.ts";
+import type { Stores } from "./store_work.ts";
 import { type Disk, ignoreDiskError } from "../volume/disk/disk.ts";
 import { makeDurableFolder } from "../volume/disk/durable_folder.ts";
 import { exists } from "../volume/disk/exists.ts";

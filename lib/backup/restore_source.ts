@@ -4,12 +4,12 @@ import { CommandFailure } from "../base/command_errors.ts";
 import { errorText } from "../base/observability/logger.ts";
 import { type BackedUpOffsets, rangeIn } from "../cluster/topics/backed_up_offsets.ts";
 import type { TopicDefinition } from "../cluster/topics/deleted_topics.ts";
-import { type Detachment, type LogImage, writeLog } from "../storage/image/log_image.ts";
+import { type Detachment, EMPTY_IMAGE, writeLog } from "../storage/image/log_image.ts";
 import type { Disk } from "../volume/disk/disk.ts";
 import { type Gap, gapText, isHole, partitionPath } from "./repository/layout.ts";
 import { SharedProgress } from "./repository/progress.ts";
 import { backupKey, type FoundBackup } from "./repository/repository.ts";
-import type { Stores } from "./repository/store_work.ts";
+import type { Stores } from "./store_work.ts";
 import type { Verification } from "./repository/verification.ts";
 
 /** A restore can do without the journal of a shard, but not without users, ACLs or settings. */
@@ -121,20 +121,19 @@ export class RestoreSource {
     const downloaded = this.#lostPaths.has(`${name}/${index}`)
       ? undefined
       : await stores.downloadLog(this.backup, partitionPath(topicId, index), folder, holes);
-    const image = downloaded ?? emptyImage(rangeIn(this.offsets, topicId, index)?.endOffset ?? 0);
-    return await writeLog(disk, folder, image, { place: () => Promise.resolve(), detachment });
+    const endOffset = rangeIn(this.offsets, topicId, index)?.endOffset ?? 0;
+    const image = downloaded ?? { ...EMPTY_IMAGE, logStartOffset: endOffset, logEndOffset: endOffset };
+    // In an older image, a producer's open transaction is not the transaction that the journals know.
+    const committing = this.endOfOlder(name, index) < Infinity ? new Set() : detachment.committing;
+    return await writeLog(disk, folder, image, {
+      place: () => Promise.resolve(),
+      detachment: { ...detachment, committing },
+    });
   }
-}
 
-function emptyImage(offset: number): LogImage {
-  return {
-    epoch: 0,
-    logStartOffset: offset,
-    logEndOffset: offset,
-    segments: [],
-    producers: [],
-    undecided: [],
-    shares: [],
-    cleaner: null,
-  };
+  /** Returns the end of a partition that is older than the rest of the backup; Infinity for any other partition. */
+  endOfOlder(topic: string, partition: number): number {
+    const isOlder = (gap: Gap) => gap.endOffset === null && gap.topic === topic && gap.partition === partition;
+    return this.lacks.gaps.find(isOlder)?.firstOffset ?? Infinity;
+  }
 }

@@ -9,7 +9,7 @@ import type { ReadOnlyDisk } from "../volume/disk/disk.ts";
 import { backupStateFile, latestBackup, repositoryUrl } from "./backup_state.ts";
 import { partitionPath } from "./repository/layout.ts";
 import type { FoundBackup } from "./repository/repository.ts";
-import type { Stores } from "./repository/store_work.ts";
+import type { Stores } from "./store_work.ts";
 
 export interface CopiesOptions {
   readonly disk: ReadOnlyDisk;

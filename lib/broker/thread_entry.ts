@@ -14,7 +14,7 @@ export async function serveThread(): Promise<void> {
     case "disk":
       return (await import("../volume/disk/disk_thread_entry.ts")).serveDisk();
     case "store":
-      return (await import("../backup/repository/store_thread_entry.ts")).serveStores();
+      return (await import("../backup/store_thread_entry.ts")).serveStores();
     default:
       return unreachable(name);
   }

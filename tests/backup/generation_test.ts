@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { SharedProgress } from "../../lib/backup/repository/progress.ts";
-import { StoreWork } from "../../lib/backup/repository/store_work.ts";
+import { StoreWork } from "../../lib/backup/store_work.ts";
 import { restoreCluster } from "../../lib/backup/restore.ts";
 import { systemRandom } from "../../lib/base/clock.ts";
 import { ErrorCode } from "../../lib/base/errors.ts";

@@ -7,7 +7,7 @@ import { concatenate } from "../../lib/protocol/records/concatenate.ts";
 import { OBJECT_BYTES } from "../../lib/backup/repository/object_writer.ts";
 import { SharedProgress } from "../../lib/backup/repository/progress.ts";
 import { type FoundBackup, hashOf } from "../../lib/backup/repository/repository.ts";
-import { StoreWork } from "../../lib/backup/repository/store_work.ts";
+import { StoreWork } from "../../lib/backup/store_work.ts";
 import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { temporaryFolder } from "./support.ts";

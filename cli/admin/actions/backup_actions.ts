@@ -25,7 +25,7 @@ import {
   REQUESTS_AT_ONCE,
   summarySchema,
 } from "../../../lib/backup/repository/repository.ts";
-import { type Stores, StoreWork } from "../../../lib/backup/repository/store_work.ts";
+import { type Stores, StoreWork } from "../../../lib/backup/store_work.ts";
 import { ignoreLost } from "../../../lib/storage/remote/object_store.ts";
 import { DiskError } from "../../../lib/volume/disk/disk.ts";
 import { keepOwnerOf, realDisk } from "../../../lib/volume/disk/real_disk.ts";

@@ -50,6 +50,8 @@ backup.request.timeout.ms:
   type: "int"
   wanted: "at least 1"
   least: 1
+backup.restore.urls:
+  type: "list"
 backup.retention.ms:
   type: "long"
   wanted: "at least 0"

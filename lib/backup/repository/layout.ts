@@ -110,7 +110,7 @@ export async function readLog(repository: Repository, backup: Backup, path: stri
 
 /** Stands in for the check of a segment that version 0.1.0 has uploaded before `takenMs`. */
 export function assumedRecords(endOffset: number, takenMs: number): CheckedRecords {
-  return { endOffset, gaps: [], maxTimestamp: takenMs };
+  return { endOffset, gaps: [], maxTimestamp: takenMs, isAssumed: true };
 }
 
 /** Returns the offsets that a segment lacks. Without `records`, the segment has no file or an empty one. */

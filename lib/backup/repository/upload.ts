@@ -44,7 +44,7 @@ export interface UploadOptions {
 /** A segment that has been examined, but not stored yet. */
 export interface ExaminedSegment {
   readonly records: CheckedRecords;
-  /** Whether the previous backup has other bytes under this name. */
+  /** Whether the previous backup has a flawless segment of this name, with other bytes. */
   readonly differs: boolean;
   /** Resolves to the node of the stub. */
   store(): Promise<TreeNode>;
@@ -150,7 +150,8 @@ export class Upload {
       );
       const isEqual = await hasBlocks(file, compared);
       const isPrefix = isEqual && storedBytes <= size;
-      const checked = isPrefix && hasGrown && former?.records?.gaps.length === 0 ? former.records : undefined;
+      const isFlawless = former?.records?.gaps.length === 0 && !former.records.isAssumed;
+      const checked = isPrefix && hasGrown && isFlawless ? former.records : undefined;
       const rest = checked && { position: storedBytes, minOffset: checked.endOffset };
       const found = await checkRecords(file, { ...wholeSegment(segment, size), ...rest }, () => progress.advance(0));
       const maxTimestamp = Math.max(found.maxTimestamp, checked?.maxTimestamp ?? -1);
@@ -161,7 +162,7 @@ export class Upload {
         const extents = await this.#extend(path, logPath, goesOn ? begun : isPrefix ? stored : [], size);
         return await this.#stubNode(path, { extents, modifiedMs, records }, former && previous, identity);
       };
-      return { records, differs: !isEqual && this.isIntact(former), store };
+      return { records, differs: !isEqual && isFlawless && this.isIntact(former), store };
     } finally {
       await file.close();
     }

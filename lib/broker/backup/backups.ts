@@ -19,7 +19,7 @@ import { describeBackupResponse, restoreTopicRequest } from "../../protocol/mess
 import type { InputOf, ValueOf } from "../../protocol/schema.ts";
 import { SharedProgress } from "../../backup/repository/progress.ts";
 import { backupKey, type BackupSummary } from "../../backup/repository/repository.ts";
-import type { Stores } from "../../backup/repository/store_work.ts";
+import type { Stores } from "../../backup/store_work.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
 import { readCoordinators } from "./snapshots/group_offsets.ts";
 import type { Progress } from "./snapshots/jobs.ts";

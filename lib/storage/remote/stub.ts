@@ -15,6 +15,8 @@ export const checkedRecordsSchema = z.object({
   endOffset: z.int(),
   gaps: z.array(z.object({ firstOffset: z.int(), endOffset: z.int() })),
   maxTimestamp: z.number(),
+  /** Set if nobody has looked. `maxTimestamp` is an upper bound then. */
+  isAssumed: z.boolean().optional(),
 });
 export type CheckedRecords = z.infer<typeof checkedRecordsSchema>;
 

@@ -11,7 +11,7 @@ import { restoreCluster, type RestoreReport } from "../../../lib/backup/restore.
 import { latestCopies } from "../../../lib/backup/segment_copies.ts";
 import { SharedProgress } from "../../../lib/backup/repository/progress.ts";
 import type { BackupSummary } from "../../../lib/backup/repository/repository.ts";
-import { type Stores, StoreWork } from "../../../lib/backup/repository/store_work.ts";
+import { type Stores, StoreWork } from "../../../lib/backup/store_work.ts";
 import { defaultLogConfig, type LogConfig } from "../../../lib/storage/log/log_config.ts";
 import { FolderResources } from "../../../lib/storage/log/resources.ts";
 import { PartitionLog } from "../../../lib/storage/partition_log.ts";

@@ -1,10 +1,10 @@
 /** The store thread: executes the calls of `store_thread.ts`. */
 
-import type { FromThread } from "../../base/async/thread.ts";
-import { keepAlive, systemClock, systemRandom } from "../../base/clock.ts";
-import { errorText } from "../../base/observability/logger.ts";
-import { realDisk } from "../../volume/disk/real_disk.ts";
-import { StoreError } from "../../storage/remote/object_store.ts";
+import type { FromThread } from "../base/async/thread.ts";
+import { keepAlive, systemClock, systemRandom } from "../base/clock.ts";
+import { errorText } from "../base/observability/logger.ts";
+import { realDisk } from "../volume/disk/real_disk.ts";
+import { StoreError } from "../storage/remote/object_store.ts";
 import type { StoreCall, StoreFailure } from "./store_thread.ts";
 import { StoreWork } from "./store_work.ts";
 

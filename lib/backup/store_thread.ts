@@ -4,9 +4,9 @@
  */
 
 import type { StoreAccess, Stores, StoreWork } from "./store_work.ts";
-import { Thread } from "../../base/async/thread.ts";
-import { requireDescriptors } from "../../volume/disk/machine.ts";
-import { StoreError } from "../../storage/remote/object_store.ts";
+import { Thread } from "../base/async/thread.ts";
+import { requireDescriptors } from "../volume/disk/machine.ts";
+import { StoreError } from "../storage/remote/object_store.ts";
 
 export interface StoreCall {
   readonly id: number;

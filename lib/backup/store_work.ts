@@ -1,28 +1,35 @@
 /** All work with object stores. Arguments and results are plain data, so that the work can run on a helper thread. */
 
 import { dirname } from "node:path";
-import { mapLimited } from "../../base/async/map_limited.ts";
-import type { Clock, Random } from "../../base/clock.ts";
-import type { OffsetRange } from "../../base/offset_range.ts";
-import type { TopicDefinition } from "../../cluster/topics/deleted_topics.ts";
-import type { LogImage } from "../../storage/image/log_image.ts";
-import { type Extent, readExtent } from "../../storage/remote/extent.ts";
-import { fileStore } from "../../storage/remote/file_store.ts";
-import { ignoreLost, type ObjectStore } from "../../storage/remote/object_store.ts";
-import type { Stub } from "../../storage/remote/stub.ts";
-import { type Disk, ignoreGone } from "../../volume/disk/disk.ts";
-import { compactJson } from "../../volume/disk/json_file.ts";
-import { SnapshotUpload, type UploadedSnapshot, type UploadResult } from "../snapshot_upload.ts";
-import { type Findings, planSweep, type SweepPlan } from "../sweep.ts";
-import { auditStubs, findStubs, moveStubs, type StubAudit } from "../volume_stubs.ts";
-import { downloadLog, downloadTree } from "./download.ts";
-import { inventoryOf } from "./inventory.ts";
-import { type Coverage, readCoverage, readLog, readTopics, type StoredLog } from "./layout.ts";
-import { SharedProgress } from "./progress.ts";
-import { type Backup, backupKey, type FoundBackup, Repository, REQUESTS_AT_ONCE, type TreeNode } from "./repository.ts";
-import { type PackUse, trimPack, withTrimmedPacks } from "./trimmed_packs.ts";
-import { Upload } from "./upload.ts";
-import { type Verification, type VerificationScope, Verifier } from "./verification.ts";
+import { mapLimited } from "../base/async/map_limited.ts";
+import type { Clock, Random } from "../base/clock.ts";
+import type { OffsetRange } from "../base/offset_range.ts";
+import type { TopicDefinition } from "../cluster/topics/deleted_topics.ts";
+import type { LogImage } from "../storage/image/log_image.ts";
+import { type Extent, readExtent } from "../storage/remote/extent.ts";
+import { fileStore } from "../storage/remote/file_store.ts";
+import { ignoreLost, type ObjectStore } from "../storage/remote/object_store.ts";
+import type { Stub } from "../storage/remote/stub.ts";
+import { type Disk, ignoreGone } from "../volume/disk/disk.ts";
+import { compactJson } from "../volume/disk/json_file.ts";
+import { SnapshotUpload, type UploadedSnapshot, type UploadResult } from "./snapshot_upload.ts";
+import { type Findings, planSweep, type SweepPlan } from "./sweep.ts";
+import { auditStubs, findStubs, moveStubs, type StubAudit } from "./volume_stubs.ts";
+import { downloadLog, downloadTree } from "./repository/download.ts";
+import { inventoryOf } from "./repository/inventory.ts";
+import { type Coverage, readCoverage, readLog, readTopics, type StoredLog } from "./repository/layout.ts";
+import { SharedProgress } from "./repository/progress.ts";
+import {
+  type Backup,
+  backupKey,
+  type FoundBackup,
+  Repository,
+  REQUESTS_AT_ONCE,
+  type TreeNode,
+} from "./repository/repository.ts";
+import { type PackUse, trimPack, withTrimmedPacks } from "./repository/trimmed_packs.ts";
+import { Upload } from "./repository/upload.ts";
+import { type Verification, type VerificationScope, Verifier } from "./repository/verification.ts";
 
 const TRIMMED_AT_ONCE = 4;
 const READ_BACK_AT_ONCE = 2;
@@ -252,7 +259,7 @@ export class StoreWork {
   async #connect(url: string): Promise<ObjectStore> {
     const { machine: { disk, clock }, access: { environment, timeoutMs } } = this;
     if (url.startsWith("file:")) return fileStore(url, disk, { clock, timeoutMs });
-    const { s3Store } = await import("../../storage/remote/s3_store.ts");
+    const { s3Store } = await import("../storage/remote/s3_store.ts");
     return await s3Store(url, environment, { clock, timeoutMs });
   }
 }
