@@ -139,9 +139,9 @@ export class BackupKeeper {
   async verifyStubs(): Promise<string[]> {
     const { stores, dataFolders } = this.options;
     const readPaths = [...await this.#unservedFolders(), ...this.state?.stubs.unreadable ?? []];
-    const stubs = await stores.auditStubs({ dataFolders, readPaths });
-    await this.update(() => ({ stubs }));
-    return stubs.unreadable;
+    const { urls, unreadable } = await stores.auditStubs({ dataFolders, readPaths });
+    await this.update(() => ({ stubs: { urls, unreadable } }));
+    return unreadable;
   }
 
   /** Deletes what `sweep.ts` finds, and releases unused pins in the same way. Resolves to the number of deleted objects. */
@@ -202,7 +202,8 @@ export class BackupKeeper {
     const isLatest = previous?.url === url && url === held.state.url && previous.id === held.state.backups.at(-1)?.id;
     if (order.checksObjects || !isLatest) {
       if (previous?.url === url) await noteLost(held, await stores.lostObjects(url, previous.id, progress));
-      await this.#auditStubs(held);
+      const missing = (await this.#auditStubs(held)).filter((object) => object.startsWith(`${url}/`));
+      await noteLost(held, missing.map((object) => object.slice(url.length + 1)));
     }
     const { lost, gaps, digest } = held.state;
     const isFinal = isLatest && lost.length === 0 && gaps.every(({ cause }) => cause === "damaged");
@@ -315,10 +316,13 @@ export class BackupKeeper {
     return { backups, previous: await stores.backup(place.url, place.key).catch(ignoreDiskError) ?? undefined };
   }
 
-  /** Notes which repositories the stubs need, and which stubs cannot be read. */
-  async #auditStubs(held: HeldState): Promise<void> {
+  /** Notes which repositories the stubs need, and which stubs cannot be read. Resolves to the missing objects. */
+  async #auditStubs(held: HeldState): Promise<string[]> {
     const { stores, dataFolders } = this.options;
-    await held.save({ stubs: await stores.auditStubs({ dataFolders, readPaths: held.state.stubs.unreadable }) });
+    const readPaths = held.state.stubs.unreadable;
+    const { urls, unreadable, missing } = await stores.auditStubs({ dataFolders, readPaths });
+    await held.save({ stubs: { urls, unreadable } });
+    return missing;
   }
 
   /** Returns where the files of snapshots and deleted topics may be. */

@@ -24,7 +24,7 @@ import { errorText } from "../base/observability/logger.ts";
 import { type Generation, generationFile, readGeneration } from "../cluster/membership/generation_file.ts";
 import { coordinatorKinds, GROUP_SHARDS, TRANSACTION_SHARDS } from "../cluster/membership/shard_layout.ts";
 import { hasOffsetsTopicRecord } from "../coordinator/groups/offsets_topic_records.ts";
-import { changesAfterRestore } from "../coordinator/groups/restored_groups.ts";
+import { changesAfterRestore, offsetsMovedBack } from "../coordinator/groups/restored_groups.ts";
 import { moveProducerIds } from "../coordinator/transactions/producer_id_space.ts";
 import { readTransaction } from "../coordinator/transactions/transaction_store.ts";
 import type { Detachment } from "../storage/image/log_image.ts";
@@ -92,6 +92,11 @@ export async function beginGeneration(options: GenerationOptions, repository: st
   const skipped = (generation.number - parent.number) * EPOCHS_PER_GENERATION;
   const epochAfter = (epoch: number) => Math.max(generation.firstLeaderEpoch, epoch + skipped);
   return { detachment: { committing, nowMs, epochAfter, keepsProducers: true }, problem };
+}
+
+/** Durably moves back the committed offsets that lie past `endOf`, so that no group skips new records. @throws {DiskError} */
+export function moveOffsetsBack(volume: Volume, endOf: (topic: string, partition: number) => number): Promise<void> {
+  return changeJournals(volume, GROUP_SHARDS, (entries) => offsetsMovedBack(entries, endOf));
 }
 
 /** Returns {@link Detachment.epochAfter} for a topic that comes back into a running cluster. @throws {DiskError} */

@@ -33,7 +33,7 @@ import { storedBrokerConfigs } from "../cluster/broker_config_store.ts";
 import type { TopicDefinition } from "../cluster/topics/deleted_topics.ts";
 import { overridesToJson, type TopicOverrides } from "../config/topic_config.ts";
 import { RemoteReader } from "../storage/remote/remote_reader.ts";
-import { beginGeneration } from "./generation.ts";
+import { beginGeneration, moveOffsetsBack } from "./generation.ts";
 import { type GivenSettings, parseGiven, RestoredSettings, type RetentionReport } from "./restored_settings.ts";
 
 const PARTITIONS_AT_ONCE = 8;
@@ -91,6 +91,7 @@ export async function restoreCluster(options: RestoreOptions): Promise<RestoreRe
   const clusterFolder = `${dataFolder}/__cluster`;
   await source.writeClusterFiles(dataFolder);
   const { detachment, problem: generationProblem } = await beginGeneration(options, url);
+  if (lacks.gaps.length > 0) await moveOffsetsBack(options, (topic, index) => source.endOfOlder(topic, index));
   for (const { name } of topics) await disk.makeFolder(`${dataFolder}/${name}`, { parents: false });
   const partitions = partitionsOf(topics);
   progress.expect(partitions.length);

@@ -24,6 +24,8 @@ export interface StubAudit {
   readonly urls: string[];
   /** The paths of the stubs whose records cannot be read. */
   readonly unreadable: string[];
+  /** The objects of stubs that their store does not list, each as `<repository>/<key>`. */
+  readonly missing: string[];
 }
 
 /** Returns the stubs below these folders. @throws {DiskError} also if one of the folders is missing */
@@ -50,7 +52,11 @@ export async function auditStubs(
   open: (url: string) => Promise<Repository>,
   isRead: (path: string) => boolean,
 ): Promise<StubAudit> {
-  const audit: StubAudit = { urls: [], unreadable: found.filter(({ stub }) => !stub).map(({ path }) => path) };
+  const audit: StubAudit = {
+    urls: [],
+    missing: [],
+    unreadable: found.filter(({ stub }) => !stub).map(({ path }) => path),
+  };
   for (const [url, some] of Map.groupBy(found.filter(({ stub }) => stub), ({ stub }) => stub!.url)) {
     const repository = await open(url);
     const listed = await repository.objects().catch(ignoreDiskError);
@@ -63,7 +69,9 @@ export async function auditStubs(
     };
     audit.urls.push(url);
     for (const { path, stub } of some) {
-      const isWhole = stub!.extents.every(({ key }) => listed?.has(key)) &&
+      const missing = stub!.extents.filter(({ key }) => !listed?.has(key));
+      if (listed) audit.missing.push(...missing.map(({ key }) => `${url}/${key}`));
+      const isWhole = missing.length === 0 &&
         (!isRead(path) || (await mapLimited(stub!.extents, READ_AT_ONCE, canRead)).every(Boolean));
       if (!isWhole) audit.unreadable.push(path);
     }

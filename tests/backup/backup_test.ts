@@ -5,10 +5,8 @@ import { cpSync } from "node:fs";
 import { until } from "../support/processes/broker_process.ts";
 import { damage } from "../unit/storage/support.ts";
 import { ErrorCode } from "../../lib/base/errors.ts";
-import { backupStateFile, type ListedBackup } from "../../lib/backup/backup_state.ts";
-import type { StaticSettings } from "../../lib/config/broker_config.ts";
+import type { ListedBackup } from "../../lib/backup/backup_state.ts";
 import { retainedBackups } from "../../lib/backup/good_copy.ts";
-import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { WireBroker } from "../support/brokers/wire_broker.ts";
 import {
   admin,
@@ -23,39 +21,7 @@ import {
 } from "./support.ts";
 import { OBJECT_BYTES } from "../../lib/backup/repository/object_writer.ts";
 import { Queue, Sharer } from "../support/groups/share_client.ts";
-
-const onRequest = { "backup.interval.ms": 0, "remote.log.manager.task.interval.ms": 50 };
-const sweeping = { "backup.retention.ms": 0, "backup.sweep.interval.ms": 1 };
-const OBJECT = /\/data\/[-\w]+$/;
-
-interface Setup {
-  readonly wire: WireBroker;
-  readonly store: { readonly path: string; readonly url: string };
-  /** Restores the cluster, and starts a broker on it. */
-  restored(settings?: StaticSettings, from?: string): Promise<WireBroker>;
-  /** Resolves when two more sweeps have run from start to end. */
-  swept(): Promise<void>;
-}
-
-function backupTest(name: string, settings: StaticSettings, test: (setup: Setup) => Promise<void>): void {
-  Deno.test(name, async () => {
-    await using cleanup = new AsyncDisposableStack();
-    const store = cleanup.use(temporaryFolder());
-    const wire = cleanup.use(await WireBroker.start({ "backup.url": store.url, ...onRequest, ...settings }));
-    async function restored(settings = {}, from = store.url) {
-      const { path } = cleanup.use(temporaryFolder());
-      await admin(`restore ${from} --data ${path}`);
-      const idle = { "remote.log.manager.task.interval.ms": 1e9 };
-      return cleanup.use(await WireBroker.start({ ...idle, ...settings, "log.dir": path }));
-    }
-    const swept = (seen = new Set()) =>
-      until(
-        async () => seen.add((await backupStateFile(realDisk, wire.folder).readOrThrow())!.sweptMs).size > 3,
-        "sweeps",
-      );
-    await test({ wire, store, restored, swept });
-  });
-}
+import { backupTest, OBJECT, onRequest, sweeping } from "./backup_case.ts";
 
 backupTest("A backup uploads only what is new, and a restore reads only what is asked for", {}, async (setup) => {
   const { wire, store, restored } = setup;

@@ -54,3 +54,14 @@ for (const [tiering, opposite] of [["on", "off"], ["off", "on"]] as const) {
       };
     }));
 }
+
+Deno.test("A deposed leader heals no segment", () =>
+  assertFenced(async ({ rivalDisk, ownerDisk, clock }) => {
+    const world = await BackupWorld.open(rivalDisk as SimulatedDisk, clock, 1);
+    const end = await world.damageAfterBackup();
+    return {
+      act: await world.takeOverToHeal(2, ownerDisk),
+      rival: async () => void await (await world.takeOverToHeal(3))(),
+      check: async () => await world.assertServes(await world.takeOver("data/t/0", 4), 0, end),
+    };
+  }));

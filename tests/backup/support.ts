@@ -53,6 +53,7 @@ export async function valuesOf(wire: WireClient, topic: string, offset = 0): Pro
   await until(async () => {
     const { errorCode, records, highWatermark } = await wire.fetch(topic, offset, { partitionMaxBytes: 4 << 20 });
     assert.notEqual(errorCode, ErrorCode.OFFSET_OUT_OF_RANGE);
+    assert.notEqual(errorCode, ErrorCode.CORRUPT_MESSAGE);
     for (const record of fetchedRecords(records)) {
       values.push(new TextDecoder().decode(record.value!).trim());
       offset = record.offset + 1;

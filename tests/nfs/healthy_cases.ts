@@ -166,6 +166,13 @@ export async function backupsRestore(cluster: LabCluster): Promise<void> {
     "",
   );
   await patiently("backup run");
+  await brokers[0].guest.sh(
+    `rm ${DATA}/tiered/1/*.remote && truncate --size=30 $(find ${DATA}/copy -name '*.log' -size +0)`,
+  );
+  assert.deepEqual(await readAll("copy"), written);
+  await patiently("backup run");
+  assert.deepEqual(await readAll("tiered"), written);
+  await patiently("backup status");
   await patiently("backup verify");
   await Promise.all(brokers.map((broker) => broker.stop("KILL")));
   await brokers[0].guest.sh(`rm -r ${DATA} && ${kaasInGuest().join(" ")} admin restore file://${MOUNT} --data ${DATA}`);

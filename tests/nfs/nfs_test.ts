@@ -65,7 +65,9 @@ const version4: Cases = {
 labTest("NFS with the default mount options", { leaseSeconds: LONG_LEASE_SECONDS }, version4);
 
 if (Deno.env.get("KAAS_TEST_NFS") === "all") {
-  labTest("Backups on NFS", {}, { "a backup reads what others lead, and a lost folder is restored": backupsRestore }, {
+  labTest("Backups on NFS", {}, {
+    "a backup reads what others lead, damage is healed, and a lost folder is restored": backupsRestore,
+  }, {
     "backup.url": `file://${MOUNT}`,
     "backup.interval.ms": "10000",
     "remote.log.manager.task.interval.ms": "2000",

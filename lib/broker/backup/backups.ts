@@ -209,13 +209,17 @@ export class Backups {
       const scratch = snapshotIdOf(clock.wallMs(), random.uuid());
       const { committing, offsetsOf } = await source.writeClusterFiles(store.folderOf(scratch))
         .then(() => readCoordinators(disk, store.folderOf(scratch))).finally(() => store.remove(scratch));
+      const offsets = offsetsOf(topic).map((one) => {
+        const endOffset = source.endOfOlder(topic.name, one.partition);
+        return one.offset > endOffset ? { ...one, offset: endOffset } : one;
+      });
       const groups = order.newName === topic.name ? undefined : [];
       const { retention } = await recovery.install({
         name: order.newName,
         topic,
         configs: order.configs,
         progress,
-        offsets: order.newName === topic.name ? offsetsOf(topic) : [],
+        offsets: order.newName === topic.name ? offsets : [],
         folders: await context.folders?.choose(topic.partitionCount) ?? new Array(topic.partitionCount).fill(null),
         write: (index, folder, ending) =>
           source.writePartition(topic, index, folder, { ...ending, committing, groups }),

@@ -2,7 +2,7 @@
 
 import type { JournalEntry } from "../../storage/journal/journal.ts";
 import { classicGroupType } from "./entry_types.ts";
-import { departuresEntry, readEntry } from "./group_store.ts";
+import { departuresEntry, offsetEntry, readEntry } from "./group_store.ts";
 import { OffsetLedger } from "./offset_ledger.ts";
 import { WHOLE_GROUP } from "./offset_retention.ts";
 
@@ -43,4 +43,18 @@ export function changesAfterRestore(
     departuresEntry(ledger.groupId, new Map([WHOLE_GROUP, ...ledger.topics()].map((topic) => [topic, nowMs]))),
   ]);
   return [...removals, ...offsetChanges];
+}
+
+/** Returns the entries that move committed offsets back to the ends of their logs. @throws {MalformedFrame} */
+export function offsetsMovedBack(
+  entries: readonly JournalEntry[],
+  endOf: (topic: string, partition: number) => number,
+): JournalEntry[] {
+  return entries.map(readEntry).flatMap((stored) => {
+    if (stored?.kind !== "offset") return [];
+    const { groupId, topic, partition } = stored;
+    const offset = endOf(topic, partition);
+    if (stored.offset.offset <= offset) return [];
+    return offsetEntry(groupId, topic, partition, { ...stored.offset, offset, leaderEpoch: -1 });
+  });
 }

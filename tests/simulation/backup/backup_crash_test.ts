@@ -108,3 +108,18 @@ Deno.test("A restore that a crash interrupts is never served, and can be run aga
   await run(0);
   await forEachSeed(15, run);
 });
+
+Deno.test("A healing that a crash interrupts is finished by the next leader", async () => {
+  const steps = { count: 0 };
+  const run = async (seed: number) => {
+    let end = 0;
+    const world = await crashIn(seed, steps, async (world) => {
+      end = await world.damageAfterBackup();
+      return await world.takeOverToHeal(2);
+    });
+    await (await world.takeOverToHeal(3))();
+    await world.assertServes(await world.takeOver("data/t/0", 4), 0, end);
+  };
+  await run(0);
+  await forEachSeed(30, run);
+});

@@ -8,7 +8,7 @@ import { getOrCreateTopic } from "../../../lib/broker/handlers/shared/topic_crea
 import { BackupKeeper } from "../../../lib/backup/backup_keeper.ts";
 import { backupStateFile } from "../../../lib/backup/backup_state.ts";
 import { restoreCluster, type RestoreReport } from "../../../lib/backup/restore.ts";
-import { latestCopies } from "../../../lib/backup/segment_copies.ts";
+import { backedUpLog, latestCopies } from "../../../lib/backup/segment_copies.ts";
 import { SharedProgress } from "../../../lib/backup/repository/progress.ts";
 import type { BackupSummary } from "../../../lib/backup/repository/repository.ts";
 import { type Stores, StoreWork } from "../../../lib/backup/store_work.ts";
@@ -17,6 +17,8 @@ import { FolderResources } from "../../../lib/storage/log/resources.ts";
 import { PartitionLog } from "../../../lib/storage/partition_log.ts";
 import { RemoteReader } from "../../../lib/storage/remote/remote_reader.ts";
 import type { FolderTopicStore } from "../../../lib/cluster/topics/topic_store.ts";
+import { backedUpOffsetsReader } from "../../../lib/cluster/topics/backed_up_offsets.ts";
+import type { LogBackup } from "../../../lib/storage/log/log_damage.ts";
 import type { Disk } from "../../../lib/volume/disk/disk.ts";
 import { appendRecords } from "../../support/brokers/admin_broker.ts";
 import { SimulatedBroker } from "../../support/brokers/simulated_broker.ts";
@@ -25,6 +27,7 @@ import { SimulatedClock } from "../machine/simulated_clock.ts";
 import { SimulatedDisk } from "../machine/simulated_disk.ts";
 
 export const STORE = "file:///store";
+const FOLDER = "data/t/0";
 const settings = { "backup.url": STORE, "backup.retention.ms": 0 };
 
 export class BackupWorld {
@@ -88,6 +91,36 @@ export class BackupWorld {
     await log.tier({ copies, hasRoom: () => Promise.resolve(true), confirmSettings: () => Promise.resolve() });
   }
 
+  /** Backs up three segments, and loses the first, the end of the second and the third. Resolves to the log end. */
+  async damageAfterBackup(): Promise<number> {
+    const { disk } = this.broker;
+    for (let count = 0; count < 3; count++) await this.append({ rolls: true });
+    await this.backUp();
+    const end = await this.append();
+    await (await this.log()).relinquish();
+    const paths = (await disk.list(FOLDER)).map(({ name }) => `${FOLDER}/${name}`).filter((path) =>
+      path.endsWith(".log")
+    );
+    for (const at of [0, 2]) await disk.remove(paths[at]);
+    const file = await disk.open(paths[1], "write");
+    await file.truncate(30).then(() => file.sync()).finally(() => file.close());
+    await disk.syncFolder(FOLDER);
+    return end;
+  }
+
+  /** Takes the partition over as a broker with backups does. Returns a function that heals the log. */
+  async takeOverToHeal(leaderEpoch: number, disk = this.broker.disk): Promise<() => Promise<unknown>> {
+    const { clock, config, topics } = this.broker;
+    const { topicId } = topics.get("t")!;
+    const offsets = await backedUpOffsetsReader(disk, clock, "data")(topicId, 0);
+    const log = await this.takeOver(FOLDER, leaderEpoch, disk, { offsets, onSuspect() {} });
+    const backup = () => backedUpLog({ disk, config, stores: this.stores, dataFolder: "data" }, topicId, 0);
+    return async () => {
+      for (const offset of log.segmentBaseOffsets()) log.suspect(offset);
+      await log.heal({ backup, hasRoom: () => Promise.resolve(true) });
+    };
+  }
+
   restore(dataFolder: string): Promise<RestoreReport> {
     return restoreCluster({
       ...this.broker,
@@ -98,8 +131,9 @@ export class BackupWorld {
     });
   }
 
-  takeOver(folder: string, leaderEpoch: number, disk = this.broker.disk): Promise<PartitionLog> {
+  takeOver(folder: string, leaderEpoch: number, disk = this.broker.disk, backup?: LogBackup): Promise<PartitionLog> {
     const options = {
+      backup,
       leaderEpoch,
       config: defaultLogConfig,
       clock: this.broker.clock,

@@ -1,0 +1,175 @@
+/** Damage on the volume: what consumers see of it, and what the backups keep. */
+
+import assert from "node:assert/strict";
+import { ErrorCode } from "../../lib/base/errors.ts";
+import type { WireBroker } from "../support/brokers/wire_broker.ts";
+import { removeWhileInUse, until } from "../support/processes/broker_process.ts";
+import { damage } from "../unit/storage/support.ts";
+import { backupTest, sweeping } from "./backup_case.ts";
+import { admin, assertRefused, pathsIn, tiered, tryAdmin, untilLocalFrom, valuesOf, write } from "./support.ts";
+
+/** Two batches of 170 bytes fit into a segment. */
+const small = { "segment.bytes": "400" };
+const VALUE_BYTES = 100;
+
+function segmentsOf({ folder }: WireBroker): string[] {
+  return pathsIn(`${folder}/t`, /\.(log|remote)$/).filter((path) => Deno.statSync(path).size > 0);
+}
+
+function whileStopped(wire: WireBroker, act: () => void): Promise<void> {
+  return wire.restart(() => Promise.resolve(act()));
+}
+
+async function backedUp(wire: WireBroker, letters: string, configs: Record<string, string> = small): Promise<void> {
+  await wire.createTopic("t", configs);
+  await write(wire, "t", letters, VALUE_BYTES);
+  await admin("backup run", wire);
+}
+
+async function untilHealed({ broker }: WireBroker, segments: number): Promise<void> {
+  const healed = async () =>
+    JSON.stringify([...await broker.exported.metrics()].find(({ name }) => name === "kaas_healed_segments_total"));
+  await until(async () => new RegExp(`\\b${segments}\\b`).test(await healed()), "the metric");
+}
+
+const damages: Record<string, (path: string) => void> = {
+  "a flipped bit": (path) => damage(path, 100),
+  "a shortened file": (path) => Deno.truncateSync(path, 20),
+  "a missing file": (path) => Deno.removeSync(path),
+};
+
+for (const [name, harm] of Object.entries(damages)) {
+  backupTest(
+    `A consumer reads on through ${name}, in the first, a middle and the last segment`,
+    {},
+    async ({ wire }) => {
+      await backedUp(wire, "abcdefghij");
+      const before = new Map(segmentsOf(wire).map((path) => [path, Deno.readFileSync(path)]));
+      for (const isRunning of [false, true]) {
+        const harmThree = () => [0, 2, 4].forEach((at) => harm([...before.keys()][at]));
+        await whileStopped(wire, () => isRunning || harmThree());
+        await until(async () => (await wire.listOffset("t", -1)).offset === 10, "the log");
+        if (isRunning) harmThree();
+        assert.deepEqual(await valuesOf(wire, "t"), [..."abcdefghij"]);
+        // An open handle still reads a file that was removed.
+        await admin("backup run", wire);
+        await untilHealed(wire, 3);
+        for (const [path, bytes] of before) assert.deepEqual(Deno.readFileSync(path), bytes);
+      }
+    },
+  );
+}
+
+backupTest("The background verification has a partition healed that nobody reads", {
+  "log.verification.backoff.ms": 50,
+  "log.verification.io.max.bytes.per.second": 1e12,
+}, async ({ wire }) => {
+  await backedUp(wire, "abcd");
+  await whileStopped(wire, () => damage(segmentsOf(wire)[0], 100));
+  await untilHealed(wire, 1);
+  await until(() => !/damaged/.test(JSON.stringify(wire.broker.health.summary(true))), "health");
+});
+
+backupTest("Damage in the active segment does not reach the backup", sweeping, async ({ wire, restored }) => {
+  await backedUp(wire, "abc", {});
+  damage(segmentsOf(wire)[0], 250);
+  await write(wire, "t", "de");
+  assert.deepEqual((await admin("backup run", wire)).problems, []);
+  await untilHealed(wire, 1);
+  assert.deepEqual(await valuesOf(await restored(), "t"), [..."abcde"]);
+});
+
+backupTest("The active segment is removed under its leader, and no offset is skipped", {}, async ({ wire }) => {
+  await backedUp(wire, "abc", {});
+  Deno.removeSync(segmentsOf(wire)[0]);
+  await wire.createTopic("other");
+  await admin("backup run", wire);
+  await untilHealed(wire, 1);
+  assert.equal(await wire.append("t", { records: [{ value: "d" }] }), 3);
+  assert.deepEqual(await valuesOf(wire, "t"), [..."abcd"]);
+});
+
+backupTest("Removed stubs are written again, and their objects stay", sweeping, async ({ wire, swept }) => {
+  await backedUp(wire, "abcde", { ...tiered, "segment.bytes": "200" });
+  await untilLocalFrom(wire, "t", 4);
+  await admin("backup run", wire);
+  const stubs = segmentsOf(wire).slice(0, 4);
+  await whileStopped(wire, () => [0, 2].forEach((at) => Deno.removeSync(stubs[at])));
+  await admin("backup run", wire);
+  await swept();
+  assert.deepEqual(segmentsOf(wire).slice(0, 4), stubs);
+  assert.deepEqual(await valuesOf(wire, "t"), [..."abcde"]);
+});
+
+backupTest(
+  "Damage to records that no backup has is named, and all others are kept",
+  {},
+  async ({ wire, store, restored }) => {
+    await backedUp(wire, "ab", {});
+    await write(wire, "t", "cde", VALUE_BYTES);
+    await whileStopped(wire, () => [100, 620].forEach((position) => damage(segmentsOf(wire)[0], position)));
+    const gap = /t\/0 lacks offsets 3 to 3: they were damaged on the volume/;
+    assert.match((await tryAdmin("backup run", wire)).out, gap);
+    for (const command of ["backup status", "backup verify", "health"]) await assertRefused(gap, command, wire);
+    await until(async () => (await wire.fetch("t", 3)).errorCode === ErrorCode.CORRUPT_MESSAGE, "an error");
+    await assertRefused(gap, `restore ${store.url} --data ${store.path}/new`);
+    assert.deepEqual(await valuesOf(await restored({}, `${store.url} --allow-incomplete`), "t"), [..."abce"]);
+    await wire.deleteRecords("t", 4);
+    assert.deepEqual((await admin("backup run", wire)).problems, []);
+  },
+);
+
+backupTest("While the store is away, damage is a pause that health reports", {}, async ({ wire, store }) => {
+  await backedUp(wire, "abcd");
+  await whileStopped(wire, () => damage(segmentsOf(wire)[0], 100));
+  Deno.renameSync(store.path, `${store.path}-away`);
+  try {
+    await wire.opened("t");
+    await until(async () => /cannot get records from the store/.test((await tryAdmin("health", wire)).out), "health");
+    assert.equal((await wire.fetch("t", 0)).errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
+    await write(wire, "t", "e");
+  } finally {
+    Deno.renameSync(`${store.path}-away`, store.path);
+  }
+  assert.deepEqual(await valuesOf(wire, "t"), [..."abcde"]);
+});
+
+backupTest("An offline partition keeps its last state in the backup, and is named", sweeping, async (setup) => {
+  const { wire, restored, swept } = setup;
+  await wire.createTopic("u");
+  await backedUp(wire, "abc");
+  await write(wire, "t", "de");
+  await admin("groups reset-offsets g --topic t --to-offset 5 --execute", wire);
+  await whileStopped(wire, () => Deno.removeSync(`${wire.folder}/t/0`, { recursive: true }));
+  await write(wire, "u", "xy");
+  await admin("backup run", wire);
+  await assertRefused(/t\/0 lacks any records from offset 3 on: the partition was offline/, "backup status", wire);
+  await swept();
+  const copy = await restored();
+  assert.deepEqual([await valuesOf(copy, "t"), await valuesOf(copy, "u")], [[..."abc"], [..."xy"]]);
+  assert.match((await tryAdmin("groups describe g", copy)).out, /^t +0 +3 +3 /m);
+
+  await whileStopped(wire, () => Deno.mkdirSync(`${wire.folder}/t/0`));
+  assert.deepEqual(await valuesOf(wire, "t"), [..."abc"]);
+  assert.deepEqual((await admin("backup run", wire)).problems, []);
+});
+
+backupTest(
+  "A topic that vanishes stays in the backups until it is restored or given up",
+  sweeping,
+  async ({ wire, swept }) => {
+    await wire.createTopic("u");
+    await backedUp(wire, "abc");
+    await wire.restart(async () => {
+      for (const name of ["t", "u"]) await removeWhileInUse(`${wire.folder}/${name}`);
+    });
+    await wire.createTopic("u");
+    await admin("backup run", wire);
+    await swept();
+    await assertRefused(/t\/0 lacks .* vanished/, "backup status", wire);
+    await admin("restore --topic t", wire);
+    assert.deepEqual(await valuesOf(wire, "t"), [..."abc"]);
+    assert.match((await admin("backup run", wire)).problems.join(), /^u-lost-\w+\/0 lacks [^/]*$/);
+    assert.deepEqual((await admin("backup run --accept-losses", wire)).problems, []);
+  },
+);
