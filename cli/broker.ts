@@ -88,11 +88,16 @@ async function serve(settings: StartSettings, context: CommandContext): Promise<
     const setup = { module: Deno.mainModule, log, environment: context.environment, savedSettings };
     const workers = config.workers > 1 ? await loadWorkers(config, setup) : undefined;
     const otlp = otlpSettingsOf(context.environment, logger);
-    const environment = { healthAddress, otlp, threadModule: Deno.mainModule, spareDescriptor, workers, savedSettings };
-    broker = await unlessStopped(
-      startBroker(config, logger, { ...environment, variables: context.environment }),
-      stopSignal,
-    );
+    const starting = startBroker(config, logger, {
+      healthAddress,
+      otlp,
+      threadModule: Deno.mainModule,
+      spareDescriptor,
+      workers,
+      savedSettings,
+      variables: context.environment,
+    });
+    broker = await unlessStopped(starting, stopSignal);
   } catch (error) {
     const advice = adviceIfTaken(error) || adviceIfFull(error, dataFoldersOf(settings.config)[0]);
     throw new CommandFailure(`cannot start: ${errorText(error, { forPeople: true })}${advice}`);

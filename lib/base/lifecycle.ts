@@ -1,38 +1,62 @@
-/** Starts the parts of a process in order and stops them in reverse. */
+/** Starts the components of a process in order and stops them in reverse. */
 import { type Clock, onTicks, type Timer } from "./clock.ts";
 
-/** A part of a process. `stop` must be safe to call when `start` failed or was never called. */
-export interface Part {
+/** Something that a process starts and stops. `stop` must be safe to call when `start` failed or was never called. */
+export interface Component {
   start?(): void | Promise<void>;
   stop(): void | Promise<void>;
 }
 
 /**
- * Combines parts, each of which may depend on the earlier parts. `start` ends at the first failure, or when `stop` is
- * called. `stop` runs once: it stops every part, even after a failure, and then throws the first error.
+ * Combines components, each of which may depend on the earlier ones. Absent ones are skipped. `start` ends at the first
+ * failure, or when `stop` is called. `stop` runs once: it stops every component, even after a failure, and then throws
+ * the first error.
  */
-export function inOrder(...parts: readonly Part[]): { start(): Promise<void>; stop(): Promise<void> } {
+export function inOrder(
+  ...listed: readonly (Partial<Component> | null | undefined)[]
+): { start(): Promise<void>; stop(): Promise<void> } {
+  const components = listed.flatMap((component) => component ?? []);
   let stopping: Promise<void> | null = null;
   return {
     async start() {
-      for (const part of parts) if (stopping === null) await part.start?.();
+      for (const component of components) if (stopping === null) await component.start?.();
     },
-    stop: () => stopping ??= stopAll(parts.toReversed()),
+    stop: () => stopping ??= stopAll(components.toReversed()),
   };
 }
 
-/** Runs `work`. If it fails, stops `part` and throws the error of `work`. */
-export async function stopOnFailure<T>(part: Part, work: () => Promise<T>): Promise<T> {
+/** Runs `work`. If it fails, stops `component` and throws the error of `work`. */
+export async function stopOnFailure<T>(component: Component, work: () => Promise<T>): Promise<T> {
   try {
     return await work();
   } catch (error) {
-    await stopAll([part]).catch(() => {});
+    await stopAll([component]).catch(() => {});
     throw error;
   }
 }
 
-/** Returns a part that calls `poll` when it starts, and then every `intervalMs`. */
-export function polling(clock: Clock, intervalMs: number, poll: () => void | Promise<void>): Part {
+/**
+ * Undoes a failed start. Declared with `await using`, it stops the added components in reverse when its scope is left
+ * without `commit`. Their errors are dropped, since they would hide why the start failed.
+ */
+export class Rollback implements AsyncDisposable {
+  #components: Component[] = [];
+
+  add(component: Component): void {
+    this.#components.push(component);
+  }
+
+  commit(): void {
+    this.#components = [];
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await stopAll(this.#components.toReversed()).catch(() => {});
+  }
+}
+
+/** Returns a component that calls `poll` when it starts, and then every `intervalMs`. */
+export function polling(clock: Clock, intervalMs: number, poll: () => void | Promise<void>): Component {
   let timer: Timer | null = null;
   return {
     start() {
@@ -43,11 +67,11 @@ export function polling(clock: Clock, intervalMs: number, poll: () => void | Pro
   };
 }
 
-async function stopAll(parts: readonly Part[]): Promise<void> {
+async function stopAll(components: readonly Partial<Component>[]): Promise<void> {
   const errors: unknown[] = [];
-  for (const part of parts) {
+  for (const component of components) {
     try {
-      await part.stop();
+      await component.stop?.();
     } catch (error) {
       errors.push(error);
     }

@@ -1,16 +1,11 @@
-/**
- * Binds a broker's listeners, and finds those of the others. The code for TLS is loaded only if a listener needs it.
- */
+/** Binds a broker's listeners. The code for TLS is loaded only if a listener needs it. */
 
-import { type BrokerRecord, type BrokerRegistration, listenerForBrokers } from "../cluster/membership/broker_record.ts";
-import type { LeaseWatch } from "../cluster/lease/lease_watch.ts";
+import { type BrokerRegistration } from "../cluster/membership/broker_record.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
 import { interBrokerListener, listenerSecurities } from "../config/listener_security.ts";
-import type { InterBrokerAddress } from "../network/client/transport.ts";
 import { BrokerListener, type ListenerAddress } from "../network/server/listener.ts";
 import { planListeners } from "../network/server/listener_plan.ts";
 import type { ListenerTls, TlsEnvironment } from "../security/tls/listener_tls.ts";
-import type { Cluster } from "./partitions/cluster_view.ts";
 
 /** Accepts are paced. With Kafka's 50, the kernel would drop most of a burst, and clients would retry for seconds. */
 const DEFAULT_BACKLOG = 4096;
@@ -66,17 +61,4 @@ async function bind(config: BrokerConfig, address: ListenerAddress, tls?: Listen
   if (tls === undefined) return BrokerListener.bind(address, backlog);
   const { listenWithTls } = await import("../security/tls/listener_with_tls.ts");
   return new BrokerListener(address, ...await listenWithTls(address, backlog, tls, tls.security.isInterBroker));
-}
-
-/** Returns where another broker is reached; null if it is not alive. */
-export function addressOfBroker(
-  cluster: Cluster,
-  brokers: LeaseWatch<BrokerRecord>,
-  id: number,
-  tls: readonly ListenerTls[],
-): InterBrokerAddress | null {
-  const listener = listenerForBrokers(brokers.observations().find(({ record }) => record.nodeId === id)?.record);
-  const address = listener && cluster.addresses(listener.name).find(({ nodeId }) => nodeId === id);
-  const authorities = tls.find(({ security }) => security.name === listener?.name)?.knownIssuers;
-  return address ? { ...address, interBroker: listener.interBroker, authorities } : null;
 }

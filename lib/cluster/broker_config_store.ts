@@ -47,27 +47,22 @@ const KEEP_RECORDS: Values = new Map<BrokerSettingName, SettingValue>([
   ["log.cleanup.policy", []],
 ]);
 
-export interface ConfigStoreOptions extends StateOptions {
-  readonly nodeId: number;
-  readonly config: BrokerConfig;
-}
-
 /** Keeps a broker's dynamic configuration in sync with its files. */
 export class ConfigStore {
   readonly #files;
   readonly #unknown: Record<AlteredLayer, readonly string[]> = { "dynamic-broker": [], "dynamic-default": [] };
 
-  private constructor(private readonly options: ConfigStoreOptions) {
+  constructor(private readonly options: StateOptions, private readonly config: BrokerConfig, brokerId: number) {
     this.#files = {
       "dynamic-default": this.#layerFile("dynamic-default", "brokers.json"),
-      "dynamic-broker": this.#layerFile("dynamic-broker", `broker-${options.nodeId}.json`),
+      "dynamic-broker": this.#layerFile("dynamic-broker", `broker-${brokerId}.json`),
       subscriptions: new StateFile(options, {
         name: "client-metrics.json",
         initial: NO_SUBSCRIPTIONS,
         fallback: NO_SUBSCRIPTIONS,
         parse: (json) => subscriptionsSchema.parse(json),
         apply({ subscriptions }) {
-          options.config.clientSubscriptions = new Map(
+          config.clientSubscriptions = new Map(
             subscriptions.map(({ name, settings }) => [name, new Map(Object.entries(settings))]),
           );
         },
@@ -78,7 +73,7 @@ export class ConfigStore {
         fallback: NO_GROUPS,
         parse: (json) => groupsSchema.parse(json),
         apply({ groups }) {
-          options.config.groupOverrides = new Map(
+          config.groupOverrides = new Map(
             groups.map(({ groupId, settings }) => [groupId, new Map(Object.entries(settings)) as OwnValues]),
           );
         },
@@ -87,10 +82,8 @@ export class ConfigStore {
   }
 
   /** Reads the files into the configuration. @throws {DiskError} */
-  static async load(options: ConfigStoreOptions): Promise<ConfigStore> {
-    const store = new ConfigStore(options);
-    for (const file of Object.values(store.#files)) await file.load();
-    return store;
+  async load(): Promise<void> {
+    for (const file of Object.values(this.#files)) await file.load();
   }
 
   /** Starts polling for changes by other brokers. */
@@ -125,7 +118,7 @@ export class ConfigStore {
   /** Like {@link alter}, for the overrides of a group. */
   alterGroup(groupId: string, alter: (present: OwnValues) => OwnValues | Refusal): Promise<Refusal | null> {
     return this.#files.groups.alter((stored) => {
-      const altered = alter(this.options.config.groupOverrides.get(groupId) ?? new Map());
+      const altered = alter(this.config.groupOverrides.get(groupId) ?? new Map());
       if (isRefusal(altered)) return altered;
       const groups = stored.groups.filter((group) => group.groupId !== groupId);
       if (altered.size > 0) groups.push({ groupId, settings: Object.fromEntries(altered) as Record<string, number> });
@@ -136,7 +129,7 @@ export class ConfigStore {
   /** Like {@link alter}, for a subscription to client metrics. A subscription without settings is removed. */
   alterSubscription(name: string, alter: (present?: OwnValues) => OwnValues | Refusal): Promise<Refusal | null> {
     return this.#files.subscriptions.alter((stored) => {
-      const altered = alter(this.options.config.clientSubscriptions.get(name));
+      const altered = alter(this.config.clientSubscriptions.get(name));
       if (isRefusal(altered)) return altered;
       const settings = Object.fromEntries(altered) as Record<string, number | string[]>;
       const others = stored.subscriptions.filter((one) => one.name !== name);
@@ -145,7 +138,7 @@ export class ConfigStore {
   }
 
   #layerFile(layer: AlteredLayer, name: string): StateFile<StoredSettings> {
-    const { config, logger } = this.options;
+    const { config, options: { logger } } = this;
     return new StateFile(this.options, {
       name,
       initial: toStored(new Map()),

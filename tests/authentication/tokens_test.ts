@@ -10,7 +10,6 @@ import { keepAlive, systemClock } from "../../lib/base/clock.ts";
 import { BrokerConfig } from "../../lib/config/broker_config.ts";
 import { ListenerSecurity } from "../../lib/config/listener_security.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
-import { ErrorCode } from "../../lib/base/errors.ts";
 import { inOrder } from "../../lib/base/lifecycle.ts";
 import { Audit } from "../../lib/base/observability/audit.ts";
 import { silentLogger } from "../../lib/base/observability/logger.ts";
@@ -38,6 +37,7 @@ import { until } from "../support/processes/broker_process.ts";
 import { freePort } from "../support/processes/ports.ts";
 import { getsIn, isServed, loggedIn, scram, tryLogIn } from "../support/security/sasl_steps.ts";
 import { assertNoSecret, PASSWORD, SecuredBroker, securityTest } from "../support/security/secured_broker.ts";
+import { assert, ErrorCode } from "../../lib/base/errors.ts";
 
 const SASL = "SASL_PLAINTEXT";
 const claims = { iss: "issuer", aud: "kafka", sub: "svc", scope: "a b", exp: Math.floor(Date.now() / 1000) + 1e6 };
@@ -146,7 +146,9 @@ async function startAuthentication(
 ): Promise<Authentication> {
   const state = stateOptions({ disk: realDisk, clock: systemClock, dataFolder });
   const authentication = new Authentication({
-    ...state,
+    clock: state.clock,
+    logger: state.logger,
+    stateFiles: state,
     config: BrokerConfig.of({ listeners: `${SASL}://:0`, "connection.failed.authentication.delay.ms": 0, ...settings }),
     audit: new Audit(systemClock, silentLogger, "off"),
     secret: new ClusterSecret(state),

@@ -23,9 +23,16 @@ import type { Stores } from "../../backup/store_work.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
 import { readCoordinators } from "./snapshots/group_offsets.ts";
 import type { Progress } from "./snapshots/jobs.ts";
-import type { SnapshotContext } from "./snapshots/snapshot_context.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
 import { TopicRecovery } from "./snapshots/topic_recovery.ts";
+import type { Cluster } from "../partitions/cluster_view.ts";
+import type { Partitions } from "../partitions/partitions.ts";
+import type { Session } from "../../cluster/membership/session.ts";
+import type { DataFolders } from "../../cluster/topics/data_folders.ts";
+import type { Topics } from "../../cluster/topics/topic_registry.ts";
+import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
+import type { Platform } from "../../volume/platform.ts";
 
 /** After a failure, the next backup is tried this soon at the latest. */
 const RETRY_MS = 30_000;
@@ -36,7 +43,16 @@ const PROGRESS_MS = 250;
 const MAX_TICK_MS = 5000;
 const OWNERSHIP_CHECK_MS = 10 * 60_000;
 
-export interface BackupContext extends SnapshotContext {
+export interface BackupContext extends Platform {
+  readonly config: BrokerConfig;
+  readonly dataFolder: string;
+  readonly folders?: DataFolders;
+  readonly nodeId: number;
+  readonly session: Session;
+  readonly cluster: Cluster;
+  readonly topics: Topics;
+  readonly store: FolderTopicStore;
+  readonly partitions: Partitions;
   readonly clusterId: string;
   readonly stores: Stores;
   readonly snapshots: Snapshots;
@@ -77,9 +93,17 @@ export class Backups {
   #isStopped = false;
 
   constructor(private readonly context: BackupContext) {
+    const { disk, clock, random, logger, config, clusterId, stores, snapshots } = context;
     const dataFolders = context.folders?.paths ?? [context.dataFolder];
     this.#keeper = new BackupKeeper({
-      ...context,
+      disk,
+      clock,
+      random,
+      logger,
+      config,
+      clusterId,
+      stores,
+      snapshots,
       dataFolders,
       topicStore: context.store,
       isKeeper: () => this.#isKeeper,

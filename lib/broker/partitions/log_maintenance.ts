@@ -139,7 +139,7 @@ export class LogMaintenance {
 
   /** Verifies the sealed segments of all partitions once. */
   async verify(): Promise<void> {
-    const { config, partitions, random } = this.#options;
+    const { disk, logger, random, config, partitions } = this.#options;
     const bytesPerSecond = () => config.shareOf("log.verification.io.max.bytes.per.second");
     const paced = async (bytes: number) => {
       partitions.verifiedBytes += bytes;
@@ -154,7 +154,7 @@ export class LogMaintenance {
       await this.#guarded(
         "verification",
         partition,
-        () => verifyLog(partition, { ...this.#options, paced }).then(() => null),
+        () => verifyLog(partition, { disk, logger, random, paced }).then(() => null),
       );
     }
   }

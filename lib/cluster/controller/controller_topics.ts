@@ -6,9 +6,9 @@ import { type Clock, until } from "../../base/clock.ts";
 import { type Assignment, hasTopic } from "../membership/assignment.ts";
 import type { BrokerRecord } from "../membership/broker_record.ts";
 import type { LeaseWatch } from "../lease/lease_watch.ts";
-import type { Topic, TopicListener } from "../topics/topic_registry.ts";
 import type { TopicIdentity } from "../topics/topic_store.ts";
 import type { Controller } from "./controller.ts";
+import type { Topic, TopicListener, Topics } from "../topics/topic_registry.ts";
 
 /** Interval between checks of the brokers' progress. */
 const POLL_MS = 20;
@@ -16,18 +16,23 @@ const POLL_MS = 20;
 export interface ControllerTopicsOptions {
   readonly clock: Clock;
   readonly brokers: LeaseWatch<BrokerRecord>;
-  /** The controller of this process. */
-  controller(): Controller;
-  /** Returns whether the topic has not been deleted. */
-  exists(topic: TopicIdentity): boolean;
 }
 
 /** Connects the topic registry to a standalone controller. */
 export class ControllerTopics implements TopicListener {
   #assignment: Assignment | null = null;
   #stopped = false;
+  #controller!: Controller;
+  #topics!: Topics;
 
   constructor(private readonly options: ControllerTopicsOptions) {}
+
+  /** Must precede the first change. The registry and the controller call this object, so they are created after it. */
+  connect(topics: Topics, controller: Controller): void {
+    this.#topics = topics;
+    this.#controller = controller;
+    topics.subscribe(this);
+  }
 
   /** The last assignment that the controller wrote. */
   get assignment(): Assignment | null {
@@ -46,23 +51,24 @@ export class ControllerTopics implements TopicListener {
 
   /** Resolves when the partitions have leaders, or cannot get any. The operator does nothing else meanwhile. */
   async partitionsAdded(topic: Topic): Promise<void> {
-    const { controller, clock, brokers } = this.options;
-    controller().topicChanged(topic.name);
+    const { clock, brokers } = this.options;
+    this.#controller.topicChanged(topic.name);
     const known = () =>
       hasTopic(this.#assignment, topic) &&
       this.#assignment!.partitions.filter((entry) => entry.topic === topic.name).length >= topic.partitionCount;
     const canAssign = () => this.#isActive && brokers.observations().some(({ alive }) => alive);
-    await until(clock, () => known() || !this.options.exists(topic) || !canAssign(), { intervalMs: POLL_MS });
+    const isDeleted = () => this.#topics.getById(topic.topicId) === undefined;
+    await until(clock, () => known() || isDeleted() || !canAssign(), { intervalMs: POLL_MS });
   }
 
   topicAltered(name: string): void {
-    this.options.controller().topicChanged(name);
+    this.#controller.topicChanged(name);
   }
 
   /** Resolves when no live broker can have a file of the topic open, or this process is no longer the controller. */
   async closedEverywhere(topic: TopicIdentity): Promise<void> {
-    const { controller, clock, brokers } = this.options;
-    controller().topicChanged(topic.name);
+    const { clock, brokers } = this.options;
+    this.#controller.topicChanged(topic.name);
     const isUnassigned = () => this.#assignment !== null && !hasTopic(this.#assignment, topic);
     await until(clock, () => isUnassigned() || !this.#isActive, { intervalMs: POLL_MS });
     const version = this.#assignment?.assignmentVersion ?? 0;
@@ -72,6 +78,6 @@ export class ControllerTopics implements TopicListener {
   }
 
   get #isActive(): boolean {
-    return !this.#stopped && this.options.controller().isActive;
+    return !this.#stopped && this.#controller.isActive;
   }
 }

@@ -2,8 +2,8 @@
  * Connects a {@link Controller} to a data folder: its topics, its brokers and the election. Every broker runs one;
  * `kaas controller` runs one standalone.
  */
-import type { Clock, Random } from "../../base/clock.ts";
-import { errorText, type Logger } from "../../base/observability/logger.ts";
+import type { Clock } from "../../base/clock.ts";
+import { errorText } from "../../base/observability/logger.ts";
 import { parseSegmentFileName } from "../../partition_state.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import type { MachineIdentity, MachineLocks } from "../../volume/disk/machine.ts";
@@ -23,6 +23,7 @@ import { readDrainRequests } from "./drain_requests.ts";
 import type { JsonFile } from "../../volume/disk/json_file.ts";
 import { Heartbeats } from "../membership/heartbeats.ts";
 import { readGeneration } from "../membership/generation_file.ts";
+import type { Platform } from "../../volume/platform.ts";
 
 /** A process's identity and its access to the volume. */
 export interface VolumeView {
@@ -50,9 +51,8 @@ export interface Election {
   atLeast(transitions: number): void;
 }
 
-export interface CreateControllerOptions extends VolumeView {
-  readonly random: Random;
-  readonly logger: Logger;
+export interface CreateControllerOptions {
+  readonly volume: VolumeView;
   /** The name in the lease. */
   readonly holder: string;
   /** Informational only. */
@@ -96,8 +96,12 @@ export function watchControllers({ disk, clock, dataFolder, durationMs }: Volume
 }
 
 /** Creates the controller without starting it. */
-export function createController(options: CreateControllerOptions): Controller {
-  const { disk, clock, random, logger, dataFolder, machine, nodeId, topics, election, folders } = options;
+export function createController(
+  { disk, clock, random, logger }: Platform,
+  options: CreateControllerOptions,
+): Controller {
+  const { volume, topics, election, folders } = options;
+  const { dataFolder, machine, nodeId, durationMs } = volume;
   return new Controller({
     disk,
     clock,
@@ -106,7 +110,7 @@ export function createController(options: CreateControllerOptions): Controller {
     lease: {
       holder: options.holder,
       process: { ...machine, address: options.address },
-      durationMs: options.durationMs,
+      durationMs,
       epochFloor: () => election?.transitions ?? 0,
       recordedEpoch: async () =>
         Math.max(
@@ -119,7 +123,7 @@ export function createController(options: CreateControllerOptions): Controller {
         // We won this election, so its previous winner is no longer active.
         if (election !== undefined && lease.election === election.name && election.isCertain) return true;
         const holder = nodeIdOf(lease.holder);
-        return holder >= 0 && (holder === nodeId || await isGone(options, holder, lease));
+        return holder >= 0 && (holder === nodeId || await isGone(volume, holder, lease));
       },
     },
     newIncarnation: () => random.uuid(),

@@ -3,7 +3,7 @@
  * Describe on the cluster, which also lists all topics and groups over Kafka's protocol.
  */
 
-import { inOrder, type Part } from "../../base/lifecycle.ts";
+import { type Component, inOrder } from "../../base/lifecycle.ts";
 import { Audit } from "../../base/observability/audit.ts";
 import type { HealthAccess } from "../../base/observability/health_server.ts";
 import { ANONYMOUS_PRINCIPAL, type Principal } from "../../base/principal.ts";
@@ -44,16 +44,18 @@ export function healthAccess({ config, authorizer, needsLogin, principalOf }: He
 
 /** Returns the check of a dedicated controller. It asks for a log-in if its own settings or the brokers do. */
 export function controllerAccess(
-  state: StateOptions & { readonly config: BrokerConfig; readonly secret: ClusterSecret },
+  stateFiles: StateOptions,
+  config: BrokerConfig,
+  secret: ClusterSecret,
   brokers: LeaseWatch<BrokerRecord>,
-): Part & { readonly access: HealthAccess } {
-  const { clock, logger, config } = state;
+): Component & { readonly access: HealthAccess } {
+  const { clock, logger } = stateFiles;
   const audit = new Audit(clock, logger, config.get("audit.log.level"));
   const authorizer = new Authorizer(config, audit);
-  const authentication = new Authentication({ ...state, audit, tls: [] });
+  const authentication = new Authentication({ clock, logger, stateFiles, config, secret, audit, tls: [] });
   let acls: AclStore | undefined;
   const followAcls = async () => {
-    if (authorizer.mode !== "off") acls = await AclStore.load(state, (all) => authorizer.use(all));
+    if (authorizer.mode !== "off") acls = await AclStore.load(stateFiles, (all) => authorizer.use(all));
     acls?.start();
   };
   const needsLogin = () =>

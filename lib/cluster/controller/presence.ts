@@ -1,6 +1,6 @@
 /** The lease by which a dedicated controller shows that it is alive. Brokers do not campaign while one exists. */
 import type { Clock, Random } from "../../base/clock.ts";
-import type { Part } from "../../base/lifecycle.ts";
+import type { Component } from "../../base/lifecycle.ts";
 import { type Disk, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { HeldLease, leaseRole, parseLease } from "../lease/lease.ts";
@@ -12,7 +12,7 @@ import { Fence } from "../../volume/fence.ts";
 const ABANDONED_MS = 60 * 60_000;
 
 /** A held presence lease. `stop` releases it. */
-export interface Presence extends Part {
+export interface Presence extends Component {
   readonly lease: HeldLease;
   /**
    * Acquires the lease again if it has expired.

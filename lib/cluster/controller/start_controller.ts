@@ -1,9 +1,9 @@
 /**
  * A dedicated controller process. Brokers do not campaign while one is alive. Of several, one is active and the others
- * stand by.
+ * stand by. `startController` creates each component from those above it, and then lists the order in which they start.
  */
-import { type Clock, systemClock, systemRandom } from "../../base/clock.ts";
-import { inOrder, type Part, polling } from "../../base/lifecycle.ts";
+import { systemClock, systemRandom } from "../../base/clock.ts";
+import { type Component, inOrder, polling } from "../../base/lifecycle.ts";
 import { type ControllerHealthState, controllerIsHealthy, controllerIsReady } from "../../base/observability/health.ts";
 import { type HealthAccess, type HealthAddress, serveHealth } from "../../base/observability/health_server.ts";
 import type { Logger } from "../../base/observability/logger.ts";
@@ -21,7 +21,6 @@ import { type BrokerRecord, listenerForBrokers } from "../membership/broker_reco
 import { LEASE_POLL_MS, type LeaseWatch } from "../lease/lease_watch.ts";
 import { Topics } from "../topics/topic_registry.ts";
 import { FolderTopicStore } from "../topics/topic_store.ts";
-import type { Controller } from "./controller.ts";
 import { controllerMetrics } from "./controller_metrics.ts";
 import { ControllerTopics } from "./controller_topics.ts";
 import { createController, type Election, type VolumeView, watchBrokers } from "./create_controller.ts";
@@ -31,6 +30,8 @@ import { acquirePresence, type Presence } from "./presence.ts";
 import { accessVolume } from "../../volume/isolation/volume_access.ts";
 import { Heartbeats } from "../membership/heartbeats.ts";
 import type { Replacer } from "../../volume/disk/json_file.ts";
+import type { Platform } from "../../volume/platform.ts";
+import type { StateOptions } from "../../volume/state/state_file.ts";
 
 /** The state available to work that runs while the controller is active. */
 export interface ActiveController {
@@ -50,9 +51,9 @@ export interface ActiveController {
 
 export interface StartControllerOptions {
   /** An election to win before taking the volume's lease. */
-  readonly election?: Election & Part & { readonly problem: string | null };
+  readonly election?: Election & Component & { readonly problem: string | null };
   /** Runs beside the controller, also on standby. Its problems make the process unhealthy. */
-  readonly operator?: Part & { problems(): string[] };
+  readonly operator?: Component & { problems(): string[] };
   /** Address of the health listener, or null for none. */
   readonly healthAddress?: HealthAddress | null;
   /** Where to push metrics; null for nowhere. */
@@ -83,34 +84,36 @@ export async function startController(
   logger: Logger,
   { election, operator, onActive, otlp, healthAddress = null, threadModule = null }: StartControllerOptions = {},
 ): Promise<RunningController> {
-  const [clock, random] = [systemClock, systemRandom];
+  // The volume.
+  const clock = systemClock;
+  const random = systemRandom;
   const { disk, locks } = await accessVolume({ disk: realDisk, clock, logger, config }, threadModule);
+  const platform: Platform = { disk, clock, random, logger };
   const machine = machineIdentity();
   const { dataFolder, clusterId, folders } = await openVolume({ disk, clock, random, logger, config });
+
+  // The lease that shows this process to be alive, and the view of the brokers.
   const durationMs = config.get("broker.session.timeout.ms");
   const name = `controller-${machine.host}-${random.uuid().slice(0, 8)}`;
-  const view: VolumeView = { disk, clock, dataFolder, machine, locks, nodeId: null, durationMs };
-  const brokers = watchBrokers(view);
-  const presence = await acquirePresence(view, random, name);
-  const lock = new ChangeLock({ disk, clock, random, logger, dataFolder, holder: name, expiryMs: durationMs });
+  const volume: VolumeView = { disk, clock, dataFolder, machine, locks, nodeId: null, durationMs };
+  const brokers = watchBrokers(volume);
+  const presence = await acquirePresence(volume, random, name);
+
+  // Topics.
+  const lock = new ChangeLock({ ...platform, dataFolder, holder: name, expiryMs: durationMs });
   // Only the brokers know how long deleted topics are kept.
-  const store = new FolderTopicStore({ ...view, random, logger, folders, lock, retentionMs: () => Infinity });
-  const changes: ControllerTopics = new ControllerTopics({
-    clock,
-    brokers,
-    controller: () => controller,
-    exists: ({ topicId }) => topics.getById(topicId) !== undefined,
-  });
+  const store = new FolderTopicStore({ ...platform, dataFolder, folders, lock, retentionMs: () => Infinity });
+  const changes = new ControllerTopics({ clock, brokers });
   const topics = await Topics.load({
-    store,
-    clock,
+    ...platform,
     config,
-    random,
-    logger,
+    store,
     closedEverywhere: (topic) => changes.closedEverywhere(topic),
   });
-  topics.subscribe(changes);
-  const secret = new ClusterSecret({ disk, clock, logger, lock, dataFolder });
+
+  // The controller, and its heartbeats to the brokers.
+  const stateFiles: StateOptions = { disk, clock, logger, lock, dataFolder };
+  const secret = new ClusterSecret(stateFiles);
   const links = new BrokerConnections({
     clock,
     logger,
@@ -119,10 +122,8 @@ export async function startController(
     logIn: (exchange, certificate) => secret.logIn(exchange, certificate),
   });
   const heartbeats = new Heartbeats({ clock, links, brokers });
-  const controller: Controller = createController({
-    ...view,
-    random,
-    logger,
+  const controller = createController(platform, {
+    volume,
     holder: name,
     address: "",
     brokers,
@@ -134,6 +135,7 @@ export async function startController(
     // Brokers campaign once the presence lease has expired.
     shouldYield: () => presence.lease.confirm() === false,
   });
+  changes.connect(topics, controller);
   await brokers.observe();
   const active: ActiveController = {
     ...{ name, dataFolder, config, lock, topics, brokers },
@@ -141,23 +143,30 @@ export async function startController(
     isActive: () => controller.isActive,
     fence: () => controller.fence,
   };
-  const logins = healthAddress && controllerAccess({ disk, clock, logger, lock, dataFolder, config, secret }, brokers);
-  const health = healthPart(logins && { ...healthAddress, access: logins.access }, active, presence, {
+
+  // Health checks and metrics.
+  const logins = healthAddress && controllerAccess(stateFiles, config, secret, brokers);
+  const health = controllerHealth(platform, {
+    listener: logins && { address: healthAddress, access: logins.access },
+    active,
+    presence,
     election,
     operator,
     otlp,
     clusterId,
-    logger,
   });
-  const parts = inOrder(
+
+  // These start from the top and stop from the bottom.
+  const components = inOrder(
     health,
     presence,
-    ...[operator, election].filter((part) => part !== undefined),
+    operator,
+    election,
     { stop: () => links.close() },
     lock,
-    ...logins ? [logins] : [],
+    logins,
     controller,
-    activeDuty(clock, logger, active, onActive),
+    whileActive(platform, active, onActive),
     changes,
     polling(clock, brokers.pollIntervalMs(), async () => {
       // An active controller watches the brokers itself.
@@ -166,26 +175,25 @@ export async function startController(
     }),
     { stop: health.stopping },
   );
-  await parts.start();
+  await components.start();
   return {
     name,
     healthPort: health.port,
     get isActive() {
       return controller.isActive;
     },
-    stop: () => disk.awaitShutdown(parts.stop()),
+    stop: () => disk.awaitShutdown(components.stop()),
   };
 }
 
-/** Returns the part that runs the work of `onActive` while the controller is active. */
-function activeDuty(
-  clock: Clock,
-  logger: Logger,
+/** Returns the component that runs the work of `onActive` while the controller is active. */
+function whileActive(
+  { clock, logger }: Platform,
   active: ActiveController,
   onActive: StartControllerOptions["onActive"],
-): Part {
+): Component {
   let wasActive = false;
-  let duty: Part | undefined;
+  let duty: Component | undefined;
   return inOrder(
     { stop: () => duty?.stop() },
     polling(clock, LEASE_POLL_MS, () => {
@@ -198,13 +206,18 @@ function activeDuty(
   );
 }
 
-/** Serves metrics and health checks. These report a shutdown from the call of `stopping` until the part is stopped. */
-function healthPart(
-  address: HealthAddress & { readonly access: HealthAccess } | null,
-  active: ActiveController,
-  presence: Presence,
-  { election, operator, otlp, clusterId, logger }: StartControllerOptions & { clusterId: string; logger: Logger },
-): Part & { readonly port: number | null; stopping(): void } {
+interface ControllerHealthOptions extends Pick<StartControllerOptions, "election" | "operator" | "otlp"> {
+  readonly listener: { readonly address: HealthAddress; readonly access: HealthAccess } | null;
+  readonly active: ActiveController;
+  readonly presence: Presence;
+  readonly clusterId: string;
+}
+
+/** Serves metrics and health checks. The checks report a shutdown between the calls of `stopping` and `stop`. */
+function controllerHealth(
+  { clock, logger }: Platform,
+  { listener, active, presence, election, operator, otlp, clusterId }: ControllerHealthOptions,
+): Component & { readonly port: number | null; stopping(): void } {
   let isStopping = false;
   const healthState = (): ControllerHealthState => ({
     isStopping,
@@ -215,9 +228,9 @@ function healthPart(
     sinceRenewalMs: presence.lease.sinceRenewalMs(),
     sessionMs: active.config.get("broker.session.timeout.ms"),
   });
-  const exported = new MetricExport(systemClock, logger);
+  const exported = new MetricExport(clock, logger);
   exported.add(() => controllerMetrics(active.isActive(), active.assignment(), active.brokers));
-  const server = address === null ? null : serveHealth(address, {
+  const server = listener && serveHealth(listener.address, {
     livez: () => ({ ok: true, reasons: [] }),
     readyz: () => controllerIsReady(healthState()),
     healthz: () => controllerIsHealthy(healthState()),
@@ -227,7 +240,7 @@ function healthPart(
       assignmentVersion: active.assignment()?.assignmentVersion ?? null,
       renewedMsAgo: Math.round(presence.lease.sinceRenewalMs()),
     }),
-  }, { access: address.access, metrics: () => exported.metrics() });
+  }, { access: listener.access, metrics: () => exported.metrics() });
   return {
     port: server?.port ?? null,
     stopping: () => isStopping = true,

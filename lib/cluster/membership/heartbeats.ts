@@ -1,5 +1,5 @@
 /**
- * Heartbeats carry a cluster's news, so that nobody has to poll the volume for it.
+ * Heartbeats announce a cluster's changes, so that nobody has to poll the volume for them.
  *
  * - The controller sends its assignment version to every broker several times a second, while it can read the volume.
  *   A broker that hears it watches no leases, and reads the assignment only when there is a new one.
@@ -17,7 +17,7 @@ import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import type { LeaseWatch } from "../lease/lease_watch.ts";
 import { type BrokerRecord, parseBrokerRecord } from "./broker_record.ts";
 import type { Membership } from "./membership.ts";
-import type { StateNews } from "../../volume/state/state_file.ts";
+import type { StateChangeNotifier } from "../../volume/state/state_file.ts";
 
 const HEARTBEAT_VERSION = 0;
 const INTERVAL_MS = 250;
@@ -29,7 +29,7 @@ const READ_MS = { usual: 500, shortest: 20 };
 type Heartbeat = ValueOf<typeof brokerHeartbeatRequest>;
 
 /** What a heartbeat announces. */
-type News = Partial<Pick<Heartbeat, "currentMetadataOffset" | "controllerState" | "stateChanged">> & {
+type Update = Partial<Pick<Heartbeat, "currentMetadataOffset" | "controllerState" | "stateChanged">> & {
   readonly hasRecord?: true;
 };
 
@@ -38,7 +38,7 @@ const ControllerState = { ACTIVE: 1, RESIGNED: 2 } as const;
 interface Peer {
   /** The exchange in flight, with those that are queued behind it. */
   sending: Promise<void> | null;
-  queued: News | null;
+  queued: Update | null;
   /** When the oldest heartbeat without a response was sent; -Infinity after a failure. */
   unansweredSinceMs: number;
 }
@@ -52,7 +52,7 @@ export interface HeartbeatsOptions {
 }
 
 /** Sends and receives the heartbeats of one process. */
-export class Heartbeats implements StateNews {
+export class Heartbeats implements StateChangeNotifier {
   /** Called with the assignment version of each heartbeat from the controller. */
   onAssignment: (version: number) => void = () => {};
   /** Called when the record of a broker has changed. */
@@ -148,22 +148,22 @@ export class Heartbeats implements StateNews {
     if (outcome !== "known") this.onRecord();
   }
 
-  #broadcast(news: News): void {
-    for (const { nodeId } of this.#others()) this.#send(nodeId, news);
+  #broadcast(update: Update): void {
+    for (const { nodeId } of this.#others()) this.#send(nodeId, update);
   }
 
-  /** At most one heartbeat to each broker is in flight. All news that comes meanwhile shares the next. */
-  #send(nodeId: number, news: News): void {
+  /** At most one heartbeat to each broker is in flight. Updates that come meanwhile are merged into the next. */
+  #send(nodeId: number, update: Update): void {
     const peer = this.#peers.get(nodeId) ?? { sending: null, queued: null, unansweredSinceMs: Infinity };
     this.#peers.set(nodeId, peer);
-    peer.queued = { ...peer.queued, ...news };
+    peer.queued = { ...peer.queued, ...update };
     peer.sending ??= this.#exchange(nodeId, peer);
   }
 
   async #exchange(nodeId: number, peer: Peer): Promise<void> {
     const { clock, links, membership } = this.options;
     while (peer.queued !== null) {
-      const { hasRecord, ...news } = peer.queued;
+      const { hasRecord, ...update } = peer.queued;
       peer.queued = null;
       peer.unansweredSinceMs = Math.min(peer.unansweredSinceMs, clock.monotonicMs());
       const response = await links.call(nodeId, brokerHeartbeatRequest, brokerHeartbeatResponse, HEARTBEAT_VERSION, {
@@ -173,7 +173,7 @@ export class Heartbeats implements StateNews {
         wantShutDown: false,
         knownRecord: versionOf(this.#others().find((record) => record.nodeId === nodeId)),
         record: encoded(hasRecord && membership?.record),
-        ...news,
+        ...update,
       });
       const record = response && decoded(response.record);
       // A wrong address can lead to another broker.

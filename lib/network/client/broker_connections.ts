@@ -101,3 +101,6 @@ export class BrokerConnections {
     });
   }
 }
+
+/** Connections to the other brokers, real or simulated. */
+export type BrokerLinks = Pick<BrokerConnections, "call" | "close">;

@@ -1,6 +1,5 @@
 /** Finds out who the clients of a process are, on its Kafka listeners and its HTTP endpoints. */
 
-import { repeat, sleep, type Timer } from "../../base/clock.ts";
 import type { Audit } from "../../base/observability/audit.ts";
 import { ANONYMOUS_PRINCIPAL, type Principal, userPrincipal } from "../../base/principal.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
@@ -28,6 +27,8 @@ import { PendingLogins } from "./pending_logins.ts";
 import { TokenStore } from "./token_store.ts";
 import { UserStore } from "./user_store.ts";
 import { FailedLogins } from "./failed_logins.ts";
+import { type Clock, repeat, sleep, type Timer } from "../../base/clock.ts";
+import type { Logger } from "../../base/observability/logger.ts";
 
 /** With the polling of files, a change reaches open connections within a second. */
 const RECHECK_MS = 250;
@@ -35,7 +36,10 @@ const RECHECK_MS = 250;
 const RECHECKS_PER_TURN = 500;
 const RELOAD_MS = 500;
 
-export interface AuthenticationOptions extends StateOptions {
+export interface AuthenticationOptions {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly stateFiles: StateOptions;
   readonly config: BrokerConfig;
   readonly audit: Audit;
   readonly secret: ClusterSecret;
@@ -57,10 +61,10 @@ export class Authentication {
   readonly #timers: Timer[] = [];
 
   constructor(private readonly options: AuthenticationOptions) {
-    const { config, clock } = options;
+    const { config, clock, stateFiles } = options;
     const secretKey = config.get("delegation.token.secret.key");
-    this.users = new UserStore(options);
-    this.tokens = secretKey ? new TokenStore(options, secretKey, (user) => this.#secretsOf(user)) : null;
+    this.users = new UserStore(stateFiles);
+    this.tokens = secretKey ? new TokenStore(stateFiles, secretKey, (user) => this.#secretsOf(user)) : null;
     this.#failures = new FailedLogins(clock, config.get("max.failed.authentication.rate"));
     this.accounts = new Accounts({ clock, users: this.users, tokens: this.tokens });
     this.#securities = listenerSecurities(config);
@@ -90,7 +94,7 @@ export class Authentication {
       }
       if (!security.mechanisms.includes("OAUTHBEARER")) continue;
       const { OAuthValidator } = await import("./oauth.ts");
-      this.#oauth.set(security, new OAuthValidator(security, { ...this.options, disk: realDisk }));
+      this.#oauth.set(security, new OAuthValidator(security, { disk: realDisk, clock, logger }));
     }
     for (const part of this.#parts()) part.start();
     this.#timers.push(...tls.map((one) => repeat(clock, RELOAD_MS, () => one.reload())));

@@ -26,7 +26,7 @@ const REPAIR_INTERVAL_MS = 5000;
 const MAX_BYTES = 8 << 20;
 
 /** Tells processes of changed state files before their next poll. */
-export interface StateNews {
+export interface StateChangeNotifier {
   announceStateChange(): void;
   /** Called when another process has announced a change. */
   readonly stateListeners: Set<() => void>;
@@ -38,7 +38,7 @@ export interface StateOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly lock: ChangeLock;
-  readonly news?: StateNews;
+  readonly notifier?: StateChangeNotifier;
   /** Collects the paths of the files that need a repair, for metrics. */
   readonly lostFiles?: Set<string>;
   /** Its `__cluster` folder must exist and be durable. */
@@ -99,7 +99,7 @@ export class StateFile<T extends object> {
 
   /** Starts to follow changes by other processes, and to repair the file. */
   start(): void {
-    const { disk, clock, news } = this.options;
+    const { disk, clock, notifier } = this.options;
     const [file, both] = [[this.#file.path], this.#file.paths].map((paths) => new FileWatch(disk, clock, paths));
     const repair = () => restoreCopies(this.#file, this.#file.path, this.options);
     const unreadable = (error: unknown) => {
@@ -108,9 +108,9 @@ export class StateFile<T extends object> {
     };
     const polls = new Coalesced(() => file.ifChanged(() => this.load()).catch(unreadable));
     const poll = () => polls.run(this.#file.path);
-    news?.stateListeners.add(poll);
+    notifier?.stateListeners.add(poll);
     this.#timers = [
-      { cancel: () => news?.stateListeners.delete(poll) },
+      { cancel: () => notifier?.stateListeners.delete(poll) },
       onTicks(clock, WATCH_INTERVAL_MS, poll),
       onTicks(clock, REPAIR_INTERVAL_MS, () => both.ifChanged(repair).catch(ignoreDiskError)),
     ];
@@ -143,7 +143,7 @@ export class StateFile<T extends object> {
         await this.#file.write(fence, value);
         this.#setLost(false);
         this.#use(value, true);
-        this.options.news?.announceStateChange();
+        this.options.notifier?.announceStateChange();
         const { fallback } = this.format;
         if (fallback && !await this.#witness.exists()) {
           await this.#witness.record(this.#file.replacements(fallback)[0].bytes);

@@ -56,8 +56,22 @@ export class BackupWorld {
   }
 
   /** Returns a keeper that reaches the volume and the store through `disk`. */
-  keeperOn(disk: Disk, stores: Stores = storesOn({ ...this.broker, disk }), isKeeper = () => true): BackupKeeper {
-    return new BackupKeeper({ ...this.broker, disk, stores, isKeeper, topicStore: this.topicStore });
+  keeperOn(disk: Disk, stores?: Stores, isKeeper = () => true): BackupKeeper {
+    const { clock, random, logger, config, clusterId, dataFolders, snapshots } = this.broker;
+    stores ??= storesOn({ disk, clock, random });
+    return new BackupKeeper({
+      disk,
+      clock,
+      random,
+      logger,
+      config,
+      clusterId,
+      dataFolders,
+      snapshots,
+      stores,
+      isKeeper,
+      topicStore: this.topicStore,
+    });
   }
 
   async log(): Promise<PartitionLog> {
@@ -84,7 +98,8 @@ export class BackupWorld {
 
   /** Runs a pass in which every sealed segment is due. */
   async tier(tiering: LogConfig["tiering"], log?: PartitionLog): Promise<void> {
-    const copiesOf = await latestCopies({ ...this.broker, stores: this.stores, dataFolder: "data" });
+    const { disk, config } = this.broker;
+    const copiesOf = await latestCopies({ disk, config, stores: this.stores, dataFolder: "data" });
     log ??= await this.log();
     log.applyConfig({ ...defaultLogConfig, tiering, localRetentionBytes: 1 });
     const copies = copiesOf?.(this.broker.topics.get("t")!.topicId, 0) ?? null;
@@ -122,8 +137,11 @@ export class BackupWorld {
   }
 
   restore(dataFolder: string): Promise<RestoreReport> {
+    const { disk, clock, random } = this.broker;
     return restoreCluster({
-      ...this.broker,
+      disk,
+      clock,
+      random,
       stores: this.stores,
       url: STORE,
       dataFolder,

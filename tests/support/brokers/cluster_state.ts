@@ -16,6 +16,7 @@ import {
   type StoredTopic,
   type TopicIdentity,
 } from "../../../lib/cluster/topics/topic_store.ts";
+import type { Platform } from "../../../lib/volume/platform.ts";
 
 /** The process and its volume. */
 export interface StatePlace {
@@ -33,15 +34,21 @@ export interface StatePlace {
 export const LOCK_EXPIRY_MS = 10_000;
 
 /** Returns the options of the stores, with a change lock of their own. */
-export function stateOptions({ random = systemRandom, logger = silentLogger, nodeId = 0, ...place }: StatePlace) {
-  const options = { ...place, random, logger, nodeId };
-  return { ...options, lock: new ChangeLock({ ...options, holder: `kaas-${nodeId}`, expiryMs: LOCK_EXPIRY_MS }) };
+export function stateOptions(
+  { random = systemRandom, logger = silentLogger, nodeId = 0, disk, clock, dataFolder, folders, retentionMs }:
+    StatePlace,
+) {
+  const platform: Platform = { disk, clock, random, logger };
+  const lock = new ChangeLock({ ...platform, dataFolder, holder: `kaas-${nodeId}`, expiryMs: LOCK_EXPIRY_MS });
+  return { ...platform, dataFolder, folders, nodeId, retentionMs, lock };
 }
 
 /** Loads all stores. They do not poll. */
 export async function loadState(place: StatePlace, config = BrokerConfig.of()) {
-  const options = { ...stateOptions(place), config };
-  const configStore = await ConfigStore.load(options);
+  const options = stateOptions(place);
+  const { clock, random, logger } = options;
+  const configStore = new ConfigStore(options, config, options.nodeId);
+  await configStore.load();
   const quotaStore = await QuotaStore.load(options);
   const store = new FolderTopicStore(options);
   const users = new UserStore(options);
@@ -52,7 +59,7 @@ export async function loadState(place: StatePlace, config = BrokerConfig.of()) {
     configStore,
     quotaStore,
     store,
-    topics: await Topics.load({ ...options, store }),
+    topics: await Topics.load({ clock, random, logger, config, store }),
   };
 }
 

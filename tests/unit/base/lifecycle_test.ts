@@ -1,11 +1,11 @@
-/** The order in which parts start and stop, and repeating timers. */
+/** The order in which components start and stop, and repeating timers. */
 import assert from "node:assert/strict";
 import { repeat, sleep, yieldToEventLoop } from "../../../lib/base/clock.ts";
-import { inOrder, type Part, stopOnFailure } from "../../../lib/base/lifecycle.ts";
 import { SimulatedClock } from "../../simulation/machine/simulated_clock.ts";
+import { type Component, inOrder, Rollback, stopOnFailure } from "../../../lib/base/lifecycle.ts";
 
-/** Returns the parts a, b and c, which record their calls in `events` and throw at those in `failing`. */
-function parts(events: string[], ...failing: string[]): Part[] {
+/** Returns the components a, b and c, which record their calls in `events` and throw at those in `failing`. */
+function components(events: string[], ...failing: string[]): Component[] {
   const step = (event: string) => () => {
     events.push(event);
     if (failing.includes(event)) throw new Error(event);
@@ -13,25 +13,38 @@ function parts(events: string[], ...failing: string[]): Part[] {
   return ["a", "b", "c"].map((name) => ({ start: step(`start ${name}`), stop: step(`stop ${name}`) }));
 }
 
-Deno.test("Parts start in order and stop once, in reverse, even if one fails to stop", async () => {
+Deno.test("Components start in order and stop once, in reverse, even if one fails to stop", async () => {
   const events: string[] = [];
-  const all = inOrder(...parts(events, "stop b", "stop a"));
+  const all = inOrder(...components(events, "stop b", "stop a"));
   await all.start();
   await assert.rejects(all.stop(), /stop b/);
   await assert.rejects(all.stop(), /stop b/);
   assert.deepEqual(events, ["start a", "start b", "start c", "stop c", "stop b", "stop a"]);
 });
 
-Deno.test("A failed start stops all parts and reports its own error", async () => {
+Deno.test("A failed start stops all components and reports its own error", async () => {
   const events: string[] = [];
-  const all = inOrder(...parts(events, "start b", "stop c"));
+  const all = inOrder(...components(events, "start b", "stop c"));
   await assert.rejects(stopOnFailure(all, all.start), /start b/);
   assert.deepEqual(events, ["start a", "start b", "stop c", "stop b", "stop a"]);
 });
 
-Deno.test("No part starts after a stop", async () => {
+Deno.test("A rollback stops its components in reverse and keeps the start's error, unless it was committed", async () => {
   const events: string[] = [];
-  const all = inOrder(...parts(events));
+  const start = async (work: () => Promise<void>) => {
+    await using rollback = new Rollback();
+    for (const component of components(events, "stop b")) rollback.add(component);
+    await work();
+    rollback.commit();
+  };
+  await start(() => Promise.resolve());
+  await assert.rejects(start(() => Promise.reject(new Error("no volume"))), /no volume/);
+  assert.deepEqual(events, ["stop c", "stop b", "stop a"]);
+});
+
+Deno.test("No component starts after a stop", async () => {
+  const events: string[] = [];
+  const all = inOrder(...components(events));
   await Promise.all([all.start(), all.stop()]);
   assert.deepEqual(events, ["start a", "stop c", "stop b", "stop a"]);
 });

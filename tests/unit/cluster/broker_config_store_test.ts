@@ -6,9 +6,9 @@ import { SimulatedClock } from "../../simulation/machine/simulated_clock.ts";
 import { BrokerConfig } from "../../../lib/config/broker_config.ts";
 import { ConfigStore } from "../../../lib/cluster/broker_config_store.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
-import { ErrorCode, refuse } from "../../../lib/base/errors.ts";
 import { stateOptions } from "../../support/brokers/cluster_state.ts";
 import { readJson, replaceJson } from "../../support/volumes/json_files.ts";
+import { assert, ErrorCode, refuse } from "../../../lib/base/errors.ts";
 
 async function withFolder(
   test: (open: () => Promise<{ store: ConfigStore; config: BrokerConfig }>, folder: string) => Promise<void>,
@@ -19,9 +19,11 @@ async function withFolder(
   try {
     await test(async () => {
       const config = BrokerConfig.of();
-      const options = { ...stateOptions({ disk: realDisk, clock, dataFolder: folder, nodeId: 3 }), config };
+      const options = stateOptions({ disk: realDisk, clock, dataFolder: folder, nodeId: 3 });
       locks.push(options.lock);
-      return { store: await ConfigStore.load(options), config };
+      const store = new ConfigStore(options, config, 3);
+      await store.load();
+      return { store, config };
     }, folder);
   } finally {
     for (const lock of locks) await lock.stop();
@@ -116,7 +118,8 @@ Deno.test("A reload finds the first setting of a cluster, although the volume re
     const { store: other } = await open();
     const disk = new CachingDisk(realDisk, clock, 60_000, "all");
     const config = BrokerConfig.of();
-    const store = await ConfigStore.load({ ...stateOptions({ disk, clock, dataFolder, nodeId: 4 }), config });
+    const store = new ConfigStore(stateOptions({ disk, clock, dataFolder, nodeId: 4 }), config, 4);
+    await store.load();
     await other.alter("dynamic-default", () => new Map([["log.retention.ms", -1]]));
     await store.reload();
     assert.equal(config.get("log.retention.ms"), -1);

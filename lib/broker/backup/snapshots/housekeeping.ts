@@ -6,7 +6,7 @@ import { isListed, type Snapshot } from "../../../backup/snapshots/snapshot_stor
 import { counter, gauge, type Metric } from "../../../base/observability/metric.ts";
 import { ignoreDiskError } from "../../../volume/disk/disk.ts";
 import { exists } from "../../../volume/disk/exists.ts";
-import type { Part } from "../../../base/lifecycle.ts";
+import type { Component } from "../../../base/lifecycle.ts";
 import { finishesWithin, onTicks, type Timer } from "../../../base/clock.ts";
 
 const TICK_MS = 1000;
@@ -15,7 +15,7 @@ const INVENTORY_MS = 60_000;
 /** How long a snapshot is kept at most whose owner, a restore, clone or backup, has not removed it. */
 const LIFETIMES_MS: Partial<Record<Snapshot["kind"], number>> = { restore: 864e5, clone: 864e5, backup: 7 * 864e5 };
 
-export class Housekeeping implements Part {
+export class Housekeeping implements Component {
   #timer: Timer | null = null;
   #ticking: Promise<void> = Promise.resolve();
   #inventory: { readonly snapshots: readonly Snapshot[]; readonly deletedCount: number; readonly atMs: number } | null =

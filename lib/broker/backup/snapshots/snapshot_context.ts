@@ -33,9 +33,12 @@ export interface SnapshotContext extends SnapshotStoreOptions {
   readonly resources?: FolderResources;
   readonly groups: GroupCoordinators;
   readonly transactions: TransactionCoordinators;
-  /** Set if the cluster has backups. */
-  readonly healer?: { heal(partition: Partition): Promise<void> } | undefined;
   readonly links: Pick<BrokerConnections, "call">;
+}
+
+/** Replaces a partition's damaged segments from the backup. */
+export interface PartitionHealer {
+  heal(partition: Partition): Promise<void>;
 }
 
 /** A `catch` handler that turns an expected failure into a response. Rethrows other errors. */

@@ -12,7 +12,6 @@
  * Between two snapshots of a backup, `heal` has the leaders heal the damage that the upload has found.
  */
 
-import { refusalOfFailure, type SnapshotContext, unavailable } from "./snapshot_context.ts";
 import {
   isSelected,
   isSnapshotId,
@@ -32,6 +31,7 @@ import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import { folderOf } from "../../../volume/disk/atomic_replace.ts";
 import { settleAll } from "../../../base/async/settle_all.ts";
 import { DiskError, isGone } from "../../../volume/disk/disk.ts";
+import { type PartitionHealer, refusalOfFailure, type SnapshotContext, unavailable } from "./snapshot_context.ts";
 
 export type Step = "prepare" | "hold" | "release" | "save" | "discard" | "heal";
 export type StepRequest = ValueOf<typeof snapshotStepRequest>;
@@ -60,7 +60,11 @@ interface Cuts {
 export class SnapshotMember {
   readonly #cuts = new Map<string, Cuts>();
 
-  constructor(private readonly context: SnapshotContext, private readonly store: SnapshotStore) {}
+  constructor(
+    private readonly context: SnapshotContext,
+    private readonly store: SnapshotStore,
+    private readonly healer?: PartitionHealer,
+  ) {}
 
   async step(request: StepRequest): Promise<StepReply> {
     const reply = { errorCode: ErrorCode.NONE, errorMessage: null, cuts: [], heldMs: 0, bytes: 0 };
@@ -93,10 +97,10 @@ export class SnapshotMember {
   }
 
   async #heal({ suspects }: StepRequest): Promise<void> {
-    const { partitions, healer } = this.context;
+    const { partitions } = this.context;
     for (const [partition, some] of Map.groupBy(suspects, (one) => partitions.get(one.topic, one.partition))) {
       for (const { offset } of some) if (offset >= 0) partition?.openLog?.suspect(offset);
-      if (partition) await healer?.heal(partition);
+      if (partition) await this.healer?.heal(partition);
     }
   }
 

@@ -1,7 +1,6 @@
 /** Takes snapshots, by leading all brokers through the steps of `snapshot_member.ts`. Any broker may, at any time. */
 
 import { createHash } from "node:crypto";
-import { type SnapshotContext, throughFailover, unavailable } from "./snapshot_context.ts";
 import {
   isListed,
   isSelected,
@@ -25,6 +24,7 @@ import { ignoreDiskError } from "../../../volume/disk/disk.ts";
 import type { TopicDefinition } from "../../../cluster/topics/deleted_topics.ts";
 import { within } from "../../../base/clock.ts";
 import { unlessHung } from "../../../base/async/unless_hung.ts";
+import { type PartitionHealer, type SnapshotContext, throughFailover, unavailable } from "./snapshot_context.ts";
 
 export interface SnapshotOrder {
   readonly kind: Snapshot["kind"];
@@ -43,9 +43,14 @@ export class Snapshots {
   /** One at a time: on the shared connections, a hold would wait for the links of another snapshot. */
   readonly #taking = new Mutex();
 
-  constructor(private readonly context: SnapshotContext) {
+  /** @param links the connections for the steps of snapshots */
+  constructor(
+    private readonly context: SnapshotContext,
+    private readonly links: SnapshotContext["links"],
+    healer?: PartitionHealer,
+  ) {
     this.store = new SnapshotStore(context);
-    this.member = new SnapshotMember(context, this.store);
+    this.member = new SnapshotMember(context, this.store, healer);
   }
 
   /**
@@ -151,11 +156,11 @@ export class Snapshots {
   }
 
   async #ask(nodeId: number, request: StepRequest): Promise<StepReply> {
-    const { clock, cluster, links } = this.context;
+    const { clock, cluster } = this.context;
     const limitMs = ["prepare", "save", "heal"].includes(request.step) ? VOLUME_STEP_MS : undefined;
     const asking = nodeId === this.context.nodeId
       ? within(clock, VOLUME_STEP_MS, this.member.step(request), null)
-      : links.call(nodeId, snapshotStepRequest, snapshotStepResponse, 0, request, limitMs);
+      : this.links.call(nodeId, snapshotStepRequest, snapshotStepResponse, 0, request, limitMs);
     const reply = await unlessHung(clock, () => !cluster.isAlive(nodeId), asking) ? await asking : null;
     if (reply === null) throw unavailable(`broker ${nodeId} does not respond`);
     if (reply.errorCode === ErrorCode.NONE) return reply;

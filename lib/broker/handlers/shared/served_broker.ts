@@ -16,10 +16,6 @@ import type { ClientQuotas } from "../../../security/quotas/client_quotas.ts";
 import type { QuotaStore } from "../../../security/quotas/quota_store.ts";
 import type { Disk } from "../../../volume/disk/disk.ts";
 import type { ClientTelemetry } from "../../metrics/client_telemetry.ts";
-import { folderStatus } from "../../metrics/folder_metrics.ts";
-import type { MeasuredGroup } from "../../metrics/group_lag.ts";
-import type { LogProbe } from "../../metrics/log_probe.ts";
-import type { PartitionSizes } from "../../metrics/partition_sizes.ts";
 import type { TopicTraffic } from "../../metrics/topic_traffic.ts";
 import type { AwaitedRetries } from "../../partitions/awaited_retries.ts";
 import type { BatchThread } from "../../partitions/batch_thread.ts";
@@ -27,7 +23,6 @@ import type { Cluster } from "../../partitions/cluster_view.ts";
 import type { FetchSessionCache } from "../../partitions/fetch_sessions.ts";
 import type { FolderMoves } from "../../partitions/folder_moves.ts";
 import type { HandoverWaits } from "../../partitions/handover_waits.ts";
-import type { FinishedMove } from "../../partitions/partition_moves.ts";
 import type { Partitions } from "../../partitions/partitions.ts";
 import type { ReadablePartition } from "../../partitions/readable_partition.ts";
 import type { GroupCoordinators } from "../../shards/group_coordinators.ts";
@@ -45,6 +40,7 @@ import type { Placement } from "../../../cluster/controller/placement.ts";
 import type { ValueOf } from "../../../protocol/schema.ts";
 import { describeHealthResponse } from "../../../protocol/messages/operations.ts";
 import type { Metric } from "../../../base/observability/metric.ts";
+import type { Measurements } from "../../metrics/broker_metrics.ts";
 
 /** The state and services of the running broker. */
 export interface Broker {
@@ -101,13 +97,7 @@ export interface Broker {
   readonly traffic: TopicTraffic;
   readonly telemetry: ClientTelemetry;
   /** What DescribeStatus and DescribeLag report. */
-  readonly measurements: {
-    readonly probe: LogProbe;
-    readonly moves: readonly FinishedMove[];
-    readonly sizes: PartitionSizes["read"];
-    groups(): MeasuredGroup[];
-    folders(): ReturnType<typeof folderStatus>;
-  };
+  readonly measurements: Measurements;
   /** What DescribeHealth reports. */
   readonly health: {
     summary(

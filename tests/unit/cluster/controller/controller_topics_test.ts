@@ -4,8 +4,9 @@ import {
   ControllerTopics,
   type ControllerTopicsOptions,
 } from "../../../../lib/cluster/controller/controller_topics.ts";
-import type { Topic } from "../../../../lib/cluster/topics/topic_registry.ts";
 import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
+import type { Controller } from "../../../../lib/cluster/controller/controller.ts";
+import type { Topic, Topics } from "../../../../lib/cluster/topics/topic_registry.ts";
 
 Deno.test("A new topic waits for its leaders only while a broker is alive", async () => {
   const clock = new SimulatedClock();
@@ -13,9 +14,11 @@ Deno.test("A new topic waits for its leaders only while a broker is alive", asyn
   const changes = new ControllerTopics({
     clock,
     brokers: { observations: () => [observation] },
-    controller: () => ({ isActive: true, topicChanged() {} }),
-    exists: () => true,
   } as unknown as ControllerTopicsOptions);
+  changes.connect(
+    { subscribe() {}, getById: () => ({}) } as unknown as Topics,
+    { isActive: true, topicChanged() {} } as unknown as Controller,
+  );
   let isDone = false;
   changes.partitionsAdded({ name: "orders", topicId: "id", partitionCount: 1 } as Topic).then(() => isDone = true);
   for (const alive of [true, false]) {

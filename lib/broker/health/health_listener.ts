@@ -1,20 +1,20 @@
 /** The health listener of a broker. It answers from before the broker has joined its cluster. */
 
-import type { Part } from "../base/lifecycle.ts";
-import { type HealthAddress, serveHealth } from "../base/observability/health_server.ts";
-import type { MetricExport } from "../base/observability/metric_export.ts";
-import { BROKER_PRINCIPAL, type Principal } from "../base/principal.ts";
-import { healthAccess, healthNeedsLogin } from "../cluster/controller/health_access.ts";
-import type { BrokerConfig } from "../config/broker_config.ts";
-import type { Authentication } from "../security/authentication/authentication.ts";
-import type { ClusterSecret } from "../security/authentication/cluster_secret.ts";
-import type { Authorizer } from "../security/authorization/authorizer.ts";
-import type { ListenerTls } from "../security/tls/listener_tls.ts";
 import type { BrokerHealth } from "./broker_health.ts";
-import type { OtherWorkers } from "./workers/other_workers.ts";
-import { healthOfAll } from "./workers_part.ts";
+import type { Component } from "../../base/lifecycle.ts";
+import { type HealthAddress, serveHealth } from "../../base/observability/health_server.ts";
+import type { MetricExport } from "../../base/observability/metric_export.ts";
+import { BROKER_PRINCIPAL, type Principal } from "../../base/principal.ts";
+import { healthOfAll } from "./worker_health.ts";
+import type { OtherWorkers } from "../workers/other_workers.ts";
+import { healthAccess, healthNeedsLogin } from "../../cluster/controller/health_access.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
+import type { Authentication } from "../../security/authentication/authentication.ts";
+import type { ClusterSecret } from "../../security/authentication/cluster_secret.ts";
+import type { Authorizer } from "../../security/authorization/authorizer.ts";
+import type { ListenerTls } from "../../security/tls/listener_tls.ts";
 
-export interface HealthPartOptions {
+export interface HealthListenerOptions {
   readonly config: BrokerConfig;
   readonly authorizer: Authorizer;
   readonly health: BrokerHealth;
@@ -25,13 +25,13 @@ export interface HealthPartOptions {
 }
 
 /** Serves plain HTTP, which probes need, and the same over TLS on `health.ssl.port`. */
-export class HealthPart implements Part {
+export class HealthListener implements Component {
   /** The port of plain HTTP; null if there is no listener. */
   port: number | null = null;
   #logins: { readonly authentication: Authentication; readonly secret: ClusterSecret } | null = null;
   readonly #servers = new Set<ReturnType<typeof serveHealth>>();
 
-  constructor(private readonly address: HealthAddress | null, private readonly options: HealthPartOptions) {}
+  constructor(private readonly address: HealthAddress | null, private readonly options: HealthListenerOptions) {}
 
   /** @throws {Error} if a port cannot be listened on */
   listen(): void {
@@ -43,6 +43,14 @@ export class HealthPart implements Part {
       throw new Error("health.ssl.port needs --health-listen and a listener with TLS");
     }
     this.#serve({ ...address, port, tls });
+  }
+
+  /** Returns the URL of the health checks, or null if there are none. `advertisedHost` replaces a wildcard address. */
+  url(advertisedHost: string): string | null {
+    const { address, port } = this;
+    if (address === null) return null;
+    const host = ["0.0.0.0", "::", "[::]"].includes(address.hostname) ? advertisedHost : address.hostname;
+    return `http://${host.includes(":") && !host.startsWith("[") ? `[${host}]` : host}:${port}`;
   }
 
   /** Lets users log in from now on. @throws {Error} if the volume cannot be used */

@@ -1,18 +1,24 @@
 /** Feeds the health checks with the state of the running broker and of its partitions. */
-import type { Clock } from "../base/clock.ts";
+import type { Clock } from "../../base/clock.ts";
 import {
   type BrokerHealthState,
   brokerIsAlive,
   brokerIsHealthy,
   brokerIsReady,
   brokerProblems,
-} from "../base/observability/health.ts";
-import type { HealthSource } from "../base/observability/health_server.ts";
-import type { GuardedDisk } from "../volume/isolation/guarded_disk.ts";
-import type { ClusterNode } from "./join_cluster.ts";
-import type { RecordedState } from "./partitions/partition_states.ts";
-import { folderStatus } from "./metrics/folder_metrics.ts";
+} from "../../base/observability/health.ts";
+import type { HealthSource } from "../../base/observability/health_server.ts";
+import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
+import { folderStatus } from "../metrics/folder_metrics.ts";
 import { resolve } from "node:path";
+import type { AssignmentView } from "../partitions/assignment_view.ts";
+import type { Leadership } from "../partitions/leadership.ts";
+import type { PartitionStates, RecordedState } from "../partitions/partition_states.ts";
+import type { Partitions } from "../partitions/partitions.ts";
+import type { Membership } from "../../cluster/membership/membership.ts";
+import type { Topics } from "../../cluster/topics/topic_registry.ts";
+import type { Connection } from "../../network/server/connection.ts";
+import type { FolderResources } from "../../storage/log/resources.ts";
 
 /** A partition as `/partitions` shows it. */
 export interface ShownPartition {
@@ -26,9 +32,22 @@ export interface ShownPartition {
   readonly why: string;
 }
 
+/** What the checks read of a broker that has a session. */
+export interface MonitoredNode {
+  readonly membership: Membership;
+  readonly assignment: AssignmentView;
+  readonly leadership: Leadership;
+  readonly topics: Topics;
+  readonly partitions: Partitions;
+  readonly states: PartitionStates;
+  readonly resources: FolderResources;
+  readonly lostFiles: Set<string>;
+}
+
 /** The broker's health. Queried from before the broker joins its cluster until the process exits. */
 export class BrokerHealth implements HealthSource {
-  #node: ClusterNode | null = null;
+  #node: MonitoredNode | null = null;
+  #connections: ReadonlySet<Connection> = new Set();
   #isServing = false;
   #isStopping = false;
   #superseded: string | null = null;
@@ -44,9 +63,14 @@ export class BrokerHealth implements HealthSource {
   }
 
   /** Records that the broker has a session. */
-  joined(node: ClusterNode): void {
+  joined(node: MonitoredNode): void {
     this.#node = node;
     void node.membership.superseded.then((reason) => this.#superseded = reason);
+  }
+
+  /** Lets the summary count the client connections in this live set. */
+  watchConnections(connections: ReadonlySet<Connection>): void {
+    this.#connections = connections;
   }
 
   /** Records that the broker serves clients. */
@@ -102,7 +126,7 @@ export class BrokerHealth implements HealthSource {
       ),
       folders: folderStatus(this.disk, resources).map((one) => ({ ...one, path: resolve(one.path) })),
     }, withDetails);
-    return { uptimeMs: Math.round(nowMs - this.#startedMs), problems };
+    return { uptimeMs: Math.round(nowMs - this.#startedMs), connections: this.#connections.size, problems };
   }
 
   #healthState(): BrokerHealthState {

@@ -1,28 +1,10 @@
-/** What makes several workers one broker: they start and stop together, and have one set of health checks. */
-import type { Clock } from "../base/clock.ts";
-import { inOrder, type Part, polling } from "../base/lifecycle.ts";
-import { HANDED_OVER } from "../base/observability/health.ts";
-import type { HealthSource } from "../base/observability/health_server.ts";
-import { partitionKey } from "../base/topic_partition.ts";
-import type { GuardedDisk } from "../volume/isolation/guarded_disk.ts";
+/** One set of health checks for all workers of a broker. */
+
+import { HANDED_OVER } from "../../base/observability/health.ts";
+import type { HealthSource } from "../../base/observability/health_server.ts";
+import { partitionKey } from "../../base/topic_partition.ts";
 import type { BrokerHealth } from "./broker_health.ts";
-import type { ClusterNode } from "./join_cluster.ts";
-import type { OtherWorkers } from "./workers/other_workers.ts";
-
-const DESCRIPTOR_POLL_MS = 500;
-
-/** Creates the part. Only the first worker has `others`. Stopping it begins their shutdown, and does not wait for it. */
-export function workersPart(clock: Clock, disk: GuardedDisk, node: ClusterNode, others?: OtherWorkers): Part {
-  return inOrder(polling(clock, DESCRIPTOR_POLL_MS, () => disk.descriptors.followWorkers()), {
-    start: () => others?.started(),
-    stop() {
-      // Stop the controller, or it would move partitions from stopped workers to workers that are about to stop.
-      if (node.successors().length === 0) void node.controller.stop();
-      // `start_broker.ts` awaits the same shutdown later, and throws its failure.
-      others?.stop().catch(() => {});
-    },
-  });
-}
+import type { OtherWorkers } from "../workers/other_workers.ts";
 
 /** Returns health checks that pass if those of all workers do. */
 export function healthOfAll(first: BrokerHealth, others: OtherWorkers): HealthSource {

@@ -1,0 +1,76 @@
+/** Runs backups, healing and tiering. The code of backups and tiering is loaded only if the cluster has a use for it. */
+
+import type { BackupContext, Backups } from "./backups.ts";
+import type { SegmentMover } from "./segment_mover.ts";
+import { backupFolder } from "../../backup/paths.ts";
+import { finishesWithin, onTicks, repeat, type Timer } from "../../base/clock.ts";
+import type { Component } from "../../base/lifecycle.ts";
+import { counter, gauge } from "../../base/observability/metric.ts";
+import type { MetricExport } from "../../base/observability/metric_export.ts";
+import type { Healer } from "./healer.ts";
+import type { RemoteReader } from "../../storage/remote/remote_reader.ts";
+import { ignoreDiskError } from "../../volume/disk/disk.ts";
+import { exists } from "../../volume/disk/exists.ts";
+
+const TICK_MS = 500;
+/** How long a shutdown waits for a cancelled backup to remove its snapshot. */
+const STOP_MS = 2000;
+
+export interface BackupScheduler extends Component {
+  /** Returns null without `backup.url`. */
+  backups(): Backups | null;
+}
+
+/** Creates the scheduler, and adds its metrics to `exported`. */
+export function backupScheduler(
+  context: BackupContext,
+  reader: RemoteReader,
+  healer: Healer,
+  exported: MetricExport,
+): BackupScheduler {
+  const { disk, clock, config, dataFolder, partitions } = context;
+  const hasUrl = config.get("backup.url") !== null;
+  const timers: Timer[] = [];
+  let isStopped = false;
+  let loaded: { readonly backups: Backups; readonly mover: SegmentMover } | null = null;
+
+  async function load(): Promise<void> {
+    const [{ Backups }, { SegmentMover }] = await Promise.all([
+      import("./backups.ts"),
+      import("./segment_mover.ts"),
+    ]);
+    if (isStopped) return;
+    const { backups } = loaded = { backups: new Backups(context), mover: new SegmentMover(context) };
+    timers.push(onTicks(clock, TICK_MS, () => backups.tick()), onTicks(clock, TICK_MS, () => healer.run()));
+  }
+
+  exported.add(function* () {
+    if (loaded === null) return;
+    const remoteBytes = [...partitions.all()].reduce((sum, { openLog }) => sum + (openLog?.remoteBytes ?? 0), 0);
+    yield gauge("kaas_remote_bytes", "Size of the led segments that are only in an object store.", remoteBytes);
+    yield counter("kaas_remote_read_bytes_total", "Bytes read of such segments.", reader.counts.bytes);
+    yield counter("kaas_remote_read_failures_total", "Failed reads of such segments.", reader.counts.failures);
+    yield* healer.metrics();
+    yield* loaded.backups.metrics();
+  });
+  return {
+    backups: () => hasUrl ? loaded!.backups : null,
+    async start() {
+      if (hasUrl) await load();
+      const moves = repeat(clock, config.get("remote.log.manager.task.interval.ms"), async () => {
+        // Only a cluster that was restored, or has had backups, can have remote segments.
+        const isUsed = loaded !== null || await exists(disk, backupFolder(dataFolder)).catch(ignoreDiskError);
+        if (isUsed === false) moves.cancel();
+        if (isUsed && loaded === null) await load();
+        await loaded?.mover.run();
+      });
+      timers.push(moves);
+    },
+    async stop() {
+      isStopped = true;
+      for (const timer of timers) timer.cancel();
+      loaded?.mover.stop();
+      if (loaded !== null) await finishesWithin(clock, STOP_MS, loaded.backups.stop());
+    },
+  };
+}

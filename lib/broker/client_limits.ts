@@ -1,0 +1,44 @@
+/** Limits what one client can take of a worker: its memory, and the size of a request. */
+
+import { type MemoryBudget, memoryBudget } from "../base/memory_budget.ts";
+import { BrokerConfig } from "../config/broker_config.ts";
+import type { Broker } from "./handlers/shared/served_broker.ts";
+import type { RequestContext } from "../network/server/handler.ts";
+import { MAX_REQUEST_ELEMENTS } from "../protocol/compile_decoder.ts";
+import type { Platform } from "../volume/platform.ts";
+
+/** A shortage in a pool is logged at most this often. */
+const LOG_INTERVAL_MS = 60_000;
+
+/** Creates the memory budget of a worker's clients. It logs shortages. */
+export function clientMemoryBudget({ clock, logger }: Platform, config: BrokerConfig): MemoryBudget {
+  const memory = memoryBudget(config.get("client.memory.max.bytes"), config.shareOf("queued.max.request.bytes"));
+  for (const [name, pool] of Object.entries(memory)) {
+    let loggedMs = -Infinity;
+    pool.onShortage = (client) => {
+      if (clock.monotonicMs() < loggedMs + LOG_INTERVAL_MS) return;
+      loggedMs = clock.monotonicMs();
+      const fields = { pool: name, client, heldBytes: pool.held.get(client) ?? 0, poolBytes: pool.limitBytes };
+      logger.warn("a client has used its share of client.memory.max.bytes", fields);
+    };
+  }
+  return memory;
+}
+
+/**
+ * Returns the limit of elements for a request. A handler works through its request in one step, so users may name what
+ * exists, and a fixed amount beyond that. Administrators have other ways to stall a broker.
+ */
+export function elementLimit(
+  { config, topics, authorizer }: Pick<Broker, "config" | "topics" | "authorizer">,
+): (context: RequestContext) => number {
+  let [version, existing] = [-1, 0];
+  return (context) => {
+    const isAdministrator = !context.connectionState.login?.isPending &&
+      authorizer.accessOf(context, "").sees("cluster", undefined, "Alter");
+    if (isAdministrator) return MAX_REQUEST_ELEMENTS;
+    if (version !== topics.version) existing = [...topics.all()].reduce((sum, one) => sum + 1 + one.partitionCount, 0);
+    version = topics.version;
+    return Math.min(config.get("max.request.elements") + 2 * existing, MAX_REQUEST_ELEMENTS);
+  };
+}

@@ -1,0 +1,129 @@
+/** Connects all that measures a broker, for its metrics and for the console. */
+
+import type { Yielder } from "../../base/async/yielding.ts";
+import { type Component, inOrder, polling } from "../../base/lifecycle.ts";
+import type { MemoryBudget } from "../../base/memory_budget.ts";
+import { gauge, type Metric, metricsBy } from "../../base/observability/metric.ts";
+import type { MetricExport } from "../../base/observability/metric_export.ts";
+import { BrokerStates } from "./broker_states.ts";
+import { clientLimitMetrics } from "./client_limit_metrics.ts";
+import { ClientTelemetry } from "./client_telemetry.ts";
+import { folderMetrics, folderStatus } from "./folder_metrics.ts";
+import { GroupLag, type MeasuredGroup } from "./group_lag.ts";
+import { LogProbe } from "./log_probe.ts";
+import { PartitionMetrics } from "./partition_metrics.ts";
+import { PartitionSizes } from "./partition_sizes.ts";
+import { RequestMetrics } from "./request_metrics.ts";
+import { requestTracer } from "./request_spans.ts";
+import { TopicTraffic } from "./topic_traffic.ts";
+import type { AssignmentView } from "../partitions/assignment_view.ts";
+import type { Cluster } from "../partitions/cluster_view.ts";
+import type { FinishedMove, PartitionMoves } from "../partitions/partition_moves.ts";
+import type { Partitions } from "../partitions/partitions.ts";
+import type { GroupCoordinators } from "../shards/group_coordinators.ts";
+import type { SharePartitions } from "../shares/share_partitions.ts";
+import { controllerMetrics } from "../../cluster/controller/controller_metrics.ts";
+import type { EmbeddedController } from "../../cluster/controller/embedded_controller.ts";
+import type { LeaseWatch } from "../../cluster/lease/lease_watch.ts";
+import type { BrokerRecord } from "../../cluster/membership/broker_record.ts";
+import type { Membership } from "../../cluster/membership/membership.ts";
+import type { Topics } from "../../cluster/topics/topic_registry.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
+import type { BrokerLinks } from "../../network/client/broker_connections.ts";
+import type { FolderResources } from "../../storage/log/resources.ts";
+import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
+import type { Platform } from "../../volume/platform.ts";
+
+const RATE_INTERVAL_MS = 2000;
+
+export interface BrokerMetricsOptions {
+  readonly config: BrokerConfig;
+  readonly guard: GuardedDisk;
+  readonly membership: Membership;
+  readonly brokers: LeaseWatch<BrokerRecord>;
+  readonly assignment: AssignmentView;
+  readonly cluster: Cluster;
+  readonly controller: EmbeddedController;
+  readonly topics: Topics;
+  readonly partitions: Partitions;
+  readonly resources: FolderResources;
+  readonly moves: PartitionMoves;
+  readonly groups: GroupCoordinators;
+  readonly shares: SharePartitions;
+  readonly lostFiles: Set<string>;
+  readonly memory: MemoryBudget;
+  readonly yielder: Yielder;
+  /** Connections for measuring consumer lag. `stop` closes them. */
+  readonly links: BrokerLinks;
+  readonly exported: MetricExport;
+}
+
+/** The latest measurements of partitions, groups and data folders. */
+export interface Measurements {
+  readonly probe: LogProbe;
+  readonly moves: readonly FinishedMove[];
+  readonly sizes: PartitionSizes["read"];
+  groups(): MeasuredGroup[];
+  folders(): ReturnType<typeof folderStatus>;
+}
+
+export interface BrokerMetrics extends Component {
+  readonly requests: RequestMetrics;
+  readonly traffic: TopicTraffic;
+  readonly telemetry: ClientTelemetry;
+  readonly measurements: Measurements;
+}
+
+/** Adds the broker's metrics to `exported`. */
+export function createBrokerMetrics(
+  { disk, clock, random, logger }: Platform,
+  options: BrokerMetricsOptions,
+): BrokerMetrics {
+  const { config, guard, membership, brokers, assignment, cluster, controller, topics, partitions } = options;
+  const { resources, moves, groups, shares, lostFiles, memory, yielder, links, exported } = options;
+  const { nodeId } = membership;
+  const { otlp } = exported;
+  const probe = new LogProbe({ disk, clock, partitions, findByTime: resources.findByTime });
+  const traffic = new TopicTraffic();
+  const requests = new RequestMetrics(clock, requestTracer(otlp, { clock, random, topics }));
+  const led = new PartitionMetrics({ nodeId, clock, config, cluster, topics, partitions, probe });
+  const sizes = new PartitionSizes(clock, partitions, probe);
+  const states = new BrokerStates(cluster, logger);
+  const lag = new GroupLag({ nodeId, clock, config, cluster, probe, groups, shares, links });
+
+  exported.add(function* (): Iterable<Metric> {
+    const maxTopics = config.get("metrics.max.topics");
+    yield gauge("kaas_session_valid", "1 while this broker has a session.", Number(membership.isValid()));
+    yield gauge("kaas_session_age_seconds", "Time since the session was renewed.", membership.sinceRenewalMs() / 1000);
+    const lostCount = lostFiles.size + topics.lostConfigCount;
+    yield gauge("kaas_lost_files", "Settings files and journals that wait for `kaas admin repair`.", lostCount);
+    yield* controllerMetrics(controller.isActive, assignment.latest, brokers);
+    yield* clientLimitMetrics(memory, yielder);
+    yield* traffic.metrics(maxTopics);
+    for (const source of [requests, led, lag, shares, moves, states]) yield* source.metrics();
+    yield* folderMetrics(guard, resources);
+    const omitted = { topics: Math.max(0, traffic.size - maxTopics), partitions: led.omitted, groups: lag.omitted };
+    yield metricsBy("kind", Object.entries(omitted))
+      .gauge("kaas_metrics_omitted", "Topics, partitions and groups that a limit leaves out.", ([, count]) => count);
+  });
+
+  let measuredMs = -Infinity;
+  const rates = polling(clock, RATE_INTERVAL_MS, () => {
+    traffic.measure((clock.monotonicMs() - measuredMs) / 1000, (name) => topics.readable.get(name) !== undefined);
+    measuredMs = clock.monotonicMs();
+    states.update();
+  });
+  return {
+    ...inOrder({ stop: () => links.close() }, rates, led, sizes, lag),
+    requests,
+    traffic,
+    telemetry: new ClientTelemetry({ nodeId, clock, random, config, receiver: otlp?.takesMetrics ? otlp : null }),
+    measurements: {
+      probe,
+      moves: moves.latest,
+      sizes: () => sizes.read(),
+      groups: () => lag.groups(),
+      folders: () => folderStatus(guard, resources),
+    },
+  };
+}

@@ -1,0 +1,63 @@
+/** Moves the partitions and shards of a stopping broker to the others, while it still serves. */
+
+import { type Clock, finishesWithin } from "../../base/clock.ts";
+import type { Logger } from "../../base/observability/logger.ts";
+import { partitionKey } from "../../base/topic_partition.ts";
+import type { AssignmentView } from "./assignment_view.ts";
+import { LEASE_POLL_MS, type LeaseWatch } from "../../cluster/lease/lease_watch.ts";
+import { brokerName, type BrokerRecord } from "../../cluster/membership/broker_record.ts";
+import type { Membership } from "../../cluster/membership/membership.ts";
+import { brokerIdOf } from "../../cluster/membership/worker_ids.ts";
+import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
+
+export interface ControlledShutdownOptions {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly guard?: GuardedDisk;
+  readonly membership: Membership;
+  readonly brokers: LeaseWatch<BrokerRecord>;
+  readonly assignment: AssignmentView;
+}
+
+export class ControlledShutdown {
+  constructor(private readonly options: ControlledShutdownOptions) {}
+
+  /** Returns the names of the nodes of other brokers that can take partitions. */
+  successors(): string[] {
+    const { membership, brokers, assignment } = this.options;
+    const alive = brokers.observations().filter(({ alive }) => alive).map(({ record }) => record);
+    // Only the assignment shows a drain that an operator has requested.
+    const drained = new Set(assignment.latest?.brokers.flatMap(({ id, health }) => health === "draining" ? id : []));
+    const draining = alive.filter(({ draining, nodeId }) => draining || drained.has(brokerName(nodeId)));
+    const leaving = new Set([membership, ...draining].map((one) => brokerIdOf(one.nodeId)));
+    return alive.filter(({ nodeId }) => !leaving.has(brokerIdOf(nodeId))).map(({ holder }) => holder);
+  }
+
+  /** Hands everything over to the other brokers, if there are any. Resolves when done, or after `timeoutMs`. */
+  async handOver(timeoutMs: number): Promise<void> {
+    const { clock, logger, guard, membership, assignment } = this.options;
+    const total = assignment.duties().length;
+    const others = () => this.successors();
+    if (others().length === 0 || total === 0 || !await membership.confirm()) return;
+    logger.info("draining", { partitions: total, to: others().join(",") });
+    const deadline = clock.monotonicMs() + timeoutMs;
+    await membership.drain(true);
+    while (
+      assignment.duties().length > 0 && others().length > 0 && await membership.confirm() &&
+      clock.monotonicMs() < deadline
+    ) {
+      // Partitions move one at a time, so a hung one would hold up the rest.
+      if (guard?.hang) break;
+      await finishesWithin(clock, LEASE_POLL_MS, assignment.nextChange());
+    }
+    const left = assignment.duties();
+    if (left.length === 0) return logger.info("drained", { partitions: total });
+    if (others().length === 0) return logger.info("no other broker left to take over", { partitions: left.length });
+    logger.warn("drain incomplete; closing the remaining partitions", {
+      partitions: left.length,
+      of: total,
+      // Handovers that started but did not finish. The other partitions were queued behind them.
+      stuck: left.filter(({ moveTo }) => moveTo !== undefined).map(partitionKey).join(),
+    });
+  }
+}

@@ -1,0 +1,114 @@
+/** Connects a broker's partitions to its session, its topics and its data folders. */
+
+import type { Yielder } from "../../base/async/yielding.ts";
+import type { Clock } from "../../base/clock.ts";
+import { errorText } from "../../base/observability/logger.ts";
+import type { BatchThread } from "./batch_thread.ts";
+import type { PartitionMoves } from "./partition_moves.ts";
+import type { PartitionStates } from "./partition_states.ts";
+import { type Partition, Partitions } from "./partitions.ts";
+import { StallBackoff } from "./stall_backoff.ts";
+import { readGeneration } from "../../cluster/membership/generation_file.ts";
+import type { Membership } from "../../cluster/membership/membership.ts";
+import { backedUpOffsetsReader } from "../../cluster/topics/backed_up_offsets.ts";
+import type { DataFolders } from "../../cluster/topics/data_folders.ts";
+import type { Topics } from "../../cluster/topics/topic_registry.ts";
+import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
+import { defaultLogConfig, type LogConfig } from "../../storage/log/log_config.ts";
+import { FolderResources } from "../../storage/log/resources.ts";
+import { logConfigOf } from "../../storage/log_config_of_topic.ts";
+import type { RemoteReader } from "../../storage/remote/remote_reader.ts";
+import { DiskError } from "../../volume/disk/disk.ts";
+import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
+import type { Platform } from "../../volume/platform.ts";
+
+export interface CreatePartitionsOptions {
+  readonly config: BrokerConfig;
+  readonly dataFolder: string;
+  readonly folders?: DataFolders;
+  readonly guard?: GuardedDisk;
+  readonly membership: Membership;
+  readonly store: FolderTopicStore;
+  readonly topics: Topics;
+  readonly resources: FolderResources;
+  readonly states: PartitionStates;
+  readonly moves: PartitionMoves;
+  /** Collects the partitions that wait to be healed. */
+  readonly suspects: Set<Partition>;
+}
+
+/** Creates the set of led partitions, which is empty until the first assignment. @throws {DiskError} */
+export async function createPartitions(
+  { disk, clock, logger }: Platform,
+  options: CreatePartitionsOptions,
+): Promise<Partitions> {
+  const { config, dataFolder, folders, guard, membership, store, topics, resources, states, moves, suspects } = options;
+  const stalls = new StallBackoff(clock, membership);
+  if (guard) guard.descriptors.cache = resources.handles;
+  const partitions: Partitions = new Partitions({
+    backup: config.get("backup.url") === null
+      ? undefined
+      : { suspects, offsetsOf: backedUpOffsetsReader(disk, clock, dataFolder) },
+    states,
+    steps: moves.steps,
+    disk,
+    clock,
+    logger,
+    resources,
+    guard,
+    logConfigOf: logConfigLookup(topics, config),
+    firstLeaderEpoch: (await readGeneration(disk, dataFolder)).firstLeaderEpoch,
+    isPresent: (name, topicId) => store.isPresent({ name, topicId }),
+    folders,
+    mayLead: () => membership.confirm(),
+    onStalled: (partition) =>
+      stalls.stalled(
+        partition,
+        () => membership.isValid() && partitions.get(partition.topic, partition.index) === partition,
+      ),
+  });
+  return partitions;
+}
+
+/** Returns a function that gives the current log settings of a topic, or the defaults if it is unknown. */
+export function logConfigLookup(topics: Topics, config: BrokerConfig): (topic: string) => LogConfig {
+  return (name) => {
+    const topic = topics.get(name);
+    return topic === undefined ? defaultLogConfig : logConfigOf(topic.settings, config);
+  };
+}
+
+/** Returns storage resources that read records without stalling the event loop. */
+export function storageResources(
+  clock: Clock,
+  batchThread: BatchThread,
+  yielder: Yielder,
+  remote?: RemoteReader,
+): FolderResources {
+  const exclusively = async <T>(work: () => T | Promise<T>): Promise<T> => {
+    const turn = yielder.beforeNext();
+    if (turn !== null) await turn;
+    const startMs = clock.monotonicMs();
+    const outcome = work();
+    yielder.worked(clock.monotonicMs() - startMs);
+    return await outcome;
+  };
+  return new FolderResources({
+    remote,
+    findByTime: (batch, query) => exclusively(() => batchThread.run("findByTime", [batch, query])),
+    summarize: (batch) =>
+      exclusively(() => batchThread.run("summarize", [batch])).catch((cause) => {
+        // The thread is overloaded or has died. Retention retries at its next check.
+        throw new DiskError("io", "decompress", "a stored batch", { cause });
+      }),
+  });
+}
+
+/** Syncs and closes all partitions. @throws {Error} naming those that could not be closed cleanly */
+export async function closePartitions(partitions: Partitions): Promise<void> {
+  const failures = await partitions.relinquishAll();
+  if (failures.length === 0) return;
+  const list = failures.map(({ partition: { topic, index }, error }) => `${topic}/${index}: ${errorText(error)}`);
+  throw new Error(`partitions not relinquished: ${list.join("; ")}`);
+}

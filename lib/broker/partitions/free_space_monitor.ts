@@ -1,0 +1,32 @@
+/** Watches the free space of a broker's data folders, and keeps their ballast. */
+
+import type { Component } from "../../base/lifecycle.ts";
+import type { Partitions } from "./partitions.ts";
+import type { DataFolders } from "../../cluster/topics/data_folders.ts";
+import type { FolderResources } from "../../storage/log/resources.ts";
+import type { FolderSpace } from "../../volume/isolation/folder_space.ts";
+
+export interface FreeSpaceMonitorOptions {
+  readonly nodeId: number;
+  readonly spaces: readonly FolderSpace[];
+  readonly folders?: DataFolders;
+  readonly partitions: Partitions;
+  readonly resources: FolderResources;
+}
+
+export function freeSpaceMonitor(
+  { nodeId, spaces, folders, partitions, resources }: FreeSpaceMonitorOptions,
+): Component {
+  const start = (space: FolderSpace) =>
+    space.start({
+      nodeId,
+      isMounted: async () => await folders?.isUsable(space.folder) ?? true,
+      unwrittenBytes: () => resources.unwrittenBytes(space.folder),
+      flush: () =>
+        Promise.all([...partitions.all()].filter((one) => one.space === space).map(({ openLog }) => openLog?.flush())),
+    });
+  return {
+    start: async () => void await Promise.all(spaces.map(start)),
+    stop: async () => void await Promise.all(spaces.map((space) => space.stop())),
+  };
+}

@@ -1,0 +1,65 @@
+/** Registers a broker on the volume: its session, and the record that other brokers and the operator read. */
+
+import { healthNeedsLogin } from "../cluster/controller/health_access.ts";
+import type { BrokerRegistration } from "../cluster/membership/broker_record.ts";
+import { Membership } from "../cluster/membership/membership.ts";
+import type { BrokerConfig } from "../config/broker_config.ts";
+import { listenerSecurities } from "../config/listener_security.ts";
+import type { Authorizer } from "../security/authorization/authorizer.ts";
+import type { MachineIdentity, MachineLocks } from "../volume/disk/machine.ts";
+import type { Platform } from "../volume/platform.ts";
+
+export interface RegistrationOptions {
+  readonly config: BrokerConfig;
+  readonly dataFolder: string;
+  readonly machine: MachineIdentity;
+  readonly locks: MachineLocks;
+  readonly listeners: BrokerRegistration["listeners"];
+  readonly authorizer: Authorizer;
+  readonly healthUrl?: string | null;
+}
+
+/**
+ * Acquires a node id and a session.
+ * @throws {NodeIdInUseError} if another broker has the configured node id
+ * @throws {DiskError}
+ */
+export function registerBroker(
+  { disk, clock, random, logger }: Platform,
+  { config, dataFolder, machine, locks, listeners, authorizer, healthUrl }: RegistrationOptions,
+): Promise<Membership> {
+  return Membership.join({
+    disk,
+    clock,
+    logger,
+    dataFolder,
+    machine,
+    locks,
+    nodeId: config.get("node.id"),
+    preferredNodeId: ordinalOf(machine.host),
+    rack: config.get("broker.rack"),
+    listeners,
+    workers: config.workers,
+    health: healthUrl,
+    security: securityFeatures(config, authorizer),
+    healthNeedsLogin: healthNeedsLogin(config),
+    keepsDeletedTopics: config.get("delete.topic.retention.ms") > 0,
+    deletesTopics: config.get("delete.topic.enable"),
+    durationMs: config.get("broker.session.timeout.ms"),
+    newIncarnation: () => random.uuid(),
+  });
+}
+
+/** Returns the StatefulSet ordinal at the end of a host name (`kaas-2`), or null. */
+function ordinalOf(hostname: string): number | null {
+  const ordinal = /-(\d{1,4})$/.exec(hostname);
+  return ordinal === null ? null : Number(ordinal[1]);
+}
+
+/** Returns what the operator needs to tell whether a KafkaUser is enforced. */
+function securityFeatures(config: BrokerConfig, authorizer: Authorizer): string[] {
+  const logins = listenerSecurities(config).flatMap(({ hasSasl, mechanisms, clientAuth }) =>
+    hasSasl || clientAuth === "none" ? mechanisms : "tls"
+  );
+  return [...new Set(logins.map((name) => name.toLowerCase())), ...authorizer.mode === "enforcing" ? ["acls"] : []];
+}

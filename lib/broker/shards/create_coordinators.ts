@@ -1,0 +1,77 @@
+/** Connects a broker's group and transaction coordinators to their journals and to each other. */
+
+import type { MemoryBudget } from "../../base/memory_budget.ts";
+import type { Cluster } from "../partitions/cluster_view.ts";
+import type { Partitions } from "../partitions/partitions.ts";
+import { GroupCoordinators } from "./group_coordinators.ts";
+import type { OwnedShardsOptions } from "./owned_shards.ts";
+import { ProducerIds } from "./producer_ids.ts";
+import { TransactionCoordinators } from "./transaction_coordinators.ts";
+import { TransactionGuards } from "./transaction_guards.ts";
+import { writeMarkers } from "./transaction_markers.ts";
+import type { Membership } from "../../cluster/membership/membership.ts";
+import { GROUP_SHARDS, shardWitness, TRANSACTION_SHARDS } from "../../cluster/membership/shard_layout.ts";
+import type { DeletedTopics } from "../../cluster/topics/deleted_topics.ts";
+import type { Topics } from "../../cluster/topics/topic_registry.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
+import type { BrokerLinks } from "../../network/client/broker_connections.ts";
+import type { Authorizer } from "../../security/authorization/authorizer.ts";
+import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
+import type { Platform } from "../../volume/platform.ts";
+
+export interface CreateCoordinatorsOptions {
+  readonly config: BrokerConfig;
+  readonly dataFolder: string;
+  readonly guard?: GuardedDisk;
+  readonly membership: Membership;
+  readonly cluster: Cluster;
+  readonly links: BrokerLinks;
+  readonly topics: Topics;
+  readonly deleted: DeletedTopics;
+  readonly partitions: Partitions;
+  readonly authorizer: Authorizer;
+  readonly memory: MemoryBudget;
+  /** Collects the journals that need a repair. */
+  readonly lostFiles: Set<string>;
+}
+
+/** The coordinators of a broker, and the state that handlers use with them. */
+export interface Coordinators {
+  readonly groups: GroupCoordinators;
+  readonly transactions: TransactionCoordinators;
+  readonly producerIds: ProducerIds;
+  readonly guards: TransactionGuards;
+}
+
+/** Creates coordinators that own no shard yet. */
+export function createCoordinators(
+  { disk, clock, random, logger }: Platform,
+  options: CreateCoordinatorsOptions,
+): Coordinators {
+  const { config, dataFolder, guard, membership: session, cluster, links } = options;
+  const { topics, deleted, partitions, authorizer, memory, lostFiles } = options;
+  const { nodeId } = session;
+  const shards = (kind: string): OwnedShardsOptions => ({
+    ...{ disk, guard, clock, logger, session, lostFiles, memory: memory.coordinators },
+    witnessOf: (shard) => shardWitness(disk, dataFolder, kind, shard),
+    folderOf: (shard) => `${dataFolder}/${kind}/${shard}`,
+    onStalled: (shard, epoch) => void session.release([{ topic: kind, partition: shard, epoch }], "stalled"),
+  });
+  const groups = new GroupCoordinators({ ...shards(GROUP_SHARDS), config, topics, deleted, random, authorizer });
+  const producerIds = new ProducerIds(disk, `${dataFolder}/__cluster/producer_ids`, nodeId);
+  const guards = new TransactionGuards();
+  const transactions = new TransactionCoordinators({
+    ...shards(TRANSACTION_SHARDS),
+    config,
+    topics,
+    producerIds,
+    deleted,
+    writeMarkers: (participants, marker) =>
+      writeMarkers(
+        { partitions, topics, groups, guards, clock, session, cluster, nodeId, links },
+        participants,
+        marker,
+      ),
+  });
+  return { groups, transactions, producerIds, guards };
+}

@@ -1,0 +1,73 @@
+/** Connects client connections to the request handlers, with their log-ins, limits and metrics. */
+
+import type { MetricExport } from "../base/observability/metric_export.ts";
+import { elementLimit } from "./client_limits.ts";
+import { closeIfVolumeHangs } from "./handlers/shared/routing.ts";
+import type { Broker } from "./handlers/shared/served_broker.ts";
+import { handlersOf } from "./handlers/table.ts";
+import type { Instruments } from "./instruments.ts";
+import { brokerInfo, connectionMetrics, type RequestMetrics } from "./metrics/request_metrics.ts";
+import type { SharedUsage } from "./workers/shared_usage.ts";
+import type { Membership } from "../cluster/membership/membership.ts";
+import { connectionServices, type NetworkCounters } from "../network/server/connection.ts";
+import {
+  type ConnectionLimits,
+  connectionLimitsOf,
+  ConnectionRegistry,
+} from "../network/server/connection_registry.ts";
+import { Dispatcher } from "../network/server/dispatcher.ts";
+import type { Authentication } from "../security/authentication/authentication.ts";
+import type { GuardedDisk } from "../volume/isolation/guarded_disk.ts";
+
+export interface SocketServerOptions {
+  readonly guard: GuardedDisk;
+  readonly membership: Membership;
+  readonly authentication: Authentication;
+  readonly counters: NetworkCounters;
+  readonly requests: RequestMetrics;
+  readonly exported: MetricExport;
+  /** Set if the broker has several workers. */
+  readonly usage?: SharedUsage;
+  readonly instruments?: Instruments;
+}
+
+/** Returns the registry to which listeners hand their connections. Adds its metrics to `exported`. */
+export function createSocketServer(
+  broker: Broker,
+  { guard, membership, authentication, counters, requests, exported, usage, instruments }: SocketServerOptions,
+): ConnectionRegistry {
+  const { nodeId, clock, logger, config, quotas, memory, yielder } = broker;
+  const handlers = handlersOf(broker).map((handler) => instruments?.wrap(handler, broker) ?? handler);
+  const dispatcher = new Dispatcher(handlers, logger, {
+    ...{ clock, memory, yielder, maxElements: elementLimit(broker) },
+    meter: { isActive: () => quotas.has("request_percentage"), spent: (context, ms) => quotas.spent(context, ms) },
+  });
+  dispatcher.observer = requests;
+  const registry = new ConnectionRegistry(
+    connectionServices({
+      dispatcher,
+      ...{ clock, logger, counters },
+      loginOf: (connection) => authentication.loginOf(connection),
+      maxRequestBytes: config.get("socket.request.max.bytes"),
+    }),
+    { ...connectionLimitsOf(config), ...connectionRates(broker), sharedCount: usage?.count },
+  );
+  exported.add(() => connectionMetrics(registry.connections, broker.listeners, counters));
+  exported.add(() => [brokerInfo(nodeId, broker.listeners)]);
+  membership.listen({ sessionLost: () => void closeIfVolumeHangs(broker, guard, registry) });
+  guard.descriptors.clients = registry;
+  return registry;
+}
+
+function connectionRates({ quotas, authorizer: { audit } }: Broker): Partial<ConnectionLimits> {
+  return {
+    accepted: () => quotas.accepted(),
+    isTooFrequent(clientHost) {
+      const rate = quotas.connecting(clientHost);
+      if (rate !== null) {
+        audit.denied("connection refused", { clientHost }, {}, () => `connection_creation_rate=${rate}`);
+      }
+      return rate !== null;
+    },
+  };
+}
