@@ -22,6 +22,7 @@ import { Brokers, type ClusterMember, kaasCommand } from "../support/brokers.ts"
 import { createTopic } from "../support/create_topic.ts";
 import { leadersOf, SteadyProducer } from "../support/steady_producer.ts";
 import { cpuSeconds, findTools, output, pause, type Tools } from "../support/tools.ts";
+import { denoArguments } from "../../deploy/build/deno_flags.ts";
 
 type Measurement = (members: readonly ClusterMember[], tools: Tools, moves: number) => Promise<string>;
 
@@ -131,7 +132,7 @@ async function drain(members: readonly ClusterMember[], partitions: number): Pro
   const led = [...leaders.values()].filter((id) => id === second.nodeId).length;
   const args = ["admin", "drain", String(second.nodeId), "--data", first.dataFolder, "--timeout", "300"];
   const began = performance.now();
-  await output(Deno.execPath(), ["run", "-A", new URL("../../main.ts", import.meta.url).pathname, ...args]);
+  await output(Deno.execPath(), denoArguments(...args));
   const seconds = (performance.now() - began) / 1000;
   return `${led} of them moved in ${seconds.toFixed(1)} s: ${(led / seconds).toFixed(0)} a second`;
 }

@@ -8,6 +8,7 @@
 import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
 import { RawClient } from "../../tests/support/clients/raw_client.ts";
 import { output, type Tools } from "./tools.ts";
+import { denoArguments } from "../../deploy/build/deno_flags.ts";
 
 export interface MeasuredBroker {
   readonly name: string;
@@ -160,8 +161,7 @@ async function endProcess(pid: number): Promise<void> {
 export function kaasCommand(): string[] {
   const executable = Deno.env.get("KAAS_BENCH_KAAS");
   if (executable) return [executable, "broker"];
-  const task: string = JSON.parse(Deno.readTextFileSync(`${repository}deno.json`)).tasks.broker.command;
-  return [Deno.execPath(), ...task.split(/\s+/).slice(1)];
+  return [Deno.execPath(), ...denoArguments("broker")];
 }
 
 export interface KaasOptions {

@@ -1,18 +1,14 @@
 /** What the executable and the npm package share: the bundled program and its flags. Runs in the repository's root. */
 
-import project from "../../deno.json" with { type: "json" };
 import { buildWebFiles } from "../../lib/admin/console/build.ts";
 import { BUNDLED_FILES } from "../../lib/admin/console/server/files.ts";
 import { noticesOf } from "./notices.ts";
 import { trimSourceMaps } from "./trim_source_maps.ts";
 import { rmSync } from "node:fs";
+import { denoFlags } from "./deno_flags.ts";
 
-/** A bundle runs with the permissions and V8 flags of the `broker` task. */
-export const runtimeFlags = [
-  "--no-check",
-  "--no-lock",
-  ...project.tasks.broker.command.split(" ").filter((word) => word.startsWith("--")),
-];
+/** The flags with which Deno runs a bundle. */
+export const runtimeFlags = ["--no-check", "--no-lock", ...denoFlags];
 
 /** Runs a subcommand of the Deno that runs this script. @throws if it fails */
 export function deno(...args: string[]): void {

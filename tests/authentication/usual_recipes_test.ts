@@ -197,6 +197,14 @@ securityTest("Old and hardened settings, and the usual certificates", async (pki
       );
     assert.deepEqual(["ca.crt", "own.crt"].map(connects), [true, false]);
   });
+  await t.step("--tls without --tls-ca trusts the public authorities, with the shipped permissions", async () => {
+    const [program, ...flags] = kaasCommand().slice(0, -1);
+    const args = [...flags, "topics", "list", "-b", broker.address("RSA"), "--tls"];
+    const asPublic = await new Deno.Command(program, { args, env: { DENO_CERT: pki.path("ca.crt") } }).output();
+    assert.equal(asPublic.code, 0, new TextDecoder().decode(asPublic.stderr));
+    const asPrivate = await new Deno.Command(program, { args }).output();
+    assert.match(new TextDecoder().decode(asPrivate.stderr), /give the certificate of CN=ca with --tls-ca/);
+  });
   await t.step("commands refuse the rest, and say what to change", async () => {
     const only13 = pki.write("client.properties", "ssl.enabled.protocols=TLSv1.3");
     const refusals = [

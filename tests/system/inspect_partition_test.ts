@@ -7,19 +7,26 @@
  */
 
 import assert from "node:assert/strict";
-import { readSource } from "../support/source/source_files.ts";
 import { fillLong, output, stem, withPartition } from "../support/volumes/inspected_partition.ts";
 import { isAvailable, succeeds } from "../support/processes/programs.ts";
 import { until } from "../support/processes/broker_process.ts";
+import { denoArguments } from "../../deploy/build/deno_flags.ts";
 
 const hasStrace = isAvailable("strace", succeeds("strace", "-qq", "-o", "/dev/null", "true"));
 const names = [".log", ".index", ".timeindex"].map((suffix) => `${stem}${suffix}`);
 
 /** The command line of the `admin` task. */
 function adminCommand(data: string, ...flags: string[]): string[] {
-  const task: string = JSON.parse(readSource("deno.json")).tasks.admin.command;
-  const [, ...words] = task.split(" ");
-  return [Deno.execPath(), ...words, "inspect-partition", "orders/3", "--data", data, "--json", ...flags];
+  return [
+    Deno.execPath(),
+    ...denoArguments("admin"),
+    "inspect-partition",
+    "orders/3",
+    "--data",
+    data,
+    "--json",
+    ...flags,
+  ];
 }
 
 /** Files that the command had open whenever /proc was looked at, from its start to its end. */

@@ -3,7 +3,6 @@
  * refuses and Java accepts, such as a self-signed certificate or one with only a common name, is verified here instead.
  */
 
-import { rootCertificates } from "node:tls";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { formatAddress, type HostAndPort, parseAddress } from "../../base/ip_address.ts";
 import { connectWithProof } from "../../network/client/broker_tls.ts";
@@ -14,6 +13,14 @@ import { hostNamesOf, isForHost } from "./certificate_names.ts";
 import { certificatesIn, identityIn, storeAsPem } from "./key_stores.ts";
 import { TlsPolicy } from "./tls_policy.ts";
 import type { Socket } from "../../network/server/connection.ts";
+
+/** Where Debian, Red Hat, SUSE, and Alpine or macOS keep the public certificate authorities. */
+const CA_BUNDLES = [
+  "/etc/ssl/certs/ca-certificates.crt",
+  "/etc/pki/tls/certs/ca-bundle.crt",
+  "/etc/ssl/ca-bundle.pem",
+  "/etc/ssl/cert.pem",
+];
 
 type Settings = Readonly<Record<string, string | undefined>>;
 
@@ -96,7 +103,7 @@ function verifyServer(
   try {
     // Deno 2.6 shows only the first certificate, but has checked the chain.
     if (hasFullTls) {
-      const authorities = isIssuedByTrusted || !trustsPublic ? trusted : rootCertificates.flatMap(certificatesIn);
+      const authorities = isIssuedByTrusted || !trustsPublic ? trusted : systemAuthorities();
       verifiedPath(chain, { authorities, revoked: new Set() }, Date.now(), "server");
     }
   } catch (error) {
@@ -115,6 +122,21 @@ function verifyServer(
       REISSUE_ADVICE.replaceAll("HOST", host).replace("DNS", parseAddress(host) === null ? "DNS" : "IP")
     }`,
   );
+}
+
+/**
+ * Returns the public authorities of the operating system; none if it has no bundle. Deno 2.9 shows its own list only
+ * with an unrestricted `--allow-sys`: it asks for the permission `ca`, which that flag does not accept.
+ */
+function systemAuthorities(): Certificate[] {
+  for (const path of CA_BUNDLES) {
+    try {
+      return certificatesIn(Deno.readTextFileSync(path));
+    } catch (error) {
+      if (!(error instanceof Deno.errors.NotFound)) throw error;
+    }
+  }
+  return [];
 }
 
 /** Replaces the runtime's words for a failed handshake. */

@@ -1,8 +1,10 @@
 /** Runs the commands of deploy/README.md as they stand. */
 import assert from "node:assert/strict";
-import { readSource, repositoryFolder } from "../source/source_files.ts";
+import { shellWord } from "../../../lib/base/advice.ts";
+import { readSource } from "../source/source_files.ts";
 import type { KubeServer } from "./kube.ts";
 import { outputOf } from "./tools.ts";
+import { denoArguments } from "../../../deploy/build/deno_flags.ts";
 
 const text = readSource("deploy/README.md");
 const commands = Array.from(
@@ -33,7 +35,8 @@ export class Guide {
   async run(pattern: RegExp): Promise<void> {
     const chosen = [...new Set(commands)].filter((command) => pattern.test(command) && !needsNodes.test(command));
     assert.ok(chosen.length > 0, `no command matches ${pattern}`);
-    const kaas = `kaas() { "${Deno.execPath()}" run --allow-read --allow-env "${repositoryFolder}main.ts" "$@"; }`;
+    const command = [Deno.execPath(), ...denoArguments()].map(shellWord).join(" ");
+    const kaas = `kaas() { ${command} "$@"; }`;
     await outputOf(
       this.kube.run(["bash", "-exo", "pipefail", "-c", [kaas, ...chosen].join("\n")], { cwd: this.folder }),
     );

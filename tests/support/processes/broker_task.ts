@@ -1,6 +1,7 @@
 /** `kaas broker` with the command line of its task, for tests of what the process prints. */
 
-import { readSource, repositoryFolder } from "../source/source_files.ts";
+import { repositoryFolder } from "../source/source_files.ts";
+import { denoArguments } from "../../../deploy/build/deno_flags.ts";
 
 interface Started {
   readonly child: Deno.ChildProcess;
@@ -12,8 +13,7 @@ interface Started {
 
 /** The command line of the `broker` task. */
 export function brokerCommand(...args: string[]): string[] {
-  const task: string = JSON.parse(readSource("deno.json")).tasks.broker.command;
-  return [Deno.execPath(), ...task.split(" ").slice(1), ...args];
+  return [Deno.execPath(), ...denoArguments("broker", ...args)];
 }
 
 export async function start(command: string[], env: Record<string, string> = {}): Promise<Started> {
