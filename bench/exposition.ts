@@ -44,7 +44,10 @@ const writers = {
 async function timed(write: () => Promise<void>): Promise<number[]> {
   const startMs = performance.now();
   let [tickMs, stallMs] = [startMs, 0];
-  const tick = () => [stallMs, tickMs] = [Math.max(stallMs, performance.now() - tickMs), performance.now()];
+  const tick = () => {
+    stallMs = Math.max(stallMs, performance.now() - tickMs);
+    tickMs = performance.now();
+  };
   const timer = setInterval(tick, 1);
   await write();
   clearInterval(timer);

@@ -128,7 +128,8 @@ export function alterGroup(
   });
   if (isRefusal(altered)) return altered;
   for (const type of types) {
-    const [session, heartbeat] = [`${type}.session.timeout.ms`, `${type}.heartbeat.interval.ms`] as const;
+    const session = `${type}.session.timeout.ms` as const;
+    const heartbeat = `${type}.heartbeat.interval.ms` as const;
     if (groupSettingValue(session, altered, config) <= groupSettingValue(heartbeat, altered, config)) {
       return refuse(ErrorCode.INVALID_CONFIG, `${session} must be above ${heartbeat}`);
     }

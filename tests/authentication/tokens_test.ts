@@ -37,7 +37,7 @@ import { until } from "../support/processes/broker_process.ts";
 import { freePort } from "../support/processes/ports.ts";
 import { getsIn, isServed, loggedIn, scram, tryLogIn } from "../support/security/sasl_steps.ts";
 import { assertNoSecret, PASSWORD, SecuredBroker, securityTest } from "../support/security/secured_broker.ts";
-import { assert, ErrorCode } from "../../lib/base/errors.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
 
 const SASL = "SASL_PLAINTEXT";
 const claims = { iss: "issuer", aud: "kafka", sub: "svc", scope: "a b", exp: Math.floor(Date.now() / 1000) + 1e6 };

@@ -51,5 +51,9 @@ Deno.test("Sorting keeps the file's comment, an import's comment, and the order 
     fixed('/** File. */\nimport b from "b";\n// Why.\nimport a from "a";'),
     '/** File. */\n// Why.\nimport a from "a";\nimport b from "b";',
   );
+  assert.equal(
+    fixed('// @ts-types="t"\nimport b from "b";\nimport a from "a";'),
+    'import a from "a";\n// @ts-types="t"\nimport b from "b";',
+  );
   assert.deepEqual(problemsIn('import c from "c"; import "b"; import a from "a";'), []);
 });

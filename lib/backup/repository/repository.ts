@@ -162,7 +162,8 @@ export class Repository {
 
   /** Drops from the cache what has not been used since the previous call. */
   age(): void {
-    [this.#older, this.#recent] = [this.#recent, new Map()];
+    this.#older = this.#recent;
+    this.#recent = new Map();
   }
 
   /** Like {@link content}, for what each backup reads again: trees, stubs and images. */

@@ -9,10 +9,12 @@ function noPackedProperties(context: Context): Deno.lint.LintVisitor {
     SpreadElement(node) {
       if (node.argument.type !== "ObjectExpression") return;
       const properties = context.sourceCode.getText(node.argument).slice(1, -1).trim().replace(/,$/, "");
+      // The range of a spread in an object covers only its dots.
+      const range: Deno.lint.Range = [node.range[0], node.argument.range[1]];
       context.report({
-        node,
+        range,
         message: "Write these properties directly into the outer object",
-        fix: (fixer) => properties === "" ? [] : fixer.replaceText(node, properties),
+        fix: (fixer) => properties === "" ? [] : fixer.replaceTextRange(range, properties),
       });
     },
   };
@@ -91,8 +93,9 @@ function sortedImports(context: Context): Deno.lint.LintVisitor {
     const sorted = imports.toSorted((a, b) => compareSpecifiers(a.source.value, b.source.value));
     const misplaced = imports.find((node, at) => node !== sorted[at]);
     if (misplaced === undefined) return;
-    const range: Deno.lint.Range = [imports[0].range[0], imports.at(-1)!.range[1]];
-    // A comment between two imports moves with the second.
+    // A comment moves with the import below it. Above the first import, only a directive does: the rest is the file's.
+    const directive = sourceCode.getCommentsBefore(imports[0]).find(({ value }) => value.startsWith(" @ts-"));
+    const range: Deno.lint.Range = [(directive ?? imports[0]).range[0], imports.at(-1)!.range[1]];
     const texts = new Map(
       imports.map((
         node,

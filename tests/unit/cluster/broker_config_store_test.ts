@@ -8,7 +8,7 @@ import { ConfigStore } from "../../../lib/cluster/broker_config_store.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { stateOptions } from "../../support/brokers/cluster_state.ts";
 import { readJson, replaceJson } from "../../support/volumes/json_files.ts";
-import { assert, ErrorCode, refuse } from "../../../lib/base/errors.ts";
+import { ErrorCode, refuse } from "../../../lib/base/errors.ts";
 
 async function withFolder(
   test: (open: () => Promise<{ store: ConfigStore; config: BrokerConfig }>, folder: string) => Promise<void>,

@@ -61,7 +61,10 @@ function moveAll(byTopic: ReadonlyMap<string, readonly Consumer[]>): boolean {
 /** Balances a topic's consumers by moving partitions of that topic. Returns whether any moved. */
 function balance(topicId: string, candidates: readonly Consumer[]): boolean {
   let [most, least] = [0, Infinity];
-  for (const { load } of candidates) [most, least] = [Math.max(most, load), Math.min(least, load)];
+  for (const { load } of candidates) {
+    most = Math.max(most, load);
+    least = Math.min(least, load);
+  }
   if (most - least < 2) return false;
   const leastLoaded = new LoadQueue(candidates, 1);
   const mostLoaded = new LoadQueue(candidates.filter(({ has }) => (has.get(topicId)?.length ?? 0) > 0), -1);
