@@ -110,7 +110,8 @@ export function translate(
   typed: readonly string[],
 ): { command: Command; path: string[]; rest: string[] } {
   const words = [...typed];
-  const [path, late]: string[][] = [[], []];
+  const path: string[] = [];
+  const late: string[] = [];
   let command = program;
   while (words.length > 0) {
     const [word] = words;
@@ -153,7 +154,8 @@ function optionOf(command: Command, flag: string) {
 }
 
 function translateFlags(command: Command, words: string[]): string[] {
-  const [first, rest]: string[][] = [[], []];
+  const first: string[] = [];
+  const rest: string[] = [];
   const argument = `<${command.registeredArguments[0]?.name()}>`;
   while (words.length > 0 && words[0] !== "--") {
     const word = words.shift()!;

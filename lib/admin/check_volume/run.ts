@@ -97,8 +97,16 @@ export async function checkVolume(options: VolumeCheckOptions): Promise<VolumeRe
   const own: View = { disk, folder: `${folder}/${base}` };
   const other: View = second === null ? own : { disk: second.disk, folder: `${second.folder}/${base}` };
   const checks = [
-    ...[waitsCheck, renameCheck, exclusiveCheck, syncCheck, closeToOpenCheck, renamedCheck, listingCheck],
-    ...[topListingCheck(options, second ?? options, base), renamedFolderCheck, removedFolderCheck],
+    waitsCheck,
+    renameCheck,
+    exclusiveCheck,
+    syncCheck,
+    closeToOpenCheck,
+    renamedCheck,
+    listingCheck,
+    topListingCheck(options, second ?? options, base),
+    renamedFolderCheck,
+    removedFolderCheck,
     ...[appendCheck, deletionCheck, replacementCheck, linksCheck, namesCheck, lockCheck(options.probeLocks), roomCheck],
   ];
   signal.throwIfAborted();

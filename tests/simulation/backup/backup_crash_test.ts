@@ -89,7 +89,8 @@ Deno.test("A restore that a crash interrupts is never served, and can be run aga
       return () => world.restore(folder).then(() => isDone = true);
     });
     const config = BrokerConfig.of({ "log.dir": folder });
-    const isRefused = await refuseKafkaFolders({ ...world.broker, config }).then(() => false, () => true);
+    const setup = { disk: world.broker.disk, clock: world.broker.clock, logger: world.broker.logger, config };
+    const isRefused = await refuseKafkaFolders(setup).then(() => false, () => true);
     if (isRefused || (await listIfExists(world.broker.disk, folder)).length === 0) {
       assert.ok(!isDone);
       await world.restore(folder);

@@ -5,7 +5,8 @@ import { Unhandled } from "../../support/processes/unhandled.ts";
 
 Deno.test("Polls that were started at different times run at the same moments", () => {
   const clock = new SimulatedClock();
-  const [fast, slow]: number[][] = [[], []];
+  const fast: number[] = [];
+  const slow: number[] = [];
   clock.advance(30);
   onTicks(clock, 250, () => fast.push(clock.monotonicMs()));
   clock.advance(111);
