@@ -34,9 +34,8 @@ import {
   refusalOfChange,
 } from "../../volume/state/change_lock.ts";
 import { GROUP_SHARD_COUNT } from "../membership/shard_layout.ts";
-import { layoutOf, type PartitionLayout } from "./partition_layout.ts";
 import { collisionKey, OFFSETS_TOPIC, unknownTopic } from "./topic_name.ts";
-import { type ManualLeaders, nameTaken, type TopicPlan } from "./topic_plan.ts";
+import { type ManualLeaders, MAX_PARTITIONS_PER_REQUEST, nameTaken, type TopicPlan } from "./topic_plan.ts";
 import type { FolderTopicStore, StoredConfig, StoredTopic, TopicIdentity } from "./topic_store.ts";
 import type { TopicDefinition } from "./deleted_topics.ts";
 import { repairAdvice } from "../../base/advice.ts";
@@ -663,4 +662,32 @@ function folderTaken(name: string, present: readonly string[]): Refusal {
 
 function range(first: number, end: number): number[] {
   return Array.from({ length: end - first }, (_, at) => first + at);
+}
+
+/** The partitions of a stored topic, derived from its numbered folders. */
+interface PartitionLayout {
+  readonly partitionCount: number;
+  /** Gaps that a crash left while partitions were added. They must be created before the topic is served. */
+  readonly missing: readonly number[];
+  /** The first folder that is numbered too far beyond the others to be a partition, or null. */
+  readonly ignored: number | null;
+}
+
+/**
+ * Returns the layout of a topic that is known to have had `known` partitions. A gap below that was removed externally.
+ * It is not recreated, since an empty log would reuse offsets.
+ */
+function layoutOf({ partitions }: StoredTopic, known: number): PartitionLayout {
+  const missing: number[] = [];
+  let count = 0;
+  let ignored: number | null = null;
+  for (const index of partitions) {
+    if (index - count > MAX_PARTITIONS_PER_REQUEST) {
+      ignored = index;
+      break;
+    }
+    for (; count < index; count++) if (count >= known) missing.push(count);
+    count++;
+  }
+  return { partitionCount: Math.max(count, known), missing, ignored };
 }

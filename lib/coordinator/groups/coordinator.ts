@@ -12,7 +12,7 @@ import { ErrorCode } from "../../base/errors.ts";
 import { CONSUMER_PROTOCOL_TYPE } from "../../protocol/messages/consumer_protocol.ts";
 import type { ProducerStatus, SentMarker } from "../../protocol/records/control.ts";
 import type { Journal, JournalOptions } from "../../storage/journal/journal.ts";
-import type { ClassicGroup } from "./classic/classic_group.ts";
+import { bytesIn, type ClassicGroup } from "./classic/classic_group.ts";
 import type { GroupState, JoinRequest, LeavingMember, SyncRequest } from "./classic/classic_requests.ts";
 import { type JoinReply, refusedJoin, refusedSync, type SyncReply } from "./classic/replies.ts";
 import { type ConsumerHeartbeat, heartbeatProblem } from "./consumer/consumer_heartbeat.ts";
@@ -42,7 +42,6 @@ import { inOrder } from "./offset_ledger.ts";
 import { hasMembers } from "./offset_retention.ts";
 import type { CommittedOffsets } from "./offsets.ts";
 import { MemoryPool } from "../../base/memory_budget.ts";
-import { growthByJoin, growthBySync } from "./group_growth.ts";
 import type { GroupPhase, MembershipSettings } from "./membership/group_membership.ts";
 import { emptinessProblem, type HeartbeatContext, type MemberHeartbeat } from "./membership/heartbeat.ts";
 import { JOINING_EPOCH } from "./membership/member.ts";
@@ -56,6 +55,7 @@ import {
   type StreamsSettings,
 } from "./streams/streams_group.ts";
 import { type StreamsHeartbeat, streamsHeartbeatProblem } from "./streams/streams_heartbeat.ts";
+import { memoryOfClassic } from "./classic/classic_members.ts";
 
 export type { OffsetCommit, OffsetToCommit } from "./group_offsets.ts";
 export type { GroupDescription } from "./group_descriptions.ts";
@@ -536,4 +536,18 @@ export class GroupCoordinator {
 /** Whether a joining classic member replaces the group by a classic one. */
 function yieldsToClassic({ type, isIdle }: AnyGroup): boolean {
   return isIdle && type !== "classic" && type !== "share";
+}
+
+/** Returns by how many bytes a JoinGroup would grow its group. A member that changes nothing needs no room. */
+function growthByJoin(group: GroupEntry["group"] | undefined, { memberId, metadata }: JoinRequest): number {
+  const protocols = group?.type === "classic"
+    ? group.members.get(memberId)?.metadata.protocols
+    : group?.type === "consumer" && group.members.get(memberId)?.metadata.classic?.protocols;
+  return memoryOfClassic(metadata) - (protocols ? memoryOfClassic({ ...metadata, protocols }) : 0);
+}
+
+/** Like {@link growthByJoin}, for a SyncGroup. */
+function growthBySync(group: GroupEntry["group"] | undefined, { assignments }: SyncRequest): number {
+  if (group?.type !== "classic" || assignments.length === 0) return 0;
+  return 2 * (bytesIn(assignments) - bytesIn([...group.members.values()]));
 }
