@@ -7,7 +7,10 @@
  */
 
 import { parseArgs } from "node:util";
+import { buildBatch } from "../lib/protocol/records/record.ts";
 import { admin, tryAdmin } from "../tests/backup/support.ts";
+import { WireClient } from "../tests/support/brokers/wire_broker.ts";
+import { RawClient } from "../tests/support/clients/raw_client.ts";
 import {
   type BrokerOptions,
   type BrokerProcess,
@@ -15,11 +18,8 @@ import {
   startBroker,
   until,
 } from "../tests/support/processes/broker_process.ts";
-import { findTools, median, output, pause } from "./support/tools.ts";
-import { buildBatch } from "../lib/protocol/records/record.ts";
-import { WireClient } from "../tests/support/brokers/wire_broker.ts";
-import { RawClient } from "../tests/support/clients/raw_client.ts";
 import { S3Server, s3Tool } from "../tests/support/processes/s3_server.ts";
+import { findTools, median, output, pause } from "./support/tools.ts";
 
 const { values } = parseArgs({
   args: Deno.args,

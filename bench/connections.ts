@@ -35,7 +35,8 @@ function residentBytes(pid: number): number {
 await using stack = new AsyncDisposableStack();
 const pki = stack.use(new Pki());
 const brokers = stack.adopt(await Brokers.open({ kafka: "" }), (brokers) => brokers.stop());
-const [count, logsIn] = [Number(values.connections), values.listener !== "PLAINTEXT"];
+const count = Number(values.connections);
+const logsIn = values.listener !== "PLAINTEXT";
 const ca = values.listener === "SASL_SSL" ? pki.path("ca.crt") : undefined;
 const sides = await Promise.all(["without", "with"].map(async (name) => {
   const { pid, ports, port: open } = await startSecured(brokers, pki, name, values.durable);
@@ -54,7 +55,8 @@ const work = { topic: "idle", bytes: Number(values.bytes) };
 await stack.use(await Crowd.prepare({ port: sides[1].port, count, logsIn, ca, work })).arrive();
 for (let round = 0; round < Number(values.rounds); round++) {
   for (const side of sides) {
-    const [end, startCpu] = [pause(TURN_MS), cpuSeconds(side.pid)];
+    const end = pause(TURN_MS);
+    const startCpu = cpuSeconds(side.pid);
     side.turns.push((await Promise.all(side.wires.map((wire) => produceLatencies(wire, "active", 2, end)))).flat());
     side.cpuSeconds += cpuSeconds(side.pid) - startCpu;
   }

@@ -4,9 +4,9 @@
  *     deno run -A --no-lock bench/exposition.ts
  */
 
+import { yieldToEventLoop } from "../lib/base/clock.ts";
 import { metricsResponse } from "../lib/base/observability/exposition.ts";
 import { Labels, metricsOver } from "../lib/base/observability/metric.ts";
-import { yieldToEventLoop } from "../lib/base/clock.ts";
 
 // A variable keeps it out of the lock file.
 const peer = "npm:prom-client@15.1.3";
@@ -43,7 +43,8 @@ const writers = {
 /** Returns the time of `write`, and the longest time for which no timer ran, in ms. */
 async function timed(write: () => Promise<void>): Promise<number[]> {
   const startMs = performance.now();
-  let [tickMs, stallMs] = [startMs, 0];
+  let tickMs = startMs;
+  let stallMs = 0;
   const tick = () => {
     stallMs = Math.max(stallMs, performance.now() - tickMs);
     tickMs = performance.now();

@@ -8,13 +8,13 @@
  */
 
 import { parseArgs } from "node:util";
+import { cloneTopic, createSnapshot } from "../lib/admin/operations/snapshots.ts";
+import { ClusterClient } from "../lib/network/client/cluster_client.ts";
+import { buildBatch } from "../lib/protocol/records/record.ts";
+import { WireClient } from "../tests/support/brokers/wire_broker.ts";
+import { RawClient } from "../tests/support/clients/raw_client.ts";
 import { Brokers } from "./support/brokers.ts";
 import { median, output, pause } from "./support/tools.ts";
-import { ClusterClient } from "../lib/network/client/cluster_client.ts";
-import { RawClient } from "../tests/support/clients/raw_client.ts";
-import { WireClient } from "../tests/support/brokers/wire_broker.ts";
-import { buildBatch } from "../lib/protocol/records/record.ts";
-import { cloneTopic, createSnapshot } from "../lib/admin/operations/snapshots.ts";
 
 const ROUNDS = 5;
 const LARGE_PARTITIONS = 10;
@@ -61,7 +61,8 @@ try {
     });
   }
   const longestAckDuring = async (work: Promise<unknown>) => {
-    let [longestMs, isDone] = [0, false];
+    let longestMs = 0;
+    let isDone = false;
     void work.finally(() => isDone = true);
     while (!isDone) {
       longestMs = Math.max(

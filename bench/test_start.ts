@@ -10,8 +10,8 @@
 import { parseArgs } from "node:util";
 import { kafkaLauncher } from "../tests/support/processes/broker_process.ts";
 import { NpmProject } from "../tests/support/processes/npm_package.ts";
-import { freePort } from "./support/brokers.ts";
 import { KAFKA_TOOLS, requireTools } from "../tests/support/processes/required_tools.ts";
+import { freePort } from "./support/brokers.ts";
 import { median } from "./support/tools.ts";
 
 const { values } = parseArgs({

@@ -7,9 +7,9 @@
  */
 import { parseArgs } from "node:util";
 import { produceRequest, produceResponse } from "../lib/protocol/messages/produce.ts";
-import { ZERO_UUID } from "../lib/protocol/schema.ts";
 import { Compression } from "../lib/protocol/records/batch.ts";
 import { buildBatch } from "../lib/protocol/records/record.ts";
+import { ZERO_UUID } from "../lib/protocol/schema.ts";
 import { SeededRandom } from "../tests/simulation/machine/seeded_random.ts";
 import { WireClient } from "../tests/support/brokers/wire_broker.ts";
 import { RawClient } from "../tests/support/clients/raw_client.ts";
@@ -41,8 +41,10 @@ async function measure({ port, pid }: MeasuredBroker, name: string, records: Uin
   using client = await RawClient.connect(port);
   const partitionData = Array.from({ length: PARTITIONS }, (_, index) => ({ index, records }));
   const request = { acks: -1, timeoutMs: 30_000, topicData: [{ name, topicId: ZERO_UUID, partitionData }] };
-  const [startMs, startCpu] = [performance.now(), cpuSeconds(pid)];
-  let [sent, received] = [0, 0];
+  const startMs = performance.now();
+  const startCpu = cpuSeconds(pid);
+  let sent = 0;
+  let received = 0;
   do {
     for (; sent - received < IN_FLIGHT && performance.now() - startMs < RUN_MS; sent++) {
       await client.send(produceRequest, 9, request);

@@ -84,7 +84,9 @@ const loads: Record<string, (broker: MeasuredBroker, topic: string) => Promise<u
   "fetch, 500 KB batches": (broker, topic) =>
     eachBatch(broker, topic, async (client, partition, fetchOffset) => {
       const { responses } = await client.call(fetchRequest, fetchResponse, 12, {
-        ...{ maxWaitMs: 0, minBytes: 0, forgottenTopicsData: [] },
+        maxWaitMs: 0,
+        minBytes: 0,
+        forgottenTopicsData: [],
         topics: [{
           topic,
           topicId: ZERO_UUID,
@@ -116,10 +118,12 @@ async function loadRows(): Promise<string[][]> {
     // The first round is a warm-up, and each round starts with another broker.
     for (let round = 0; round <= Number(values.rounds); round++) {
       for (const at of all.map((_, at) => (at + round) % all.length)) {
-        const [broker, topic] = [all[at], `t${round}`];
+        const broker = all[at];
+        const topic = `t${round}`;
         await createTopic(broker, topic, PARTITIONS);
         const measure = async (load: string, pid: number, run: () => Promise<unknown>) => {
-          const [startMs, startCpu] = [performance.now(), cpuSeconds(pid)];
+          const startMs = performance.now();
+          const startCpu = cpuSeconds(pid);
           await run();
           const cpu = 1000 * (cpuSeconds(pid) - startCpu) / megabytes;
           if (round > 0) runs.push({ load, at, cpu, speed: 1000 * megabytes / (performance.now() - startMs) });

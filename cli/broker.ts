@@ -6,6 +6,8 @@
 
 import { Command } from "@commander-js/extra-typings";
 import { startConsole } from "../lib/admin/console/gateway/listener.ts";
+import { readInheritance, reportInherited } from "../lib/backup/settings/inheritance.ts";
+import type { SavedSettings } from "../lib/backup/settings/saved_settings.ts";
 import { systemClock, systemRandom } from "../lib/base/clock.ts";
 import { CommandFailure } from "../lib/base/command_errors.ts";
 import { formatAddress, isLoopback } from "../lib/base/ip_address.ts";
@@ -16,21 +18,19 @@ import type { RunningBroker } from "../lib/broker/start_broker.ts";
 import type { WorkerSetup } from "../lib/broker/workers/worker_calls.ts";
 import { withWorkerCount } from "../lib/broker/workers/worker_plan.ts";
 import type { BrokerConfig } from "../lib/config/broker_config.ts";
+import { dataFoldersOf } from "../lib/config/data_folder_settings.ts";
 import { ListenerSecurity } from "../lib/config/listener_security.ts";
 import { spareDescriptor } from "../lib/volume/disk/machine.ts";
+import { realDisk } from "../lib/volume/disk/real_disk.ts";
+import { adviceIfFull } from "../lib/volume/isolation/ballast.ts";
 import { isControllerOnly, type StartSettings } from "./broker_settings.ts";
 import { type CommandContext, type EndWith, unlessStopped } from "./command_context.ts";
 import { runController } from "./controller.ts";
 import { exitCode } from "./exit.ts";
 import { greeting } from "./greeting.ts";
+import { refuseIfSecured } from "./secure/settings.ts";
 import { ownNames } from "./setting_names.ts";
 import { gatherSettings, reportKafkaSettings, withSettingOptions } from "./start_options.ts";
-import { adviceIfFull } from "../lib/volume/isolation/ballast.ts";
-import { dataFoldersOf } from "../lib/config/data_folder_settings.ts";
-import { refuseIfSecured } from "./secure/settings.ts";
-import { readInheritance, reportInherited } from "../lib/backup/settings/inheritance.ts";
-import type { SavedSettings } from "../lib/backup/settings/saved_settings.ts";
-import { realDisk } from "../lib/volume/disk/real_disk.ts";
 
 /** Creates the command. It calls `endWith` if the broker does not stop cleanly. */
 export function brokerCommand(context: CommandContext, endWith: EndWith) {

@@ -2,6 +2,7 @@
 
 import { Command, type CommandUnknownOpts } from "@commander-js/extra-typings";
 import { aclsCommand } from "./admin/acls.ts";
+import { backupCommand, restoreCommand } from "./admin/backup.ts";
 import { certificatesCommand } from "./admin/certificates.ts";
 import {
   brokersCommand,
@@ -15,24 +16,23 @@ import { configsCommand } from "./admin/configs.ts";
 import { deleteRecordsCommand } from "./admin/delete_records.ts";
 import { groupsCommand } from "./admin/groups.ts";
 import { importStrimziCommand } from "./admin/import_strimzi.ts";
+import { quotasCommand } from "./admin/quotas.ts";
+import { snapshotsCommand } from "./admin/snapshots.ts";
 import { topicsCommand } from "./admin/topics.ts";
 import { transactionsCommand } from "./admin/transactions.ts";
 import { usersCommand } from "./admin/users.ts";
 import type { CommandContext, EndWith } from "./command_context.ts";
+import { completionCommand } from "./completion/command.ts";
+import { controllerCommand } from "./controller.ts";
+import { healthCommand, perfCommand } from "./diagnosis/commands.ts";
+import { profilesCommand } from "./profiles/command.ts";
+import { consumeCommand, produceCommand } from "./records/commands.ts";
 import { checkVolumeCommand } from "./volume/check_volume.ts";
 import { dumpSegmentCommand } from "./volume/dump_segment.ts";
+import { freeSpaceCommand } from "./volume/free_space.ts";
 import { importKafkaCommand } from "./volume/import_kafka.ts";
 import { inspectPartitionCommand } from "./volume/inspect_partition.ts";
 import { repairCommand } from "./volume/repair.ts";
-import { freeSpaceCommand } from "./volume/free_space.ts";
-import { snapshotsCommand } from "./admin/snapshots.ts";
-import { backupCommand, restoreCommand } from "./admin/backup.ts";
-import { quotasCommand } from "./admin/quotas.ts";
-import { profilesCommand } from "./profiles/command.ts";
-import { healthCommand, perfCommand } from "./diagnosis/commands.ts";
-import { controllerCommand } from "./controller.ts";
-import { consumeCommand, produceCommand } from "./records/commands.ts";
-import { completionCommand } from "./completion/command.ts";
 
 /** The administration commands go directly under `program`, and also under `admin` if the line `args` has that word. */
 export function addCommands(

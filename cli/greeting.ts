@@ -1,9 +1,9 @@
 /** What `kaas broker` says to a person at a terminal: what it serves, where the console is, and what to type next. */
 
-import { counted } from "../lib/base/counted.ts";
-import { version } from "../lib/base/version.ts";
 import { resolve } from "node:path";
 import { shellWord } from "../lib/base/advice.ts";
+import { counted } from "../lib/base/counted.ts";
+import { version } from "../lib/base/version.ts";
 
 export interface Served {
   readonly listeners: readonly { readonly host: string; readonly port: number }[];

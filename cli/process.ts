@@ -9,8 +9,8 @@ import type { CommandContext } from "./command_context.ts";
 import { exitCode, reportUnhandled, stopSignals } from "./exit.ts";
 import { runCommandLine } from "./program.ts";
 import { processStreams } from "./streams.ts";
-import { processTerminal } from "./terminal.ts";
 import { invocationOf } from "./suggestions.ts";
+import { processTerminal } from "./terminal.ts";
 
 /** Signals this close count as one: Ctrl-C arrives from the terminal, and again from a task runner. */
 const REPEATED_SIGNAL_MS = 1000;

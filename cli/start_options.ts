@@ -1,17 +1,17 @@
 /** Flags shared by the long-running commands. Any setting can be given as a flag, in the environment or in a file. */
 
 import { type Command, Option } from "@commander-js/extra-typings";
+import type { SavedSettings } from "../lib/backup/settings/saved_settings.ts";
 import { UsageError } from "../lib/base/command_errors.ts";
 import { errorText, type Logger } from "../lib/base/observability/logger.ts";
 import { isProperties } from "../lib/config/properties.ts";
 import { brokerFolderOf, providedValues, resolveSettings, type StartSettings } from "./broker_settings.ts";
 import type { CommandContext } from "./command_context.ts";
 import type { GivenSettings } from "./config_file.ts";
+import { BITNAMI_FOLDERS, bitnamiSettings } from "./kafka/bitnami.ts";
 import { imageSecrets } from "./kafka/image_secrets.ts";
 import { propertiesSettings } from "./kafka/kafka_settings.ts";
 import { environmentName, type OwnName, ownNames } from "./setting_names.ts";
-import { BITNAMI_FOLDERS, bitnamiSettings } from "./kafka/bitnami.ts";
-import type { SavedSettings } from "../lib/backup/settings/saved_settings.ts";
 
 /** Adds a flag for each of these short names, plus `--set` and `--config`. */
 export function withSettingOptions<C extends Command>(command: C, names: readonly OwnName[]): C {

@@ -6,10 +6,10 @@
 
 import { parseArgs } from "node:util";
 import { systemClock } from "../../lib/base/clock.ts";
-import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { buildBatch } from "../../lib/protocol/records/record.ts";
-import { PartitionLog } from "../../lib/storage/partition_log.ts";
 import { defaultLogConfig } from "../../lib/storage/log/log_config.ts";
+import { PartitionLog } from "../../lib/storage/partition_log.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { Brokers, type ClusterMember } from "../support/brokers.ts";
 import { createTopic } from "../support/create_topic.ts";
 import { SteadyProducer } from "../support/steady_producer.ts";
@@ -53,7 +53,8 @@ async function loseLeader(members: readonly ClusterMember[], signal: "SIGKILL" |
   await producer.acknowledges(50);
   // At any point between two renewals.
   await pause(Math.random() * SESSION_MS / 4);
-  const [{ leader }, from] = [producer, performance.now()];
+  const { leader } = producer;
+  const from = performance.now();
   Deno.kill(leader.pid, signal);
   while (producer.leaderId < 0 || producer.leader === leader) await pause(2);
   await producer.acknowledges(10);

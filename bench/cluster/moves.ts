@@ -9,20 +9,20 @@
  */
 
 import { parseArgs } from "node:util";
+import { denoArguments } from "../../deploy/build/deno_flags.ts";
 import {
   alterPartitionReassignmentsRequest,
   alterPartitionReassignmentsResponse,
 } from "../../lib/protocol/messages/alter_partition_reassignments.ts";
 import { deleteRecordsRequest, deleteRecordsResponse } from "../../lib/protocol/messages/delete_records.ts";
 import { produceRequest, produceResponse } from "../../lib/protocol/messages/produce.ts";
-import { ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { buildBatch } from "../../lib/protocol/records/record.ts";
+import { ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { RawClient } from "../../tests/support/clients/raw_client.ts";
 import { Brokers, type ClusterMember, kaasCommand } from "../support/brokers.ts";
 import { createTopic } from "../support/create_topic.ts";
 import { leadersOf, SteadyProducer } from "../support/steady_producer.ts";
 import { cpuSeconds, findTools, output, pause, type Tools } from "../support/tools.ts";
-import { denoArguments } from "../../deploy/build/deno_flags.ts";
 
 type Measurement = (members: readonly ClusterMember[], tools: Tools, moves: number) => Promise<string>;
 

@@ -10,8 +10,8 @@ import { parseArgs } from "node:util";
 import { type Guest, Lab, MOUNT, outputOf } from "../../tests/nfs/lab/lab.ts";
 import { type LabBroker, LabCluster, PATIENCE_MS } from "../../tests/nfs/lab/lab_cluster.ts";
 import { Load } from "../../tests/support/brokers/cluster_load.ts";
-import { findTools, kload, output, pause, type Tools } from "../support/tools.ts";
 import type { KafkaMode } from "../support/brokers.ts";
+import { findTools, kload, output, pause, type Tools } from "../support/tools.ts";
 
 const IDLE_MS = 20_000;
 /** For the work that follows a change. */
@@ -26,7 +26,8 @@ type Counts = Map<string, number>;
 
 const rows: Record<string, (cluster: LabCluster) => Promise<string>> = {
   async "idle: operations per second"(cluster) {
-    const [rates, controller] = [await idleRates(cluster), await cluster.controller()];
+    const rates = await idleRates(cluster);
+    const controller = await cluster.controller();
     const others = cluster.brokers.filter((broker) => broker !== controller).map(({ guest }) => rates.get(guest)!);
     return `broker ${describe(sum(others, 1 / others.length))}; controller ${describe(rates.get(controller.guest)!)}`;
   },
@@ -64,7 +65,8 @@ const rows: Record<string, (cluster: LabCluster) => Promise<string>> = {
   "cut link of the controller: outage": async (cluster) => outageOf(cluster, await cluster.controller(), "cut"),
 
   async "transactions, with the controller cut off: longest"(cluster) {
-    const [{ guest }, tools] = [await cluster.controller(), await findTools()];
+    const { guest } = await cluster.controller();
+    const tools = await findTools();
     const running = kload(
       tools,
       cluster.bootstrap,
@@ -78,7 +80,8 @@ const rows: Record<string, (cluster: LabCluster) => Promise<string>> = {
   },
 
   async "rejoining broker: outage of a moved partition"(cluster) {
-    const [other, victim] = [await cluster.controller(), await cluster.plainBroker()];
+    const other = await cluster.controller();
+    const victim = await cluster.plainBroker();
     await cluster.createTopic("back", 1, {}, other.nodeId);
     const load = new Load(cluster, "back", 0);
     const gapOf = async (change: () => Promise<void>) => {
@@ -192,7 +195,8 @@ async function costOf(cluster: LabCluster, units: number, work: () => Promise<vo
 
 async function countDuring({ lab: { clients } }: LabCluster, work: () => Promise<void>) {
   const read = () => Promise.all(clients.map((guest) => guest.operations()));
-  const [before, startMs] = [await read(), performance.now()];
+  const before = await read();
+  const startMs = performance.now();
   await work();
   const after = await read();
   const counts = new Map(clients.map((guest, i) => [guest, sum([after[i], sum([before[i]], -1)])]));

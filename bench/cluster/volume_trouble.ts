@@ -74,7 +74,8 @@ const troubles: Record<string, Trouble> = {
 /** Returns the longest time between two successful requests, in ms. */
 function longestGap(broker: BrokerProcess, ask: (wire: WireClient) => Promise<{ errorCode: number }>): Promise<number> {
   return onWire(broker, async (wire) => {
-    let [lastMs, longestMs] = [performance.now(), 0];
+    let lastMs = performance.now();
+    let longestMs = 0;
     for (const endMs = lastMs + WATCH_MS; performance.now() < endMs; await pause(2)) {
       const { errorCode } = await ask(wire);
       longestMs = Math.max(longestMs, performance.now() - lastMs);

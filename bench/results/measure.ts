@@ -5,12 +5,12 @@
 
 import { cpus, totalmem } from "node:os";
 import { parseArgs } from "node:util";
+import { version } from "../../lib/base/version.ts";
 import { readSource } from "../../tests/support/source/source_files.ts";
 import { withBrokers } from "../support/brokers.ts";
 import { findTools } from "../support/tools.ts";
 import { resultFiles, type Results } from "./page.ts";
 import { failover, local, type Measure, nfs, queues, start, sync } from "./sections.ts";
-import { version } from "../../lib/base/version.ts";
 
 /** In the order of the page. */
 const sections: Record<string, Measure> = { local, queues, nfs, failover, sync, start };

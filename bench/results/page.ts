@@ -3,7 +3,9 @@
 import { median } from "../support/tools.ts";
 
 /** The names of the compared brokers. */
-export const [KAAS, FSYNC, DEFAULTS] = ["kaas", "Kafka with fsync", "Kafka's defaults"];
+export const KAAS = "kaas";
+export const FSYNC = "Kafka with fsync";
+export const DEFAULTS = "Kafka's defaults";
 
 export interface Figure {
   readonly name: string;
@@ -74,7 +76,11 @@ function table(figures: readonly Figure[]): string {
 
 /** Draws by which factor kaas is ahead or behind, on a logarithmic scale. */
 function chart(figures: readonly Figure[]): string {
-  const [width, middle, longest, top, step] = [800, 565, 175, 50, 28];
+  const width = 800;
+  const middle = 565;
+  const longest = 175;
+  const top = 50;
+  const step = 28;
   const bars = figures.flatMap(({ unit, rounds }, row) =>
     Object.entries(COLOURS).filter(([other]) => other in rounds).map(([other, colour], at, { length }) => {
       const lead = Math.log(median(rounds[KAAS]) / median(rounds[other])) * (unit.endsWith("/s") ? 1 : -1);

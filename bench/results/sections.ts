@@ -1,6 +1,12 @@
 /** What the sections of `bench/results.md` measure. */
 
 import { alterConfigs, ResourceType } from "../../lib/admin/operations/configs.ts";
+import { counted } from "../../lib/base/counted.ts";
+import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
+import { createTopicsRequest, createTopicsResponse } from "../../lib/protocol/messages/create_topics.ts";
+import { produceRequest, produceResponse } from "../../lib/protocol/messages/produce.ts";
+import { buildBatch } from "../../lib/protocol/records/record.ts";
+import { ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { Lab } from "../../tests/nfs/lab/lab.ts";
 import { LabCluster } from "../../tests/nfs/lab/lab_cluster.ts";
 import { RawClient } from "../../tests/support/clients/raw_client.ts";
@@ -11,12 +17,6 @@ import { type Brokers, type ClusterMember, kaasCommand } from "../support/broker
 import { leadersOf } from "../support/steady_producer.ts";
 import { kload, output, pause, type Tools, touchMemory } from "../support/tools.ts";
 import { DEFAULTS, type Figure, FSYNC, KAAS, type Section } from "./page.ts";
-import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
-import { createTopicsRequest, createTopicsResponse } from "../../lib/protocol/messages/create_topics.ts";
-import { buildBatch } from "../../lib/protocol/records/record.ts";
-import { produceRequest, produceResponse } from "../../lib/protocol/messages/produce.ts";
-import { ZERO_UUID } from "../../lib/protocol/schema.ts";
-import { counted } from "../../lib/base/counted.ts";
 
 /** With `isSmall`, a section only shows that it runs. */
 export type Measure = (bench: { tools: Tools; brokers: Brokers; isSmall: boolean }) => Promise<Section>;
@@ -172,7 +172,8 @@ export const failover: Measure = async ({ brokers, isSmall }) => {
 
 /** Returns seconds. */
 async function outageOf(victim: ClusterMember, members: readonly ClusterMember[]): Promise<number> {
-  const [name, timeoutMs] = [`lost-${victim.nodeId}`, 60_000];
+  const name = `lost-${victim.nodeId}`;
+  const timeoutMs = 60_000;
   const others = members.filter((one) => one !== victim);
   using admin = await RawClient.connect(victim.port);
   const assignments = [{ partitionIndex: 0, brokerIds: [victim, ...others].map(({ nodeId }) => nodeId) }];

@@ -9,8 +9,8 @@
 
 import assert from "node:assert/strict";
 import { parseArgs } from "node:util";
-import { LooseClient } from "../../tests/support/clients/loose_client.ts";
 import { batchOf, WireClient } from "../../tests/support/brokers/wire_broker.ts";
+import { LooseClient } from "../../tests/support/clients/loose_client.ts";
 import { Brokers, type MeasuredBroker } from "../support/brokers.ts";
 import { cpuSeconds } from "../support/tools.ts";
 
@@ -69,7 +69,8 @@ try {
     }
     return all.map(({ pid }) => cpuSeconds(pid));
   };
-  const [before, after] = [await cpuAfter(WARM_UP_ROUNDS), await cpuAfter(Number(values.rounds))];
+  const before = await cpuAfter(WARM_UP_ROUNDS);
+  const after = await cpuAfter(Number(values.rounds));
   const costs = after.map((seconds, at) =>
     (seconds - before[at]) * 1e9 / (Number(values.rounds) * requests * requestBytes)
   );

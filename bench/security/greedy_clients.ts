@@ -9,7 +9,7 @@
  */
 
 import { parseArgs } from "node:util";
-import { pause } from "../support/tools.ts";
+import { fetchRequest } from "../../lib/protocol/messages/fetch.ts";
 import { fetchOf, WireClient } from "../../tests/support/brokers/wire_broker.ts";
 import {
   BesiegedBroker,
@@ -24,7 +24,7 @@ import {
   unfinishedRequests,
 } from "../../tests/support/security/besieged_broker.ts";
 import { largestRequests } from "../../tests/support/security/largest_requests.ts";
-import { fetchRequest } from "../../lib/protocol/messages/fetch.ts";
+import { pause } from "../support/tools.ts";
 
 const LISTED = 10;
 
@@ -38,7 +38,9 @@ const { values } = parseArgs({
 });
 const only = new RegExp(values.only);
 
-const [tooManyGroups, manyGroups, bomb] = [manyGroupsFrame(260_000), manyGroupsFrame(32_000), bombOf(127 << 20)];
+const tooManyGroups = manyGroupsFrame(260_000);
+const manyGroups = manyGroupsFrame(32_000);
+const bomb = bombOf(127 << 20);
 const loads: Record<string, (broker: BesiegedBroker) => Promise<unknown>> = {
   "none": () => pause(2000),
   "200 handshakes with a huge certificate": hugeCertificates,
@@ -68,7 +70,8 @@ async function measure(broker: BesiegedBroker, title: string, load: () => Promis
   const times: number[] = [];
   let mostCpuMs = 0;
   await broker.during(load(), async () => {
-    const [startMs, startCpuMs] = [performance.now(), cpuMs()];
+    const startMs = performance.now();
+    const startCpuMs = cpuMs();
     await broker.produce();
     times.push(performance.now() - startMs);
     mostCpuMs = Math.max(mostCpuMs, cpuMs() - startCpuMs);

@@ -43,7 +43,9 @@ async function throughput({ pid, ports }: Contestant, ca: string, topic: string)
   const batch = batchOf(Array(1000).fill("x".repeat(1000)));
   const batches = Math.ceil(Number(values.megabytes) / CONNECTIONS);
   const timed = async (what: string, one: (wire: WireClient, partition: number, index: number) => Promise<unknown>) => {
-    const [startMs, startCpu, megabytes] = [performance.now(), cpuSeconds(pid), batches * CONNECTIONS];
+    const startMs = performance.now();
+    const startCpu = cpuSeconds(pid);
+    const megabytes = batches * CONNECTIONS;
     await Promise.all(wires.map(async (wire, partition) => {
       for (let index = 0; index < batches; index++) await one(wire, partition, index);
     }));
@@ -69,16 +71,19 @@ async function logins(
   ca?: string,
 ): Promise<Figures> {
   using client = await connectAsAlice(ports[listener], ca);
-  const [wire, topic] = [new WireClient(client), crypto.randomUUID()];
+  const wire = new WireClient(client);
+  const topic = crypto.randomUUID();
   await wire.createTopic(topic);
   await wire.opened(topic, 0);
   const crowdAt = (port: number) => Crowd.prepare({ port, count: Number(values.logins), logsIn: true, ca });
   await using crowd = await crowdAt(ports[listener]);
   await using otherCrowd = await crowdAt(bystander.ports[listener]);
   const before = await produceLatencies(wire, topic, 1, pause(2000));
-  const [startMs, startCpu] = [performance.now(), cpuSeconds(pid)];
+  const startMs = performance.now();
+  const startCpu = cpuSeconds(pid);
   const meanwhile = await produceLatencies(wire, topic, 1, crowd.arrive());
-  const [seconds, cpu] = [(performance.now() - startMs) / 1000, cpuSeconds(pid) - startCpu];
+  const seconds = (performance.now() - startMs) / 1000;
+  const cpu = cpuSeconds(pid) - startCpu;
   const elsewhere = await produceLatencies(wire, topic, 1, otherCrowd.arrive());
   return {
     [`${listener}, ${values.logins} log-ins, s`]: seconds,
@@ -103,7 +108,8 @@ async function main(): Promise<void> {
   await output("chrt", ["--all-tasks", "--idle", "--pid", "0", String(bystander.pid)]);
   for (let round = 0; round <= Number(values.rounds); round++) {
     for (const broker of all) {
-      const [topic, ca] = [`round-${round}`, pki.path("ca.crt")];
+      const topic = `round-${round}`;
+      const ca = pki.path("ca.crt");
       broker.rounds.push({
         ...values.only !== "logins" && await throughput(broker, ca, topic),
         ...values.only !== "throughput" && {

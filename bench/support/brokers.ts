@@ -5,10 +5,10 @@
  * Invariant: when {@link Brokers.stop} has returned, every process is gone, and so is every folder.
  */
 
+import { denoArguments } from "../../deploy/build/deno_flags.ts";
 import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
 import { RawClient } from "../../tests/support/clients/raw_client.ts";
 import { output, type Tools } from "./tools.ts";
-import { denoArguments } from "../../deploy/build/deno_flags.ts";
 
 export interface MeasuredBroker {
   readonly name: string;
@@ -94,7 +94,10 @@ export class Brokers {
       this.#stops.push(() => running.stop());
       await answers(options.port);
       return {
-        ...{ name: `${name}-${nodeId}`, nodeId, port: options.port, dataFolder },
+        name: `${name}-${nodeId}`,
+        nodeId,
+        port: options.port,
+        dataFolder,
         get pid() {
           return running.pid;
         },
@@ -114,13 +117,17 @@ export class Brokers {
     const ports = Array.from({ length: count }, freePort);
     const voters = ports.map((port, at) => `${at + 1}@127.0.0.1:${port + 10_000}`).join();
     const members = ports.map(async (port, at): Promise<ClusterMember> => {
-      const [nodeId, folder] = [at + 1, this.folder(`${name}-${at + 1}`)];
+      const nodeId = at + 1;
+      const folder = this.folder(`${name}-${at + 1}`);
       const own = [`node.id=${nodeId}`, `controller.quorum.voters=${voters}`, ...settings];
       const start = async () => Number(await output(this.tools.kafka, ["start", String(port), folder, mode, ...own]));
       let pid = await start();
       this.#stops.push(() => endProcess(pid));
       return {
-        ...{ name: `${name}-${nodeId}`, nodeId, port, dataFolder: `${folder}/data` },
+        name: `${name}-${nodeId}`,
+        nodeId,
+        port,
+        dataFolder: `${folder}/data`,
         get pid() {
           return pid;
         },

@@ -5,8 +5,8 @@
 
 import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
 import { produceRequest, produceResponse } from "../../lib/protocol/messages/produce.ts";
-import { ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { buildBatch } from "../../lib/protocol/records/record.ts";
+import { ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { RawClient } from "../../tests/support/clients/raw_client.ts";
 import type { ClusterMember } from "./brokers.ts";
 import { pause } from "./tools.ts";

@@ -1,18 +1,18 @@
 /** Shared by the commands that connect to brokers: bootstrap address, timeout and output formatting. */
 
 import { type Command, InvalidArgumentError } from "@commander-js/extra-typings";
+import type { ClientSettings } from "../../lib/admin/operations/security.ts";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 import { KafkaError } from "../../lib/base/errors.ts";
 import { exactJson, type Int64 } from "../../lib/base/int64.ts";
 import { formatAddress, type HostAndPort } from "../../lib/base/ip_address.ts";
+import { parseDurationMs } from "../../lib/base/units.ts";
 import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import type { CommandContext } from "../command_context.ts";
+import { withProfile } from "../profiles/store.ts";
 import { type Column, textTable } from "../text_table.ts";
 import type { KubeSelection } from "./kube_bootstrap.ts";
 import { addLoginOptions, clientFileOf, loginOf, type LoginOptions } from "./login.ts";
-import type { ClientSettings } from "../../lib/admin/operations/security.ts";
-import { parseDurationMs } from "../../lib/base/units.ts";
-import { withProfile } from "../profiles/store.ts";
 
 /** Options of every command that connects to brokers. */
 export interface ConnectedOptions extends KubeSelection, LoginOptions {

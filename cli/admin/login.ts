@@ -5,11 +5,11 @@ import { Option } from "@commander-js/extra-typings";
 import type { ClientSettings } from "../../lib/admin/operations/security.ts";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 import { errorText } from "../../lib/base/observability/logger.ts";
+import { ConfigProviders } from "../../lib/config/config_providers.ts";
 import { parseProperties } from "../../lib/config/properties.ts";
 import type { Connect } from "../../lib/network/client/connection.ts";
 import type { CommandContext } from "../command_context.ts";
 import { processTerminal } from "../terminal.ts";
-import { ConfigProviders } from "../../lib/config/config_providers.ts";
 
 /** Flag, description and environment variable of each option. */
 const loginFlags = {
@@ -79,11 +79,9 @@ async function settingsOf(
 ): Promise<ClientSettings> {
   const given = (name: keyof LoginOptions) =>
     (options[name] ?? environment[`KAAS_CLIENT_${loginFlags[name][2]}`])?.toString() || undefined;
-  const [user, passwordFile, tokenFile] = [
-    given("username"),
-    given("loginPasswordFile"),
-    given("tokenFile"),
-  ];
+  const user = given("username");
+  const passwordFile = given("loginPasswordFile");
+  const tokenFile = given("tokenFile");
   const settings = { ...file };
   // The secrets of the file's user must be neither tried for another user, nor saved in that user's profile.
   if (user && user !== (file["sasl.username"] ?? user)) delete settings["sasl.password"];
@@ -121,7 +119,8 @@ export async function readPassword(path: string): Promise<string> {
 export async function askPassword(question: string, flag: string): Promise<string> {
   if (!Deno.stdin.isTerminal()) throw new UsageError([`there is no terminal to ask for the password; use ${flag}`]);
   const { err } = processTerminal();
-  const [byte, decoder] = [new Uint8Array(1), new TextDecoder()];
+  const byte = new Uint8Array(1);
+  const decoder = new TextDecoder();
   const typed: string[] = [];
   Deno.stdin.setRaw(true);
   try {

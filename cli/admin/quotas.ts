@@ -1,11 +1,11 @@
 /** `kaas admin quotas`: limits for users, client ids and addresses. */
 
 import { Command } from "@commander-js/extra-typings";
-import { collect, connected, say, table, withCluster } from "./connected.ts";
-import type { ClusterClient } from "../../lib/network/client/cluster_client.ts";
-import type { CommandContext } from "../command_context.ts";
 import type { QuotaHolder } from "../../lib/admin/operations/configs.ts";
 import { UsageError } from "../../lib/base/command_errors.ts";
+import type { ClusterClient } from "../../lib/network/client/cluster_client.ts";
+import type { CommandContext } from "../command_context.ts";
+import { collect, connected, say, table, withCluster } from "./connected.ts";
 
 const ENTITIES = [["user", "user"], ["clientId", "client-id"], ["ip", "ip"]] as const;
 

@@ -27,7 +27,9 @@ export async function withState<T>(
   dataFolder: string,
   run: (state: StateOptions) => Promise<T>,
 ): Promise<T> {
-  const [disk, clock, random] = [realDisk, systemClock, systemRandom];
+  const disk = realDisk;
+  const clock = systemClock;
+  const random = systemRandom;
   const logger = createLogger({ level: "warn", format: "text", clock, write: context.terminal.err });
   const expiryMs = BrokerConfig.of().get("broker.session.timeout.ms");
   const lock = new ChangeLock({ disk, clock, random, logger, dataFolder, holder: `admin-${random.uuid()}`, expiryMs });

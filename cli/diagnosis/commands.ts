@@ -1,9 +1,9 @@
 /** `kaas health` and `kaas perf`. */
 
 import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
+import { parseBytes } from "../../lib/base/units.ts";
 import { connected, integerFrom, secondsFrom } from "../admin/connected.ts";
 import type { CommandContext, EndWith } from "../command_context.ts";
-import { parseBytes } from "../../lib/base/units.ts";
 
 export function healthCommand(context: CommandContext, endWith: EndWith) {
   return connected(new Command("health").description("Judge the cluster, and give the reasons."))

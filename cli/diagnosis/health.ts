@@ -1,21 +1,21 @@
 /** Implements `kaas health` and its support bundle. */
 
-import { type ConnectedOptions, say, table, withCluster } from "../admin/connected.ts";
+import { backupStatus } from "../../lib/admin/operations/backup.ts";
 import { describeConfigs, describeQuotas, type Resource, ResourceType } from "../../lib/admin/operations/configs.ts";
 import { listGroups } from "../../lib/admin/operations/groups.ts";
 import { clusterHealth, describeHealth } from "../../lib/admin/operations/health.ts";
-import { type ExitCode, exitCode } from "../exit.ts";
-import type { CommandContext } from "../command_context.ts";
-import { pastable } from "../suggestions.ts";
-import { CommandFailure } from "../../lib/base/command_errors.ts";
-import { ConnectionFailure } from "../../lib/network/client/connection.ts";
-import { timeText } from "../text_table.ts";
-import { ClusterClient, type TopicMetadata } from "../../lib/network/client/cluster_client.ts";
-import { errorText } from "../../lib/base/observability/logger.ts";
 import { brokerStatus } from "../../lib/admin/operations/status.ts";
-import { version } from "../../lib/base/version.ts";
-import { backupStatus } from "../../lib/admin/operations/backup.ts";
+import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { exactJson } from "../../lib/base/int64.ts";
+import { errorText } from "../../lib/base/observability/logger.ts";
+import { version } from "../../lib/base/version.ts";
+import { ClusterClient, type TopicMetadata } from "../../lib/network/client/cluster_client.ts";
+import { ConnectionFailure } from "../../lib/network/client/connection.ts";
+import { type ConnectedOptions, say, table, withCluster } from "../admin/connected.ts";
+import type { CommandContext } from "../command_context.ts";
+import { type ExitCode, exitCode } from "../exit.ts";
+import { pastable } from "../suggestions.ts";
+import { timeText } from "../text_table.ts";
 
 type Health = Awaited<ReturnType<typeof clusterHealth>>;
 

@@ -1,20 +1,20 @@
 /** Implements `kaas perf`: single records for latency, batches for throughput, and then all of them read back. */
 
-import { type ConnectedOptions, say, table, withCluster } from "../admin/connected.ts";
 import { accepted } from "../../lib/admin/operations/jobs.ts";
 import { purgeTopic } from "../../lib/admin/operations/snapshots.ts";
-import type { CommandContext } from "../command_context.ts";
+import { brokerStatus } from "../../lib/admin/operations/status.ts";
+import { settleAll } from "../../lib/base/async/settle_all.ts";
+import { systemRandom } from "../../lib/base/clock.ts";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
+import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
+import { RecordReader } from "../../lib/network/client/record_reader.ts";
+import { RecordWriter } from "../../lib/network/client/record_writer.ts";
 import { createTopicsRequest, createTopicsResponse } from "../../lib/protocol/messages/create_topics.ts";
 import { deleteTopicsRequest, deleteTopicsResponse } from "../../lib/protocol/messages/delete_topics.ts";
-import { ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { purgeTopicRequest } from "../../lib/protocol/messages/snapshots.ts";
-import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
-import { RecordWriter } from "../../lib/network/client/record_writer.ts";
-import { RecordReader } from "../../lib/network/client/record_reader.ts";
-import { systemRandom } from "../../lib/base/clock.ts";
-import { settleAll } from "../../lib/base/async/settle_all.ts";
-import { brokerStatus } from "../../lib/admin/operations/status.ts";
+import { ZERO_UUID } from "../../lib/protocol/schema.ts";
+import { type ConnectedOptions, say, table, withCluster } from "../admin/connected.ts";
+import type { CommandContext } from "../command_context.ts";
 import { sizeText } from "../text_table.ts";
 
 export interface PerfOptions extends ConnectedOptions {

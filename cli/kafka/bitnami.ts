@@ -1,8 +1,8 @@
 /** The variables and files of Bitnami's image, other than `KAFKA_CFG_*`. Its default user and password do not exist here. */
 
 import { UsageError } from "../../lib/base/command_errors.ts";
-import type { GivenSetting } from "../config_file.ts";
 import type { ProviderSources } from "../../lib/config/config_providers.ts";
+import type { GivenSetting } from "../config_file.ts";
 
 export const BITNAMI_FOLDERS = ["/bitnami/kafka", "/opt/bitnami/kafka"];
 

@@ -1,10 +1,10 @@
 /** Defaults that follow from other settings or from running in the image. Every source overrides them. */
 
+import { BrokerConfig } from "../../lib/config/broker_config.ts";
+import { listenerSecurities, ListenerSecurity } from "../../lib/config/listener_security.ts";
 import type { GivenSetting } from "../config_file.ts";
 import type { Target } from "../setting_names.ts";
 import { isForBitnami } from "./bitnami.ts";
-import { listenerSecurities, ListenerSecurity } from "../../lib/config/listener_security.ts";
-import { BrokerConfig } from "../../lib/config/broker_config.ts";
 
 /** What the sources have said. */
 export interface GivenValues {

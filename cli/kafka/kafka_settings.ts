@@ -5,12 +5,12 @@
  * a name and starts too, unless the cluster would be less protected without the setting.
  */
 
+import { isProviderSetting } from "../../lib/config/config_providers.ts";
+import { ListenerSecurity } from "../../lib/config/listener_security.ts";
 import { parseProperties } from "../../lib/config/properties.ts";
 import { brokerSettings, editDistance, isBrokerSettingName } from "../../lib/config/settings.ts";
 import type { GivenSetting, GivenSettings } from "../config_file.ts";
 import { explainUnknown, meaningOf } from "../setting_names.ts";
-import { isProviderSetting } from "../../lib/config/config_providers.ts";
-import { ListenerSecurity } from "../../lib/config/listener_security.ts";
 
 /** Parses a properties file. `path` is used only in messages. */
 export function propertiesSettings(path: string, text: string): GivenSettings {

@@ -1,12 +1,12 @@
 /** `kaas profiles`: saves the addresses and log-ins of clusters under names. */
 
-import { Command } from "@commander-js/extra-typings";
 import { resolve } from "node:path";
+import { Command } from "@commander-js/extra-typings";
+import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 import { addressed, connectionOf, say, table } from "../admin/connected.ts";
+import { clientFileOf } from "../admin/login.ts";
 import type { CommandContext } from "../command_context.ts";
 import { Profiles } from "./store.ts";
-import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
-import { clientFileOf } from "../admin/login.ts";
 
 export function profilesCommand(context: CommandContext) {
   const profiles = new Profiles(context.environment);

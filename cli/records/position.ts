@@ -1,8 +1,8 @@
 /** Positions in a partition as people write them: `start`, `42`, `-10`, `yesterday`, `2 hours ago`, `2026-01-31`. */
 
 import { UsageError } from "../../lib/base/command_errors.ts";
-import type { Position } from "../../lib/network/client/record_reader.ts";
 import { parseDurationMs } from "../../lib/base/units.ts";
+import type { Position } from "../../lib/network/client/record_reader.ts";
 
 /** Parses the value of `flag`. Days begin at local midnight. @throws {UsageError} */
 export function parsePosition(flag: string, given: string, nowMs: number): Position {

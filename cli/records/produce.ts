@@ -1,6 +1,7 @@
 /** Implements `kaas produce`. Whatever input has arrived is written at once, and acknowledged before more is read. */
 
 import { Buffer } from "node:buffer";
+import { shellWord } from "../../lib/base/advice.ts";
 import { type Clock, systemRandom, until } from "../../lib/base/clock.ts";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { counted } from "../../lib/base/counted.ts";
@@ -17,7 +18,6 @@ import type { Input } from "../streams.ts";
 import { sizeText } from "../text_table.ts";
 import { DEFAULT_FORMAT, formatLayout, type InputLayout, parseHeader } from "./format.ts";
 import { jsonLayout } from "./json_lines.ts";
-import { shellWord } from "../../lib/base/advice.ts";
 
 export interface ProduceOptions extends ConnectedOptions {
   readonly key?: string | undefined;

@@ -3,13 +3,14 @@
  * acknowledgement closes that, which releases whatever was not used.
  */
 
-import { type Position, type ReadRecord, RecordReader, recordsIn } from "../../lib/network/client/record_reader.ts";
+import { setStartOffsets, sharePositions } from "../../lib/admin/operations/queues/share_offsets.ts";
+import { Mutex } from "../../lib/base/async/mutex.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
+import { partitionKey, type TopicPartition } from "../../lib/base/topic_partition.ts";
 import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import { keysOf, Leaders, type LedTopic } from "../../lib/network/client/leaders.ts";
-import { partitionKey, type TopicPartition } from "../../lib/base/topic_partition.ts";
+import { type Position, type ReadRecord, RecordReader, recordsIn } from "../../lib/network/client/record_reader.ts";
 import { Refused } from "../../lib/network/client/refused.ts";
-import { ErrorCode } from "../../lib/base/errors.ts";
-import { Mutex } from "../../lib/base/async/mutex.ts";
 import {
   AcknowledgeType,
   AcquireMode,
@@ -19,7 +20,6 @@ import {
   shareFetchResponse,
   ShareSessionEpoch,
 } from "../../lib/protocol/messages/share_fetch.ts";
-import { setStartOffsets, sharePositions } from "../../lib/admin/operations/queues/share_offsets.ts";
 import {
   shareGroupHeartbeatRequest,
   shareGroupHeartbeatResponse,
@@ -35,7 +35,8 @@ export interface RecordSink {
 
 const MAX_RECORDS = 500;
 const WAIT_MS = 200;
-const [JOINING, LEAVING] = [0, -1];
+const JOINING = 0;
+const LEAVING = -1;
 
 /** Its methods throw {@link Refused}. */
 export class ShareMember {
@@ -55,7 +56,8 @@ export class ShareMember {
 
   /** Sets where the group starts in the partitions that are new to it, unless it has members already. */
   async begin(from: Position): Promise<void> {
-    const [{ client }, { groupId }] = [this, this.#identity];
+    const { client } = this;
+    const { groupId } = this.#identity;
     const begun = new Set((await sharePositions(client, groupId)).map(partitionKey));
     const reader = new RecordReader(this.#leaders, "read_uncommitted");
     await reader.assign(this.partitions.filter((key) => !begun.has(partitionKey(key))), from, null);
@@ -95,14 +97,14 @@ export class ShareMember {
 
   async #fetch(nodeId: number, led: readonly LedTopic<TopicPartition>[], maxRecords: number) {
     const reply = await this.client.node(nodeId, shareFetchRequest, shareFetchResponse, {
-      ...{ ...this.#identity, shareSessionEpoch: ShareSessionEpoch.open, forgottenTopicsData: [] },
-      ...{
-        maxWaitMs: WAIT_MS,
-        minBytes: 1,
-        maxRecords,
-        batchSize: maxRecords,
-        shareAcquireMode: AcquireMode.recordLimit,
-      },
+      ...this.#identity,
+      shareSessionEpoch: ShareSessionEpoch.open,
+      forgottenTopicsData: [],
+      maxWaitMs: WAIT_MS,
+      minBytes: 1,
+      maxRecords,
+      batchSize: maxRecords,
+      shareAcquireMode: AcquireMode.recordLimit,
       topics: led.map(({ topicId, keys }) => (
         {
           topicId,

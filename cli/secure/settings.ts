@@ -1,9 +1,9 @@
 /** The settings that `kaas broker --secure` stands for. */
 
-import type { Target } from "../setting_names.ts";
 import { BrokerConfig } from "../../lib/config/broker_config.ts";
 import { listenerSecurities } from "../../lib/config/listener_security.ts";
 import { givenListeners, type GivenValues } from "../kafka/implied_settings.ts";
+import type { Target } from "../setting_names.ts";
 
 export const ADMINISTRATOR = "admin";
 /** Stands for the broker's key until `setup.ts` has made it. */

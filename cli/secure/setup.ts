@@ -9,27 +9,27 @@
  * If `admin.properties` is missing, as after a restore, the broker writes it without a password.
  */
 
+import { clientProperties } from "../../lib/admin/operations/security.ts";
+import { storedUsers, storePassword } from "../../lib/admin/operations/users.ts";
+import { formatAddress } from "../../lib/base/ip_address.ts";
 import { BrokerConfig } from "../../lib/config/broker_config.ts";
-import type { CommandContext } from "../command_context.ts";
-import { withState } from "../admin/volume_state.ts";
-import type { StateOptions } from "../../lib/volume/state/state_file.ts";
-import { makeDurableFolder } from "../../lib/volume/disk/durable_folder.ts";
-import { readIfExists, replaceFile } from "../../lib/volume/disk/atomic_replace.ts";
+import { parseProperties } from "../../lib/config/properties.ts";
+import type { ListenerAddress } from "../../lib/network/server/listener.ts";
+import { planListeners } from "../../lib/network/server/listener_plan.ts";
+import { jaasOptions } from "../../lib/security/sasl/jaas.ts";
+import { randomText } from "../../lib/security/sasl/scram.ts";
 import { issueCertificate, type KeyPair } from "../../lib/security/tls/issuing.ts";
 import { identityIn } from "../../lib/security/tls/key_stores.ts";
-import { storedUsers, storePassword } from "../../lib/admin/operations/users.ts";
-import { clientProperties } from "../../lib/admin/operations/security.ts";
-import { randomText } from "../../lib/security/sasl/scram.ts";
-import { parseProperties } from "../../lib/config/properties.ts";
-import { jaasOptions } from "../../lib/security/sasl/jaas.ts";
-import { planListeners } from "../../lib/network/server/listener_plan.ts";
-import { formatAddress } from "../../lib/base/ip_address.ts";
-import { requireKnownFormat } from "../../lib/volume/state/format_version.ts";
-import { ADMINISTRATOR, clientFileIn, KEY_TO_COME, secureFolder } from "./settings.ts";
-import type { ListenerAddress } from "../../lib/network/server/listener.ts";
+import { readIfExists, replaceFile } from "../../lib/volume/disk/atomic_replace.ts";
 import { ignoreDiskError } from "../../lib/volume/disk/disk.ts";
+import { makeDurableFolder } from "../../lib/volume/disk/durable_folder.ts";
 import { exists } from "../../lib/volume/disk/exists.ts";
 import { type Replacer, unfenced } from "../../lib/volume/disk/json_file.ts";
+import { requireKnownFormat } from "../../lib/volume/state/format_version.ts";
+import type { StateOptions } from "../../lib/volume/state/state_file.ts";
+import { withState } from "../admin/volume_state.ts";
+import type { CommandContext } from "../command_context.ts";
+import { ADMINISTRATOR, clientFileIn, KEY_TO_COME, secureFolder } from "./settings.ts";
 
 const DAYS = 3650;
 

@@ -6,14 +6,14 @@
  */
 
 import { Buffer } from "node:buffer";
+import { FOLDER_PREFIX } from "../../lib/admin/check_volume/run.ts";
 import { retry } from "../../lib/base/async/retry.ts";
+import { keepAlive, systemClock } from "../../lib/base/clock.ts";
+import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { formatAddress, type HostAndPort } from "../../lib/base/ip_address.ts";
 import { type Disk, DiskError, type FileHandle, type OpenMode } from "../../lib/volume/disk/disk.ts";
-import { asDiskError } from "../../lib/volume/disk/system_errors.ts";
-import { FOLDER_PREFIX } from "../../lib/admin/check_volume/run.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
-import { CommandFailure } from "../../lib/base/command_errors.ts";
-import { keepAlive, systemClock } from "../../lib/base/clock.ts";
+import { asDiskError } from "../../lib/volume/disk/system_errors.ts";
 
 /** How long the checking process waits for its peer to start. */
 const START_MS = 30_000;

@@ -4,10 +4,12 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
+import type { View } from "../../lib/admin/check_volume/check.ts";
 import type { VolumeReport } from "../../lib/admin/check_volume/run.ts";
 import { keepAlive, systemClock, within } from "../../lib/base/clock.ts";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 import { DiskError } from "../../lib/volume/disk/disk.ts";
+import { fileSystemOf } from "../../lib/volume/disk/file_system.ts";
 import { probeLocks } from "../../lib/volume/disk/machine.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { hostAndPort, integerFrom } from "../admin/connected.ts";
@@ -16,8 +18,6 @@ import { exitCode } from "../exit.ts";
 import { CLEAR_LINE, type Terminal } from "../terminal.ts";
 import { type Column, textTable } from "../text_table.ts";
 import { checkFormat } from "./data_folder.ts";
-import type { View } from "../../lib/admin/check_volume/check.ts";
-import { fileSystemOf } from "../../lib/volume/disk/file_system.ts";
 
 const DEFAULT_SECONDS = 10;
 /** The command stops waiting for the volume after this time. A longer run time extends it in proportion. */

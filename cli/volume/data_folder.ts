@@ -1,12 +1,12 @@
 /** How admin commands get at a data folder. */
 
+import { resolve } from "node:path";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { errorText } from "../../lib/base/observability/logger.ts";
 import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { keepOwnerOf, realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { requireKnownFormat, UnknownFormatError } from "../../lib/volume/state/format_version.ts";
 import type { CommandContext } from "../command_context.ts";
-import { resolve } from "node:path";
 
 /** Returns the folder that `--data` or the environment names, after {@link checkFormat}. @throws {CommandFailure} */
 export async function dataFolderOf(

@@ -1,7 +1,7 @@
 /** `kaas admin import-kafka`: makes a data folder from the log folders of stopped Kafka brokers. */
 
-import { Command } from "@commander-js/extra-typings";
 import { basename, dirname, join, resolve, sep } from "node:path";
+import { Command } from "@commander-js/extra-typings";
 import type { ImportReport } from "../../lib/admin/import_kafka/import_kafka.ts";
 import { systemClock, systemRandom } from "../../lib/base/clock.ts";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
@@ -37,7 +37,11 @@ export function importKafkaCommand({ terminal, environment, giveUp }: CommandCon
       }
       let bar: ProgressBar | undefined;
       const report = await importKafka({
-        ...{ disk: realDisk, clock: systemClock, random: systemRandom, sources, allowsUnclean: unclean },
+        disk: realDisk,
+        clock: systemClock,
+        random: systemRandom,
+        sources,
+        allowsUnclean: unclean,
         dataFolder: dataFolder.replaceAll(sep, "/"),
         onStart(totalBytes) {
           bar = new ProgressBar(terminal, systemClock, totalBytes);

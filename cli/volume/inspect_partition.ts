@@ -17,6 +17,7 @@ import {
   verifyPartition,
 } from "../../lib/storage/inspection/partition_verification.ts";
 import { DiskError } from "../../lib/volume/disk/disk.ts";
+import { DamagedFileError } from "../../lib/volume/disk/json_file.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import type { CommandContext, EndWith } from "../command_context.ts";
 import { exitCode } from "../exit.ts";
@@ -24,7 +25,6 @@ import { ProgressBar } from "../progress_bar.ts";
 import type { Terminal } from "../terminal.ts";
 import { sizeText, textTable } from "../text_table.ts";
 import { checkFormat } from "./data_folder.ts";
-import { DamagedFileError } from "../../lib/volume/disk/json_file.ts";
 
 export function inspectPartitionCommand(context: CommandContext, endWith: EndWith) {
   return new Command("inspect-partition")
@@ -76,7 +76,8 @@ async function folderOf(partition: string, dataFolder: string | undefined): Prom
 async function directoryOf(homeDirectory: string): Promise<string> {
   const match = /^(?:(.*)\/)?([^/]+)\/([^/]+)$/.exec(homeDirectory);
   if (match === null) return homeDirectory;
-  const [home, topic] = [match[1] ?? ".", match[2]];
+  const home = match[1] ?? ".";
+  const topic = match[2];
   await checkFormat(home);
   try {
     const id = await idFile(realDisk, `${home}/${topic}`).readOrThrow();

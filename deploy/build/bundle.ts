@@ -1,11 +1,11 @@
 /** What the executable and the npm package share: the bundled program and its flags. Runs in the repository's root. */
 
+import { rmSync } from "node:fs";
 import { buildWebFiles } from "../../lib/admin/console/build.ts";
 import { BUNDLED_FILES } from "../../lib/admin/console/server/files.ts";
+import { denoFlags } from "./deno_flags.ts";
 import { noticesOf } from "./notices.ts";
 import { trimSourceMaps } from "./trim_source_maps.ts";
-import { rmSync } from "node:fs";
-import { denoFlags } from "./deno_flags.ts";
 
 /** The flags with which Deno runs a bundle. */
 export const runtimeFlags = ["--no-check", "--no-lock", ...denoFlags];

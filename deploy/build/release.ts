@@ -72,7 +72,10 @@ async function makeExecutables(): Promise<string[]> {
 /** Lists what an executable holds, in CycloneDX 1.5. */
 async function billOfMaterials() {
   const packages = (await componentsOf("main.ts")).map(({ name, version, license }) => ({
-    ...{ type: "library", name, version, purl: `pkg:npm/${name.replace("@", "%40")}@${version}` },
+    type: "library",
+    name,
+    version,
+    purl: `pkg:npm/${name.replace("@", "%40")}@${version}`,
     licenses: license && [{ expression: license }],
   }));
   const runtime = {

@@ -1,12 +1,12 @@
 /** Makes room in a first data folder that is too full for a session. Each step frees space before it needs any. */
 
+import { SnapshotStore } from "../backup/snapshots/snapshot_store.ts";
 import type { Random } from "../base/clock.ts";
 import { DataFolders } from "../cluster/topics/data_folders.ts";
 import { FolderTopicStore, type StoredTopic } from "../cluster/topics/topic_store.ts";
 import { parseSegmentFileName } from "../partition_state.ts";
 import { Ballast } from "../volume/isolation/ballast.ts";
 import type { StateOptions } from "../volume/state/state_file.ts";
-import { SnapshotStore } from "../backup/snapshots/snapshot_store.ts";
 
 /** A topic, and its segment files in the first data folder. */
 export interface TopicUsage extends StoredTopic {

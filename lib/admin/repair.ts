@@ -1,6 +1,7 @@
 /** Finds the damage to control files whose repair may lose something, so that a person has to decide. */
 
 import type { Random } from "../base/clock.ts";
+import { silentLogger } from "../base/observability/logger.ts";
 import { proposeClusterId, readClusterId, uuidText } from "../cluster/membership/cluster_id.ts";
 import {
   coordinatorKinds,
@@ -8,20 +9,19 @@ import {
   shardWitness,
   TRANSACTION_SHARDS,
 } from "../cluster/membership/shard_layout.ts";
+import { DataFolders, UnknownLocationError } from "../cluster/topics/data_folders.ts";
+import { assignedCounts, configFile, idFile } from "../cluster/topics/topic_store.ts";
+import { KEEP_RECORDS, overridesToJson } from "../config/topic_config.ts";
+import { SHARE_PREFIX } from "../partition_state.ts";
 import { findJournalFiles, readState } from "../storage/journal/journal_files.ts";
+import { SHARE_WITNESS } from "../storage/log/share_store.ts";
+import { type PartitionFolder, readPartitionFolder } from "../storage/takeover/partition_folder.ts";
 import { folderOf, readIfExists, replaceFile } from "../volume/disk/atomic_replace.ts";
 import { type Disk, ignoreDiskError } from "../volume/disk/disk.ts";
 import { makeDurableFolder } from "../volume/disk/durable_folder.ts";
-import { Witness } from "../volume/state/witness.ts";
-import { DamagedFileError, JsonFile, unfenced } from "../volume/disk/json_file.ts";
-import { assignedCounts, configFile, idFile } from "../cluster/topics/topic_store.ts";
-import { KEEP_RECORDS, overridesToJson } from "../config/topic_config.ts";
-import { DataFolders, UnknownLocationError } from "../cluster/topics/data_folders.ts";
-import { silentLogger } from "../base/observability/logger.ts";
-import { type PartitionFolder, readPartitionFolder } from "../storage/takeover/partition_folder.ts";
 import { exists } from "../volume/disk/exists.ts";
-import { SHARE_PREFIX } from "../partition_state.ts";
-import { SHARE_WITNESS } from "../storage/log/share_store.ts";
+import { DamagedFileError, JsonFile, unfenced } from "../volume/disk/json_file.ts";
+import { Witness } from "../volume/state/witness.ts";
 
 /** Damaged files, and how to repair them. */
 interface Damage {
@@ -115,7 +115,8 @@ async function damagedJournals({ disk, dataFolder }: Search): Promise<Damage[]> 
   const damages: Damage[] = [];
   for (const { name: kind, partitionCount } of coordinatorKinds) {
     for (let shard = 0; shard < partitionCount; shard++) {
-      const [folder, loss] = [`${dataFolder}/${kind}/${shard}`, JOURNAL_LOSSES[kind]];
+      const folder = `${dataFolder}/${kind}/${shard}`;
+      const loss = JOURNAL_LOSSES[kind];
       const hasExisted = await shardWitness(disk, dataFolder, kind, shard).exists();
       damages.push(...await damagedJournal({ disk, folder }, hasExisted, loss));
     }

@@ -40,9 +40,9 @@ import { backupFolder } from "./paths.ts";
 import { gapText } from "./repository/layout.ts";
 import type { SharedProgress } from "./repository/progress.ts";
 import { backupKey, type BackupSummary, type FoundBackup, summarySchema } from "./repository/repository.ts";
-import type { Stores } from "./store_work.ts";
 import type { Suspect, UploadResult } from "./snapshot_upload.ts";
 import { isListed, type Snapshot, type SnapshotStore } from "./snapshots/snapshot_store.ts";
+import type { Stores } from "./store_work.ts";
 import { emptyPlan, findingsFile } from "./sweep.ts";
 
 /** A healed log may show further damage, which is beyond repair. Its leader has to confirm that in a second round. */

@@ -3,12 +3,12 @@
 import * as z from "zod";
 import type { Clock, Random } from "../base/clock.ts";
 import { BrokerConfig } from "../config/broker_config.ts";
-import { gapSchema } from "./repository/layout.ts";
-import { backupKey, summarySchema } from "./repository/repository.ts";
 import type { ReadOnlyDisk } from "../volume/disk/disk.ts";
 import { JsonFile } from "../volume/disk/json_file.ts";
 import type { Fence } from "../volume/fence.ts";
 import { backupFolder } from "./paths.ts";
+import { gapSchema } from "./repository/layout.ts";
+import { backupKey, summarySchema } from "./repository/repository.ts";
 
 /** Its times are the cluster's `uptimeMs`. */
 const listedSchema = summarySchema.extend({

@@ -9,8 +9,8 @@ import type { Disk } from "../volume/disk/disk.ts";
 import { type Gap, gapText, isHole, partitionPath } from "./repository/layout.ts";
 import { SharedProgress } from "./repository/progress.ts";
 import { backupKey, type FoundBackup } from "./repository/repository.ts";
-import type { Stores } from "./store_work.ts";
 import type { Verification } from "./repository/verification.ts";
+import type { Stores } from "./store_work.ts";
 
 /** A restore can do without the journal of a shard, but not without users, ACLs or settings. */
 const JOURNAL = /^__cluster\/(groups|transactions)(\/\d+)?/;

@@ -3,10 +3,10 @@
  * hangs then delay no client.
  */
 
-import type { StoreAccess, Stores, StoreWork } from "./store_work.ts";
 import { Thread } from "../base/async/thread.ts";
-import { requireDescriptors } from "../volume/disk/machine.ts";
 import { StoreError } from "../storage/remote/object_store.ts";
+import { requireDescriptors } from "../volume/disk/machine.ts";
+import type { StoreAccess, Stores, StoreWork } from "./store_work.ts";
 
 export interface StoreCall {
   readonly id: number;

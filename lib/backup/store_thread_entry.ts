@@ -3,8 +3,8 @@
 import type { FromThread } from "../base/async/thread.ts";
 import { keepAlive, systemClock, systemRandom } from "../base/clock.ts";
 import { errorText } from "../base/observability/logger.ts";
-import { realDisk } from "../volume/disk/real_disk.ts";
 import { StoreError } from "../storage/remote/object_store.ts";
+import { realDisk } from "../volume/disk/real_disk.ts";
 import type { StoreCall, StoreFailure } from "./store_thread.ts";
 import { StoreWork } from "./store_work.ts";
 

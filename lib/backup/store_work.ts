@@ -12,9 +12,6 @@ import { ignoreLost, type ObjectStore } from "../storage/remote/object_store.ts"
 import type { Stub } from "../storage/remote/stub.ts";
 import { type Disk, ignoreGone } from "../volume/disk/disk.ts";
 import { compactJson } from "../volume/disk/json_file.ts";
-import { SnapshotUpload, type UploadedSnapshot, type UploadResult } from "./snapshot_upload.ts";
-import { type Findings, planSweep, type SweepPlan } from "./sweep.ts";
-import { auditStubs, findStubs, moveStubs, type StubAudit } from "./volume_stubs.ts";
 import { downloadLog, downloadTree } from "./repository/download.ts";
 import { inventoryOf } from "./repository/inventory.ts";
 import { type Coverage, readCoverage, readLog, readTopics, type StoredLog } from "./repository/layout.ts";
@@ -30,6 +27,9 @@ import {
 import { type PackUse, trimPack, withTrimmedPacks } from "./repository/trimmed_packs.ts";
 import { Upload } from "./repository/upload.ts";
 import { type Verification, type VerificationScope, Verifier } from "./repository/verification.ts";
+import { SnapshotUpload, type UploadedSnapshot, type UploadResult } from "./snapshot_upload.ts";
+import { type Findings, planSweep, type SweepPlan } from "./sweep.ts";
+import { auditStubs, findStubs, moveStubs, type StubAudit } from "./volume_stubs.ts";
 
 const TRIMMED_AT_ONCE = 4;
 const READ_BACK_AT_ONCE = 2;

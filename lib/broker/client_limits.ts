@@ -2,10 +2,10 @@
 
 import { type MemoryBudget, memoryBudget } from "../base/memory_budget.ts";
 import { BrokerConfig } from "../config/broker_config.ts";
-import type { Broker } from "./handlers/shared/served_broker.ts";
 import type { RequestContext } from "../network/server/handler.ts";
 import { MAX_REQUEST_ELEMENTS } from "../protocol/compile_decoder.ts";
 import type { Platform } from "../volume/platform.ts";
+import type { Broker } from "./handlers/shared/served_broker.ts";
 
 /** A shortage in a pool is logged at most this often. */
 const LOG_INTERVAL_MS = 60_000;
@@ -32,7 +32,8 @@ export function clientMemoryBudget({ clock, logger }: Platform, config: BrokerCo
 export function elementLimit(
   { config, topics, authorizer }: Pick<Broker, "config" | "topics" | "authorizer">,
 ): (context: RequestContext) => number {
-  let [version, existing] = [-1, 0];
+  let version = -1;
+  let existing = 0;
   return (context) => {
     const isAdministrator = !context.connectionState.login?.isPending &&
       authorizer.accessOf(context, "").sees("cluster", undefined, "Alter");

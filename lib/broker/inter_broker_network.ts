@@ -1,6 +1,5 @@
 /** How a broker reaches the others: their addresses, TLS, and the log-in with the cluster's secret. */
 
-import type { Cluster } from "./partitions/cluster_view.ts";
 import type { LeaseWatch } from "../cluster/lease/lease_watch.ts";
 import { type BrokerRecord, listenerForBrokers } from "../cluster/membership/broker_record.ts";
 import { BrokerConnections, type BrokerLinks } from "../network/client/broker_connections.ts";
@@ -8,6 +7,7 @@ import type { InterBrokerAddress } from "../network/client/transport.ts";
 import type { ClusterSecret } from "../security/authentication/cluster_secret.ts";
 import type { ListenerTls } from "../security/tls/listener_tls.ts";
 import type { Platform } from "../volume/platform.ts";
+import type { Cluster } from "./partitions/cluster_view.ts";
 
 export class InterBrokerNetwork {
   #secret: ClusterSecret | null = null;

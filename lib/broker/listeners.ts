@@ -50,7 +50,9 @@ export function recordedListeners(
 ): BrokerRegistration["listeners"] {
   const interBroker = interBrokerListener(config)!;
   return listeners.map(({ info: { name, advertisedHost: host, advertisedPort: port } }) => ({
-    ...{ name, host, port },
+    name,
+    host,
+    port,
     ...name === interBroker.name && { interBroker: interBroker.hasTls ? "tls" : "plain" },
   }));
 }

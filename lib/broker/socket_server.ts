@@ -1,13 +1,6 @@
 /** Connects client connections to the request handlers, with their log-ins, limits and metrics. */
 
 import type { MetricExport } from "../base/observability/metric_export.ts";
-import { elementLimit } from "./client_limits.ts";
-import { closeIfVolumeHangs } from "./handlers/shared/routing.ts";
-import type { Broker } from "./handlers/shared/served_broker.ts";
-import { handlersOf } from "./handlers/table.ts";
-import type { Instruments } from "./instruments.ts";
-import { brokerInfo, connectionMetrics, type RequestMetrics } from "./metrics/request_metrics.ts";
-import type { SharedUsage } from "./workers/shared_usage.ts";
 import type { Membership } from "../cluster/membership/membership.ts";
 import { connectionServices, type NetworkCounters } from "../network/server/connection.ts";
 import {
@@ -18,6 +11,13 @@ import {
 import { Dispatcher } from "../network/server/dispatcher.ts";
 import type { Authentication } from "../security/authentication/authentication.ts";
 import type { GuardedDisk } from "../volume/isolation/guarded_disk.ts";
+import { elementLimit } from "./client_limits.ts";
+import { closeIfVolumeHangs } from "./handlers/shared/routing.ts";
+import type { Broker } from "./handlers/shared/served_broker.ts";
+import { handlersOf } from "./handlers/table.ts";
+import type { Instruments } from "./instruments.ts";
+import { brokerInfo, connectionMetrics, type RequestMetrics } from "./metrics/request_metrics.ts";
+import type { SharedUsage } from "./workers/shared_usage.ts";
 
 export interface SocketServerOptions {
   readonly guard: GuardedDisk;
@@ -39,14 +39,19 @@ export function createSocketServer(
   const { nodeId, clock, logger, config, quotas, memory, yielder } = broker;
   const handlers = handlersOf(broker).map((handler) => instruments?.wrap(handler, broker) ?? handler);
   const dispatcher = new Dispatcher(handlers, logger, {
-    ...{ clock, memory, yielder, maxElements: elementLimit(broker) },
+    clock,
+    memory,
+    yielder,
+    maxElements: elementLimit(broker),
     meter: { isActive: () => quotas.has("request_percentage"), spent: (context, ms) => quotas.spent(context, ms) },
   });
   dispatcher.observer = requests;
   const registry = new ConnectionRegistry(
     connectionServices({
       dispatcher,
-      ...{ clock, logger, counters },
+      clock,
+      logger,
+      counters,
       loginOf: (connection) => authentication.loginOf(connection),
       maxRequestBytes: config.get("socket.request.max.bytes"),
     }),

@@ -11,10 +11,10 @@ import type { OwnValues } from "../config/alteration.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
 import { formatSetting, parseSetting, type SettingValue } from "../config/setting.ts";
 import { type BrokerSettingName, brokerSettings, isBrokerSettingName } from "../config/settings.ts";
-import { StateFile, type StateOptions } from "../volume/state/state_file.ts";
 import type { ReadOnlyDisk } from "../volume/disk/disk.ts";
 import { compactJson, JsonFile } from "../volume/disk/json_file.ts";
 import { listIfExists } from "../volume/disk/list_if_exists.ts";
+import { StateFile, type StateOptions } from "../volume/state/state_file.ts";
 
 const fileSchema = z.looseObject({ version: z.literal(1), settings: z.record(z.string(), z.string()) });
 

@@ -124,8 +124,12 @@ class KubeClient implements KubeApi {
   async watch(kind: ResourceKind, options: WatchOptions, onEvent: (event: WatchEvent) => void): Promise<void> {
     const { labelSelector, fieldSelector, resourceVersion, signal } = options;
     const query = {
-      ...{ watch: "true", allowWatchBookmarks: "true", timeoutSeconds: String(WATCH_TIMEOUT_S) },
-      ...{ labelSelector, fieldSelector, resourceVersion },
+      watch: "true",
+      allowWatchBookmarks: "true",
+      timeoutSeconds: String(WATCH_TIMEOUT_S),
+      labelSelector,
+      fieldSelector,
+      resourceVersion,
     };
     const giveUp = new AbortController();
     const end = () => giveUp.abort();

@@ -45,7 +45,8 @@ export class Transcript {
   /** Returns whether one side of a finished handshake of TLS 1.2 has signed it with the key of `certificate`. */
   proves(side: "client" | "server", certificate: Uint8Array): boolean {
     try {
-      const [client, server] = [messagesIn(this.#sent.client), messagesIn(this.#sent.server)];
+      const client = messagesIn(this.#sent.client);
+      const server = messagesIn(this.#sent.server);
       if (client[0][0] !== Message.clientHello || server[0][0] !== Message.serverHello) return false;
       if (side === "server") {
         const body = server.find(([type]) => type === Message.serverKey)!.subarray(4);

@@ -9,9 +9,9 @@ import { assert } from "../base/errors.ts";
 import { compileDecoder, type Decoder } from "./compile_decoder.ts";
 import { compileEncoder, type Encoder } from "./compile_encoder.ts";
 import { MalformedFrame } from "./malformed_frame.ts";
+import type { Cursor } from "./primitives.ts";
 import type { Message } from "./schema.ts";
 import { Writer } from "./writer.ts";
-import type { Cursor } from "./primitives.ts";
 
 export { MalformedFrame };
 

@@ -3,10 +3,10 @@
  * thousands of them cost the volume nothing until that time, or until their settings change.
  */
 
-import { compactionDueMs, retentionDueMs, tieringDueMs } from "./unopened_log.ts";
-import type { LogConfig } from "./log/log_config.ts";
-import type { ReadOnlyDisk } from "../volume/disk/disk.ts";
 import type { Clock } from "../base/clock.ts";
+import type { ReadOnlyDisk } from "../volume/disk/disk.ts";
+import type { LogConfig } from "./log/log_config.ts";
+import { compactionDueMs, retentionDueMs, tieringDueMs } from "./unopened_log.ts";
 
 /** A time is read again after this long: it may rest on cached attributes, or someone may have restored files. */
 const VALID_MS = 24 * 3_600_000;

@@ -23,6 +23,7 @@ import { basename, dirname } from "node:path";
 import { settleAll } from "../base/async/settle_all.ts";
 import { assert } from "../base/errors.ts";
 import { type Replacement, writeSynced } from "./disk/atomic_replace.ts";
+import { type CopiedRange, copyInto } from "./disk/copy_file.ts";
 import {
   type Disk,
   DiskError,
@@ -34,7 +35,6 @@ import {
   isGone,
   type ReadOnlyDisk,
 } from "./disk/disk.ts";
-import { type CopiedRange, copyInto } from "./disk/copy_file.ts";
 
 /** `.owner.<role>.<topic id>.<epoch>.<writer>-<n>` */
 const OWNER_NAME = /^\.owner\.([\w-]+)\.([^.]*)\.(\d+)\.\w+-\w+$/;
@@ -305,7 +305,8 @@ async function depose(disk: Disk, folder: string, role: string, select: (all: En
     const entries = select(await disk.list(folder));
     const pathsOf = (pattern: RegExp) =>
       entries.filter(({ name }) => pattern.exec(name)?.[1] === role).map(({ name }) => `${folder}/${name}`);
-    const [owners, temporaries] = [pathsOf(OWNER_NAME), pathsOf(TEMPORARY_NAME)];
+    const owners = pathsOf(OWNER_NAME);
+    const temporaries = pathsOf(TEMPORARY_NAME);
     if (owners.length + temporaries.length === 0) return entries;
     for (const path of owners) await new OwnerFolder(disk, path).revoke();
     for (const path of temporaries) await disk.remove(path).catch(ignoreGone);

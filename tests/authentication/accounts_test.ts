@@ -1,15 +1,15 @@
 /** What passwords can cost before they are known to be right. */
 
 import assert from "node:assert/strict";
+import { yieldToEventLoop } from "../../lib/base/clock.ts";
+import { BrokerConfig } from "../../lib/config/broker_config.ts";
+import type { Connection } from "../../lib/network/server/connection.ts";
 import { Accounts } from "../../lib/security/authentication/accounts.ts";
 import { ConnectionLogin, type ListenerLogins } from "../../lib/security/authentication/connection_login.ts";
 import { PendingLogins } from "../../lib/security/authentication/pending_logins.ts";
 import { UserStore } from "../../lib/security/authentication/user_store.ts";
-import { yieldToEventLoop } from "../../lib/base/clock.ts";
-import { BrokerConfig } from "../../lib/config/broker_config.ts";
-import type { Connection } from "../../lib/network/server/connection.ts";
-import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { saslPrep } from "../../lib/security/sasl/scram.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { SimulatedClock } from "../simulation/machine/simulated_clock.ts";
 import { stateOptions } from "../support/brokers/cluster_state.ts";
 
@@ -48,7 +48,8 @@ Deno.test("A burst of more log-ins than may wait does not keep each of them from
   for (const hostOf of [() => "a", (index: number) => `host ${index}`]) {
     const clock = new SimulatedClock();
     const pending = new PendingLogins(clock, 100, 1024);
-    let [arrived, loggedIn] = [0, 0];
+    let arrived = 0;
+    let loggedIn = 0;
     const logIn = async () => {
       let isClosed = false;
       const connection = {

@@ -1,8 +1,10 @@
 /** Real clients, Kafka's tools and kaas's own client log in with every mechanism, at every kind of listener. */
 
 import assert from "node:assert/strict";
-import { Connection } from "../../lib/network/client/connection.ts";
+import { secureConnector } from "../../lib/admin/operations/security.ts";
+import { systemClock } from "../../lib/base/clock.ts";
 import { saslMechanisms } from "../../lib/config/authentication_settings.ts";
+import { Connection } from "../../lib/network/client/connection.ts";
 import {
   describeUserScramCredentialsRequest,
   describeUserScramCredentialsResponse,
@@ -14,8 +16,6 @@ import { type ClientLogin, javaSettings, propertiesOf, protocolOf } from "../sup
 import type { Pki } from "../support/security/pki.ts";
 import { scram } from "../support/security/sasl_steps.ts";
 import { PASSWORD, SecuredBroker, securityTest } from "../support/security/secured_broker.ts";
-import { secureConnector } from "../../lib/admin/operations/security.ts";
-import { systemClock } from "../../lib/base/clock.ts";
 
 const clients = [
   "kafka-clients-4.4",

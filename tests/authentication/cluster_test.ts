@@ -1,9 +1,9 @@
 /** Brokers among themselves. */
 
 import assert from "node:assert/strict";
-import { ClusterSecret } from "../../lib/security/authentication/cluster_secret.ts";
 import { keepAlive, systemClock } from "../../lib/base/clock.ts";
-import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import { Connection } from "../../lib/network/client/connection.ts";
+import { connectInterBroker } from "../../lib/network/client/transport.ts";
 import {
   createAclsRequest,
   createAclsResponse,
@@ -14,6 +14,8 @@ import {
   describeUserScramCredentialsRequest,
   describeUserScramCredentialsResponse,
 } from "../../lib/protocol/messages/describe_user_scram_credentials.ts";
+import { ClusterSecret } from "../../lib/security/authentication/cluster_secret.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { stateOptions } from "../support/brokers/cluster_state.ts";
 import type { RawClient } from "../support/clients/raw_client.ts";
 import { until } from "../support/processes/broker_process.ts";
@@ -23,8 +25,6 @@ import { getsIn, isServed, loggedIn, passesAsBroker, scram } from "../support/se
 import { PASSWORD, SecuredBroker, securityTest } from "../support/security/secured_broker.ts";
 import { canInjectFaults, InjectedFaults } from "../support/volumes/injected_faults.ts";
 import { run } from "../unit/cli/support.ts";
-import { Connection } from "../../lib/network/client/connection.ts";
-import { connectInterBroker } from "../../lib/network/client/transport.ts";
 
 const PARTITIONS = 3;
 const settings = {
@@ -85,7 +85,8 @@ securityTest("Three brokers with TLS and SCRAM, under a transactional producer",
   const writing = java.write({ topic: "orders", partitions: PARTITIONS, transactionalId: "writer", config });
   const progress = (before = writing.events.length) => writing.until(() => writing.events.length > before);
   await progress();
-  const [alices, bobs] = [await connectAll("alice"), await connectAll("bob")];
+  const alices = await connectAll("alice");
+  const bobs = await connectAll("bob");
 
   await t.step("a renewed certificate cuts no connection", async () => {
     pki.issue("broker");

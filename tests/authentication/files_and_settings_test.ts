@@ -3,20 +3,20 @@
 import assert from "node:assert/strict";
 import { checkSettings } from "../../cli/broker_settings.ts";
 import { finishesWithin, systemClock, yieldToEventLoop } from "../../lib/base/clock.ts";
+import { silentLogger } from "../../lib/base/observability/logger.ts";
 import { BrokerConfig } from "../../lib/config/broker_config.ts";
 import { listenerSecurities } from "../../lib/config/listener_security.ts";
-import { realDisk } from "../../lib/volume/disk/real_disk.ts";
-import { listenWithTls } from "../../lib/security/tls/listener_with_tls.ts";
-import { silentLogger } from "../../lib/base/observability/logger.ts";
-import { ListenerTls } from "../../lib/security/tls/listener_tls.ts";
+import { REISSUE_ADVICE } from "../../lib/network/tls_support.ts";
 import { revokedIds } from "../../lib/security/tls/certificates.ts";
 import { certificatesIn, identityIn, storeAsPem } from "../../lib/security/tls/key_stores.ts";
+import { ListenerTls } from "../../lib/security/tls/listener_tls.ts";
+import { listenWithTls } from "../../lib/security/tls/listener_with_tls.ts";
 import { principalMapper } from "../../lib/security/tls/principal_names.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { installedFolder } from "../support/clients/toolchain.ts";
 import { until } from "../support/processes/broker_process.ts";
 import { PASSWORD, securityTest } from "../support/security/secured_broker.ts";
 import { run } from "../unit/cli/support.ts";
-import { REISSUE_ADVICE } from "../../lib/network/tls_support.ts";
 
 securityTest("Key stores are read in every format, and bad ones are refused", (pki) => {
   const read = (file: string, password = PASSWORD) =>

@@ -1,13 +1,13 @@
 /** From nothing, or from a compose file, to a closed broker. */
 
 import assert from "node:assert/strict";
+import { tool } from "../support/clients/kafka_tools.ts";
+import { RawClient } from "../support/clients/raw_client.ts";
+import { brokerCommand, start } from "../support/processes/broker_task.ts";
 import { freePort } from "../support/processes/ports.ts";
 import { getsIn } from "../support/security/sasl_steps.ts";
 import { PASSWORD, securityTest } from "../support/security/secured_broker.ts";
 import { run } from "../unit/cli/support.ts";
-import { tool } from "../support/clients/kafka_tools.ts";
-import { brokerCommand, start } from "../support/processes/broker_task.ts";
-import { RawClient } from "../support/clients/raw_client.ts";
 
 async function started(flags: string[], environment: Record<string, string> = {}) {
   const broker = await start(brokerCommand(...flags, "--set=log.dir.ballast.bytes=65536"), environment);
@@ -17,7 +17,9 @@ async function started(flags: string[], environment: Record<string, string> = {}
 }
 
 securityTest("One command secures a broker, and one more adds a user", async (pki) => {
-  const [data, port, alice] = [pki.path("data"), freePort(), pki.path("alice.properties")];
+  const data = pki.path("data");
+  const port = freePort();
+  const alice = pki.path("alice.properties");
   const admin = `${data}/__cluster/secure/admin.properties`;
   const as = (file: string, line: string) =>
     run([...line.split(" "), "--command-config", file], { nextStopSignal: () => new Promise(() => {}) });

@@ -65,7 +65,8 @@ async function clientHello(): Promise<Uint8Array> {
   using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   using client = await Deno.connectTls({ hostname: "127.0.0.1", port: listener.addr.port });
   const failed = client.handshake().catch(() => {});
-  const [server, bytes] = [await listener.accept(), new Uint8Array(8192)];
+  const server = await listener.accept();
+  const bytes = new Uint8Array(8192);
   const count = await server.read(bytes);
   server.close();
   await failed;
@@ -81,17 +82,17 @@ securityTest(`Mutated log-ins and handshakes get nobody in (seed ${seed})`, asyn
     "sasl.oauthbearer.expected.audience": "kafka",
   });
   using bystander = await loggedIn(broker.connectTls("SASL_SSL"));
-  const [hello, endMs, seeds] = [await clientHello(), performance.now() + seconds * 1000, new SeededRandom(seed)];
+  const hello = await clientHello();
+  const endMs = performance.now() + seconds * 1000;
+  const seeds = new SeededRandom(seed);
   await Promise.all(Array.from({ length: 8 }, async () => {
     for (const random = seeds.fork(); performance.now() < endMs;) {
       const kind = random.pick(["plain", "plain", "encrypted", "hello"]);
       using client = await (kind === "encrypted"
         ? broker.connectTls("SASL_SSL")
         : broker.connect(kind === "plain" ? "SASL_PLAINTEXT" : "SASL_SSL"));
-      const [bytes, staysToTheEnd] = [
-        kind === "hello" ? mutated(random, hello) : conversation(random),
-        random.chance(0.8),
-      ];
+      const bytes = kind === "hello" ? mutated(random, hello) : conversation(random);
+      const staysToTheEnd = random.chance(0.8);
       await client.sendBytes(bytes).then(async () => {
         if (!staysToTheEnd) {
           return;

@@ -2,21 +2,22 @@
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import { freePort } from "../support/processes/ports.ts";
-import { until } from "../support/processes/broker_process.ts";
-import { getsIn, loggedIn, scram } from "../support/security/sasl_steps.ts";
-import { PASSWORD, SecuredBroker, securityTest } from "../support/security/secured_broker.ts";
-import { LooseClient } from "../support/clients/loose_client.ts";
+import { yieldToEventLoop } from "../../lib/base/clock.ts";
 import { FailedLogins } from "../../lib/security/authentication/failed_logins.ts";
 import { LoginFailure } from "../../lib/security/sasl/server.ts";
 import { SimulatedClock } from "../simulation/machine/simulated_clock.ts";
-import { yieldToEventLoop } from "../../lib/base/clock.ts";
+import { LooseClient } from "../support/clients/loose_client.ts";
 import { RawClient } from "../support/clients/raw_client.ts";
+import { until } from "../support/processes/broker_process.ts";
+import { freePort } from "../support/processes/ports.ts";
+import { getsIn, loggedIn, scram } from "../support/security/sasl_steps.ts";
+import { PASSWORD, SecuredBroker, securityTest } from "../support/security/secured_broker.ts";
 
 const SASL = "SASL_PLAINTEXT";
 
 securityTest("Revoking", async (pki, t) => {
-  const [health, web] = [freePort(), freePort()];
+  const health = freePort();
+  const web = freePort();
   await using broker = await SecuredBroker.start(pki, [SASL], {
     "delegation.token.secret.key": PASSWORD,
     "authorizer.class.name": "StandardAuthorizer",

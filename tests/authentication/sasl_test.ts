@@ -5,13 +5,13 @@ import { Buffer } from "node:buffer";
 import { createHash, createHmac, pbkdf2Sync } from "node:crypto";
 import { ErrorCode } from "../../lib/base/errors.ts";
 import {
-  alterUserScramCredentialsRequest,
-  alterUserScramCredentialsResponse,
-} from "../../lib/protocol/messages/alter_user_scram_credentials.ts";
-import {
   alterClientQuotasRequest,
   alterClientQuotasResponse,
 } from "../../lib/protocol/messages/alter_client_quotas.ts";
+import {
+  alterUserScramCredentialsRequest,
+  alterUserScramCredentialsResponse,
+} from "../../lib/protocol/messages/alter_user_scram_credentials.ts";
 import {
   describeClientQuotasRequest,
   describeClientQuotasResponse,
@@ -169,7 +169,8 @@ securityTest("Sessions and users", async (pki, t) => {
   });
   const file = `${broker.process.dataFolder}/__cluster/credentials.json`;
   await t.step("the Rust implementation's users are served, and kept when others change", async () => {
-    const [salt, { storedKey, serverKey }] = [btoa("pepper"), keysOf(btoa("pepper"))];
+    const salt = btoa("pepper");
+    const { storedKey, serverKey } = keysOf(btoa("pepper"));
     const keys = {
       salt,
       storedKey: storedKey.toString("base64"),

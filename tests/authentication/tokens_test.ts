@@ -3,16 +3,13 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { exportJWK, generateKeyPair, type JWTPayload, SignJWT, UnsecuredJWT } from "jose";
-import { Authentication } from "../../lib/security/authentication/authentication.ts";
-import { ClusterSecret } from "../../lib/security/authentication/cluster_secret.ts";
-import { OAuthValidator } from "../../lib/security/authentication/oauth.ts";
 import { keepAlive, systemClock } from "../../lib/base/clock.ts";
-import { BrokerConfig } from "../../lib/config/broker_config.ts";
-import { ListenerSecurity } from "../../lib/config/listener_security.ts";
-import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
 import { inOrder } from "../../lib/base/lifecycle.ts";
 import { Audit } from "../../lib/base/observability/audit.ts";
 import { silentLogger } from "../../lib/base/observability/logger.ts";
+import { BrokerConfig } from "../../lib/config/broker_config.ts";
+import { ListenerSecurity } from "../../lib/config/listener_security.ts";
 import {
   createDelegationTokenRequest,
   createDelegationTokenResponse,
@@ -29,15 +26,18 @@ import {
   renewDelegationTokenRequest,
   renewDelegationTokenResponse,
 } from "../../lib/protocol/messages/renew_delegation_token.ts";
+import { Authentication } from "../../lib/security/authentication/authentication.ts";
+import { ClusterSecret } from "../../lib/security/authentication/cluster_secret.ts";
+import { OAuthValidator } from "../../lib/security/authentication/oauth.ts";
 import type { SaslCredentials } from "../../lib/security/sasl/client.ts";
 import { credentialOf, saltPassword } from "../../lib/security/sasl/scram.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { stateOptions } from "../support/brokers/cluster_state.ts";
 import type { RawClient } from "../support/clients/raw_client.ts";
 import { until } from "../support/processes/broker_process.ts";
 import { freePort } from "../support/processes/ports.ts";
 import { getsIn, isServed, loggedIn, scram, tryLogIn } from "../support/security/sasl_steps.ts";
 import { assertNoSecret, PASSWORD, SecuredBroker, securityTest } from "../support/security/secured_broker.ts";
-import { ErrorCode } from "../../lib/base/errors.ts";
 
 const SASL = "SASL_PLAINTEXT";
 const claims = { iss: "issuer", aud: "kafka", sub: "svc", scope: "a b", exp: Math.floor(Date.now() / 1000) + 1e6 };
@@ -62,7 +62,8 @@ async function signer(kid: string) {
 }
 
 securityTest("The console takes only the credentials of listeners that need no certificate", async (pki) => {
-  const [open, strict] = [await signer("open"), await signer("strict")];
+  const open = await signer("open");
+  const strict = await signer("strict");
   const address = `127.0.0.1:${freePort()}`;
   await using broker = await SecuredBroker.start(pki, [SASL, "SASL_SSL"], {
     ...oauthSettings(pki.write("jwks", open.jwks)),
@@ -121,7 +122,9 @@ securityTest("A claim of OAuth tokens may stay unverified only if no value is ex
 
 Deno.test("Keys are read for an unknown key id, but not each time, and outlive their issuer for a while", async () => {
   const [first, second, stranger] = await Promise.all(["1", "2", "3"].map(signer));
-  let [published, reads, nowMs] = [first.jwks, 0, 0];
+  let published = first.jwks;
+  let reads = 0;
+  let nowMs = 0;
   const validator = new OAuthValidator(new ListenerSecurity(BrokerConfig.of(oauthSettings("/jwks")), SASL), {
     disk: { readFile: () => (reads++, Promise.resolve(Buffer.from(published))) },
     clock: { ...systemClock, monotonicMs: () => nowMs },
@@ -129,10 +132,12 @@ Deno.test("Keys are read for an unknown key id, but not each time, and outlive t
   });
   const accepts = async ({ sign }: typeof first) => validator.validate(await sign()).then(() => true, () => false);
   assert.ok(await accepts(first));
-  [published, nowMs] = [second.jwks, 10_000];
+  published = second.jwks;
+  nowMs = 10_000;
   assert.deepEqual(await Array.fromAsync([second, first, stranger, stranger], accepts), [true, false, false, false]);
   assert.equal(reads, 2);
-  [published, nowMs] = ["down", 20 * 3_600_000];
+  published = "down";
+  nowMs = 20 * 3_600_000;
   assert.deepEqual([await accepts(stranger), await accepts(second), reads], [false, true, 3]);
   nowMs *= 2;
   assert.ok(!await accepts(second));
@@ -202,7 +207,9 @@ securityTest("A delegation token logs in as its owner until it expires or is rem
   );
   const create = (client: RawClient, more = {}) =>
     client.call(createDelegationTokenRequest, createDelegationTokenResponse, 3, {
-      ...{ ownerPrincipalType: "User", ownerPrincipalName: "alice", maxLifetimeMs: -1 },
+      ownerPrincipalType: "User",
+      ownerPrincipalName: "alice",
+      maxLifetimeMs: -1,
       renewers: [{ principalType: "User", principalName: "bob" }],
       ...more,
     });

@@ -1,15 +1,15 @@
 /** Certificates and TLS settings that have served Kafka for years. */
 
 import assert from "node:assert/strict";
+import { connectToBroker } from "../../lib/network/client/broker_tls.ts";
 import { kcat } from "../support/clients/kcat.ts";
 import { kaasCommand, until } from "../support/processes/broker_process.ts";
+import { ClientProcess } from "../support/processes/client_process.ts";
 import { freePort } from "../support/processes/ports.ts";
 import { succeeds } from "../support/processes/programs.ts";
+import { Pki } from "../support/security/pki.ts";
 import { SecuredBroker, securityTest } from "../support/security/secured_broker.ts";
 import { run } from "../unit/cli/support.ts";
-import { ClientProcess } from "../support/processes/client_process.ts";
-import { connectToBroker } from "../../lib/network/client/broker_tls.ts";
-import { Pki } from "../support/security/pki.ts";
 
 async function healthOverTls(pki: Pki, port: number): Promise<string> {
   using client = Deno.createHttpClient({ caCerts: [pki.read("ca.crt")] });
@@ -132,7 +132,9 @@ securityTest("Old and hardened settings, and the usual certificates", async (pki
     );
   }
   pki.write("own.pem", pki.read("own.crt") + pki.read("own.key"));
-  const [names, https, web] = [["rsa", "own", "named", "client"], freePort(), freePort()];
+  const names = ["rsa", "own", "named", "client"];
+  const https = freePort();
+  const web = freePort();
   await using broker = await SecuredBroker.start(pki, names.map((name) => `${name.toUpperCase()}:SSL`), {
     ...Object.fromEntries(
       names.map((name) => [`listener.name.${name}.ssl.keystore.location`, pki.path(`${name}.pem`)]),
@@ -140,7 +142,9 @@ securityTest("Old and hardened settings, and the usual certificates", async (pki
     "listener.name.rsa.ssl.cipher.suites":
       "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384",
     "listener.name.named.ssl.enabled.protocols": "TLSv1.2,TLSv1.1,TLSv1",
-    ...{ "health.listen": "127.0.0.1:0", "health.ssl.port": `${https}`, "console.listen": `0.0.0.0:${web}` },
+    "health.listen": "127.0.0.1:0",
+    "health.ssl.port": `${https}`,
+    "console.listen": `0.0.0.0:${web}`,
   });
   const errorOf = async (listener: string, trusted: string, host = "localhost", ...more: string[]) =>
     (await run([

@@ -2,12 +2,15 @@
 
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
-import { until } from "../support/processes/broker_process.ts";
-import { damage } from "../unit/storage/support.ts";
-import { ErrorCode } from "../../lib/base/errors.ts";
 import type { ListedBackup } from "../../lib/backup/backup_state.ts";
 import { retainedBackups } from "../../lib/backup/good_copy.ts";
+import { OBJECT_BYTES } from "../../lib/backup/repository/object_writer.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
 import { WireBroker } from "../support/brokers/wire_broker.ts";
+import { Queue, Sharer } from "../support/groups/share_client.ts";
+import { until } from "../support/processes/broker_process.ts";
+import { damage } from "../unit/storage/support.ts";
+import { backupTest, OBJECT, onRequest, sweeping } from "./backup_case.ts";
 import {
   admin,
   assertRefused,
@@ -19,9 +22,6 @@ import {
   valuesOf,
   write,
 } from "./support.ts";
-import { OBJECT_BYTES } from "../../lib/backup/repository/object_writer.ts";
-import { Queue, Sharer } from "../support/groups/share_client.ts";
-import { backupTest, OBJECT, onRequest, sweeping } from "./backup_case.ts";
 
 backupTest("A backup uploads only what is new, and a restore reads only what is asked for", {}, async (setup) => {
   const { wire, store, restored } = setup;
@@ -316,7 +316,8 @@ backupTest("Users, ACLs and settings come back, and each command needs its right
 });
 
 Deno.test("Backups are thinned to hours and days, and age from when they were replaced", () => {
-  const [HOUR, DAY] = [36e5, 864e5];
+  const HOUR = 36e5;
+  const DAY = 864e5;
   let kept: ListedBackup[] = [];
   const add = (nowMs: number) => {
     if (kept.length > 0) kept.at(-1)!.replacedMs = nowMs;

@@ -2,23 +2,23 @@
 
 import assert from "node:assert/strict";
 import { SharedProgress } from "../../lib/backup/repository/progress.ts";
-import { StoreWork } from "../../lib/backup/store_work.ts";
 import { restoreCluster } from "../../lib/backup/restore.ts";
+import { StoreWork } from "../../lib/backup/store_work.ts";
 import { systemRandom } from "../../lib/base/clock.ts";
 import { ErrorCode } from "../../lib/base/errors.ts";
+import { groupParticipant } from "../../lib/cluster/membership/shard_layout.ts";
 import type { TransactionProtocol } from "../../lib/coordinator/transactions/transaction.ts";
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import { withSimulatedBroker } from "../support/brokers/simulated_broker.ts";
 import { steadyClock } from "../support/brokers/steady_clock.ts";
 import { batchOf, WireBroker } from "../support/brokers/wire_broker.ts";
 import { committedValues } from "../support/clients/committed_values.ts";
 import { LooseClient } from "../support/clients/loose_client.ts";
 import { TransactionalClient } from "../support/clients/transactional_client.ts";
 import { until } from "../support/processes/broker_process.ts";
-import { groupParticipant } from "../../lib/cluster/membership/shard_layout.ts";
 import { admin, assertRefused, temporaryFolder, tryAdmin } from "./support.ts";
-import { withSimulatedBroker } from "../support/brokers/simulated_broker.ts";
 
 const HOUR_MS = 3_600_000;
 

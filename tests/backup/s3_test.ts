@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import kafkajs from "kafkajs";
-import { type BrokerProcess, startBroker, until } from "../support/processes/broker_process.ts";
 import { mapLimited } from "../../lib/base/async/map_limited.ts";
 import { systemClock } from "../../lib/base/clock.ts";
 import { ErrorCode } from "../../lib/base/errors.ts";
@@ -10,11 +9,12 @@ import { fetchRequest, fetchResponse } from "../../lib/protocol/messages/fetch.t
 import { s3Store } from "../../lib/storage/remote/s3_store.ts";
 import { fetchedValues, WireClient } from "../support/brokers/wire_broker.ts";
 import { RawClient } from "../support/clients/raw_client.ts";
-import { roleServices, S3Server, s3Tool } from "../support/processes/s3_server.ts";
-import { admin, assertRefused, temporaryFolder, tiered, tryAdmin, untilLocalFrom, valuesOf, write } from "./support.ts";
-import { installedFolder } from "../support/clients/toolchain.ts";
 import { startCommand } from "../support/clients/record_commands.ts";
+import { installedFolder } from "../support/clients/toolchain.ts";
+import { type BrokerProcess, startBroker, until } from "../support/processes/broker_process.ts";
+import { roleServices, S3Server, s3Tool } from "../support/processes/s3_server.ts";
 import { hasOpenssl, Pki } from "../support/security/pki.ts";
+import { admin, assertRefused, temporaryFolder, tiered, tryAdmin, untilLocalFrom, valuesOf, write } from "./support.ts";
 
 const ACCOUNTS = 6;
 const noKeys = {
@@ -124,7 +124,8 @@ async function drill({ url, environment }: S3Server): Promise<void> {
   await admin(`topics create accounts --partitions ${ACCOUNTS} ${settings.join(" ")}`, brokers[0]);
 
   await using clients = new AsyncDisposableStack();
-  const [old, done] = [bank(brokers, clients), [0, 0]];
+  const old = bank(brokers, clients);
+  const done = [0, 0];
   let isOpen = true;
   const working = Promise.all([0, 1].map((at) => old.teller(at, (count) => (done[at] = count, isOpen))));
   const isTiered = () => [...Deno.readDirSync(`${dataFolder}/accounts/0`)].some(({ name }) => name.endsWith(".remote"));
@@ -220,7 +221,9 @@ async function requests({ url, environment }: S3Server): Promise<void> {
 async function trouble(s3: S3Server): Promise<void> {
   await using cleanup = new AsyncDisposableStack();
   const settings = {
-    ...{ "backup.url": `${s3.url}/trouble`, "backup.interval.ms": "500", "backup.request.timeout.ms": "1000" },
+    "backup.url": `${s3.url}/trouble`,
+    "backup.interval.ms": "500",
+    "backup.request.timeout.ms": "1000",
     "remote.log.manager.task.interval.ms": "200",
   };
   const broker = cleanup.adopt(await startBroker({ environment: s3.environment, settings }), (one) => one.stop());

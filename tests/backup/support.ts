@@ -1,10 +1,10 @@
 /** What the tests of backups share. */
 
 import assert from "node:assert/strict";
-import { run } from "../unit/cli/support.ts";
-import { until } from "../support/processes/broker_process.ts";
 import { ErrorCode } from "../../lib/base/errors.ts";
 import { fetchedRecords, WireClient } from "../support/brokers/wire_broker.ts";
+import { until } from "../support/processes/broker_process.ts";
+import { run } from "../unit/cli/support.ts";
 
 /** Runs `kaas admin`, at a broker if there is a port. */
 export function tryAdmin(command: string, { port = 0, environment = {} } = {}) {

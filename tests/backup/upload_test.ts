@@ -1,13 +1,13 @@
 /** What an upload costs after a failure, and after many small changes. */
 
 import assert from "node:assert/strict";
-import { systemClock, systemRandom } from "../../lib/base/clock.ts";
-import { segmentStem } from "../../lib/partition_state.ts";
-import { concatenate } from "../../lib/protocol/records/concatenate.ts";
 import { OBJECT_BYTES } from "../../lib/backup/repository/object_writer.ts";
 import { SharedProgress } from "../../lib/backup/repository/progress.ts";
 import { type FoundBackup, hashOf } from "../../lib/backup/repository/repository.ts";
 import { StoreWork } from "../../lib/backup/store_work.ts";
+import { systemClock, systemRandom } from "../../lib/base/clock.ts";
+import { segmentStem } from "../../lib/partition_state.ts";
+import { concatenate } from "../../lib/protocol/records/concatenate.ts";
 import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { temporaryFolder } from "./support.ts";
@@ -15,10 +15,12 @@ import { temporaryFolder } from "./support.ts";
 const STEM = segmentStem(0, 0);
 
 function setUp(folder: { path: string; url: string }, bytes: number) {
-  const [path, url] = [`${folder.path}/${STEM}.log`, `${folder.url}/repository`];
+  const path = `${folder.path}/${STEM}.log`;
+  const url = `${folder.url}/repository`;
   // Objects get the keys data/1, data/2 and so on.
   let count = 0;
-  const [disk, random] = [{ ...realDisk }, { ...systemRandom, uuid: () => String(++count) }];
+  const disk = { ...realDisk };
+  const random = { ...systemRandom, uuid: () => String(++count) };
   const content = new Uint8Array(Uint32Array.from({ length: bytes / 4 }, (_, i) => i).buffer);
   Deno.writeFileSync(`${folder.path}/segment`, content);
   const clusterFolder = Deno.makeTempDirSync({ dir: folder.path });

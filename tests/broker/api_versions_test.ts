@@ -1,14 +1,14 @@
 /** ApiVersions on the wire, and that every API answers in every version that it lists. */
 
 import assert from "node:assert/strict";
+import { ErrorCode } from "../../lib/base/errors.ts";
 import type { Broker } from "../../lib/broker/handlers/shared/served_broker.ts";
 import { handlersOf } from "../../lib/broker/handlers/table.ts";
-import { ErrorCode } from "../../lib/base/errors.ts";
 import { responseHeaderVersion } from "../../lib/protocol/header.ts";
 import { apiVersionsRequest, apiVersionsResponse } from "../../lib/protocol/messages/api_versions.ts";
 import { type AnyMessage, defaultOf } from "../../lib/protocol/schema.ts";
-import { RawClient } from "../support/clients/raw_client.ts";
 import { type WireBroker, withWireBroker } from "../support/brokers/wire_broker.ts";
+import { RawClient } from "../support/clients/raw_client.ts";
 
 const newest = apiVersionsRequest.maxVersion;
 const software = { clientSoftwareName: "a-client", clientSoftwareVersion: "1.0" };

@@ -1,14 +1,14 @@
 /** What the comparison with Kafka cannot show: effects, rights that change, the file, trial mode, audit and commands. */
 
 import assert from "node:assert/strict";
-import { GROUP_SHARDS } from "../../lib/cluster/membership/shard_layout.ts";
 import { ErrorCode } from "../../lib/base/errors.ts";
+import { GROUP_SHARDS } from "../../lib/cluster/membership/shard_layout.ts";
+import { batchOf, fetchedValues, type WireBroker, withWireBroker } from "../support/brokers/wire_broker.ts";
 import { type Loose, LooseClient, plainUsers } from "../support/clients/loose_client.ts";
+import { JOINING_THREAD } from "../support/groups/streams_group_world.ts";
 import { until } from "../support/processes/broker_process.ts";
 import { run } from "../unit/cli/support.ts";
-import { batchOf, fetchedValues, type WireBroker, withWireBroker } from "../support/brokers/wire_broker.ts";
 import { loggedLines } from "../unit/network/server/toy_broker.ts";
-import { JOINING_THREAD } from "../support/groups/streams_group_world.ts";
 
 const DENIED = ErrorCode.TOPIC_AUTHORIZATION_FAILED;
 
@@ -52,7 +52,8 @@ Deno.test("Without an authorizer, every version of the ACL APIs answers SECURITY
   }));
 
 securedTest("Of a request, exactly the allowed part takes effect", {}, async ({ wire, as }) => {
-  const [admin, alice] = [await as(), await as("alice")];
+  const admin = await as();
+  const alice = await as("alice");
   await admin.grant({ operation: "All" }, { name: "*", operation: "Describe" }, {
     type: "group",
     name: "g",
@@ -102,7 +103,9 @@ securedTest(
   "A fetch session is its principal's alone, and neither it nor a wait outlasts the right",
   {},
   async ({ wire, as }) => {
-    const [admin, alice, bob] = [await as(), await as("alice"), await as("bob")];
+    const admin = await as();
+    const alice = await as("alice");
+    const bob = await as("bob");
     await admin.grant({});
     const { sessionId } = await alice.call("Fetch", wire.fetchInput("t", { 0: 0 }, { sessionEpoch: 0 }));
     assert.equal(
@@ -207,7 +210,8 @@ securedTest(
   "The audit trail says who did what, and which rule refused",
   { "audit.log.level": "all" },
   async ({ wire, logged, as }) => {
-    const [admin, alice] = [await as(), await as("alice")];
+    const admin = await as();
+    const alice = await as("alice");
     await admin.grant({ permission: "Deny", host: "127.0.0.0/8" });
     await wire.fetch("t", 0, { client: alice.raw });
     const resources = [{ resourceType: 2, resourceName: "t", configs: [{ name: "retention.ms", value: "987654321" }] }];
@@ -295,7 +299,8 @@ for (const isTrial of [false, true]) {
     isTrial ? "In a trial" : "Without an authorizer"
   }, a user gets of internal calls only what clients need`;
   securedTest(name, { "authorizer.class.name": "", "authorizer.trial.enable": isTrial }, async ({ as, logged }) => {
-    const [alice, local] = [await as("alice"), await as()];
+    const alice = await as("alice");
+    const local = await as();
     const id = { transactionalId: "x", transactionTimeoutMs: 60_000 };
     let producer: Loose;
     await until(async () => (producer = await alice.call("InitProducerId", id, 4)).errorCode === 0, "a producer id");
@@ -322,7 +327,8 @@ securedTest(
   "The internal topics of a streams group are created with the rights and quota of its members",
   {},
   async ({ as }) => {
-    const [admin, alice] = [await as(), await as("alice")];
+    const admin = await as();
+    const alice = await as("alice");
     const isTold = (changelog: object, wanted: RegExp, groupId = "g") =>
       until(async () => {
         const topology = { subtopologies: [{ sourceTopics: ["t"], stateChangelogTopics: [changelog] }] };

@@ -1,17 +1,17 @@
 /** Connections to a whole broker: what closes one, what does not, and that it is never somebody else's. */
 
 import assert from "node:assert/strict";
+import { createLogger } from "../../lib/base/observability/logger.ts";
 import type { Broker } from "../../lib/broker/handlers/shared/served_broker.ts";
 import { handlersOf } from "../../lib/broker/handlers/table.ts";
-import { createLogger } from "../../lib/base/observability/logger.ts";
 import { apiVersionsRequest, apiVersionsResponse } from "../../lib/protocol/messages/api_versions.ts";
 import { fetchRequest, fetchResponse } from "../../lib/protocol/messages/fetch.ts";
 import { listOffsetsRequest, listOffsetsResponse } from "../../lib/protocol/messages/list_offsets.ts";
 import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
 import { produceRequest, produceResponse } from "../../lib/protocol/messages/produce.ts";
-import { until } from "../support/processes/broker_process.ts";
-import { joined, type RawClient, requestFrame } from "../support/clients/raw_client.ts";
 import { batchOf, fetchedValues, WireBroker, withWireBroker } from "../support/brokers/wire_broker.ts";
+import { joined, type RawClient, requestFrame } from "../support/clients/raw_client.ts";
+import { until } from "../support/processes/broker_process.ts";
 
 const noSoftware = { clientSoftwareName: "", clientSoftwareVersion: "" };
 const noTopics = { topics: [], allowAutoTopicCreation: false, includeTopicAuthorizedOperations: false };

@@ -6,8 +6,8 @@ import { fetchRequest, fetchResponse } from "../../lib/protocol/messages/fetch.t
 import { writeTxnMarkersRequest, writeTxnMarkersResponse } from "../../lib/protocol/messages/write_txn_markers.ts";
 import { Compression, compressionOf } from "../../lib/protocol/records/batch.ts";
 import { buildBatch } from "../../lib/protocol/records/record.ts";
-import { messagesIn } from "../support/clients/message_sets.ts";
 import { batchesOf, batchOf, fetchedValues, WireBroker } from "../support/brokers/wire_broker.ts";
+import { messagesIn } from "../support/clients/message_sets.ts";
 
 const oldVersions = [0, 1, 2, 3];
 

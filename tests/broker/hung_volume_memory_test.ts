@@ -6,10 +6,10 @@ import { runInNewContext } from "node:vm";
 import { type Clock } from "../../lib/base/clock.ts";
 import { LAST_REPLIES_MS } from "../../lib/network/server/connection.ts";
 import { produceRequest } from "../../lib/protocol/messages/produce.ts";
+import { steadyClock } from "../support/brokers/steady_clock.ts";
 import { batchOf, WireBroker } from "../support/brokers/wire_broker.ts";
 import { RawClient } from "../support/clients/raw_client.ts";
 import { HookedDisk } from "../unit/storage/support.ts";
-import { steadyClock } from "../support/brokers/steady_clock.ts";
 
 setFlagsFromString("--expose-gc");
 const collectGarbage = runInNewContext("gc");

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { ErrorCode } from "../../lib/base/errors.ts";
 import { initProducerIdRequest, initProducerIdResponse } from "../../lib/protocol/messages/init_producer_id.ts";
 import type { InputOf } from "../../lib/protocol/schema.ts";
-import type { RawClient } from "../support/clients/raw_client.ts";
 import { WireBroker, withWireBroker } from "../support/brokers/wire_broker.ts";
+import type { RawClient } from "../support/clients/raw_client.ts";
 
 const versions = Array.from({ length: initProducerIdRequest.maxVersion + 1 }, (_, version) => version);
 

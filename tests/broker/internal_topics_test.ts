@@ -1,12 +1,12 @@
 /** The names of Kafka's internal topics are reserved. */
 
 import assert from "node:assert/strict";
-import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
 import { ErrorCode } from "../../lib/base/errors.ts";
 import { OFFSETS_TOPIC } from "../../lib/cluster/topics/topic_name.ts";
+import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
+import { ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { admin } from "../support/brokers/wire_admin.ts";
 import { batchOf, WireBroker } from "../support/brokers/wire_broker.ts";
-import { ZERO_UUID } from "../../lib/protocol/schema.ts";
 
 for (const name of ["__consumer_offsets", "__transaction_state"]) {
   Deno.test(`${name} cannot be created, written, grown or deleted`, async () => {

@@ -1,6 +1,9 @@
 /** 64-bit numbers come back as they were given, or are refused. */
 
 import assert from "node:assert/strict";
+import { finishesWithin, systemClock } from "../../lib/base/clock.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
+import { MAX_INT64 } from "../../lib/base/int64.ts";
 import { describeConfigsRequest, describeConfigsResponse } from "../../lib/protocol/messages/describe_configs.ts";
 import { describeLogDirsRequest, describeLogDirsResponse } from "../../lib/protocol/messages/describe_log_dirs.ts";
 import { endTxnRequest, endTxnResponse } from "../../lib/protocol/messages/end_txn.ts";
@@ -9,14 +12,11 @@ import { offsetCommitRequest, offsetCommitResponse } from "../../lib/protocol/me
 import { offsetFetchRequest, offsetFetchResponse } from "../../lib/protocol/messages/offset_fetch.ts";
 import { txnOffsetCommitRequest, txnOffsetCommitResponse } from "../../lib/protocol/messages/txn_offset_commit.ts";
 import { writeTxnMarkersRequest, writeTxnMarkersResponse } from "../../lib/protocol/messages/write_txn_markers.ts";
-import { ErrorCode } from "../../lib/base/errors.ts";
 import { admin } from "../support/brokers/wire_admin.ts";
 import { batchOf, WireBroker } from "../support/brokers/wire_broker.ts";
-import { MAX_INT64 } from "../../lib/base/int64.ts";
 import { commitOf } from "../support/groups/group_requests.ts";
-import { HookedDisk } from "../unit/storage/support.ts";
 import { until } from "../support/processes/broker_process.ts";
-import { finishesWithin, systemClock } from "../../lib/base/clock.ts";
+import { HookedDisk } from "../unit/storage/support.ts";
 
 const LARGE = 1766000000123456789n;
 const values = [LARGE, MAX_INT64, MAX_INT64 - 1n, 2n ** 53n, 2n ** 53n + 1n, Number.MAX_SAFE_INTEGER];

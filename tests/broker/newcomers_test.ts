@@ -2,15 +2,16 @@
 
 import assert from "node:assert/strict";
 import { existsSync, readdirSync } from "node:fs";
-import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { ErrorCode } from "../../lib/base/errors.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { WireBroker } from "../support/brokers/wire_broker.ts";
 
 /** Returns the path that a file system which ignores case would open. */
 function asStored(path: string): string {
   if (path === "" || existsSync(path)) return path;
   const slash = path.lastIndexOf("/");
-  const [folder, name] = [asStored(path.slice(0, slash)), path.slice(slash + 1)];
+  const folder = asStored(path.slice(0, slash));
+  const name = path.slice(slash + 1);
   try {
     return `${folder}/${readdirSync(folder).find((one) => one.toLowerCase() === name.toLowerCase()) ?? name}`;
   } catch {

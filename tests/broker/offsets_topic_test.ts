@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { systemClock } from "../../lib/base/clock.ts";
-import { groupShardOf } from "../../lib/cluster/membership/shard_layout.ts";
 import { ErrorCode } from "../../lib/base/errors.ts";
 import type { Int64 } from "../../lib/base/int64.ts";
-import { offsetCommitRequest, offsetCommitResponse } from "../../lib/protocol/messages/offset_commit.ts";
+import { groupShardOf } from "../../lib/cluster/membership/shard_layout.ts";
 import { OFFSETS_TOPIC } from "../../lib/cluster/topics/topic_name.ts";
+import { offsetCommitRequest, offsetCommitResponse } from "../../lib/protocol/messages/offset_commit.ts";
 import { fetchedRecords, type FetchTerms, WireBroker } from "../support/brokers/wire_broker.ts";
 import { TransactionalClient } from "../support/clients/transactional_client.ts";
 import { commitOf } from "../support/groups/group_requests.ts";

@@ -5,8 +5,8 @@ import { ErrorCode } from "../../lib/base/errors.ts";
 import { fetchRequest } from "../../lib/protocol/messages/fetch.ts";
 import { produceRequest, produceResponse } from "../../lib/protocol/messages/produce.ts";
 import { checkBatch, Compression, compressionOf, magic } from "../../lib/protocol/records/batch.ts";
-import { messageSet, messagesIn } from "../support/clients/message_sets.ts";
 import { batchesOf, batchOf, fetchedRecords, WireBroker } from "../support/brokers/wire_broker.ts";
+import { messageSet, messagesIn } from "../support/clients/message_sets.ts";
 
 const now = Date.now();
 const sent = [

@@ -1,11 +1,11 @@
 /** Share groups over real connections, and the commands for them. */
 
 import assert from "node:assert/strict";
-import { until } from "../support/processes/broker_process.ts";
 import { WireBroker } from "../support/brokers/wire_broker.ts";
-import { Queue, Sharer } from "../support/groups/share_client.ts";
-import { startCommand } from "../support/clients/record_commands.ts";
 import { LooseClient } from "../support/clients/loose_client.ts";
+import { startCommand } from "../support/clients/record_commands.ts";
+import { Queue, Sharer } from "../support/groups/share_client.ts";
+import { until } from "../support/processes/broker_process.ts";
 
 const commandOf = (wire: WireBroker) => (line: string, ...input: string[]) =>
   startCommand(`127.0.0.1:${wire.port}`, line, input);
@@ -47,7 +47,8 @@ Deno.test("A queue is consumed, described, reset and redriven from the command l
 
 Deno.test("The end of a connection releases its locks, and quotas throttle deliveries", async () => {
   await using wire = await WireBroker.start();
-  const [topicId, connection] = [await wire.createTopic("t"), await wire.connect()];
+  const topicId = await wire.createTopic("t");
+  const connection = await wire.connect();
   await wire.append("t", { records: [{ value: "v".repeat(100_000) }] });
   await new Queue(() => wire.client).begin();
   assert.equal(await new Sharer(connection, topicId, "a").take(), "0-0#1");

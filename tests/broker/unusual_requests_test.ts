@@ -1,9 +1,9 @@
 /** Requests with empty lists, unknown names and empty logs are answered as Kafka answers them. */
 
 import assert from "node:assert/strict";
+import { ErrorCode } from "../../lib/base/errors.ts";
 import { describeConfigsRequest, describeConfigsResponse } from "../../lib/protocol/messages/describe_configs.ts";
 import { fetchRequest, fetchResponse } from "../../lib/protocol/messages/fetch.ts";
-import { ErrorCode } from "../../lib/base/errors.ts";
 import { admin } from "../support/brokers/wire_admin.ts";
 import { batchOf, WireBroker } from "../support/brokers/wire_broker.ts";
 

@@ -77,7 +77,8 @@ Deno.test("Batches get the same verdict, offsets and timestamps as from Apache K
     const { port } = cleanup.adopt(await startBroker({ apacheKafka }), (broker) => broker.stop());
     return new WireClient(cleanup.use(await RawClient.connect(port)));
   };
-  const [kaas, kafka] = [await connect(false), await connect(true)];
+  const kaas = await connect(false);
+  const kafka = await connect(true);
   for (const [codec, compression] of Object.entries(Compression)) {
     await test.step(codec, () => compare(kaas, kafka, codec, compression, Date.now()));
     await test.step(`${codec}, nanoseconds`, () =>

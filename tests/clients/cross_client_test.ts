@@ -3,11 +3,11 @@
  */
 
 import assert from "node:assert/strict";
-import { brokerIsKaas, type BrokerProcess, startBroker } from "../support/processes/broker_process.ts";
-import { ClientProcess, type Codec, codecs, type SentRecord } from "../support/processes/client_process.ts";
 import { assertSameRecords, canonicalRecords, type RecordLimits } from "../support/clients/client_records.ts";
 import { readWithKcat } from "../support/clients/kcat.ts";
 import { clientCommand, type Part } from "../support/clients/toolchain.ts";
+import { brokerIsKaas, type BrokerProcess, startBroker } from "../support/processes/broker_process.ts";
+import { ClientProcess, type Codec, codecs, type SentRecord } from "../support/processes/client_process.ts";
 
 interface Client {
   readonly part: Part;

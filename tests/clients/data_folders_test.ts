@@ -1,10 +1,10 @@
 /** Several data folders, seen and moved between by Kafka's tools while producers write, and one that is away. */
 
 import assert from "node:assert/strict";
-import { brokerIsKaas, brokersAreOwned, until } from "../support/processes/broker_process.ts";
 import { Load, TestCluster } from "../support/brokers/cluster_load.ts";
 import { tool } from "../support/clients/kafka_tools.ts";
 import { clientCommand } from "../support/clients/toolchain.ts";
+import { brokerIsKaas, brokersAreOwned, until } from "../support/processes/broker_process.ts";
 import { run } from "../unit/cli/support.ts";
 
 interface LogDir {

@@ -8,12 +8,12 @@ import { offsetCommitRequest, offsetCommitResponse } from "../../lib/protocol/me
 import { offsetFetchRequest, offsetFetchResponse } from "../../lib/protocol/messages/offset_fetch.ts";
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { WireClient } from "../support/brokers/wire_broker.ts";
+import { kcat } from "../support/clients/kcat.ts";
 import { RawClient } from "../support/clients/raw_client.ts";
 import { clientCommand } from "../support/clients/toolchain.ts";
 import { TransactionalClient } from "../support/clients/transactional_client.ts";
-import { run } from "../unit/cli/support.ts";
 import { type BrokerProcess, lacksKafka, startBroker, until } from "../support/processes/broker_process.ts";
-import { kcat } from "../support/clients/kcat.ts";
+import { run } from "../unit/cli/support.ts";
 
 const settings = {
   "offsets.topic.num.partitions": "2",
@@ -129,7 +129,8 @@ Deno.test("Kafka's folder is refused as a data folder, and its import reads the 
   await using cleanup = new AsyncDisposableStack();
   const environment = { JAVA_TOOL_OPTIONS: "-XX:TieredStopAtLevel=1" };
   const kafka = cleanup.adopt(await startBroker({ apacheKafka: true, settings, environment }), (one) => one.stop());
-  const [source, dataFolder] = [`${kafka.dataFolder}/data`, `${kafka.dataFolder}/imported`];
+  const source = `${kafka.dataFolder}/data`;
+  const dataFolder = `${kafka.dataFolder}/imported`;
   const importIt = () => run(["admin", "import-kafka", source, "--data", dataFolder]);
   await fill(kafka);
   const expected = await contentOf(kafka);

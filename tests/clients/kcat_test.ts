@@ -1,9 +1,9 @@
 /** kcat against the broker. */
 
 import assert from "node:assert/strict";
-import { type BrokerProcess, brokersAreOwned, startBroker } from "../support/processes/broker_process.ts";
 import { kcat, readWithKcat } from "../support/clients/kcat.ts";
 import { clientCommand } from "../support/clients/toolchain.ts";
+import { type BrokerProcess, brokersAreOwned, startBroker } from "../support/processes/broker_process.ts";
 
 let broker: BrokerProcess;
 const installed = clientCommand("kcat") !== null;

@@ -1,11 +1,11 @@
 /** The share consumers of Java, franz-go and librdkafka, and Kafka's tools for share groups, on two brokers. */
 
 import assert from "node:assert/strict";
-import { until } from "../support/processes/broker_process.ts";
 import { clusterTest } from "../support/brokers/cluster_case.ts";
-import { clientCommand } from "../support/clients/toolchain.ts";
-import { ClientProcess, type Running } from "../support/processes/client_process.ts";
 import { tool } from "../support/clients/kafka_tools.ts";
+import { clientCommand } from "../support/clients/toolchain.ts";
+import { until } from "../support/processes/broker_process.ts";
+import { ClientProcess, type Running } from "../support/processes/client_process.ts";
 
 const parts = ["kafka-clients-4.4", "franz-go", "confluent"] as const;
 const ignore = [...parts, "kafka-tools" as const].some((part) => clientCommand(part) === null);

@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { deleteTopicsRequest, deleteTopicsResponse } from "../../lib/protocol/messages/delete_topics.ts";
 import { findCoordinatorRequest, findCoordinatorResponse } from "../../lib/protocol/messages/find_coordinator.ts";
-import { type BrokerProcess, removeWhileInUse, until } from "../support/processes/broker_process.ts";
 import { clusterTest } from "../support/brokers/cluster_case.ts";
 import { Load, openFiles, SESSION_MS, type TestCluster } from "../support/brokers/cluster_load.ts";
 import { RawClient } from "../support/clients/raw_client.ts";
+import { type BrokerProcess, removeWhileInUse, until } from "../support/processes/broker_process.ts";
 
 async function loads(cluster: TestCluster, topic: string, partitions: number): Promise<Load[]> {
   await cluster.createTopic(topic, partitions);

@@ -1,14 +1,14 @@
 /** The image's command, with the variables of compose files for Apache Kafka. Processes stand in for containers. */
 
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
 import { RawClient } from "../support/clients/raw_client.ts";
-import { kaasCommand, until } from "../support/processes/broker_process.ts";
-import { readSource, repositoryFolder } from "../support/source/source_files.ts";
 import { installedFolder } from "../support/clients/toolchain.ts";
+import { kaasCommand, until } from "../support/processes/broker_process.ts";
 import { freePort } from "../support/processes/ports.ts";
+import { readSource, repositoryFolder } from "../support/source/source_files.ts";
 import { run } from "../unit/cli/support.ts";
-import { execFileSync } from "node:child_process";
 
 const CLUSTER_ID = "c29tZS1jbHVzdGVyLWlkAA";
 

@@ -1,10 +1,10 @@
 /** What an operator does over the network: profiles, quotas, measuring, draining, and judging the cluster. */
 
 import assert from "node:assert/strict";
+import type { HealthReason } from "../../lib/admin/operations/health.ts";
 import { clusterTest } from "../support/brokers/cluster_case.ts";
 import { until } from "../support/processes/broker_process.ts";
 import { run } from "../unit/cli/support.ts";
-import type { HealthReason } from "../../lib/admin/operations/health.ts";
 
 const settings = { "log.retention.ms": "3d", "ssl.key.password": "cheddar", "broker.session.timeout.ms": "6s" };
 

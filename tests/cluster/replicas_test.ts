@@ -10,10 +10,10 @@ import { describeLogDirsRequest, describeLogDirsResponse } from "../../lib/proto
 import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { clusterTest } from "../support/brokers/cluster_case.ts";
-import { until } from "../support/processes/broker_process.ts";
-import { run } from "../unit/cli/support.ts";
 import { askAny, Load } from "../support/brokers/cluster_load.ts";
 import { type Loose, LooseClient } from "../support/clients/loose_client.ts";
+import { until } from "../support/processes/broker_process.ts";
+import { run } from "../unit/cli/support.ts";
 
 clusterTest(
   "A replication factor is reported as it was asked for, whoever leads or is unregistered",

@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect } from "node:net";
 import { readAssignment } from "../../lib/admin/operations/volume.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
 import { brokerIdByName, nodeIdOf } from "../../lib/cluster/membership/broker_record.ts";
 import { brokerIdOf } from "../../lib/cluster/membership/worker_ids.ts";
-import { ErrorCode } from "../../lib/base/errors.ts";
 import {
   alterClientQuotasRequest,
   alterClientQuotasResponse,
@@ -21,12 +21,13 @@ import { askAny, Load, type TestCluster } from "../support/brokers/cluster_load.
 import { kcat } from "../support/clients/kcat.ts";
 import { RawClient } from "../support/clients/raw_client.ts";
 import { type BrokerProcess, startBroker, until } from "../support/processes/broker_process.ts";
-import { freePort } from "../support/processes/ports.ts";
 import { ask, healthPortOf, healthSays } from "../support/processes/health_checks.ts";
+import { freePort } from "../support/processes/ports.ts";
 import { PASSWORD, SecuredBroker, securityTest } from "../support/security/secured_broker.ts";
 import { run } from "../unit/cli/support.ts";
 
-const [SECOND, THIRD] = [2_001_000_000, 2_002_000_000];
+const SECOND = 2_001_000_000;
+const THIRD = 2_002_000_000;
 const flags = ["--health-listen=127.0.0.1:0"];
 const settings = { "broker.session.timeout.ms": "8000", "log.dir.ballast.bytes": "65536" };
 
@@ -91,7 +92,8 @@ async function showsOneBroker(broker: BrokerProcess): Promise<void> {
 }
 
 clusterTest("Workers are one broker, which loses nothing by SIGKILL or when one of them fails", {
-  ...{ brokerCount: 1, settings },
+  brokerCount: 1,
+  settings,
   optionsOf: () => ({ workers: 3, flags: [...flags, "--node-id=0", "--console-listen=127.0.0.1:0"] }),
 }, async (cluster) => {
   const [broker] = cluster.brokers;
@@ -128,7 +130,8 @@ clusterTest("Workers are one broker, which loses nothing by SIGKILL or when one 
 });
 
 clusterTest("A broker drains as a whole, and can return with fewer workers", {
-  ...{ brokerCount: 1, settings: { ...settings, "default.replication.factor": "2" } },
+  brokerCount: 1,
+  settings: { ...settings, "default.replication.factor": "2" },
   optionsOf: () => ({ workers: 2, flags: ["--node-id=0"] }),
 }, async (cluster) => {
   const options = { dataFolder: cluster.dataFolder, settings, workers: 2, flags: ["--node-id=1"] };
@@ -244,7 +247,8 @@ clusterTest(
 );
 
 clusterTest("Workers divide a low limit of open files", {
-  ...{ brokerCount: 1, settings },
+  brokerCount: 1,
+  settings,
   optionsOf: () => ({ workers: 2, wrapper: ["prlimit", "--nofile=600"] }),
 }, async ({ brokers: [broker] }) => {
   const shares = () => [...broker.logs().matchAll(/"maxFiles":(\d+),"maxConnections":(\d+)/g)];

@@ -5,7 +5,11 @@ import { msUntilFull } from "../../lib/admin/console/web/forecast.ts";
 /** It has 100 bytes in two partitions, and gets a byte each ms. */
 function topic(retention: Partial<Retention>): TopicSummary {
   return {
-    ...{ name: "t", messages: null, isInternal: false, partitionCount: 2, bytes: 100 },
+    name: "t",
+    messages: null,
+    isInternal: false,
+    partitionCount: 2,
+    bytes: 100,
     rates: { bytesIn: 1000, bytesOut: 0, messagesIn: 1 },
     retention: { policy: "delete", ms: -1, bytes: -1, segmentMs: 1e9, segmentBytes: 10, ...retention },
   };

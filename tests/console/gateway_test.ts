@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { Gateway } from "../../lib/admin/console/gateway/gateway.ts";
-import { BrokerConfig } from "../../lib/config/broker_config.ts";
 import { memoryBudget } from "../../lib/base/memory_budget.ts";
+import { BrokerConfig } from "../../lib/config/broker_config.ts";
 
 Deno.test("Wrong passwords from one address do not keep another from logging in", async () => {
   const verdict = Promise.withResolvers<null>();
@@ -24,7 +24,9 @@ Deno.test("A request whose body arrives after its session was revoked is refused
   const listener = { name: "PLAINTEXT", host: "localhost", port: 9092 };
   const broker = {
     memory: memoryBudget(),
-    ...{ listeners: [listener], advertised: [listener], secret: { derive: () => "key" } },
+    listeners: [listener],
+    advertised: [listener],
+    secret: { derive: () => "key" },
     authentication: { isSecured: true, httpLogin: () => proof, tlsOf() {} },
     authorizer: { audit: { loggedIn() {} }, accessOf: () => ({ allows: () => false }) },
   };

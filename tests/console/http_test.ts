@@ -31,7 +31,9 @@ async function allPages(broker: Served, search: Partial<Search>): Promise<Messag
 }
 
 async function refusals(broker: Served) {
-  const [call, host, json] = ["POST /api/topics", "Host: localhost:1", "Content-Type: application/json"];
+  const call = "POST /api/topics";
+  const host = "Host: localhost:1";
+  const json = "Content-Type: application/json";
   const cases: [number, string, ...string[]][] = [
     [200, call, host, json, "Origin: http://localhost:1"],
     [200, call, "Host: Console.example", json],
@@ -138,7 +140,8 @@ Deno.test("The console's server", async (t) => {
   });
   await t.step("counts what comes too fast to follow", async () => {
     const events = (await broker.post("search", searchOf({ from: "live", topic: "wide" }))).body!;
-    let [text, isWritten] = ["", false];
+    let text = "";
+    let isWritten = false;
     const skipped = () => Number(/(\d+)\}\n\n$/.exec(text)?.[1]);
     const counted = () => text.split('"offset"').length - 1 + skipped();
     for await (const more of events.pipeThrough(new TextDecoderStream())) {

@@ -126,8 +126,12 @@ async function groups(tab: Tab, broker: Served) {
   await broker.admin("groups reset-offsets billing --topic orders --to-earliest --execute");
   const client = broker.client();
   await client.coordinator("billing", consumerGroupHeartbeatRequest, consumerGroupHeartbeatResponse, {
-    ...{ groupId: "billing", memberId: "billing-1", memberEpoch: 0, rebalanceTimeoutMs: 60_000 },
-    ...{ subscribedTopicNames: ["orders"], topicPartitions: [] },
+    groupId: "billing",
+    memberId: "billing-1",
+    memberEpoch: 0,
+    rebalanceTimeoutMs: 60_000,
+    subscribedTopicNames: ["orders"],
+    topicPartitions: [],
   }, ({ errorCode }) => errorCode).finally(() => client.close());
   await tab.go("Groups", "billing");
   await tab.sees(/billing-1.*orders: 24 partitions/, "tr");

@@ -96,8 +96,20 @@ async function fewRights(tab: Tab, broker: Served) {
     assert.doesNotMatch(JSON.stringify(await broker.call(name, {}, alice)), /salaries|payroll|path|error/);
   }
   const input = {
-    ...{ topic: "salaries", partition: 0, offset: 0, key: null, value: "x", headers: [], group: "payroll", nodeId: 1 },
-    ...{ release: false, user: "admin", password: "mine", kind: "topic", name: "orders", setting: "retention.ms" },
+    topic: "salaries",
+    partition: 0,
+    offset: 0,
+    key: null,
+    value: "x",
+    headers: [],
+    group: "payroll",
+    nodeId: 1,
+    release: false,
+    user: "admin",
+    password: "mine",
+    kind: "topic",
+    name: "orders",
+    setting: "retention.ms",
   };
   const names = "topic message produce deleteTopic settings alterSetting group deleteGroup users acls setPassword";
   for (

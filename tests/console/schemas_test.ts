@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import { startServed } from "./served.ts";
 import { avroDecoder } from "../../lib/admin/console/server/messages/avro.ts";
+import { startServed } from "./served.ts";
 
 const avro = (name: string, fields: object) =>
   JSON.stringify({ type: "record", name, fields: Object.entries(fields).map(([name, type]) => ({ name, type })) });

@@ -1,10 +1,10 @@
 /** Brokers with a console, and ways to use them without a browser. */
 
 import assert from "node:assert/strict";
-import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import type { Search, SearchEvent } from "../../lib/admin/console/api.ts";
-import { type NewRecord, RecordWriter } from "../../lib/network/client/record_writer.ts";
 import { systemRandom } from "../../lib/base/clock.ts";
+import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
+import { type NewRecord, RecordWriter } from "../../lib/network/client/record_writer.ts";
 import { type BrokerOptions, startBroker, until } from "../support/processes/broker_process.ts";
 import { run } from "../unit/cli/support.ts";
 
@@ -31,7 +31,10 @@ export async function startServed(options: BrokerOptions = {}) {
     });
   const client = () => new ClusterClient({ bootstrap: [{ host: "127.0.0.1", port: broker.port }], timeoutMs: 60_000 });
   return {
-    ...{ ...broker, url, post, client },
+    ...broker,
+    url,
+    post,
+    client,
     admin: (line: string) => admin(`${line} --bootstrap ${broker.bootstrap} --timeout 120`),
     async call(...request: Parameters<typeof post>) {
       const response = await post(...request);

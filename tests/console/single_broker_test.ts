@@ -3,16 +3,16 @@
 import assert from "node:assert/strict";
 import { systemClock } from "../../lib/base/clock.ts";
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";
+import { admin, temporaryFolder } from "../backup/support.ts";
+import { WireClient } from "../support/brokers/wire_broker.ts";
 import { RawClient } from "../support/clients/raw_client.ts";
 import { TransactionalClient } from "../support/clients/transactional_client.ts";
+import { Queue, Sharer } from "../support/groups/share_client.ts";
 import { until } from "../support/processes/broker_process.ts";
 import { freePort } from "../support/processes/ports.ts";
 import { run } from "../unit/cli/support.ts";
 import { browserTest } from "./browser.ts";
 import { type Served, startServed } from "./served.ts";
-import { admin, temporaryFolder } from "../backup/support.ts";
-import { Queue, Sharer } from "../support/groups/share_client.ts";
-import { WireClient } from "../support/brokers/wire_broker.ts";
 
 async function beginTransaction({ port }: Served, id: string, partition: number) {
   using client = await RawClient.connect(port);

@@ -1,6 +1,8 @@
 /** No single user or stranger takes the broker down, or keeps others from their share. Sizes are full in `soak`. */
 
 import assert from "node:assert/strict";
+import { ErrorCode } from "../../lib/base/errors.ts";
+import { LooseClient, servedApis } from "../support/clients/loose_client.ts";
 import { brokerIsKaas, brokersAreOwned, until } from "../support/processes/broker_process.ts";
 import {
   BesiegedBroker,
@@ -13,8 +15,6 @@ import {
   unfinishedRequests,
 } from "../support/security/besieged_broker.ts";
 import { largestRequests, MAX_ELEMENTS } from "../support/security/largest_requests.ts";
-import { LooseClient, servedApis } from "../support/clients/loose_client.ts";
-import { ErrorCode } from "../../lib/base/errors.ts";
 import { hasOpenssl } from "../support/security/pki.ts";
 
 const ignore = !hasOpenssl() || !brokersAreOwned || !brokerIsKaas;

@@ -5,15 +5,15 @@
  * Bytes are hexadecimal; blanks separate fields; `'text'` stands for the bytes of ASCII text.
  */
 
+import { consumerGroupHeartbeatResponse } from "../../lib/protocol/messages/consumer_group_heartbeat.ts";
+import { createTopicsRequest, createTopicsResponse } from "../../lib/protocol/messages/create_topics.ts";
+import { deleteTopicsRequest, deleteTopicsResponse } from "../../lib/protocol/messages/delete_topics.ts";
 import { describeConfigsResponse } from "../../lib/protocol/messages/describe_configs.ts";
 import { describeLogDirsResponse } from "../../lib/protocol/messages/describe_log_dirs.ts";
 import {
   describeTopicPartitionsRequest,
   describeTopicPartitionsResponse,
 } from "../../lib/protocol/messages/describe_topic_partitions.ts";
-import { consumerGroupHeartbeatResponse } from "../../lib/protocol/messages/consumer_group_heartbeat.ts";
-import { createTopicsRequest, createTopicsResponse } from "../../lib/protocol/messages/create_topics.ts";
-import { deleteTopicsRequest, deleteTopicsResponse } from "../../lib/protocol/messages/delete_topics.ts";
 import { fetchRequest, fetchResponse } from "../../lib/protocol/messages/fetch.ts";
 import { listOffsetsRequest, listOffsetsResponse } from "../../lib/protocol/messages/list_offsets.ts";
 import { metadataRequest } from "../../lib/protocol/messages/metadata.ts";

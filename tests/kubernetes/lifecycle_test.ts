@@ -181,7 +181,8 @@ async function scaleOperated(world: World, guide: Guide): Promise<void> {
 
 /** A stand-in for one of Strimzi's CRDs. */
 function strimziCrd(kind: string, shortName: string): Manifest {
-  const [group, plural] = ["kafka.strimzi.io", `${kind.toLowerCase()}s`];
+  const group = "kafka.strimzi.io";
+  const plural = `${kind.toLowerCase()}s`;
   const schema = { openAPIV3Schema: { type: "object", "x-kubernetes-preserve-unknown-fields": true } };
   const versions = [{ name: "v1beta2", served: true, storage: true, schema }];
   return {
@@ -198,7 +199,10 @@ async function comeFromStrimzi({ kube, cluster }: World, guide: Guide): Promise<
     kube.kubectl(["create", "-f", "-"], JSON.stringify({ apiVersion: "v1", kind: "List", items }));
   const labels = { "strimzi.io/cluster": "my-cluster" };
   const theirs = (kind: string, name: string, spec: Manifest, annotations = {}) => ({
-    ...{ apiVersion: "kafka.strimzi.io/v1beta2", kind, spec, status: { topicId: "theirs" } },
+    apiVersion: "kafka.strimzi.io/v1beta2",
+    kind,
+    spec,
+    status: { topicId: "theirs" },
     metadata: { name, namespace: "kafka", labels, annotations, finalizers: ["strimzi.io/topic-operator"] },
   });
   await create(strimziCrd("KafkaTopic", "kt"), strimziCrd("KafkaUser", "ku"));

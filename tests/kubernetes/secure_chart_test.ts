@@ -1,16 +1,16 @@
 /** The chart's switch for security, with a real API server, controller and broker. */
 
 import assert from "node:assert/strict";
+import { kafkaUsers, secrets, statefulSets } from "../../lib/kubernetes/operator/shared/kinds.ts";
+import { dataOf } from "../../lib/kubernetes/operator/shared/secrets.ts";
+import { commandOf, deployedController, scratchFolder } from "../support/kubernetes/installation.ts";
+import { startKube } from "../support/kubernetes/kube.ts";
+import { deployFolder, parseManifests, renderChart } from "../support/kubernetes/manifests.ts";
+import { applyResource, conditionOf, objectWhen, says } from "../support/kubernetes/resources.ts";
 import { hasKubeTools, outputOf } from "../support/kubernetes/tools.ts";
 import { brokerCommand, start } from "../support/processes/broker_task.ts";
 import { freePort } from "../support/processes/ports.ts";
 import { run } from "../unit/cli/support.ts";
-import { startKube } from "../support/kubernetes/kube.ts";
-import { deployFolder, parseManifests, renderChart } from "../support/kubernetes/manifests.ts";
-import { commandOf, deployedController, scratchFolder } from "../support/kubernetes/installation.ts";
-import { kafkaUsers, secrets, statefulSets } from "../../lib/kubernetes/operator/shared/kinds.ts";
-import { applyResource, conditionOf, objectWhen, says } from "../support/kubernetes/resources.ts";
-import { dataOf } from "../../lib/kubernetes/operator/shared/secrets.ts";
 
 const options = { ignore: !hasKubeTools() };
 
@@ -31,7 +31,9 @@ Deno.test("The controller's rights to Secrets follow from the features", options
 
 Deno.test("One switch gives TLS, an administrator and ACLs, and without it the notes warn", options, async () => {
   using folder = scratchFolder();
-  const [kube, data, port] = [await startKube("secured"), `${folder.path}/data`, freePort()];
+  const kube = await startKube("secured");
+  const data = `${folder.path}/data`;
+  const port = freePort();
   const install = (...flags: string[]) =>
     outputOf(kube.run(["helm", "install", "kaas", `${deployFolder}/helm/kaas`, "--skip-crds", ...flags]));
   assert.match(await install("--dry-run=client"), /WARNING: this cluster is open/);

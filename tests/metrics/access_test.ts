@@ -2,8 +2,9 @@
 
 import assert from "node:assert/strict";
 import { pbkdf2Sync } from "node:crypto";
-import { BrokerConfig } from "../../lib/config/broker_config.ts";
 import { silentLogger } from "../../lib/base/observability/logger.ts";
+import { startController } from "../../lib/cluster/controller/start_controller.ts";
+import { BrokerConfig } from "../../lib/config/broker_config.ts";
 import { createAclsRequest, createAclsResponse } from "../../lib/protocol/messages/acls.ts";
 import {
   alterUserScramCredentialsRequest,
@@ -15,12 +16,14 @@ import { issueCertificate } from "../../lib/security/tls/issuing.ts";
 import { batchOf, WireBroker } from "../support/brokers/wire_broker.ts";
 import { until } from "../support/processes/broker_process.ts";
 import { freePort } from "../support/processes/ports.ts";
-import { startController } from "../../lib/cluster/controller/start_controller.ts";
 import { run } from "../unit/cli/support.ts";
 import { commit, scrapes, withHealth } from "./scrape.ts";
 
-const [TOPIC, GROUP, CLUSTER] = [2, 3, 4];
-const [DENY, ALLOW] = [2, 3];
+const TOPIC = 2;
+const GROUP = 3;
+const CLUSTER = 4;
+const DENY = 2;
+const ALLOW = 3;
 const DESCRIBE = 8;
 const withAcls = { "authorizer.class.name": "StandardAuthorizer", "allow.everyone.if.no.acl.found": true };
 

@@ -1,14 +1,14 @@
 /** The values that one broker reports. */
 
 import assert from "node:assert/strict";
-import type { Disk } from "../../lib/volume/disk/disk.ts";
-import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { apiVersionsRequest, apiVersionsResponse } from "../../lib/protocol/messages/api_versions.ts";
 import { describeLagRequest, describeLagResponse } from "../../lib/protocol/messages/describe_lag.ts";
 import { describeStatusRequest, describeStatusResponse } from "../../lib/protocol/messages/describe_status.ts";
 import { produceRequest } from "../../lib/protocol/messages/produce.ts";
 import { writeTxnMarkersRequest, writeTxnMarkersResponse } from "../../lib/protocol/messages/write_txn_markers.ts";
 import { Compression } from "../../lib/protocol/records/batch.ts";
+import type { Disk } from "../../lib/volume/disk/disk.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { admin } from "../support/brokers/wire_admin.ts";
 import { batchOf, WireBroker } from "../support/brokers/wire_broker.ts";
 import { until } from "../support/processes/broker_process.ts";
@@ -140,7 +140,8 @@ Deno.test("Limits leave series out and say so, but not out of the totals", async
 });
 
 Deno.test("A scrape is answered while the volume hangs, without the values that it would have to read", async () => {
-  const [reached, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const reached = Promise.withResolvers<void>();
+  const released = Promise.withResolvers<void>();
   let hangs = false;
   const disk: Disk = Object.create(realDisk);
   disk.list = async (path) => {

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { errorName } from "../../lib/base/errors.ts";
 import { silentLogger } from "../../lib/base/observability/logger.ts";
+import { gauge } from "../../lib/base/observability/metric.ts";
 import { encodeMetric } from "../../lib/base/observability/otlp/otlp_encoding.ts";
 import { otlpSettingsOf } from "../../lib/base/observability/otlp/otlp_settings.ts";
 import { alterConfigsRequest, alterConfigsResponse } from "../../lib/protocol/messages/alter_configs.ts";
@@ -15,12 +16,11 @@ import {
   incrementalAlterConfigsResponse,
 } from "../../lib/protocol/messages/incremental_alter_configs.ts";
 import { pushTelemetryRequest, pushTelemetryResponse } from "../../lib/protocol/messages/push_telemetry.ts";
-import { type InputOf, ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { compress } from "../../lib/protocol/records/compression.ts";
+import { type InputOf, ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { issueCertificate } from "../../lib/security/tls/issuing.ts";
 import { WireBroker } from "../support/brokers/wire_broker.ts";
 import { until } from "../support/processes/broker_process.ts";
-import { gauge } from "../../lib/base/observability/metric.ts";
 import { startCollector } from "./collector.ts";
 
 type Push = Partial<InputOf<typeof pushTelemetryRequest>>;

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { offsetCommitRequest, offsetCommitResponse } from "../../lib/protocol/messages/offset_commit.ts";
 import { RawClient } from "../support/clients/raw_client.ts";
-import { until } from "../support/processes/broker_process.ts";
 import { commitOf } from "../support/groups/group_requests.ts";
+import { until } from "../support/processes/broker_process.ts";
 
 export const withHealth = { healthAddress: { hostname: "127.0.0.1", port: 0 } };
 

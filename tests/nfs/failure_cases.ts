@@ -1,16 +1,16 @@
 /** What must hold on NFS when a machine, a link or the server fails. */
 
 import assert from "node:assert/strict";
+import { apiVersionsRequest, apiVersionsResponse } from "../../lib/protocol/messages/api_versions.ts";
+import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
 import { askAny, Load } from "../support/brokers/cluster_load.ts";
-import { until } from "../support/processes/broker_process.ts";
-import { deleteTopic } from "./healthy_cases.ts";
+import { RawClient } from "../support/clients/raw_client.ts";
 import { goesOn, verifyLog } from "../support/clients/written_records.ts";
+import { until } from "../support/processes/broker_process.ts";
+import { ClientProcess } from "../support/processes/client_process.ts";
+import { deleteTopic } from "./healthy_cases.ts";
 import { MOUNT } from "./lab/lab.ts";
 import { HEALTH_PORT, type LabBroker, type LabCluster, PATIENCE_MS } from "./lab/lab_cluster.ts";
-import { ClientProcess } from "../support/processes/client_process.ts";
-import { apiVersionsRequest, apiVersionsResponse } from "../../lib/protocol/messages/api_versions.ts";
-import { RawClient } from "../support/clients/raw_client.ts";
-import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
 
 /** Resolves when both producers have had further records acknowledged in every partition. */
 type Progress = () => Promise<void>;

@@ -1,21 +1,21 @@
 /** What must hold on NFS while all machines work. */
 
 import assert from "node:assert/strict";
-import { until } from "../support/processes/broker_process.ts";
-import { type Lab, MOUNT, outputOf } from "./lab/lab.ts";
-import { DATA, kaasInGuest, type LabBroker, type LabCluster, PATIENCE_MS } from "./lab/lab_cluster.ts";
-import { run } from "../unit/cli/support.ts";
 import { isDeepStrictEqual } from "node:util";
+import type { VolumeReport } from "../../lib/admin/check_volume/run.ts";
+import { servedAcls } from "../../lib/admin/operations/acls.ts";
 import { alterConfigs, describeConfigs, ResourceType } from "../../lib/admin/operations/configs.ts";
+import { servedUsers, storePassword } from "../../lib/admin/operations/users.ts";
+import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
+import { createTopicsRequest, createTopicsResponse } from "../../lib/protocol/messages/create_topics.ts";
+import { deleteTopicsRequest, deleteTopicsResponse } from "../../lib/protocol/messages/delete_topics.ts";
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { askAny } from "../support/brokers/cluster_load.ts";
-import { deleteTopicsRequest, deleteTopicsResponse } from "../../lib/protocol/messages/delete_topics.ts";
-import type { VolumeReport } from "../../lib/admin/check_volume/run.ts";
-import { createTopicsRequest, createTopicsResponse } from "../../lib/protocol/messages/create_topics.ts";
-import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
-import { servedUsers, storePassword } from "../../lib/admin/operations/users.ts";
-import { servedAcls } from "../../lib/admin/operations/acls.ts";
 import { startCommand } from "../support/clients/record_commands.ts";
+import { until } from "../support/processes/broker_process.ts";
+import { run } from "../unit/cli/support.ts";
+import { type Lab, MOUNT, outputOf } from "./lab/lab.ts";
+import { DATA, kaasInGuest, type LabBroker, type LabCluster, PATIENCE_MS } from "./lab/lab_cluster.ts";
 
 const RECREATIONS = 30;
 

@@ -4,10 +4,9 @@
  */
 
 import assert from "node:assert/strict";
-import { Lab, type LabOptions, MOUNT } from "./lab/lab.ts";
-import { LabCluster } from "./lab/lab_cluster.ts";
-import { isAvailable, succeeds } from "../support/processes/programs.ts";
 import { clientCommand } from "../support/clients/toolchain.ts";
+import { isAvailable, succeeds } from "../support/processes/programs.ts";
+import { exitsWithoutVolume, survivesFullExport, survivesLossOf, survivesServerReboots } from "./failure_cases.ts";
 import {
   backupsRestore,
   changesReachAllBrokers,
@@ -18,7 +17,8 @@ import {
   recreatedTopicsAgree,
   topicsComeBack,
 } from "./healthy_cases.ts";
-import { exitsWithoutVolume, survivesFullExport, survivesLossOf, survivesServerReboots } from "./failure_cases.ts";
+import { Lab, type LabOptions, MOUNT } from "./lab/lab.ts";
+import { LabCluster } from "./lab/lab_cluster.ts";
 
 type Cases = Record<string, (cluster: LabCluster) => Promise<void>>;
 

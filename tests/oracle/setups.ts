@@ -1,8 +1,8 @@
 /** Starts the brokers of a setup, runs the oracle against them, and restarts them when it asks. */
 import { clientCommand, installedFolder } from "../support/clients/toolchain.ts";
+import { forGroupTypes } from "../support/groups/group_requests.ts";
 import { type BrokerOptions, type BrokerProcess, startBroker } from "../support/processes/broker_process.ts";
 import { freePort } from "../support/processes/ports.ts";
-import { forGroupTypes } from "../support/groups/group_requests.ts";
 
 /** For each setup: its brokers, its share of the time of a run, and how many of its scripts are recorded. */
 export const setups = {

@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { installedFolder } from "../support/clients/toolchain.ts";
 import { until } from "../support/processes/broker_process.ts";
-import { freePort } from "../support/processes/ports.ts";
 import { checkConsole } from "../support/processes/console_check.ts";
 import { NpmProject } from "../support/processes/npm_package.ts";
+import { freePort } from "../support/processes/ports.ts";
 import { isAvailable, succeeds } from "../support/processes/programs.ts";
 import { readSource, repositoryFolder } from "../support/source/source_files.ts";
 
@@ -133,7 +133,8 @@ async function commandLine(t: Deno.TestContext, project: NpmProject): Promise<vo
 /** No Docker engine is needed: the image's scripts are installed under a folder, and get the modules' variables. */
 async function testcontainers(project: NpmProject): Promise<void> {
   await project.says(`"${repositoryFolder}deploy/testcontainers/install" image`);
-  const [outer, inner] = [freePort(), freePort()];
+  const outer = freePort();
+  const inner = freePort();
   const common = `export PATH="$PWD/image/usr/local/bin:$PATH" KAFKA_LOG_DIRS=$(mktemp -d -p .) KAFKA_BROKER_ID=1 \
     KAFKA_LISTENERS=PLAINTEXT://0.0.0.0:${outer},BROKER://0.0.0.0:${inner} KAFKA_INTER_BROKER_LISTENER_NAME=BROKER \
     KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:${outer},BROKER://container:${inner} \

@@ -5,16 +5,16 @@
 
 import assert from "node:assert/strict";
 import type { Snapshot } from "../../lib/backup/snapshots/snapshot_store.ts";
-import { type Attempt, checkTransactions } from "../simulation/transactions/transaction_rules.ts";
-import { TransactionCluster } from "../simulation/transactions/transaction_cluster.ts";
-import { SeededRandom } from "../simulation/machine/seeded_random.ts";
-import { forEachSeed, isReplay, seeds } from "../support/seeds.ts";
-import { refusalOfFailure } from "../../lib/broker/backup/snapshots/snapshot_context.ts";
-import { isRefusal } from "../../lib/base/errors.ts";
 import { sleep } from "../../lib/base/clock.ts";
-import { PartitionLog } from "../../lib/storage/partition_log.ts";
-import { defaultLogConfig } from "../../lib/storage/log/log_config.ts";
+import { isRefusal } from "../../lib/base/errors.ts";
 import { readCoordinators } from "../../lib/broker/backup/snapshots/group_offsets.ts";
+import { refusalOfFailure } from "../../lib/broker/backup/snapshots/snapshot_context.ts";
+import { defaultLogConfig } from "../../lib/storage/log/log_config.ts";
+import { PartitionLog } from "../../lib/storage/partition_log.ts";
+import { SeededRandom } from "../simulation/machine/seeded_random.ts";
+import { TransactionCluster } from "../simulation/transactions/transaction_cluster.ts";
+import { type Attempt, checkTransactions } from "../simulation/transactions/transaction_rules.ts";
+import { forEachSeed, isReplay, seeds } from "../support/seeds.ts";
 
 const SEEDS = 15;
 const NODES = 3;

@@ -4,17 +4,17 @@
  */
 
 import assert from "node:assert/strict";
+import { yieldToEventLoop } from "../../lib/base/clock.ts";
 import type { Broker } from "../../lib/broker/handlers/shared/served_broker.ts";
-import { batchOf, fetchedValues } from "../support/brokers/wire_broker.ts";
-import { SeededRandom } from "../simulation/machine/seeded_random.ts";
-import { forEachSeed } from "../support/seeds.ts";
-import { SimulatedBroker } from "../support/brokers/simulated_broker.ts";
-import { SimulatedClock } from "../simulation/machine/simulated_clock.ts";
-import { SimulatedDisk } from "../simulation/machine/simulated_disk.ts";
 import { getOrCreateTopic } from "../../lib/broker/handlers/shared/topic_creation.ts";
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { PartitionLog } from "../../lib/storage/partition_log.ts";
-import { yieldToEventLoop } from "../../lib/base/clock.ts";
+import { SeededRandom } from "../simulation/machine/seeded_random.ts";
+import { SimulatedClock } from "../simulation/machine/simulated_clock.ts";
+import { SimulatedDisk } from "../simulation/machine/simulated_disk.ts";
+import { SimulatedBroker } from "../support/brokers/simulated_broker.ts";
+import { batchOf, fetchedValues } from "../support/brokers/wire_broker.ts";
+import { forEachSeed } from "../support/seeds.ts";
 
 const clone = { topic: "t", newName: "c", snapshot: null, timeMs: -1, groups: ["g"], validateOnly: false };
 const ORIGINAL = "t: a,b at 2";

@@ -1,9 +1,9 @@
 /** Commands that are given while the controller is dead. */
 
 import assert from "node:assert/strict";
-import { clusterTest } from "../support/brokers/cluster_case.ts";
-import { admin } from "../backup/support.ts";
 import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
+import { admin } from "../backup/support.ts";
+import { clusterTest } from "../support/brokers/cluster_case.ts";
 
 clusterTest("An undelete waits for the next controller", { brokerCount: 2 }, async (cluster) => {
   await cluster.createTopic("t", 2);

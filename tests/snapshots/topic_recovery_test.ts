@@ -2,22 +2,22 @@
 
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
-import { batchOf, WireBroker } from "../support/brokers/wire_broker.ts";
-import { until } from "../support/processes/broker_process.ts";
-import { admin } from "../support/brokers/wire_admin.ts";
-import { TransactionalClient } from "../support/clients/transactional_client.ts";
-import { steadyClock } from "../support/brokers/steady_clock.ts";
-import { ZERO_UUID } from "../../lib/protocol/schema.ts";
-import { ErrorCode } from "../../lib/base/errors.ts";
-import { buildBatch } from "../../lib/protocol/records/record.ts";
-import { Compression } from "../../lib/protocol/records/batch.ts";
-import { LooseClient, plainUsers } from "../support/clients/loose_client.ts";
-import { loggedLines } from "../unit/network/server/toy_broker.ts";
-import { committedValues } from "../support/clients/committed_values.ts";
-import { HookedDisk } from "../unit/storage/support.ts";
-import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { SNAPSHOTS_FOLDER } from "../../lib/backup/snapshots/snapshot_store.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
+import { Compression } from "../../lib/protocol/records/batch.ts";
+import { buildBatch } from "../../lib/protocol/records/record.ts";
+import { ZERO_UUID } from "../../lib/protocol/schema.ts";
+import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import { steadyClock } from "../support/brokers/steady_clock.ts";
+import { admin } from "../support/brokers/wire_admin.ts";
+import { batchOf, WireBroker } from "../support/brokers/wire_broker.ts";
+import { committedValues } from "../support/clients/committed_values.ts";
+import { LooseClient, plainUsers } from "../support/clients/loose_client.ts";
+import { TransactionalClient } from "../support/clients/transactional_client.ts";
+import { until } from "../support/processes/broker_process.ts";
+import { loggedLines } from "../unit/network/server/toy_broker.ts";
+import { HookedDisk } from "../unit/storage/support.ts";
 
 async function ok(wire: WireBroker, command: string): Promise<string> {
   const { code, out, err } = await admin(wire, command);

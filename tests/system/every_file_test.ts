@@ -5,25 +5,25 @@
 
 import assert from "node:assert/strict";
 import { cpSync, readdirSync, rmSync } from "node:fs";
-import { admin } from "../support/brokers/wire_admin.ts";
-import { batchesOf, batchOf, fetchedValues, WireBroker } from "../support/brokers/wire_broker.ts";
-import { commitOf } from "../support/groups/group_requests.ts";
-import { until } from "../support/processes/broker_process.ts";
-import { damage } from "../unit/storage/support.ts";
-import { TransactionalClient } from "../support/clients/transactional_client.ts";
-import { steadyClock } from "../support/brokers/steady_clock.ts";
-import { ZERO_UUID } from "../../lib/protocol/schema.ts";
-import { offsetCommitRequest, offsetCommitResponse } from "../../lib/protocol/messages/offset_commit.ts";
 import { ErrorCode } from "../../lib/base/errors.ts";
-import { checkBatch } from "../../lib/protocol/records/batch.ts";
-import { offsetFetchRequest, offsetFetchResponse } from "../../lib/protocol/messages/offset_fetch.ts";
 import {
   describeTransactionsRequest,
   describeTransactionsResponse,
 } from "../../lib/protocol/messages/describe_transactions.ts";
 import { initProducerIdRequest, initProducerIdResponse } from "../../lib/protocol/messages/init_producer_id.ts";
 import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
+import { offsetCommitRequest, offsetCommitResponse } from "../../lib/protocol/messages/offset_commit.ts";
+import { offsetFetchRequest, offsetFetchResponse } from "../../lib/protocol/messages/offset_fetch.ts";
+import { checkBatch } from "../../lib/protocol/records/batch.ts";
+import { ZERO_UUID } from "../../lib/protocol/schema.ts";
+import { steadyClock } from "../support/brokers/steady_clock.ts";
+import { admin } from "../support/brokers/wire_admin.ts";
+import { batchesOf, batchOf, fetchedValues, WireBroker } from "../support/brokers/wire_broker.ts";
+import { TransactionalClient } from "../support/clients/transactional_client.ts";
+import { commitOf } from "../support/groups/group_requests.ts";
+import { until } from "../support/processes/broker_process.ts";
 import { loggedLines } from "../unit/network/server/toy_broker.ts";
+import { damage } from "../unit/storage/support.ts";
 
 const PARTITIONS = [0, 1];
 const REFUSED = "refused";
@@ -177,7 +177,8 @@ function oneOfEachKind(root: string): string[] {
 
 Deno.test("Whichever file is removed, truncated or flipped, the broker gives no wrong answer", async (test) => {
   const root = await Deno.makeTempDir();
-  const [live, saved] = [`${root}/live`, `${root}/saved`];
+  const live = `${root}/live`;
+  const saved = `${root}/saved`;
   const { logged, logger } = loggedLines();
   const start = () => WireBroker.start({ "node.id": 0, "log.dirs": [`${live}/home`, `${live}/other`] }, { logger });
   const hasComplained = () => logged.some(({ level }) => level === "error");

@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../lib/base/errors.ts";
 import { buildBatch } from "../../lib/protocol/records/record.ts";
+import { alterCordoned, withTwoFolders } from "../support/brokers/two_folders.ts";
 import { until } from "../support/processes/broker_process.ts";
 import { mayMount, mountSmallVolume, unmountSmallVolume } from "../support/volumes/small_volume.ts";
-import { alterCordoned, withTwoFolders } from "../support/brokers/two_folders.ts";
 
 Deno.test("A full data folder takes its own partitions down and no others, gets no new ones, and recovers", {
   ignore: !await mayMount(),

@@ -1,8 +1,8 @@
 /** `kaas admin check-volume` on a file system that hides open files when they are removed, as NFS does. */
 
 import assert from "node:assert/strict";
-import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { deletionCheck, replacementCheck } from "../../lib/admin/check_volume/machine_checks.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { hasSillyVolumes, sillyVolume } from "../support/volumes/silly_volume.ts";
 import { runOne } from "../unit/admin/check_volume/support.ts";
 import { run } from "../unit/cli/support.ts";

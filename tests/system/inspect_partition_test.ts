@@ -7,10 +7,10 @@
  */
 
 import assert from "node:assert/strict";
-import { fillLong, output, stem, withPartition } from "../support/volumes/inspected_partition.ts";
-import { isAvailable, succeeds } from "../support/processes/programs.ts";
-import { until } from "../support/processes/broker_process.ts";
 import { denoArguments } from "../../deploy/build/deno_flags.ts";
+import { until } from "../support/processes/broker_process.ts";
+import { isAvailable, succeeds } from "../support/processes/programs.ts";
+import { fillLong, output, stem, withPartition } from "../support/volumes/inspected_partition.ts";
 
 const hasStrace = isAvailable("strace", succeeds("strace", "-qq", "-o", "/dev/null", "true"));
 const names = [".log", ".index", ".timeindex"].map((suffix) => `${stem}${suffix}`);

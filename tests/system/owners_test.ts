@@ -2,12 +2,12 @@
 
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { batchOf, fetchedValues, WireBroker } from "../support/brokers/wire_broker.ts";
 import { kaasCommand } from "../support/processes/broker_process.ts";
-import { isAvailable, succeeds } from "../support/processes/programs.ts";
 import { withFolder } from "../support/processes/broker_task.ts";
+import { isAvailable, succeeds } from "../support/processes/programs.ts";
 import { run } from "../unit/cli/support.ts";
-import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 
 const BROKER = 65534;
 /** Runs a program that may write everywhere, but not give files away, like another member of the volume's group. */
@@ -23,7 +23,8 @@ Deno.test(
   { ignore },
   () =>
     withFolder(async (folder) => {
-      const [data, password] = [`${folder}/data`, `${folder}/password`];
+      const data = `${folder}/data`;
+      const password = `${folder}/password`;
       const users = `${data}/__cluster/credentials.json`;
       Deno.mkdirSync(data);
       Deno.chownSync(data, BROKER, BROKER);

@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { resultFiles } from "../../bench/results/page.ts";
 import { generatedDocs, withCurrentTables } from "../support/source/doc_tables.ts";
 import { readSource, repositoryFolder, sourceFiles } from "../support/source/source_files.ts";
 import { run } from "./cli/support.ts";
-import { resultFiles } from "../../bench/results/page.ts";
 
 const MAX_README_BYTES = 8000;
 

@@ -7,17 +7,8 @@ import {
   unreadableRecords,
   verifyServedBackup,
 } from "../../../lib/admin/operations/backup.ts";
-import { mapLimited } from "../../../lib/base/async/map_limited.ts";
-import { keepAlive, repeat, systemClock, systemRandom } from "../../../lib/base/clock.ts";
-import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
-import { counted } from "../../../lib/base/counted.ts";
-import { errorText } from "../../../lib/base/observability/logger.ts";
-import type { Progress } from "../../../lib/broker/backup/snapshots/jobs.ts";
 import { backupHealth } from "../../../lib/admin/operations/health.ts";
-import { incompletenessLines } from "../../../lib/backup/restore_source.ts";
 import { findBackups } from "../../../lib/backup/catalog.ts";
-import { restoreCluster, type RestoreReport } from "../../../lib/backup/restore.ts";
-import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 import { SharedProgress } from "../../../lib/backup/repository/progress.ts";
 import {
   backupKey,
@@ -25,7 +16,17 @@ import {
   REQUESTS_AT_ONCE,
   summarySchema,
 } from "../../../lib/backup/repository/repository.ts";
+import { restoreCluster, type RestoreReport } from "../../../lib/backup/restore.ts";
+import { incompletenessLines } from "../../../lib/backup/restore_source.ts";
 import { type Stores, StoreWork } from "../../../lib/backup/store_work.ts";
+import { mapLimited } from "../../../lib/base/async/map_limited.ts";
+import { keepAlive, repeat, systemClock, systemRandom } from "../../../lib/base/clock.ts";
+import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
+import { counted } from "../../../lib/base/counted.ts";
+import { KafkaError } from "../../../lib/base/errors.ts";
+import { errorText } from "../../../lib/base/observability/logger.ts";
+import type { Progress } from "../../../lib/broker/backup/snapshots/jobs.ts";
+import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 import { ignoreLost } from "../../../lib/storage/remote/object_store.ts";
 import { DiskError } from "../../../lib/volume/disk/disk.ts";
 import { keepOwnerOf, realDisk } from "../../../lib/volume/disk/real_disk.ts";
@@ -34,7 +35,6 @@ import { ProgressBar, withProgress } from "../../progress_bar.ts";
 import { sizeText, timeText } from "../../text_table.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 import { restoreAdvice } from "./restore_advice.ts";
-import { KafkaError } from "../../../lib/base/errors.ts";
 import { liftedLines, limitsText } from "./retention_text.ts";
 import { configsOf } from "./topics_actions.ts";
 
@@ -169,7 +169,8 @@ async function withStores<T>(
   work: (stores: Stores, progress: SharedProgress) => Promise<T>,
 ): Promise<T> {
   await giveUp("env");
-  const [progress, bar] = [new SharedProgress(), new ProgressBar(terminal, systemClock, 1)];
+  const progress = new SharedProgress();
+  const bar = new ProgressBar(terminal, systemClock, 1);
   let shown = 0;
   const redraws = repeat(systemClock, 100, () => {
     const share = progress.done / progress.total || 0;

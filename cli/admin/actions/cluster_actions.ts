@@ -16,15 +16,15 @@ import {
 import { readVolume, withStoredPlacement } from "../../../lib/admin/operations/volume.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
+import type { Placement } from "../../../lib/cluster/controller/placement.ts";
+import { type BrokerRow, brokerRows, stateOfBroker } from "../../../lib/cluster/membership/cluster_report.ts";
 import { brokerIdOf } from "../../../lib/cluster/membership/worker_ids.ts";
+import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 import { healthHeader } from "../../../lib/security/authentication/cluster_secret.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { usedDataFolderOf } from "../../volume/data_folder.ts";
 import { asksKubernetes, type ConnectedOptions, namesCluster, say, table, withCluster } from "../connected.ts";
-import type { Placement } from "../../../lib/cluster/controller/placement.ts";
-import { type BrokerRow, brokerRows, stateOfBroker } from "../../../lib/cluster/membership/cluster_report.ts";
-import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 
 export interface VolumeOptions {
   readonly data?: string | undefined;

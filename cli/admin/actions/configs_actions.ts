@@ -8,11 +8,11 @@ import {
   ResourceType,
 } from "../../../lib/admin/operations/configs.ts";
 import { UsageError } from "../../../lib/base/command_errors.ts";
+import { groupSettings } from "../../../lib/config/group_config.ts";
 import { brokerSetting } from "../../../lib/config/settings.ts";
 import { topicSetting } from "../../../lib/config/topic_settings.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
-import { groupSettings } from "../../../lib/config/group_config.ts";
 
 interface ResourceOptions extends ConnectedOptions {
   readonly topic?: string[] | undefined;

@@ -3,10 +3,10 @@
 import { systemClock, until } from "../../../lib/base/clock.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
+import type { DrainState, Placement } from "../../../lib/cluster/controller/placement.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { ProgressBar } from "../../progress_bar.ts";
 import { type SourceOptions, withPlacement } from "./cluster_actions.ts";
-import type { DrainState, Placement } from "../../../lib/cluster/controller/placement.ts";
 
 export interface DrainOptions extends SourceOptions {
   readonly timeout?: number | undefined;

@@ -2,6 +2,8 @@
 
 import { type GroupReport, groupReport } from "../../../lib/admin/operations/group_report.ts";
 import { deleteGroup, groupTypes, isShareGroup, listGroups } from "../../../lib/admin/operations/groups.ts";
+import { redrive } from "../../../lib/admin/operations/queues/redrive.ts";
+import { deleteShareOffsets } from "../../../lib/admin/operations/queues/share_offsets.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
 import { ErrorCode, errorName } from "../../../lib/base/errors.ts";
@@ -11,8 +13,6 @@ import { offsetDeleteRequest, offsetDeleteResponse } from "../../../lib/protocol
 import type { CommandContext } from "../../command_context.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
-import { deleteShareOffsets } from "../../../lib/admin/operations/queues/share_offsets.ts";
-import { redrive } from "../../../lib/admin/operations/queues/redrive.ts";
 
 export async function list(
   context: CommandContext,

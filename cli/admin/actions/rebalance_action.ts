@@ -1,9 +1,9 @@
 /** Implements `kaas admin rebalance`: plans the moves, writes the policy, and waits until it is applied. */
 
-import type { Move, Placement, Share } from "../../../lib/cluster/controller/placement.ts";
 import { systemClock, until } from "../../../lib/base/clock.ts";
 import { CommandFailure } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
+import type { Move, Placement, Share } from "../../../lib/cluster/controller/placement.ts";
 import type { BalancePolicy } from "../../../lib/cluster/membership/balance_policy.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { ProgressBar } from "../../progress_bar.ts";

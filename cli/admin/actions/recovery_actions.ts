@@ -1,16 +1,16 @@
 /** Implements `kaas admin topics deleted`, `undelete`, `clone` and `restore`. */
 
-import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
-import { counted } from "../../../lib/base/counted.ts";
-import type { CommandContext } from "../../command_context.ts";
-import { withProgress } from "../../progress_bar.ts";
 import { cloneTopic, listDeletedTopics, undeleteTopic } from "../../../lib/admin/operations/snapshots.ts";
-import { timeText } from "../../text_table.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
-import { parsePastTime } from "../../records/position.ts";
-import { Refused } from "../../../lib/network/client/refused.ts";
+import { counted } from "../../../lib/base/counted.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
 import type { CloneReport } from "../../../lib/broker/backup/snapshots/topic_recovery.ts";
+import { Refused } from "../../../lib/network/client/refused.ts";
+import type { CommandContext } from "../../command_context.ts";
+import { withProgress } from "../../progress_bar.ts";
+import { parsePastTime } from "../../records/position.ts";
+import { timeText } from "../../text_table.ts";
+import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 import { retentionText } from "./retention_text.ts";
 import { configsOf } from "./topics_actions.ts";
 

@@ -14,12 +14,12 @@ import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts"
 import { counted } from "../../../lib/base/counted.ts";
 import type { Int64 } from "../../../lib/base/int64.ts";
 import { parsePartitionKey, type TopicPartition } from "../../../lib/base/topic_partition.ts";
+import { parseDurationMs } from "../../../lib/base/units.ts";
+import { isoDurationMs } from "../../../lib/config/group_config.ts";
 import type { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
-import { parseDurationMs } from "../../../lib/base/units.ts";
-import { isoDurationMs } from "../../../lib/config/group_config.ts";
 
 export interface ResetOptions extends ConnectedOptions {
   readonly topic?: string[] | undefined;

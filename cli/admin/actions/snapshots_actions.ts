@@ -1,11 +1,7 @@
 /** Implements `kaas admin snapshots`. */
 
-import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 import { backupStatus } from "../../../lib/admin/operations/backup.ts";
-import { counted } from "../../../lib/base/counted.ts";
 import { alterConfigs, ResourceType } from "../../../lib/admin/operations/configs.ts";
-import type { CommandContext } from "../../command_context.ts";
-import { withProgress } from "../../progress_bar.ts";
 import {
   createSnapshot,
   deleteSnapshot,
@@ -13,10 +9,14 @@ import {
   listSnapshots,
   snapshotSchedule,
 } from "../../../lib/admin/operations/snapshots.ts";
-import { sizeText, timeText } from "../../text_table.ts";
 import { CommandFailure } from "../../../lib/base/command_errors.ts";
-import { parseInterval } from "../../records/position.ts";
+import { counted } from "../../../lib/base/counted.ts";
 import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
+import type { CommandContext } from "../../command_context.ts";
+import { withProgress } from "../../progress_bar.ts";
+import { parseInterval } from "../../records/position.ts";
+import { sizeText, timeText } from "../../text_table.ts";
+import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 
 type TopicsOptions = ConnectedOptions & { readonly topics?: string[] | undefined };
 

@@ -2,24 +2,24 @@
 
 import { alterConfigs, describeConfigs, ResourceType } from "../../../lib/admin/operations/configs.ts";
 import { existingTopics, partitionsOf } from "../../../lib/admin/operations/partitions.ts";
+import { listDeletedTopics, purgeTopic } from "../../../lib/admin/operations/snapshots.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
+import { withoutUnit } from "../../../lib/base/units.ts";
 import type { TopicMetadata } from "../../../lib/network/client/cluster_client.ts";
 import { EARLIEST, LATEST, offsetsAt } from "../../../lib/network/client/offsets.ts";
 import { Refused } from "../../../lib/network/client/refused.ts";
 import { createPartitionsRequest, createPartitionsResponse } from "../../../lib/protocol/messages/create_partitions.ts";
 import { createTopicsRequest, createTopicsResponse } from "../../../lib/protocol/messages/create_topics.ts";
 import { deleteTopicsRequest, deleteTopicsResponse } from "../../../lib/protocol/messages/delete_topics.ts";
+import { listDeletedTopicsRequest } from "../../../lib/protocol/messages/snapshots.ts";
 import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
-import { listDeletedTopics, purgeTopic } from "../../../lib/admin/operations/snapshots.ts";
-import { listDeletedTopicsRequest } from "../../../lib/protocol/messages/snapshots.ts";
 import { timeText } from "../../text_table.ts";
-import { nameOtherCopies } from "./snapshots_actions.ts";
+import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 import { changesOf } from "./configs_actions.ts";
-import { withoutUnit } from "../../../lib/base/units.ts";
+import { nameOtherCopies } from "./snapshots_actions.ts";
 
 /** A partition's leader and offset range. The range includes offsets removed by compaction. */
 interface DescribedPartition {
@@ -71,10 +71,8 @@ export async function describe(context: CommandContext, names: string[], options
     };
     const described = [];
     for (const topic of topics) {
-      const [starts, ends] = [
-        await offsets(EARLIEST, topic),
-        await offsets(LATEST, topic),
-      ];
+      const starts = await offsets(EARLIEST, topic);
+      const ends = await offsets(LATEST, topic);
       const [{ configs }] = await describeConfigs(client, [{ type: ResourceType.topic, name: topic.name ?? "" }]);
       const own = configs.filter(({ source }) => source === "topic");
       described.push({
@@ -207,7 +205,8 @@ export async function deleteTopics(
     const keepsTopics = await client.serves((await client.nodeIds())[0], listDeletedTopicsRequest);
     const kept = keepsTopics && !options.purge ? await listDeletedTopics(client) : [];
     for (const response of responses) {
-      const [topic, isDeleted] = [response.name ?? "", response.errorCode === ErrorCode.NONE];
+      const topic = response.name ?? "";
+      const isDeleted = response.errorCode === ErrorCode.NONE;
       const isAbsent = response.errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
       const isPurged = keepsTopics && options.purge && (isDeleted || isAbsent) &&
         await purgeTopic(client, { topic }) > 0;

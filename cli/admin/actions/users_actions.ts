@@ -1,23 +1,23 @@
 /** Implements `kaas admin users`. */
 
+import { servedAcls } from "../../../lib/admin/operations/acls.ts";
+import { clientProperties, type ClientSettings } from "../../../lib/admin/operations/security.ts";
 import { servedUsers, storedUsers, storePassword, type Users } from "../../../lib/admin/operations/users.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
+import { ErrorCode } from "../../../lib/base/errors.ts";
+import { stopOnFailure } from "../../../lib/base/lifecycle.ts";
+import { errorText } from "../../../lib/base/observability/logger.ts";
+import { topicNameProblem } from "../../../lib/cluster/topics/topic_name.ts";
+import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
+import { Refused } from "../../../lib/network/client/refused.ts";
+import { createTopicsRequest, createTopicsResponse } from "../../../lib/protocol/messages/create_topics.ts";
+import { type Acl, WILDCARD } from "../../../lib/security/authorization/acl.ts";
+import { randomText } from "../../../lib/security/sasl/scram.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
 import { askPassword, readPassword } from "../login.ts";
 import { withVolumeState } from "../volume_state.ts";
-import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
-import { clientProperties, type ClientSettings } from "../../../lib/admin/operations/security.ts";
-import { stopOnFailure } from "../../../lib/base/lifecycle.ts";
 import { aclTable } from "./acls_actions.ts";
-import { type Acl, WILDCARD } from "../../../lib/security/authorization/acl.ts";
-import { topicNameProblem } from "../../../lib/cluster/topics/topic_name.ts";
-import { servedAcls } from "../../../lib/admin/operations/acls.ts";
-import { createTopicsRequest, createTopicsResponse } from "../../../lib/protocol/messages/create_topics.ts";
-import { ErrorCode } from "../../../lib/base/errors.ts";
-import { Refused } from "../../../lib/network/client/refused.ts";
-import { errorText } from "../../../lib/base/observability/logger.ts";
-import { randomText } from "../../../lib/security/sasl/scram.ts";
 
 interface UserOptions extends ConnectedOptions {
   readonly data?: string;

@@ -1,7 +1,7 @@
 /** What to set on each kind of file system. docs/volumes.md has the trials behind this advice. */
 
-import type { CheckResult } from "./check.ts";
 import type { FileSystem } from "../../volume/disk/file_system.ts";
+import type { CheckResult } from "./check.ts";
 
 interface Advice {
   readonly on: readonly FileSystem[];

@@ -131,7 +131,8 @@ export const namesCheck: Check = {
 
 async function longestName(view: View): Promise<number> {
   if (await takes(view, "n".repeat(MAX_NAME_BYTES))) return MAX_NAME_BYTES;
-  let [works, fails] = [0, MAX_NAME_BYTES];
+  let works = 0;
+  let fails = MAX_NAME_BYTES;
   while (fails - works > 1) {
     const middle = (works + fails) >> 1;
     if (await takes(view, "n".repeat(middle))) works = middle;

@@ -27,7 +27,8 @@ export const deletionCheck: Check = {
   share: 0,
   async run(context) {
     const { disk, folder } = context.own;
-    const [closed, open] = [`${folder}/closed`, `${folder}/open`];
+    const closed = `${folder}/closed`;
+    const open = `${folder}/open`;
     await disk.makeFolder(closed);
     await writeNew(disk, `${closed}/file`, new Uint8Array(10));
     await disk.remove(`${closed}/file`);

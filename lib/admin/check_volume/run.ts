@@ -5,7 +5,9 @@
 
 import { type Clock, until } from "../../base/clock.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
+import type { FileSystem } from "../../volume/disk/file_system.ts";
 import type { LockFinding } from "../../volume/disk/machine.ts";
+import { adviceFor } from "./advice.ts";
 import {
   type Check,
   type CheckContext,
@@ -28,8 +30,6 @@ import {
   renamedFolderCheck,
   topListingCheck,
 } from "./visibility_checks.ts";
-import type { FileSystem } from "../../volume/disk/file_system.ts";
-import { adviceFor } from "./advice.ts";
 import { waitsCheck } from "./waits_check.ts";
 
 /** Half the default session timeout. kaas does not tolerate longer visibility delays. */
@@ -262,6 +262,7 @@ function report(
     }
   }
   const usable = failed.length === 0;
-  const [secondMount, advice] = [second?.folder ?? null, adviceFor(fileSystem, checks)];
+  const secondMount = second?.folder ?? null;
+  const advice = adviceFor(fileSystem, checks);
   return { folder, secondMount, twoMounts, usable, verdict, checks, latencies, leftover, fileSystem, advice };
 }

@@ -8,6 +8,8 @@
 
 import { counted } from "../../base/counted.ts";
 import { replaceFile } from "../../volume/disk/atomic_replace.ts";
+import { isGone } from "../../volume/disk/disk.ts";
+import { createMarker } from "../../volume/disk/marker_file.ts";
 import {
   type Check,
   type CheckContext,
@@ -18,8 +20,6 @@ import {
   writeNew,
 } from "./check.ts";
 import { contentOf, versionOf } from "./content.ts";
-import { createMarker } from "../../volume/disk/marker_file.ts";
-import { isGone } from "../../volume/disk/disk.ts";
 
 const LEAST_ROUNDS = 20;
 

@@ -3,10 +3,10 @@
  * leases. A server may hold one client up until the other has returned a delegation or a lock.
  */
 
-import { type Check, throughWhat, type View, writeNew } from "./check.ts";
-import { contentOf } from "./content.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
 import { ignoreGone } from "../../volume/disk/disk.ts";
+import { type Check, throughWhat, type View, writeNew } from "./check.ts";
+import { contentOf } from "./content.ts";
 
 const LEAST_ROUNDS = 20;
 /** One such wait is a warning: the machine may have paused. */
@@ -22,7 +22,8 @@ export const waitsCheck: Check = {
   share: 0.15,
   async run(context) {
     const { own, other, clock, boundMs, areTwoMounts } = context;
-    let [rounds, longestMs] = [0, 0];
+    let rounds = 0;
+    let longestMs = 0;
     const slowRounds = new Set<number>();
     const confirmedAtMs = clock.monotonicMs() + CONFIRM_MS;
     const isConfirming = () => areTwoMounts && slowRounds.size > 0 && clock.monotonicMs() < confirmedAtMs;

@@ -72,7 +72,14 @@ export async function readLogFolder(disk: Disk, folder: string): Promise<LogFold
     const topicId = parseProperties(await textOf(`${path}/partition.metadata`)).get("topic_id")?.value;
     const startOffset = Math.max(starts.get(name) ?? 0, segments.at(0)?.baseOffset ?? 0);
     replicas.push({
-      ...{ topic, partition: Number(partition), topicId, nodeId, path, files, segments, startOffset },
+      topic,
+      partition: Number(partition),
+      topicId,
+      nodeId,
+      path,
+      files,
+      segments,
+      startOffset,
       highWatermark: highWatermarks.get(name) ?? 0,
       isClosed: wasShutDown && topic !== METADATA_TOPIC,
     });

@@ -1,9 +1,9 @@
 /** The backups of a running cluster. Every function throws `Refused` or `CommandFailure`. */
 
+import { gapText } from "../../backup/repository/layout.ts";
+import type { RestoreReport } from "../../backup/restore.ts";
 import type { BackupReport, ClusterVerification } from "../../broker/backup/backups.ts";
 import type { Progress } from "../../broker/backup/snapshots/jobs.ts";
-import type { RestoreReport } from "../../backup/restore.ts";
-import { gapText } from "../../backup/repository/layout.ts";
 import { ClusterClient } from "../../network/client/cluster_client.ts";
 import {
   describeBackupRequest,

@@ -1,21 +1,21 @@
 /** Describes and alters the settings of topics, groups and brokers, and client quotas. Durations and sizes may have units. */
 
+import { CommandFailure } from "../../base/command_errors.ts";
 import { ErrorCode } from "../../base/errors.ts";
+import { withoutUnit } from "../../base/units.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import { Refused } from "../../network/client/refused.ts";
+import { alterClientQuotasRequest, alterClientQuotasResponse } from "../../protocol/messages/alter_client_quotas.ts";
+import {
+  describeClientQuotasRequest,
+  describeClientQuotasResponse,
+} from "../../protocol/messages/describe_client_quotas.ts";
 import { describeConfigsRequest, describeConfigsResponse } from "../../protocol/messages/describe_configs.ts";
 import {
   incrementalAlterConfigsRequest,
   incrementalAlterConfigsResponse,
 } from "../../protocol/messages/incremental_alter_configs.ts";
 import { accepted } from "./jobs.ts";
-import { withoutUnit } from "../../base/units.ts";
-import {
-  describeClientQuotasRequest,
-  describeClientQuotasResponse,
-} from "../../protocol/messages/describe_client_quotas.ts";
-import { alterClientQuotasRequest, alterClientQuotasResponse } from "../../protocol/messages/alter_client_quotas.ts";
-import { CommandFailure } from "../../base/command_errors.ts";
 
 /** Kafka's config resource types. */
 export const ResourceType = { topic: 2, broker: 4, group: 32 } as const;

@@ -6,8 +6,8 @@ import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import { LATEST, offsetsAt } from "../../network/client/offsets.ts";
 import { committedOffsets, type DescribedGroup, describeGroup } from "./groups.ts";
 import { existingPartitions } from "./partitions.ts";
-import { secondsBehind } from "./status.ts";
 import { type Backlog, type SharePosition, sharePositions } from "./queues/share_offsets.ts";
+import { secondsBehind } from "./status.ts";
 
 /** A group's committed offset and lag in one partition. Unknown values are null. */
 interface PartitionLag extends TopicPartition {

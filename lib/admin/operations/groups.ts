@@ -14,12 +14,12 @@ import { deleteGroupsRequest, deleteGroupsResponse } from "../../protocol/messag
 import { describeGroupsRequest, describeGroupsResponse } from "../../protocol/messages/describe_groups.ts";
 import { listGroupsRequest, listGroupsResponse } from "../../protocol/messages/list_groups.ts";
 import { offsetFetchRequest, offsetFetchResponse } from "../../protocol/messages/offset_fetch.ts";
-import type { InputOf, Message } from "../../protocol/schema.ts";
 import { shareGroupDescribeRequest, shareGroupDescribeResponse } from "../../protocol/messages/share_group_describe.ts";
 import {
   streamsGroupDescribeRequest,
   streamsGroupDescribeResponse,
 } from "../../protocol/messages/streams_group_describe.ts";
+import type { InputOf, Message } from "../../protocol/schema.ts";
 
 export const groupTypes = ["classic", "consumer", "share", "streams"] as const;
 

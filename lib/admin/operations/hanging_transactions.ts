@@ -27,7 +27,11 @@ export async function hangingIn(client: ClusterClient, keys: readonly TopicParti
     hanging = await unknownAmong(client, hanging);
   }
   return hanging.map(({ topic, partition, transactionStart, producerId, producerEpoch, lastTimestamp }) => ({
-    ...{ topic, partition, startOffset: transactionStart, producerId, producerEpoch },
+    topic,
+    partition,
+    startOffset: transactionStart,
+    producerId,
+    producerEpoch,
     lastRecordAt: new Date(Number(lastTimestamp)).toJSON() ?? String(lastTimestamp),
   }));
 }

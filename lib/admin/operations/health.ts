@@ -1,18 +1,18 @@
 /** Asks brokers how they are, and judges the cluster for `kaas health` and the console. */
 
-import { CommandFailure } from "../../base/command_errors.ts";
-import { accepted } from "./jobs.ts";
-import { ClusterClient } from "../../network/client/cluster_client.ts";
-import type { InputOf } from "../../protocol/schema.ts";
-import { describeHealthRequest, describeHealthResponse } from "../../protocol/messages/operations.ts";
 import { finishesWithin, systemClock } from "../../base/clock.ts";
-import { servedBrokers } from "./served_cluster.ts";
-import { brokerIdOf } from "../../cluster/membership/worker_ids.ts";
+import { CommandFailure } from "../../base/command_errors.ts";
 import { counted } from "../../base/counted.ts";
-import { brokerRows, stateOfBroker } from "../../cluster/membership/cluster_report.ts";
-import { backupStatus } from "./backup.ts";
-import { Refused } from "../../network/client/refused.ts";
 import { ErrorCode, errorName } from "../../base/errors.ts";
+import { brokerRows, stateOfBroker } from "../../cluster/membership/cluster_report.ts";
+import { brokerIdOf } from "../../cluster/membership/worker_ids.ts";
+import { ClusterClient } from "../../network/client/cluster_client.ts";
+import { Refused } from "../../network/client/refused.ts";
+import { describeHealthRequest, describeHealthResponse } from "../../protocol/messages/operations.ts";
+import type { InputOf } from "../../protocol/schema.ts";
+import { backupStatus } from "./backup.ts";
+import { accepted } from "./jobs.ts";
+import { servedBrokers } from "./served_cluster.ts";
 
 /** A partition's state on one broker. */
 export interface ReportedPartition {

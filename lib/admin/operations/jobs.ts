@@ -1,10 +1,10 @@
 /** Runs long work on a broker; see `lib/broker/backup/snapshots/jobs.ts`. */
 
-import type { Message } from "../../protocol/schema.ts";
+import { ErrorCode } from "../../base/errors.ts";
 import { ClusterClient } from "../../network/client/cluster_client.ts";
 import { Refused } from "../../network/client/refused.ts";
 import { describeJobRequest, describeJobResponse } from "../../protocol/messages/snapshots.ts";
-import { ErrorCode } from "../../base/errors.ts";
+import type { Message } from "../../protocol/schema.ts";
 
 interface Outcome {
   readonly errorCode: number;

@@ -4,9 +4,9 @@ import { CommandFailure } from "../../base/command_errors.ts";
 import { ErrorCode, isRetriable } from "../../base/errors.ts";
 import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
 import type { ClusterClient, TopicMetadata } from "../../network/client/cluster_client.ts";
-import { Refused } from "../../network/client/refused.ts";
-import { findOffsets, LATEST } from "../../network/client/offsets.ts";
 import { keysOf } from "../../network/client/leaders.ts";
+import { findOffsets, LATEST } from "../../network/client/offsets.ts";
+import { Refused } from "../../network/client/refused.ts";
 import { deleteRecordsRequest, deleteRecordsResponse } from "../../protocol/messages/delete_records.ts";
 
 /** Returns those of the partitions that exist. */

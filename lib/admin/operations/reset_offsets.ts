@@ -58,7 +58,8 @@ export async function planResets(
   target: Target,
 ): Promise<Reset[]> {
   const at = (timestamp: number) => offsetsAt(client.leaders(), keys, timestamp);
-  const [starts, ends] = [await at(EARLIEST), await at(LATEST)];
+  const starts = await at(EARLIEST);
+  const ends = await at(LATEST);
   const times = target.kind === "time" ? await at(target.ms) : [];
   return keys.map(({ topic, partition }, index) => {
     const currentOffset = committed.get(`${topic}/${partition}`) ?? null;

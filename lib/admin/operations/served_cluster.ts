@@ -1,5 +1,7 @@
 /** Reads cluster information over the Kafka protocol. Values that only the report of kaas has may be null. */
 
+import { ErrorCode } from "../../base/errors.ts";
+import type { Placement } from "../../cluster/controller/placement.ts";
 import { type BrokerRow, REPORT_KEY, type ReportEntry } from "../../cluster/membership/cluster_report.ts";
 import { brokerIdOf } from "../../cluster/membership/worker_ids.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
@@ -10,11 +12,6 @@ import {
   listPartitionReassignmentsRequest,
   listPartitionReassignmentsResponse,
 } from "../../protocol/messages/list_partition_reassignments.ts";
-import { type ClusterSummary, countBrokers, type PartitionRow } from "./cluster_rows.ts";
-import { ResourceType } from "./configs.ts";
-import type { Placement } from "../../cluster/controller/placement.ts";
-import { accepted } from "./jobs.ts";
-import type { ValueOf } from "../../protocol/schema.ts";
 import {
   drainBrokerRequest,
   drainBrokerResponse,
@@ -22,7 +19,10 @@ import {
   rebalanceResponse,
 } from "../../protocol/messages/operations.ts";
 import { unregisterBrokerRequest, unregisterBrokerResponse } from "../../protocol/messages/unregister_broker.ts";
-import { ErrorCode } from "../../base/errors.ts";
+import type { ValueOf } from "../../protocol/schema.ts";
+import { type ClusterSummary, countBrokers, type PartitionRow } from "./cluster_rows.ts";
+import { ResourceType } from "./configs.ts";
+import { accepted } from "./jobs.ts";
 
 /** Returns all partitions, sorted by topic and index. @throws {CommandFailure} */
 export async function servedPartitions(client: ClusterClient): Promise<PartitionRow[]> {

@@ -1,11 +1,9 @@
 /** Snapshots, deleted topics, clones and restores. Every function throws `Refused` or `CommandFailure`. */
 
-import { describeConfigs, ResourceType } from "./configs.ts";
-import { ClusterClient } from "../../network/client/cluster_client.ts";
-import { accepted, runJob } from "./jobs.ts";
-import type { AnyMessage, InputOf, ValueOf } from "../../protocol/schema.ts";
+import type { RetentionReport } from "../../backup/restored_settings.ts";
 import type { Progress } from "../../broker/backup/snapshots/jobs.ts";
 import type { CloneReport } from "../../broker/backup/snapshots/topic_recovery.ts";
+import { ClusterClient } from "../../network/client/cluster_client.ts";
 import {
   cloneTopicRequest,
   cloneTopicResponse,
@@ -22,7 +20,9 @@ import {
   undeleteTopicRequest,
   undeleteTopicResponse,
 } from "../../protocol/messages/snapshots.ts";
-import type { RetentionReport } from "../../backup/restored_settings.ts";
+import type { AnyMessage, InputOf, ValueOf } from "../../protocol/schema.ts";
+import { describeConfigs, ResourceType } from "./configs.ts";
+import { accepted, runJob } from "./jobs.ts";
 
 type Order<Request extends AnyMessage> = Omit<InputOf<Request>, "jobId">;
 export type ListedSnapshot = ValueOf<typeof listSnapshotsResponse>["snapshots"][number];

@@ -117,7 +117,12 @@ export async function activeProducers(
         for (const producer of activeProducers) {
           const { producerId, producerEpoch, lastTimestamp, coordinatorEpoch, currentTxnStartOffset } = producer;
           producers.push({
-            ...{ topic, partition, producerId, producerEpoch, lastTimestamp, coordinatorEpoch },
+            topic,
+            partition,
+            producerId,
+            producerEpoch,
+            lastTimestamp,
+            coordinatorEpoch,
             transactionStart: currentTxnStartOffset,
           });
         }

@@ -3,15 +3,15 @@
 import { systemClock, until } from "../../base/clock.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { errorText } from "../../base/observability/logger.ts";
+import { StoredPlacement } from "../../cluster/controller/placement.ts";
+import { type LeaseRecord, parseLease } from "../../cluster/lease/lease.ts";
 import { type Assignment, parseAssignment } from "../../cluster/membership/assignment.ts";
 import { brokerName, type BrokerRecord, parseBrokerRecord } from "../../cluster/membership/broker_record.ts";
 import type { ReportedBroker } from "../../cluster/membership/cluster_report.ts";
-import { type LeaseRecord, parseLease } from "../../cluster/lease/lease.ts";
 import { retiredWorkers } from "../../cluster/membership/worker_ids.ts";
 import { DiskError } from "../../volume/disk/disk.ts";
-import { realDisk } from "../../volume/disk/real_disk.ts";
 import { DamagedFileError, JsonFile } from "../../volume/disk/json_file.ts";
-import { StoredPlacement } from "../../cluster/controller/placement.ts";
+import { realDisk } from "../../volume/disk/real_disk.ts";
 
 /** The cluster state recorded on the volume. */
 export interface VolumeCluster {

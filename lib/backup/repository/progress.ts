@@ -1,6 +1,9 @@
 /** The progress of long work, in memory that two threads share. */
 
-const [DONE, TOTAL, UPLOADED, CANCELLED] = [0, 1, 2, 3];
+const DONE = 0;
+const TOTAL = 1;
+const UPLOADED = 2;
+const CANCELLED = 3;
 
 export class SharedProgress {
   constructor(readonly cells = new Float64Array(new SharedArrayBuffer(4 * Float64Array.BYTES_PER_ELEMENT))) {}

@@ -17,11 +17,11 @@ import { createHash } from "node:crypto";
 import { gunzipSync } from "node:zlib";
 import * as z from "zod";
 import { mapLimited } from "../../base/async/map_limited.ts";
-import { withoutChecksum } from "../../volume/disk/json_checksum.ts";
-import { FORMAT_VERSION } from "../../volume/state/format_version.ts";
 import { extentSchema, readExtent } from "../../storage/remote/extent.ts";
 import { type ObjectStore, StoreError } from "../../storage/remote/object_store.ts";
 import { checkedRecordsSchema, type Stub, stubSchema } from "../../storage/remote/stub.ts";
+import { withoutChecksum } from "../../volume/disk/json_checksum.ts";
+import { FORMAT_VERSION } from "../../volume/state/format_version.ts";
 
 /** Requests for small extents that run at a time. */
 export const REQUESTS_AT_ONCE = 16;

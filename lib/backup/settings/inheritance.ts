@@ -12,6 +12,7 @@ import { refuseUnfinishedRestore } from "../../cluster/controller/startup_checks
 import { brokersFolder } from "../../cluster/membership/membership.ts";
 import { BrokerConfig } from "../../config/broker_config.ts";
 import { dataFoldersOf } from "../../config/data_folder_settings.ts";
+import { brokerSynonyms } from "../../config/topic_settings.ts";
 import type { Replacement } from "../../volume/disk/atomic_replace.ts";
 import type { Disk, ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
@@ -27,7 +28,6 @@ import {
   savedSettingsSchema,
   WAIVER,
 } from "./saved_settings.ts";
-import { brokerSynonyms } from "../../config/topic_settings.ts";
 
 export const INHERITANCE_PATH = "__cluster/inherited.json";
 

@@ -1,12 +1,12 @@
 /** The small files of `__cluster` that belong to a snapshot: those that describe neither running processes nor this volume. */
 
-import type { Disk } from "../../volume/disk/disk.ts";
-import { folderOf, type Replacement, writeSynced } from "../../volume/disk/atomic_replace.ts";
-import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { readWithoutSecrets } from "../../cluster/broker_config_store.ts";
 import { brokerIdOf } from "../../cluster/membership/worker_ids.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
+import { folderOf, type Replacement, writeSynced } from "../../volume/disk/atomic_replace.ts";
+import type { Disk } from "../../volume/disk/disk.ts";
+import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { inheritanceFiles } from "../settings/inheritance.ts";
 import { type SavedSettings, settingsToSave, withOwnDynamicSettings } from "../settings/saved_settings.ts";
 

@@ -10,17 +10,17 @@
  */
 
 import * as z from "zod";
-import { type Disk, ignoreDiskError, ignoreGone } from "../../volume/disk/disk.ts";
+import { mapLimited } from "../../base/async/map_limited.ts";
+import { settleAll } from "../../base/async/settle_all.ts";
 import type { Clock } from "../../base/clock.ts";
+import { coordinatorKinds } from "../../cluster/membership/shard_layout.ts";
 import { DataFolders } from "../../cluster/topics/data_folders.ts";
-import { DamagedFileError, JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 import { topicDefinition } from "../../cluster/topics/deleted_topics.ts";
 import type { LogImage } from "../../storage/image/log_image.ts";
-import { listIfExists } from "../../volume/disk/list_if_exists.ts";
-import { mapLimited } from "../../base/async/map_limited.ts";
+import { type Disk, ignoreDiskError, ignoreGone } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
-import { coordinatorKinds } from "../../cluster/membership/shard_layout.ts";
-import { settleAll } from "../../base/async/settle_all.ts";
+import { DamagedFileError, JsonFile, unfenced } from "../../volume/disk/json_file.ts";
+import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 
 /** No topic can have this name. Several file systems use `.snapshots` themselves. */
 export const SNAPSHOTS_FOLDER = ".snapshots@kaas";

@@ -6,10 +6,10 @@
  * out is counted by client.
  */
 
+import { clientOf } from "../client.ts";
 import type { Clock, Timer } from "../clock.ts";
 import type { Principal } from "../principal.ts";
 import type { LogFields, Logger } from "./logger.ts";
-import { clientOf } from "../client.ts";
 
 /** Each level includes those before it. */
 export const auditLevels = ["off", "denials", "changes", "all"] as const;
@@ -101,7 +101,8 @@ export class Audit {
   #record(kind: Kind, message: string, actor: Actor, details: LogFields, rule?: () => string): void {
     const window = this.#windowFor(kind, actor);
     if (window === null) return;
-    const [share, { linesPerWindow }] = [shareIn(window, actor), kinds[kind]];
+    const share = shareIn(window, actor);
+    const { linesPerWindow } = kinds[kind];
     if (share.written >= (window.written < BUSY_CLIENTS * linesPerWindow ? linesPerWindow : 1)) {
       return void share.omitted++;
     }

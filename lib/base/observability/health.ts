@@ -8,8 +8,8 @@
  * - *Healthy*: whether there is no problem at all. A failure calls for an operator, not for a restart.
  */
 
-import { counted } from "../counted.ts";
 import { repairAdvice } from "../advice.ts";
+import { counted } from "../counted.ts";
 
 /** Why a broker is not ready at the end of its shutdown. */
 export const HANDED_OVER = "stopping: everything was handed over";

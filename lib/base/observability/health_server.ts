@@ -3,10 +3,10 @@
  * all; the details of `/healthz`, `/metrics` and further paths are not. All handlers run on the main event loop, so a
  * hung process does not respond.
  */
+import { isForeignHost, isLoopback } from "../ip_address.ts";
 import { metricsResponse, type WorkerMetrics } from "./exposition.ts";
 import { type HttpOptions, HttpServer } from "./http_server.ts";
 import type { MetricSource } from "./metric.ts";
-import { isForeignHost, isLoopback } from "../ip_address.ts";
 
 /** The result of a check. `reasons` is empty if `ok`. */
 export interface HealthVerdict {

@@ -1,16 +1,16 @@
 /** Runs backups, healing and tiering. The code of backups and tiering is loaded only if the cluster has a use for it. */
 
-import type { BackupContext, Backups } from "./backups.ts";
-import type { SegmentMover } from "./segment_mover.ts";
 import { backupFolder } from "../../backup/paths.ts";
 import { finishesWithin, onTicks, repeat, type Timer } from "../../base/clock.ts";
 import type { Component } from "../../base/lifecycle.ts";
 import { counter, gauge } from "../../base/observability/metric.ts";
 import type { MetricExport } from "../../base/observability/metric_export.ts";
-import type { Healer } from "./healer.ts";
 import type { RemoteReader } from "../../storage/remote/remote_reader.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
+import type { BackupContext, Backups } from "./backups.ts";
+import type { Healer } from "./healer.ts";
+import type { SegmentMover } from "./segment_mover.ts";
 
 const TICK_MS = 500;
 /** How long a shutdown waits for a cancelled backup to remove its snapshot. */

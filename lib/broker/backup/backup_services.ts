@@ -3,6 +3,10 @@
 import type { Stores } from "../../backup/store_work.ts";
 import { inOrder } from "../../base/lifecycle.ts";
 import type { MetricExport } from "../../base/observability/metric_export.ts";
+import type { BrokerLinks } from "../../network/client/broker_connections.ts";
+import type { RemoteReader } from "../../storage/remote/remote_reader.ts";
+import type { FolderSpace } from "../../volume/isolation/folder_space.ts";
+import type { Partition } from "../partitions/partitions.ts";
 import { type BackupScheduler, backupScheduler } from "./backup_scheduler.ts";
 import type { BackupContext } from "./backups.ts";
 import { Healer } from "./healer.ts";
@@ -11,10 +15,6 @@ import { Jobs } from "./snapshots/jobs.ts";
 import type { SnapshotContext } from "./snapshots/snapshot_context.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
 import { TopicRecovery } from "./snapshots/topic_recovery.ts";
-import type { Partition } from "../partitions/partitions.ts";
-import type { BrokerLinks } from "../../network/client/broker_connections.ts";
-import type { RemoteReader } from "../../storage/remote/remote_reader.ts";
-import type { FolderSpace } from "../../volume/isolation/folder_space.ts";
 
 export interface BackupServicesOptions {
   readonly clusterId: string;

@@ -1,14 +1,14 @@
 /** Has the partitions that this broker leads move their segments to and from the store; see `lib/storage/log/tiering.ts`. */
 
+import { latestCopies } from "../../backup/segment_copies.ts";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { errorText } from "../../base/observability/logger.ts";
-import { latestCopies } from "../../backup/segment_copies.ts";
 import { DueTimes } from "../../storage/due_times.ts";
 import { logConfigOf } from "../../storage/log_config_of_topic.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
-import { hasRoom } from "./download_room.ts";
 import { Partition } from "../partitions/partitions.ts";
 import type { BackupContext } from "./backups.ts";
+import { hasRoom } from "./download_room.ts";
 
 const PARTITIONS_AT_ONCE = 2;
 

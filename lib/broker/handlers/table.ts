@@ -13,13 +13,36 @@ import {
 } from "./authentication/delegation_tokens.ts";
 import { describeUserScramCredentialsHandler } from "./authentication/describe_user_scram_credentials.ts";
 import { saslAuthenticateHandler, saslHandshakeHandler } from "./authentication/sasl.ts";
+import { describeBackupHandler, restoreTopicHandler, runBackupHandler, verifyBackupHandler } from "./backup/backup.ts";
+import {
+  createSnapshotHandler,
+  deleteSnapshotHandler,
+  listSnapshotsHandler,
+  snapshotStepHandler,
+} from "./backup/snapshots.ts";
+import {
+  abortTransactionsHandler,
+  checkCopy,
+  cloneTopicHandler,
+  listDeletedTopicsHandler,
+  mayClone,
+  mayPurge,
+  mayUndelete,
+  purgeTopicHandler,
+  restoreOffsetsHandler,
+  undeleteTopicHandler,
+} from "./backup/topic_recovery.ts";
 import { alterPartitionReassignmentsHandler } from "./cluster/alter_partition_reassignments.ts";
 import { alterReplicaLogDirsHandler } from "./cluster/alter_replica_log_dirs.ts";
 import { brokerHeartbeatHandler } from "./cluster/broker_heartbeat.ts";
 import { describeClusterHandler } from "./cluster/describe_cluster.ts";
 import { describeLogDirsHandler } from "./cluster/describe_log_dirs.ts";
+import { describeQuorumHandler } from "./cluster/describe_quorum.ts";
 import { electLeadersHandler } from "./cluster/elect_leaders.ts";
 import { listPartitionReassignmentsHandler } from "./cluster/list_partition_reassignments.ts";
+import { drainBrokerHandler, rebalanceHandler } from "./cluster/placement.ts";
+import { unregisterBrokerHandler } from "./cluster/unregister_broker.ts";
+import { featureLevels, updateFeaturesHandler } from "./cluster/update_features.ts";
 import { alterClientQuotasHandler } from "./configs/alter_client_quotas.ts";
 import { alterConfigsHandler } from "./configs/alter_configs.ts";
 import { describeClientQuotasHandler } from "./configs/describe_client_quotas.ts";
@@ -38,6 +61,11 @@ import { listGroupsHandler } from "./groups/list_groups.ts";
 import { offsetCommitHandler } from "./groups/offset_commit.ts";
 import { offsetDeleteHandler } from "./groups/offset_delete.ts";
 import { offsetFetchHandler } from "./groups/offset_fetch.ts";
+import { shareGroupDescribeHandler } from "./groups/share_group_describe.ts";
+import { shareGroupHeartbeatHandler } from "./groups/share_group_heartbeat.ts";
+import { streamsGroupDescribeHandler } from "./groups/streams_group_describe.ts";
+import { streamsGroupHeartbeatHandler } from "./groups/streams_group_heartbeat.ts";
+import { streamsGroupTopologyDescriptionUpdateHandler } from "./groups/streams_group_topology_description_update.ts";
 import { syncGroupHandler } from "./groups/sync_group.ts";
 import { getTelemetrySubscriptionsHandler, pushTelemetryHandler } from "./metrics/client_metrics.ts";
 import { describeHealthHandler, describeLagHandler, describeStatusHandler } from "./metrics/measurements.ts";
@@ -59,7 +87,18 @@ import {
   perItem,
   transactionWriter,
 } from "./shared/guard.ts";
+import { describeJobHandler } from "./shared/own_apis.ts";
+import { routing } from "./shared/routing.ts";
 import type { Broker } from "./shared/served_broker.ts";
+import { shareMember } from "./shares/acknowledging.ts";
+import { appendDeadLettersHandler, shareStateHandler, verifyShareTopicHandler } from "./shares/between_brokers.ts";
+import { shareAcknowledgeHandler } from "./shares/share_acknowledge.ts";
+import { shareFetchHandler } from "./shares/share_fetch.ts";
+import {
+  alterShareGroupOffsetsHandler,
+  deleteShareGroupOffsetsHandler,
+  describeShareGroupOffsetsHandler,
+} from "./shares/share_offsets.ts";
 import { createPartitionsHandler } from "./topics/create_partitions.ts";
 import { createTopicsHandler } from "./topics/create_topics.ts";
 import { deleteTopicsHandler } from "./topics/delete_topics.ts";
@@ -73,45 +112,6 @@ import { initProducerIdHandler } from "./transactions/init_producer_id.ts";
 import { listTransactionsHandler } from "./transactions/list_transactions.ts";
 import { txnOffsetCommitHandler } from "./transactions/txn_offset_commit.ts";
 import { onlyBrokersCommit, writeTxnMarkersHandler } from "./transactions/write_txn_markers.ts";
-import { routing } from "./shared/routing.ts";
-import { describeJobHandler } from "./shared/own_apis.ts";
-import {
-  createSnapshotHandler,
-  deleteSnapshotHandler,
-  listSnapshotsHandler,
-  snapshotStepHandler,
-} from "./backup/snapshots.ts";
-import {
-  abortTransactionsHandler,
-  checkCopy,
-  cloneTopicHandler,
-  listDeletedTopicsHandler,
-  mayClone,
-  mayPurge,
-  mayUndelete,
-  purgeTopicHandler,
-  restoreOffsetsHandler,
-  undeleteTopicHandler,
-} from "./backup/topic_recovery.ts";
-import { describeBackupHandler, restoreTopicHandler, runBackupHandler, verifyBackupHandler } from "./backup/backup.ts";
-import { shareGroupHeartbeatHandler } from "./groups/share_group_heartbeat.ts";
-import { shareGroupDescribeHandler } from "./groups/share_group_describe.ts";
-import { unregisterBrokerHandler } from "./cluster/unregister_broker.ts";
-import { describeQuorumHandler } from "./cluster/describe_quorum.ts";
-import { featureLevels, updateFeaturesHandler } from "./cluster/update_features.ts";
-import { shareMember } from "./shares/acknowledging.ts";
-import { shareFetchHandler } from "./shares/share_fetch.ts";
-import { shareAcknowledgeHandler } from "./shares/share_acknowledge.ts";
-import {
-  alterShareGroupOffsetsHandler,
-  deleteShareGroupOffsetsHandler,
-  describeShareGroupOffsetsHandler,
-} from "./shares/share_offsets.ts";
-import { appendDeadLettersHandler, shareStateHandler, verifyShareTopicHandler } from "./shares/between_brokers.ts";
-import { streamsGroupHeartbeatHandler } from "./groups/streams_group_heartbeat.ts";
-import { streamsGroupDescribeHandler } from "./groups/streams_group_describe.ts";
-import { streamsGroupTopologyDescriptionUpdateHandler } from "./groups/streams_group_topology_description_update.ts";
-import { drainBrokerHandler, rebalanceHandler } from "./cluster/placement.ts";
 
 /** Returns the handlers of all APIs, including ApiVersions, each with the rights that it requires. */
 export function handlersOf(broker: Broker): GuardedHandler[] {

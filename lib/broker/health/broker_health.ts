@@ -1,4 +1,5 @@
 /** Feeds the health checks with the state of the running broker and of its partitions. */
+import { resolve } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import {
   type BrokerHealthState,
@@ -8,17 +9,16 @@ import {
   brokerProblems,
 } from "../../base/observability/health.ts";
 import type { HealthSource } from "../../base/observability/health_server.ts";
-import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
-import { folderStatus } from "../metrics/folder_metrics.ts";
-import { resolve } from "node:path";
-import type { AssignmentView } from "../partitions/assignment_view.ts";
-import type { Leadership } from "../partitions/leadership.ts";
-import type { PartitionStates, RecordedState } from "../partitions/partition_states.ts";
-import type { Partitions } from "../partitions/partitions.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
 import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { Connection } from "../../network/server/connection.ts";
 import type { FolderResources } from "../../storage/log/resources.ts";
+import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
+import { folderStatus } from "../metrics/folder_metrics.ts";
+import type { AssignmentView } from "../partitions/assignment_view.ts";
+import type { Leadership } from "../partitions/leadership.ts";
+import type { PartitionStates, RecordedState } from "../partitions/partition_states.ts";
+import type { Partitions } from "../partitions/partitions.ts";
 
 /** A partition as `/partitions` shows it. */
 export interface ShownPartition {
@@ -170,8 +170,13 @@ export class BrokerHealth implements HealthSource {
       if (topic !== null && entry.topic !== topic) continue;
       const { state, sinceMs, why } = states.of(entry.topic, entry.partition);
       yield {
-        ...{ topic: entry.topic, partition: entry.partition, leader: entry.broker, leaderEpoch: entry.epoch },
-        ...{ state, since: new Date(sinceMs).toISOString(), why },
+        topic: entry.topic,
+        partition: entry.partition,
+        leader: entry.broker,
+        leaderEpoch: entry.epoch,
+        state,
+        since: new Date(sinceMs).toISOString(),
+        why,
       };
     }
   }

@@ -1,18 +1,18 @@
 /** The health listener of a broker. It answers from before the broker has joined its cluster. */
 
-import type { BrokerHealth } from "./broker_health.ts";
 import type { Component } from "../../base/lifecycle.ts";
 import { type HealthAddress, serveHealth } from "../../base/observability/health_server.ts";
 import type { MetricExport } from "../../base/observability/metric_export.ts";
 import { BROKER_PRINCIPAL, type Principal } from "../../base/principal.ts";
-import { healthOfAll } from "./worker_health.ts";
-import type { OtherWorkers } from "../workers/other_workers.ts";
 import { healthAccess, healthNeedsLogin } from "../../cluster/controller/health_access.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { Authentication } from "../../security/authentication/authentication.ts";
 import type { ClusterSecret } from "../../security/authentication/cluster_secret.ts";
 import type { Authorizer } from "../../security/authorization/authorizer.ts";
 import type { ListenerTls } from "../../security/tls/listener_tls.ts";
+import type { OtherWorkers } from "../workers/other_workers.ts";
+import type { BrokerHealth } from "./broker_health.ts";
+import { healthOfAll } from "./worker_health.ts";
 
 export interface HealthListenerOptions {
   readonly config: BrokerConfig;

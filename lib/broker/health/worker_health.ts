@@ -3,8 +3,8 @@
 import { HANDED_OVER } from "../../base/observability/health.ts";
 import type { HealthSource } from "../../base/observability/health_server.ts";
 import { partitionKey } from "../../base/topic_partition.ts";
-import type { BrokerHealth } from "./broker_health.ts";
 import type { OtherWorkers } from "../workers/other_workers.ts";
+import type { BrokerHealth } from "./broker_health.ts";
 
 /** Returns health checks that pass if those of all workers do. */
 export function healthOfAll(first: BrokerHealth, others: OtherWorkers): HealthSource {

@@ -1,9 +1,9 @@
 /** Tells the log and the metrics what becomes of each broker. Every broker does, since the controller may be the one that dies. */
 
-import type { Cluster } from "../partitions/cluster_view.ts";
 import type { Logger } from "../../base/observability/logger.ts";
-import { brokerRows, brokerStates, stateOfBroker } from "../../cluster/membership/cluster_report.ts";
 import { type Metric, metricsOver } from "../../base/observability/metric.ts";
+import { brokerRows, brokerStates, stateOfBroker } from "../../cluster/membership/cluster_report.ts";
+import type { Cluster } from "../partitions/cluster_view.ts";
 
 export class BrokerStates {
   #states = new Map<number, string>();

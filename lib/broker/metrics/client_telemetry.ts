@@ -3,6 +3,7 @@
  * wanted, so any broker can take a client's next push.
  */
 
+import { FairCache } from "../../base/client.ts";
 import type { Clock, Random } from "../../base/clock.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
 import type { OtlpExporter } from "../../base/observability/otlp/otlp_exporter.ts";
@@ -16,7 +17,6 @@ import { crc32c } from "../../protocol/records/crc32c.ts";
 import { RecordsFault } from "../../protocol/records/fault.ts";
 import { type InputOf, type ValueOf, ZERO_UUID } from "../../protocol/schema.ts";
 import { type ClientSelectors, wantedFrom } from "./client_subscriptions.ts";
-import { FairCache } from "../../base/client.ts";
 
 /** Beyond this many clients, the least recently seen is evicted. */
 const MAX_INSTANCES = 16_384;

@@ -13,11 +13,11 @@ import type { BrokerConnections } from "../../network/client/broker_connections.
 import { describeLagRequest, describeLagResponse, MAX_LAG_POSITIONS } from "../../protocol/messages/describe_lag.ts";
 import type { Cluster } from "../partitions/cluster_view.ts";
 import type { GroupCoordinators } from "../shards/group_coordinators.ts";
+import { askLeaders, partitionsOfTopics } from "../shares/share_offsets.ts";
+import { SharePartitions, type ShareStatus } from "../shares/share_partitions.ts";
 import { type LagSample, withSample } from "./lag_history.ts";
 import { type Lag, type LogPosition, type LogProbe, UNKNOWN_LAG } from "./log_probe.ts";
 import { OnDemand } from "./on_demand.ts";
-import { SharePartitions, type ShareStatus } from "../shares/share_partitions.ts";
-import { askLeaders, partitionsOfTopics } from "../shares/share_offsets.ts";
 
 /** A group's ID is repeated in each of its series, so groups with longer ones are left out. */
 const MAX_GROUP_ID_LENGTH = 512;

@@ -6,11 +6,11 @@
  * sequence number from an unknown producer. The rejected batch could then never be appended. So later batches are
  * rejected too, until it has been retried.
  */
+import { FairCache } from "../../base/client.ts";
 import type { Clock } from "../../base/clock.ts";
 import { MAX_TOPIC_NAME_LENGTH } from "../../cluster/topics/topic_name.ts";
 import { baseSequence, HEADER_BYTES, magic, producerEpoch, producerId } from "../../protocol/records/batch.ts";
 import type { PartitionLog } from "../../storage/partition_log.ts";
-import { FairCache } from "../../base/client.ts";
 
 /** The producers' default delivery timeout. After it, a producer gives up on the batch and continues. */
 const MEMORY_MS = 120_000;

@@ -9,18 +9,18 @@
 
 import { FairMutex } from "../../base/async/mutex.ts";
 import { Thread } from "../../base/async/thread.ts";
+import { currentClient } from "../../base/client.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
+import { memoryBudget, MemoryPool } from "../../base/memory_budget.ts";
 import { CloseConnection } from "../../network/server/handler.ts";
 import { MAX_UNPACKED_BYTES } from "../../protocol/records/compression.ts";
+import { payloadsOf } from "../../protocol/records/dead_letter.ts";
 import { RecordsFault } from "../../protocol/records/fault.ts";
 import { downConvert, type LegacyMagic } from "../../protocol/records/legacy.ts";
 import { type Preparation, prepareBatch } from "../../protocol/records/prepare_batch.ts";
 import { summarizeRecords } from "../../protocol/records/summary.ts";
 import { findByTime, type TimeQuery } from "../../protocol/records/time_lookup.ts";
 import { requireDescriptors } from "../../volume/disk/machine.ts";
-import { memoryBudget, MemoryPool } from "../../base/memory_budget.ts";
-import { currentClient } from "../../base/client.ts";
-import { payloadsOf } from "../../protocol/records/dead_letter.ts";
 
 /** Slightly more than the clients' default maximum batch size. */
 const USUAL_BYTES = 1024 * 1024 + 64 * 1024;

@@ -1,8 +1,8 @@
 /** The thread of `batch_thread.ts`. */
 
 import { type FromThread, textOfFailure } from "../../base/async/thread.ts";
-import { answerBatchCall, type BatchCall } from "./batch_thread.ts";
 import { collectIfGrown } from "../../base/observability/garbage.ts";
+import { answerBatchCall, type BatchCall } from "./batch_thread.ts";
 
 /** The thread's global scope. */
 declare const self: {

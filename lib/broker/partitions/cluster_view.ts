@@ -4,13 +4,13 @@
  */
 
 import { type Clock, finishesWithin } from "../../base/clock.ts";
+import type { LeaseWatch, Observation } from "../../cluster/lease/lease_watch.ts";
 import type { BrokerRecord } from "../../cluster/membership/broker_record.ts";
 import { clusterReport, type ReportEntry } from "../../cluster/membership/cluster_report.ts";
 import type { ExternalAddress } from "../../cluster/membership/external_addresses.ts";
-import type { LeaseWatch, Observation } from "../../cluster/lease/lease_watch.ts";
-import type { AssignmentView, PartitionLeadership } from "./assignment_view.ts";
 import { type ChosenLeader, Membership } from "../../cluster/membership/membership.ts";
 import { retiredWorkers } from "../../cluster/membership/worker_ids.ts";
+import type { AssignmentView, PartitionLeadership } from "./assignment_view.ts";
 
 /** Maximum leader choices sent at once. They are part of the broker's record. */
 const CHOICES_AT_ONCE = 5000;

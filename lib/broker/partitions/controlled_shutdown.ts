@@ -3,12 +3,12 @@
 import { type Clock, finishesWithin } from "../../base/clock.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import { partitionKey } from "../../base/topic_partition.ts";
-import type { AssignmentView } from "./assignment_view.ts";
 import { LEASE_POLL_MS, type LeaseWatch } from "../../cluster/lease/lease_watch.ts";
 import { brokerName, type BrokerRecord } from "../../cluster/membership/broker_record.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
 import { brokerIdOf } from "../../cluster/membership/worker_ids.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
+import type { AssignmentView } from "./assignment_view.ts";
 
 export interface ControlledShutdownOptions {
   readonly clock: Clock;

@@ -3,11 +3,6 @@
 import type { Yielder } from "../../base/async/yielding.ts";
 import type { Clock } from "../../base/clock.ts";
 import { errorText } from "../../base/observability/logger.ts";
-import type { BatchThread } from "./batch_thread.ts";
-import type { PartitionMoves } from "./partition_moves.ts";
-import type { PartitionStates } from "./partition_states.ts";
-import { type Partition, Partitions } from "./partitions.ts";
-import { StallBackoff } from "./stall_backoff.ts";
 import { readGeneration } from "../../cluster/membership/generation_file.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
 import { backedUpOffsetsReader } from "../../cluster/topics/backed_up_offsets.ts";
@@ -22,6 +17,11 @@ import type { RemoteReader } from "../../storage/remote/remote_reader.ts";
 import { DiskError } from "../../volume/disk/disk.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import type { Platform } from "../../volume/platform.ts";
+import type { BatchThread } from "./batch_thread.ts";
+import type { PartitionMoves } from "./partition_moves.ts";
+import type { PartitionStates } from "./partition_states.ts";
+import { type Partition, Partitions } from "./partitions.ts";
+import { StallBackoff } from "./stall_backoff.ts";
 
 export interface CreatePartitionsOptions {
   readonly config: BrokerConfig;

@@ -10,10 +10,10 @@
  *   recently used session is evicted if it has been idle for {@link EVICTION_MS}. Otherwise the client with the most
  *   sessions gives one up, or a larger session replaces the least recently used one of its own client.
  */
-import { ErrorCode } from "../../base/errors.ts";
-import { MAX_TOPIC_NAME_LENGTH } from "../../cluster/topics/topic_name.ts";
 import { currentClient } from "../../base/client.ts";
+import { ErrorCode } from "../../base/errors.ts";
 import { memoryBudget } from "../../base/memory_budget.ts";
+import { MAX_TOPIC_NAME_LENGTH } from "../../cluster/topics/topic_name.ts";
 
 /** The fetch parameters for one partition. Offsets are record offsets. */
 export interface FetchPartition {
@@ -179,7 +179,8 @@ export class FetchSessionCache {
     owner: string,
   ): FetchSession | null {
     if (this.maxSessions === 0) return null;
-    const [client, bytes] = [currentClient(), requested.length * PARTITION_BYTES];
+    const client = currentClient();
+    const bytes = requested.length * PARTITION_BYTES;
     for (const { id, lastUsedMs } of this.#sessions.values()) {
       if (bytes <= this.memory.roomFor(client) || nowMs - lastUsedMs < EVICTION_MS) break;
       this.#close(id);

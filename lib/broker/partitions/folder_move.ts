@@ -13,9 +13,9 @@
  */
 import type { DataFolders } from "../../cluster/topics/data_folders.ts";
 import { SIDE_FILES } from "../../partition_state.ts";
+import { LEADER_ROLE } from "../../storage/takeover/takeover.ts";
 import { type Disk, DiskError, type Entry, ignoreDiskError, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { Fence } from "../../volume/fence.ts";
-import { LEADER_ROLE } from "../../storage/takeover/takeover.ts";
 
 export interface FolderMoveOptions {
   readonly disk: Disk;

@@ -150,7 +150,12 @@ export class FolderMoves {
       // Only an open partition can serve while it is copied.
       await partition.opened();
       const moving = moveToFolder({
-        ...{ disk, folders, homeDirectory: folder, topicId, leaderEpoch, target },
+        disk,
+        folders,
+        homeDirectory: folder,
+        topicId,
+        leaderEpoch,
+        target,
         isOpen: partition.openLog !== null,
         async roll() {
           // Nothing is appended in a full folder, and a roll might stall the log.

@@ -17,12 +17,12 @@ import { errorText, type Logger } from "../../base/observability/logger.ts";
 import type { Session } from "../../cluster/membership/session.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { CleaningExecutor } from "../../storage/compaction/cleaning_task.ts";
+import { DueTimes } from "../../storage/due_times.ts";
 import type { LogConfig } from "../../storage/log/log_config.ts";
 import type { PartitionLog } from "../../storage/partition_log.ts";
 import { DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
-import type { Partition, Partitions } from "./partitions.ts";
-import { DueTimes } from "../../storage/due_times.ts";
 import { fromRandomStart, verifyLog } from "./log_verification.ts";
+import type { Partition, Partitions } from "./partitions.ts";
 
 export interface LogMaintenanceOptions {
   readonly disk: ReadOnlyDisk;

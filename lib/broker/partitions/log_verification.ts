@@ -1,14 +1,14 @@
 /** Finds damage in the sealed segments of a led partition before a consumer does. Opens no log. */
 
-import type { Partition } from "./partitions.ts";
-import { DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
-import type { Logger } from "../../base/observability/logger.ts";
 import type { Random } from "../../base/clock.ts";
+import type { Logger } from "../../base/observability/logger.ts";
 import type { OffsetRange } from "../../base/offset_range.ts";
-import { type VerifiableSegment, verifySealed } from "../../storage/log/sealed_verification.ts";
 import { partitionStateOf } from "../../partition_state.ts";
+import { type VerifiableSegment, verifySealed } from "../../storage/log/sealed_verification.ts";
 import { readManifest } from "../../storage/side_files/manifest.ts";
+import { DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
+import type { Partition } from "./partitions.ts";
 
 export interface VerificationOptions {
   readonly disk: ReadOnlyDisk;

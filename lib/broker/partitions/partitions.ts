@@ -12,29 +12,29 @@
  * A failed takeover is retried on a later request, until its epoch is released. Each leader epoch gets a new object,
  * which opens after the previous one has closed. Only this module calls the log's takeover, relinquish and abandon.
  */
+import { repairAdviceAt } from "../../base/advice.ts";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { unlessHung } from "../../base/async/unless_hung.ts";
 import { type Clock, finishesWithin } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import type { NamedTimings } from "../../base/observability/timings.ts";
+import type { OffsetRange } from "../../base/offset_range.ts";
 import type { DataFolders } from "../../cluster/topics/data_folders.ts";
+import type { HealingOptions } from "../../storage/image/healing.ts";
 import type { LogConfig } from "../../storage/log/log_config.ts";
+import type { LogBackup } from "../../storage/log/log_damage.ts";
 import type { FolderResources } from "../../storage/log/resources.ts";
 import { PartitionLog } from "../../storage/partition_log.ts";
 import { type Handover, LEADER_ROLE } from "../../storage/takeover/takeover.ts";
 import { closedSize } from "../../storage/unopened_log.ts";
+import { folderOf } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError, isGone } from "../../volume/disk/disk.ts";
+import { Fence, FencedError } from "../../volume/fence.ts";
 import type { FolderSpace } from "../../volume/isolation/folder_space.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import type { PartitionStates, PartitionStatus } from "./partition_states.ts";
 import type { LogPhase, PartitionWatcher, ReadablePartition } from "./readable_partition.ts";
-import { Fence, FencedError } from "../../volume/fence.ts";
-import { folderOf } from "../../volume/disk/atomic_replace.ts";
-import type { OffsetRange } from "../../base/offset_range.ts";
-import type { HealingOptions } from "../../storage/image/healing.ts";
-import type { LogBackup } from "../../storage/log/log_damage.ts";
-import { repairAdviceAt } from "../../base/advice.ts";
 
 /** How long a request waits for a partition to open before it gets a retriable error. */
 const OPEN_TIMEOUT_MS = 400;

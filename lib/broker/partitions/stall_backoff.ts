@@ -4,8 +4,8 @@
  */
 import { Backoff } from "../../base/async/retry.ts";
 import type { Clock } from "../../base/clock.ts";
-import type { Partition } from "./partitions.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
+import type { Partition } from "./partitions.ts";
 
 const BACKOFF = { minMs: 1000, maxMs: 15_000 };
 /** The backoff is reset after this long without a stall. */

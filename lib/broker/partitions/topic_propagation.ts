@@ -1,13 +1,13 @@
 /** Reports topic changes made through this broker to the controller, and waits until the other brokers see them. */
+import { Backoff } from "../../base/async/retry.ts";
 import { type Clock, finishesWithin, type Timer, until } from "../../base/clock.ts";
 import { hasTopic } from "../../cluster/membership/assignment.ts";
+import { Heartbeats } from "../../cluster/membership/heartbeats.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
+import { hash } from "../../cluster/membership/shard_layout.ts";
+import { stateOf, Topics } from "../../cluster/topics/topic_registry.ts";
 import type { TopicIdentity } from "../../cluster/topics/topic_store.ts";
 import type { AssignmentView } from "./assignment_view.ts";
-import { Heartbeats } from "../../cluster/membership/heartbeats.ts";
-import { Backoff } from "../../base/async/retry.ts";
-import { stateOf, Topics } from "../../cluster/topics/topic_registry.ts";
-import { hash } from "../../cluster/membership/shard_layout.ts";
 
 /** Interval at which the progress of the other brokers is polled. */
 const POLL_MS = 10;
@@ -61,7 +61,8 @@ export class TopicPropagation {
   reconcile(names: Iterable<string>, topics: Topics): void {
     const { clock, membership, assignment } = this.options;
     const differs = (name: string) => {
-      const [known, assigned] = [topics.get(name), assignment.topicOf(name)];
+      const known = topics.get(name);
+      const assigned = assignment.topicOf(name);
       return !topics.isInDoubt(name) &&
         (known?.topicId !== assigned?.topicId || (known !== undefined && hash(stateOf(known)) !== assigned?.digest));
     };

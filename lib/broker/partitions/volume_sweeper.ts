@@ -2,12 +2,12 @@
 
 import { repeat, type Timer } from "../../base/clock.ts";
 import type { Component } from "../../base/lifecycle.ts";
-import { fromRandomStart } from "./log_verification.ts";
 import { removeAbandonedTemporaries } from "../../cluster/membership/abandoned_temporaries.ts";
 import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import type { Platform } from "../../volume/platform.ts";
+import { fromRandomStart } from "./log_verification.ts";
 
 const SWEEP_INTERVAL_MS = 300_000;
 /** A sweep checks the files of so many topics, so that its cost does not grow with the cluster. */

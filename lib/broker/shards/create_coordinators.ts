@@ -1,14 +1,6 @@
 /** Connects a broker's group and transaction coordinators to their journals and to each other. */
 
 import type { MemoryBudget } from "../../base/memory_budget.ts";
-import type { Cluster } from "../partitions/cluster_view.ts";
-import type { Partitions } from "../partitions/partitions.ts";
-import { GroupCoordinators } from "./group_coordinators.ts";
-import type { OwnedShardsOptions } from "./owned_shards.ts";
-import { ProducerIds } from "./producer_ids.ts";
-import { TransactionCoordinators } from "./transaction_coordinators.ts";
-import { TransactionGuards } from "./transaction_guards.ts";
-import { writeMarkers } from "./transaction_markers.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
 import { GROUP_SHARDS, shardWitness, TRANSACTION_SHARDS } from "../../cluster/membership/shard_layout.ts";
 import type { DeletedTopics } from "../../cluster/topics/deleted_topics.ts";
@@ -18,6 +10,14 @@ import type { BrokerLinks } from "../../network/client/broker_connections.ts";
 import type { Authorizer } from "../../security/authorization/authorizer.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import type { Platform } from "../../volume/platform.ts";
+import type { Cluster } from "../partitions/cluster_view.ts";
+import type { Partitions } from "../partitions/partitions.ts";
+import { GroupCoordinators } from "./group_coordinators.ts";
+import type { OwnedShardsOptions } from "./owned_shards.ts";
+import { ProducerIds } from "./producer_ids.ts";
+import { TransactionCoordinators } from "./transaction_coordinators.ts";
+import { TransactionGuards } from "./transaction_guards.ts";
+import { writeMarkers } from "./transaction_markers.ts";
 
 export interface CreateCoordinatorsOptions {
   readonly config: BrokerConfig;
@@ -52,7 +52,13 @@ export function createCoordinators(
   const { topics, deleted, partitions, authorizer, memory, lostFiles } = options;
   const { nodeId } = session;
   const shards = (kind: string): OwnedShardsOptions => ({
-    ...{ disk, guard, clock, logger, session, lostFiles, memory: memory.coordinators },
+    disk,
+    guard,
+    clock,
+    logger,
+    session,
+    lostFiles,
+    memory: memory.coordinators,
     witnessOf: (shard) => shardWitness(disk, dataFolder, kind, shard),
     folderOf: (shard) => `${dataFolder}/${kind}/${shard}`,
     onStalled: (shard, epoch) => void session.release([{ topic: kind, partition: shard, epoch }], "stalled"),

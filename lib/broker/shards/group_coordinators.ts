@@ -7,9 +7,10 @@ import type { Random } from "../../base/clock.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import { ANONYMOUS_PRINCIPAL, userPrincipal } from "../../base/principal.ts";
 import { groupShardOf } from "../../cluster/membership/shard_layout.ts";
+import { DeletedTopics } from "../../cluster/topics/deleted_topics.ts";
+import { type Topic, Topics } from "../../cluster/topics/topic_registry.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { groupSettingValue } from "../../config/group_config.ts";
-import type { TopicView } from "../../coordinator/groups/membership/topic_view.ts";
 import {
   type CoordinatorOptions,
   GroupCoordinator,
@@ -17,15 +18,14 @@ import {
   type GroupSettings,
 } from "../../coordinator/groups/coordinator.ts";
 import type { MigrationPolicy } from "../../coordinator/groups/group_migration.ts";
+import type { ManagedType } from "../../coordinator/groups/group_types.ts";
+import type { MembershipSettings } from "../../coordinator/groups/membership/group_membership.ts";
+import type { TopicView } from "../../coordinator/groups/membership/topic_view.ts";
+import type { StreamsSettings } from "../../coordinator/groups/streams/streams_group.ts";
 import type { Authorizer } from "../../security/authorization/authorizer.ts";
 import type { Journal } from "../../storage/journal/journal.ts";
 import { OffsetsPartition } from "./offsets_partition.ts";
 import { OwnedShards, type OwnedShardsOptions } from "./owned_shards.ts";
-import { type Topic, Topics } from "../../cluster/topics/topic_registry.ts";
-import { DeletedTopics } from "../../cluster/topics/deleted_topics.ts";
-import type { ManagedType } from "../../coordinator/groups/group_types.ts";
-import type { MembershipSettings } from "../../coordinator/groups/membership/group_membership.ts";
-import type { StreamsSettings } from "../../coordinator/groups/streams/streams_group.ts";
 
 export interface GroupCoordinatorsOptions extends OwnedShardsOptions {
   readonly topics: Topics;

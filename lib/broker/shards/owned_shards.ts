@@ -4,12 +4,12 @@
  */
 import type { Clock } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
+import { MemoryPool } from "../../base/memory_budget.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
 import type { Session } from "../../cluster/membership/session.ts";
 import type { JournalOptions } from "../../storage/journal/journal.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { Witness } from "../../volume/state/witness.ts";
-import { MemoryPool } from "../../base/memory_budget.ts";
 
 /** The coordinator of one shard. It lists its contents as `Listing`s. */
 interface Coordinator<Listing> {

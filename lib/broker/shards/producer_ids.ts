@@ -15,14 +15,10 @@
  * In a restored cluster, all brokers share other ids; see `lib/coordinator/transactions/producer_id_space.ts`.
  */
 import * as z from "zod";
-import { assert } from "../../base/errors.ts";
-import { brokerName } from "../../cluster/membership/broker_record.ts";
-import { LeaseMarks } from "../../cluster/lease/lease_marks.ts";
-import type { Disk } from "../../volume/disk/disk.ts";
-import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
-import { createMarker } from "../../volume/disk/marker_file.ts";
-import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
+import { assert } from "../../base/errors.ts";
+import { LeaseMarks } from "../../cluster/lease/lease_marks.ts";
+import { brokerName } from "../../cluster/membership/broker_record.ts";
 import {
   BAND_IDS,
   HALF_BAND_IDS,
@@ -30,6 +26,10 @@ import {
   type ProducerIdSpace,
   readProducerIdSpace,
 } from "../../coordinator/transactions/producer_id_space.ts";
+import type { Disk } from "../../volume/disk/disk.ts";
+import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
+import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
+import { createMarker } from "../../volume/disk/marker_file.ts";
 
 const BLOCK_IDS = 1000;
 const RANGE_IDS = 1000 * BLOCK_IDS;

@@ -6,6 +6,8 @@
 import { ErrorCode, errorName } from "../../base/errors.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
 import { GROUP_SHARDS, transactionShardOf } from "../../cluster/membership/shard_layout.ts";
+import type { DeletedTopics } from "../../cluster/topics/deleted_topics.ts";
+import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { Transaction } from "../../coordinator/transactions/transaction.ts";
 import {
@@ -16,8 +18,6 @@ import {
 import { DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
 import { OwnedShards, type OwnedShardsOptions } from "./owned_shards.ts";
 import type { ProducerIds } from "./producer_ids.ts";
-import type { DeletedTopics } from "../../cluster/topics/deleted_topics.ts";
-import type { Topics } from "../../cluster/topics/topic_registry.ts";
 
 export interface TransactionCoordinatorsOptions extends OwnedShardsOptions {
   readonly config: BrokerConfig;

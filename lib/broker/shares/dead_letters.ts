@@ -3,23 +3,23 @@
  * once: its record leaves the window only after the letter is synced.
  */
 
+import { KeyedMutex } from "../../base/async/mutex.ts";
+import { ErrorCode, errorName, isRefusal, KafkaError } from "../../base/errors.ts";
+import { preparationFor } from "../../cluster/topics/batch_rules.ts";
+import { planTopic } from "../../cluster/topics/topic_plan.ts";
+import type { Topic } from "../../cluster/topics/topic_registry.ts";
+import { produceRequest } from "../../protocol/messages/produce.ts";
+import { appendDeadLettersRequest, appendDeadLettersResponse } from "../../protocol/messages/share_offsets.ts";
 import { HEADER_BYTES, isControl, nextOffset } from "../../protocol/records/batch.ts";
+import { DEAD_LETTER_HEADERS, type Payload } from "../../protocol/records/dead_letter.ts";
+import { RecordsFault } from "../../protocol/records/fault.ts";
+import { buildBatch, type RecordInput, RecordsWriter } from "../../protocol/records/record.ts";
+import type { ValueOf } from "../../protocol/schema.ts";
+import { PartitionLog } from "../../storage/partition_log.ts";
+import { Partition } from "../partitions/partitions.ts";
 import { partitionRefusal, type ShareContext, writablePartition } from "./share_context.ts";
 import type { ShareRules } from "./share_rules.ts";
 import type { Run, Span } from "./share_window.ts";
-import { Partition } from "../partitions/partitions.ts";
-import { PartitionLog } from "../../storage/partition_log.ts";
-import { DEAD_LETTER_HEADERS, type Payload } from "../../protocol/records/dead_letter.ts";
-import { buildBatch, type RecordInput, RecordsWriter } from "../../protocol/records/record.ts";
-import { RecordsFault } from "../../protocol/records/fault.ts";
-import { ErrorCode, errorName, isRefusal, KafkaError } from "../../base/errors.ts";
-import { planTopic } from "../../cluster/topics/topic_plan.ts";
-import { preparationFor } from "../../cluster/topics/batch_rules.ts";
-import { appendDeadLettersRequest, appendDeadLettersResponse } from "../../protocol/messages/share_offsets.ts";
-import type { ValueOf } from "../../protocol/schema.ts";
-import { produceRequest } from "../../protocol/messages/produce.ts";
-import { KeyedMutex } from "../../base/async/mutex.ts";
-import type { Topic } from "../../cluster/topics/topic_registry.ts";
 
 /** The partition that the records are from. */
 interface Source {

@@ -1,17 +1,17 @@
 /** What share groups need of their broker. */
 
 import type { Clock } from "../../base/clock.ts";
+import { ErrorCode, KafkaError, type Refusal, refuse } from "../../base/errors.ts";
+import type { MemoryBudget } from "../../base/memory_budget.ts";
 import type { Logger } from "../../base/observability/logger.ts";
-import { BrokerConfig } from "../../config/broker_config.ts";
 import { Topics } from "../../cluster/topics/topic_registry.ts";
+import { BrokerConfig } from "../../config/broker_config.ts";
+import { BrokerConnections } from "../../network/client/broker_connections.ts";
+import { DiskError } from "../../volume/disk/disk.ts";
+import { BatchThread } from "../partitions/batch_thread.ts";
+import type { Cluster } from "../partitions/cluster_view.ts";
 import { Partitions } from "../partitions/partitions.ts";
 import { GroupCoordinators } from "../shards/group_coordinators.ts";
-import { BrokerConnections } from "../../network/client/broker_connections.ts";
-import { BatchThread } from "../partitions/batch_thread.ts";
-import type { MemoryBudget } from "../../base/memory_budget.ts";
-import { ErrorCode, KafkaError, type Refusal, refuse } from "../../base/errors.ts";
-import { DiskError } from "../../volume/disk/disk.ts";
-import type { Cluster } from "../partitions/cluster_view.ts";
 
 export interface ShareContext {
   readonly nodeId: number;

@@ -1,12 +1,12 @@
 /** Reads and changes the offsets of a share group, at its coordinator, by asking the leaders of its partitions. */
 
-import { noShareStatus, SharePartitions, type ShareStatus } from "./share_partitions.ts";
-import { ErrorCode } from "../../base/errors.ts";
-import { shareStateRequest, shareStateResponse } from "../../protocol/messages/share_offsets.ts";
-import type { TopicPartition } from "../../base/topic_partition.ts";
-import { partitionRefusal } from "./share_context.ts";
-import { until, within } from "../../base/clock.ts";
 import { currentClient } from "../../base/client.ts";
+import { until, within } from "../../base/clock.ts";
+import { ErrorCode } from "../../base/errors.ts";
+import type { TopicPartition } from "../../base/topic_partition.ts";
+import { shareStateRequest, shareStateResponse } from "../../protocol/messages/share_offsets.ts";
+import { partitionRefusal } from "./share_context.ts";
+import { noShareStatus, SharePartitions, type ShareStatus } from "./share_partitions.ts";
 
 /** A partition, and for a change its new start offset. Without one, the group's state there is removed. */
 interface Position extends TopicPartition {

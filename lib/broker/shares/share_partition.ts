@@ -5,6 +5,14 @@
  * Nothing is rolled back: a failed save stalls the log, and the next leader starts from the volume.
  */
 
+import { Coalesced } from "../../base/async/coalesced.ts";
+import { Mutex } from "../../base/async/mutex.ts";
+import { Backoff } from "../../base/async/retry.ts";
+import { type Clock, sleep, type Timer } from "../../base/clock.ts";
+import { ErrorCode, type Refusal, refuse } from "../../base/errors.ts";
+import { errorText, type Logger } from "../../base/observability/logger.ts";
+import { StateMemory } from "../../coordinator/state_memory.ts";
+import { AcknowledgeType } from "../../protocol/messages/share_fetch.ts";
 import {
   baseOffset,
   isControl,
@@ -14,6 +22,11 @@ import {
   recordsCount,
   sizeInBytes,
 } from "../../protocol/records/batch.ts";
+import { PartitionLog } from "../../storage/partition_log.ts";
+import type { AbortedRange } from "../../storage/segment/aborted_transactions.ts";
+import { Partition } from "../partitions/partitions.ts";
+import { DeadLetters } from "./dead_letters.ts";
+import type { ShareRules } from "./share_rules.ts";
 import {
   type Acknowledgement,
   type Demand,
@@ -24,19 +37,6 @@ import {
   type Span,
   type Stretch,
 } from "./share_window.ts";
-import type { ShareRules } from "./share_rules.ts";
-import { type Clock, sleep, type Timer } from "../../base/clock.ts";
-import { errorText, type Logger } from "../../base/observability/logger.ts";
-import { StateMemory } from "../../coordinator/state_memory.ts";
-import { Partition } from "../partitions/partitions.ts";
-import { PartitionLog } from "../../storage/partition_log.ts";
-import { ErrorCode, type Refusal, refuse } from "../../base/errors.ts";
-import { Mutex } from "../../base/async/mutex.ts";
-import { Coalesced } from "../../base/async/coalesced.ts";
-import { Backoff } from "../../base/async/retry.ts";
-import type { AbortedRange } from "../../storage/segment/aborted_transactions.ts";
-import { DeadLetters } from "./dead_letters.ts";
-import { AcknowledgeType } from "../../protocol/messages/share_fetch.ts";
 
 /** Records since the broker's start, by what became of their delivery. */
 export type DeliveryCounts = Record<keyof typeof AcknowledgeType | "expire", number>;
@@ -148,7 +148,8 @@ export class SharePartition {
 
   /** Applies all acknowledgements or none. They may be confirmed once they are {@link saved}. */
   acknowledge(memberId: string, all: readonly Acknowledgement[]): Refusal | null {
-    const [rules, { startOffset }] = [this.#rules(), this.window];
+    const rules = this.#rules();
+    const { startOffset } = this.window;
     if (this.isClosed) return refuse(ErrorCode.NOT_LEADER_OR_FOLLOWER, "The locks have ended.");
     if (
       !rules.allowsRenewal &&
@@ -190,7 +191,9 @@ export class SharePartition {
     this.window.follow(log.logStartOffset);
     const ready = request.isWanted() ? this.#ready(request.maxRecords) : null;
     if (ready === null) return null;
-    const [offset, limit, isRemote] = [ready.first, this.#limit(), log.isRemoteAt(ready.first)];
+    const offset = ready.first;
+    const limit = this.#limit();
+    const isRemote = log.isRemoteAt(ready.first);
     const bytes = Math.ceil(1.25 * (ready.end - offset) * this.#offsetBytes() + 2 * this.#batchBytes);
     const read = await log.read({
       offset,
@@ -223,7 +226,8 @@ export class SharePartition {
 
   /** Returns the offsets to read next; null if there are none. */
   #ready(maxRecords: number): Span | null {
-    const [wanted, limit] = [this.window.wanted(maxRecords, this.#rules()), this.#limit()];
+    const wanted = this.window.wanted(maxRecords, this.#rules());
+    const limit = this.#limit();
     if (wanted === null || wanted.first >= limit) return null;
     return wanted.first === this.#barren?.first && limit === this.#barren.end ? null : wanted;
   }

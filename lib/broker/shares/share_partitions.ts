@@ -3,19 +3,14 @@
  * its log closes. The coordinator is asked only once in a group's life in a partition, so that it knows of all state.
  */
 
-import { partitionRefusal, type ShareContext, type TopicIdPartition, writablePartition } from "./share_context.ts";
-import { type DeliveryCounts, SHARE_BYTES, type ShareHome, SharePartition } from "./share_partition.ts";
-import { ShareWindow } from "./share_window.ts";
-import { type ShareRules, shareRulesOf } from "./share_rules.ts";
-import { DeadLetters } from "./dead_letters.ts";
-import { ShareSessions } from "./share_sessions.ts";
-import { StateMemory } from "../../coordinator/state_memory.ts";
-import { PartitionLog } from "../../storage/partition_log.ts";
-import { Partition } from "../partitions/partitions.ts";
+import { mapLimited } from "../../base/async/map_limited.ts";
 import { KeyedMutex } from "../../base/async/mutex.ts";
-import { ErrorCode, KafkaError } from "../../base/errors.ts";
 import { actingFor, NO_CLIENT } from "../../base/client.ts";
+import { ErrorCode, KafkaError } from "../../base/errors.ts";
+import { counter, gauge, type Metric, metricsBy } from "../../base/observability/metric.ts";
 import { GROUP_SHARDS, groupShardOf } from "../../cluster/membership/shard_layout.ts";
+import { resetDurationMs } from "../../config/group_config.ts";
+import { StateMemory } from "../../coordinator/state_memory.ts";
 import {
   shareStateRequest,
   shareStateResponse,
@@ -23,9 +18,14 @@ import {
   verifyShareTopicResponse,
 } from "../../protocol/messages/share_offsets.ts";
 import type { ValueOf } from "../../protocol/schema.ts";
-import { mapLimited } from "../../base/async/map_limited.ts";
-import { counter, gauge, type Metric, metricsBy } from "../../base/observability/metric.ts";
-import { resetDurationMs } from "../../config/group_config.ts";
+import { PartitionLog } from "../../storage/partition_log.ts";
+import { Partition } from "../partitions/partitions.ts";
+import { DeadLetters } from "./dead_letters.ts";
+import { partitionRefusal, type ShareContext, type TopicIdPartition, writablePartition } from "./share_context.ts";
+import { type DeliveryCounts, SHARE_BYTES, type ShareHome, SharePartition } from "./share_partition.ts";
+import { type ShareRules, shareRulesOf } from "./share_rules.ts";
+import { ShareSessions } from "./share_sessions.ts";
+import { ShareWindow } from "./share_window.ts";
 
 export type ShareStateRequest = ValueOf<typeof shareStateRequest>;
 /** A group's position in a partition, or the error of the partition. */
@@ -144,7 +144,14 @@ export class SharePartitions {
   #newHome(partition: Partition, log: PartitionLog): Loaded {
     const { context: { clock, logger }, rulesOf, deadLetters } = this;
     const home: Loaded = {
-      ...{ partition, log, clock, logger, rulesOf, deadLetters, memory: this.#memory, counts: this.#counts },
+      partition,
+      log,
+      clock,
+      logger,
+      rulesOf,
+      deadLetters,
+      memory: this.#memory,
+      counts: this.#counts,
       groups: new Map(),
       changes: new KeyedMutex(),
     };
@@ -172,7 +179,8 @@ export class SharePartitions {
   }
 
   async #initialOffset(log: PartitionLog, groupId: string): Promise<number> {
-    const [{ offsetReset }, { highWatermark }] = [this.rulesOf(groupId), log];
+    const { offsetReset } = this.rulesOf(groupId);
+    const { highWatermark } = log;
     const ageMs = resetDurationMs(offsetReset);
     if (ageMs === null) return offsetReset === "earliest" ? log.logStartOffset : highWatermark;
     return (await log.offsetForTimestamp(Math.max(0, this.context.clock.wallMs() - ageMs)))?.offset ?? highWatermark;

@@ -1,8 +1,8 @@
 /** The settings of a share group, as the leader of a partition needs them. */
 
-import type { DeliveryRules } from "./share_window.ts";
 import { BrokerConfig } from "../../config/broker_config.ts";
 import { type GroupSettingName, groupSettingValue } from "../../config/group_config.ts";
+import type { DeliveryRules } from "./share_window.ts";
 
 export interface ShareRules extends DeliveryRules {
   readonly readsCommitted: boolean;

@@ -3,12 +3,12 @@
  * its end releases the member's locks.
  */
 
-import type { TopicIdPartition } from "./share_context.ts";
-import { SharePartition } from "./share_partition.ts";
-import { Holding, MemoryPool } from "../../base/memory_budget.ts";
 import { currentClient } from "../../base/client.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
+import { Holding, MemoryPool } from "../../base/memory_budget.ts";
 import { ShareSessionEpoch } from "../../protocol/messages/share_fetch.ts";
+import type { TopicIdPartition } from "./share_context.ts";
+import { SharePartition } from "./share_partition.ts";
 
 /** A partition of a session. */
 export interface SessionPartition extends TopicIdPartition {
@@ -52,7 +52,8 @@ export class ShareSessions {
 
   /** Starts a session. A member that replaces its session keeps its locks. @param signal ends with the connection */
   open(groupId: string, memberId: string, signal: AbortSignal): ShareSession {
-    const [key, client] = [keyOf(groupId, memberId), currentClient()];
+    const key = keyOf(groupId, memberId);
+    const client = currentClient();
     const former = this.#sessions.get(key);
     if (former !== undefined) this.#remove(former);
     if (this.size >= this.maxCount()) this.#evictFor(client);

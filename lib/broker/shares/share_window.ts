@@ -9,8 +9,8 @@
  * never moves back.
  */
 
-import { AcknowledgeType } from "../../protocol/messages/share_fetch.ts";
 import { ErrorCode, type Refusal, refuse } from "../../base/errors.ts";
+import { AcknowledgeType } from "../../protocol/messages/share_fetch.ts";
 import type { StoredShare } from "../../storage/log/share_store.ts";
 
 /** The position of a state is its code on the volume. */
@@ -131,7 +131,9 @@ export class ShareWindow {
 
   /** Returns the part of the log that has the next `maxRecords` offsets to deliver; null if the window is full. */
   wanted(maxRecords: number, rules: DeliveryRules): Span | null {
-    let [first, end, left] = [Infinity, 0, maxRecords];
+    let first = Infinity;
+    let end = 0;
+    let left = maxRecords;
     for (const run of this.#runs) {
       if (run.state !== "available") continue;
       if (left <= 0 || run.first > first + rules.maxLocks) return { first, end };
@@ -139,7 +141,8 @@ export class ShareWindow {
       end = Math.min(run.end, run.first + left);
       left -= run.end - run.first;
     }
-    const [{ endOffset }, fresh] = [this, Math.min(left, this.#room(rules))];
+    const { endOffset } = this;
+    const fresh = Math.min(left, this.#room(rules));
     if (fresh > 0 && endOffset <= first + rules.maxLocks) {
       return { first: Math.min(first, endOffset), end: endOffset + fresh };
     }
@@ -152,7 +155,8 @@ export class ShareWindow {
     const { spans, left } = this.#redeliveries(stretch, demand, rules);
     const fresh = this.#extend(stretch, demand, Math.min(left, this.#room(rules)));
     const acquired: Run[] = [];
-    const [{ memberId }, dueMs] = [demand, nowMs + rules.lockMs];
+    const { memberId } = demand;
+    const dueMs = nowMs + rules.lockMs;
     this.#rewrite([...spans, ...fresh], (run) => {
       const locked: Run = { ...run, state: "acquired", deliveryCount: run.deliveryCount + 1, memberId, dueMs };
       acquired.push(locked);
@@ -216,7 +220,8 @@ export class ShareWindow {
     for (const runs of Map.groupBy(available, ({ origin }) => origin).values()) {
       const goesAlone = runs.some((run) => isSuspect(run.deliveryCount, deliveryLimit));
       if (left <= 0 || (goesAlone && (!isFirst || spans.length > 0))) return { spans, left: 0 };
-      let [most, taken] = [isStrict ? left : Infinity, 0];
+      let most = isStrict ? left : Infinity;
+      let taken = 0;
       for (const run of runs) {
         most = Math.min(most, suspectLimit(run, deliveryLimit));
         if (taken >= most) break;
@@ -234,7 +239,9 @@ export class ShareWindow {
   #extend(stretch: Stretch, { isStrict, batchSize }: Demand, wanted: number): Span[] {
     const fresh: Span[] = [];
     if (wanted <= 0 || this.endOffset < stretch.first) return fresh;
-    let [first, end, count] = [this.endOffset, this.endOffset, 0];
+    let first = this.endOffset;
+    let end = this.endOffset;
+    let count = 0;
     const closeRun = (next: number) => {
       if (first < end) {
         this.#runs.push(unseen(first, end));
@@ -260,7 +267,8 @@ export class ShareWindow {
 
   #refusalOf(memberId: string, all: readonly Acknowledgement[]): Refusal | null {
     const runs = this.#runs;
-    let [at, previousEnd] = [0, this.#startOffset];
+    let at = 0;
+    let previousEnd = this.#startOffset;
     for (const { first, end } of all) {
       if (end <= this.#startOffset) continue;
       if (runs.length === 0 || Math.max(first, this.#startOffset) < previousEnd) return NOT_ACQUIRED;

@@ -1,10 +1,10 @@
 /** What a broker's first worker asks of the others. Arguments and results are copied between threads. */
+import type { SavedSettings } from "../../backup/settings/saved_settings.ts";
 import type { MetricTexts } from "../../base/observability/exposition.ts";
 import type { HealthVerdict } from "../../base/observability/health_server.ts";
 import type { LoggerOptions } from "../../base/observability/logger.ts";
 import type { StaticSettings } from "../../config/broker_config.ts";
 import type { UsageMemory } from "./shared_usage.ts";
-import type { SavedSettings } from "../../backup/settings/saved_settings.ts";
 
 /** What a worker needs to know of the process. */
 export interface WorkerSetup {

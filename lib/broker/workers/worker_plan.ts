@@ -1,10 +1,10 @@
 /** How many workers a broker has, and the settings of each. Pure. */
 
+import { isLoopback } from "../../base/ip_address.ts";
 import { MAX_WORKERS, WORKER_ID_STEP, workerId, workerOf } from "../../cluster/membership/worker_ids.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { ListenerAddress } from "../../network/server/listener.ts";
 import { planListeners } from "../../network/server/listener_plan.ts";
-import { isLoopback } from "../../base/ip_address.ts";
 
 /** The cap on `num.workers=auto`, because every worker polls the sessions of all others. */
 const MAX_AUTO_WORKERS = 16;

@@ -15,22 +15,22 @@ import { mapLimited } from "../../base/async/map_limited.ts";
 import { atNextTick, type Clock, sleep } from "../../base/clock.ts";
 import { partitionKey } from "../../base/topic_partition.ts";
 import { type Disk, DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
+import { DamagedFileError, JsonFile, type Replacer } from "../../volume/disk/json_file.ts";
+import { FencedError } from "../../volume/fence.ts";
+import { FileWatch } from "../../volume/state/file_watch.ts";
+import { HeldLease, LeaseHeldError, type LeaseOptions, type Sighting, sightLease } from "../lease/lease.ts";
+import { LEASE_POLL_MS, type LeaseWatch } from "../lease/lease_watch.ts";
 import { type Assignment, isLater } from "../membership/assignment.ts";
 import { AssignmentFile } from "../membership/assignment_file.ts";
 import type { PartitionLoads } from "../membership/broker_load.ts";
 import { brokerName, type BrokerRecord, isOfOtherTopic, nodeIdOf } from "../membership/broker_record.ts";
-import { HeldLease, LeaseHeldError, type LeaseOptions, type Sighting, sightLease } from "../lease/lease.ts";
-import { LEASE_POLL_MS, type LeaseWatch } from "../lease/lease_watch.ts";
+import { Heartbeats } from "../membership/heartbeats.ts";
 import { indexOf } from "../membership/partition_index.ts";
 import { PartitionMap } from "../membership/partition_map.ts";
 import { brokerIdOf, byBroker, retiredWorkers } from "../membership/worker_ids.ts";
 import { planAssignment, type PlannedTopic } from "./assignment_plan.ts";
 import { PlanSchedule } from "./plan_schedule.ts";
 import { type OperatorRequests, PlanningInputs } from "./planning_inputs.ts";
-import { DamagedFileError, JsonFile, type Replacer } from "../../volume/disk/json_file.ts";
-import { Heartbeats } from "../membership/heartbeats.ts";
-import { FileWatch } from "../../volume/state/file_watch.ts";
-import { FencedError } from "../../volume/fence.ts";
 
 /** The topics on the volume. */
 export interface TopicSource {
@@ -399,7 +399,8 @@ export class Controller {
     const { topics } = this.options;
     const planned = new Map<string, PlannedTopic>();
     for (const { name, topicId, partitionCount, replicationFactor } of topics.all()) {
-      const [revision, digest] = [this.#revisions.get(name) ?? 0, topics.digestOf?.(name)];
+      const revision = this.#revisions.get(name) ?? 0;
+      const digest = topics.digestOf?.(name);
       planned.set(name, { name, topicId, partitionCount, replicationFactor, revision, digest });
     }
     const assigned = indexOf(previous?.partitions ?? []);
@@ -425,7 +426,8 @@ export class Controller {
   ): Promise<void> {
     this.#firstLeaderEpoch ??= await this.options.firstLeaderEpoch?.();
     this.#epochs.clear();
-    const [partitions, shards] = [indexOf(previous?.partitions ?? []), indexOf(previous?.coordinators ?? [])];
+    const partitions = indexOf(previous?.partitions ?? []);
+    const shards = indexOf(previous?.coordinators ?? []);
     const ids = new Map(previous?.topics?.map(({ name, topicId }) => [name, topicId]));
     const unknown: { topic: string; partition: number }[] = given.filter(({ why }) => why === "stalled");
     for (const { name, topicId, partitionCount } of [...topics, ...this.options.coordinators.map(asTopic)]) {

@@ -1,9 +1,9 @@
 /** The metrics of the cluster as a whole. Only the active controller reports them, so they can be summed. */
 
 import { gauge, type Metric } from "../../base/observability/metric.ts";
+import type { LeaseWatch } from "../lease/lease_watch.ts";
 import type { Assignment } from "../membership/assignment.ts";
 import { brokerIdByName, brokerName, type BrokerRecord } from "../membership/broker_record.ts";
-import type { LeaseWatch } from "../lease/lease_watch.ts";
 
 /** Returns the metrics of a process that runs for controller. */
 export function* controllerMetrics(

@@ -3,12 +3,12 @@
  * deleted topic's files until no broker has them open.
  */
 import { type Clock, until } from "../../base/clock.ts";
+import type { LeaseWatch } from "../lease/lease_watch.ts";
 import { type Assignment, hasTopic } from "../membership/assignment.ts";
 import type { BrokerRecord } from "../membership/broker_record.ts";
-import type { LeaseWatch } from "../lease/lease_watch.ts";
+import type { Topic, TopicListener, Topics } from "../topics/topic_registry.ts";
 import type { TopicIdentity } from "../topics/topic_store.ts";
 import type { Controller } from "./controller.ts";
-import type { Topic, TopicListener, Topics } from "../topics/topic_registry.ts";
 
 /** Interval between checks of the brokers' progress. */
 const POLL_MS = 20;

@@ -6,24 +6,24 @@ import type { Clock } from "../../base/clock.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import { parseSegmentFileName } from "../../partition_state.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
+import type { JsonFile } from "../../volume/disk/json_file.ts";
 import type { MachineIdentity, MachineLocks } from "../../volume/disk/machine.ts";
+import type { Platform } from "../../volume/platform.ts";
+import { type LeaseRecord, parseLease } from "../lease/lease.ts";
+import { LeaseWatch } from "../lease/lease_watch.ts";
 import type { Assignment } from "../membership/assignment.ts";
 import { lastAssignment } from "../membership/assignment_file.ts";
 import { readBalancePolicy } from "../membership/balance_policy.ts";
 import { readLoads } from "../membership/broker_load.ts";
 import { type BrokerRecord, nodeIdOf, parseBrokerRecord } from "../membership/broker_record.ts";
-import { type LeaseRecord, parseLease } from "../lease/lease.ts";
-import { LeaseWatch } from "../lease/lease_watch.ts";
+import { readGeneration } from "../membership/generation_file.ts";
+import { Heartbeats } from "../membership/heartbeats.ts";
 import { brokersFolder, holdsLockOn, lockPath } from "../membership/membership.ts";
 import { coordinatorKinds, hash } from "../membership/shard_layout.ts";
 import type { DataFolders } from "../topics/data_folders.ts";
 import { stateOf, type Topics } from "../topics/topic_registry.ts";
 import { Controller } from "./controller.ts";
 import { readDrainRequests } from "./drain_requests.ts";
-import type { JsonFile } from "../../volume/disk/json_file.ts";
-import { Heartbeats } from "../membership/heartbeats.ts";
-import { readGeneration } from "../membership/generation_file.ts";
-import type { Platform } from "../../volume/platform.ts";
 
 /** A process's identity and its access to the volume. */
 export interface VolumeView {

@@ -4,8 +4,8 @@
 import * as z from "zod";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
-import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
+import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 
 const requestSchema = z.looseObject({ partitionTimeoutMs: z.number().positive().optional() });
 

@@ -2,8 +2,9 @@
 
 import { type Component, inOrder, polling } from "../../base/lifecycle.ts";
 import { errorText } from "../../base/observability/logger.ts";
-import type { Controller } from "./controller.ts";
-import { createController, type VolumeView, watchControllers } from "./create_controller.ts";
+import { ignoreDiskError } from "../../volume/disk/disk.ts";
+import type { JsonFile } from "../../volume/disk/json_file.ts";
+import type { Platform } from "../../volume/platform.ts";
 import type { LeaseRecord } from "../lease/lease.ts";
 import type { LeaseWatch } from "../lease/lease_watch.ts";
 import type { Assignment } from "../membership/assignment.ts";
@@ -14,9 +15,8 @@ import type { Membership } from "../membership/membership.ts";
 import { workerOf } from "../membership/worker_ids.ts";
 import type { DataFolders } from "../topics/data_folders.ts";
 import type { Topics } from "../topics/topic_registry.ts";
-import { ignoreDiskError } from "../../volume/disk/disk.ts";
-import type { JsonFile } from "../../volume/disk/json_file.ts";
-import type { Platform } from "../../volume/platform.ts";
+import type { Controller } from "./controller.ts";
+import { createController, type VolumeView, watchControllers } from "./create_controller.ts";
 
 export interface EmbeddedControllerOptions {
   readonly volume: VolumeView;

@@ -14,8 +14,8 @@ import type { ClusterSecret } from "../../security/authentication/cluster_secret
 import { AclStore } from "../../security/authorization/acl_store.ts";
 import { Authorizer } from "../../security/authorization/authorizer.ts";
 import type { StateOptions } from "../../volume/state/state_file.ts";
-import type { BrokerRecord } from "../membership/broker_record.ts";
 import type { LeaseWatch } from "../lease/lease_watch.ts";
+import type { BrokerRecord } from "../membership/broker_record.ts";
 
 export interface HealthAccessOptions {
   readonly config: BrokerConfig;

@@ -42,7 +42,10 @@ export async function openVolume(
   const clusterId = await clusterIdOf({ disk, random, logger, clusterFolder }, wanted);
   if (wanted !== null && wanted !== clusterId) logger.warn("the cluster keeps its id", { clusterId, wanted });
   const folders = await DataFolders.open({
-    ...{ disk, logger, paths, clusterId },
+    disk,
+    logger,
+    paths,
+    clusterId,
     isCordoned: (path) => isCordoned(config, path),
     isFull: (path) => disk.spaceAt(path).refusal !== null,
     hasHang: (path) => disk.threadsAt(path).hungCount > 0,

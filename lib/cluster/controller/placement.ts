@@ -5,7 +5,7 @@
 
 import { CommandFailure } from "../../base/command_errors.ts";
 import { partitionKey } from "../../base/topic_partition.ts";
-import { planAssignment, type PlanInput } from "./assignment_plan.ts";
+import type { Disk } from "../../volume/disk/disk.ts";
 import type { Assignment, PartitionAssignment } from "../membership/assignment.ts";
 import {
   type BalancePolicy,
@@ -17,9 +17,9 @@ import { costOfLoad, type PartitionLoads, readLoads } from "../membership/broker
 import { brokerIdByName, brokerName } from "../membership/broker_record.ts";
 import { brokerRows, type ObservedBroker, reportBrokers, type ReportedBroker } from "../membership/cluster_report.ts";
 import { movesOf } from "../membership/partition_index.ts";
-import type { Disk } from "../../volume/disk/disk.ts";
-import { cancelDrain, readDrainRequests, requestDrain } from "./drain_requests.ts";
 import { brokerIdOf, workerOf } from "../membership/worker_ids.ts";
+import { planAssignment, type PlanInput } from "./assignment_plan.ts";
+import { cancelDrain, readDrainRequests, requestDrain } from "./drain_requests.ts";
 
 /** One partition or shard that has to move. */
 export interface Move {
@@ -103,7 +103,8 @@ export class StoredPlacement implements Placement {
 
   async rebalance({ by, release, dryRun }: BalanceOrder): Promise<BalancePlan> {
     const { disk, folder } = this;
-    const [brokers, assignment] = [await this.brokers(), await this.known.assignment()];
+    const brokers = await this.brokers();
+    const assignment = await this.known.assignment();
     if (assignment === null) throw new CommandFailure(`no controller has ever run on ${folder}`);
     const up = brokers.flatMap(({ nodeId, state }) => state === "up" ? nodeId : []);
     if (!dryRun && up.length === 0) throw new CommandFailure("no broker is up");

@@ -3,10 +3,10 @@ import type { Clock, Random } from "../../base/clock.ts";
 import type { Component } from "../../base/lifecycle.ts";
 import { type Disk, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
-import { HeldLease, leaseRole, parseLease } from "../lease/lease.ts";
-import { controllersFolder, type VolumeView } from "./create_controller.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
 import { Fence } from "../../volume/fence.ts";
+import { HeldLease, leaseRole, parseLease } from "../lease/lease.ts";
+import { controllersFolder, type VolumeView } from "./create_controller.ts";
 
 /** A lease that has not been renewed for this long is removed. Allows for clock skew. */
 const ABANDONED_MS = 60 * 60_000;

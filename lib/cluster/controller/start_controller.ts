@@ -13,12 +13,17 @@ import type { BrokerConfig } from "../../config/broker_config.ts";
 import { BrokerConnections } from "../../network/client/broker_connections.ts";
 import { ClusterSecret } from "../../security/authentication/cluster_secret.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
+import type { Replacer } from "../../volume/disk/json_file.ts";
 import { machineIdentity } from "../../volume/disk/machine.ts";
 import { realDisk } from "../../volume/disk/real_disk.ts";
+import { accessVolume } from "../../volume/isolation/volume_access.ts";
+import type { Platform } from "../../volume/platform.ts";
 import { ChangeLock } from "../../volume/state/change_lock.ts";
+import type { StateOptions } from "../../volume/state/state_file.ts";
+import { LEASE_POLL_MS, type LeaseWatch } from "../lease/lease_watch.ts";
 import type { Assignment } from "../membership/assignment.ts";
 import { type BrokerRecord, listenerForBrokers } from "../membership/broker_record.ts";
-import { LEASE_POLL_MS, type LeaseWatch } from "../lease/lease_watch.ts";
+import { Heartbeats } from "../membership/heartbeats.ts";
 import { Topics } from "../topics/topic_registry.ts";
 import { FolderTopicStore } from "../topics/topic_store.ts";
 import { controllerMetrics } from "./controller_metrics.ts";
@@ -27,11 +32,6 @@ import { createController, type Election, type VolumeView, watchBrokers } from "
 import { controllerAccess } from "./health_access.ts";
 import { openVolume } from "./open_volume.ts";
 import { acquirePresence, type Presence } from "./presence.ts";
-import { accessVolume } from "../../volume/isolation/volume_access.ts";
-import { Heartbeats } from "../membership/heartbeats.ts";
-import type { Replacer } from "../../volume/disk/json_file.ts";
-import type { Platform } from "../../volume/platform.ts";
-import type { StateOptions } from "../../volume/state/state_file.ts";
 
 /** The state available to work that runs while the controller is active. */
 export interface ActiveController {
@@ -138,7 +138,12 @@ export async function startController(
   changes.connect(topics, controller);
   await brokers.observe();
   const active: ActiveController = {
-    ...{ name, dataFolder, config, lock, topics, brokers },
+    name,
+    dataFolder,
+    config,
+    lock,
+    topics,
+    brokers,
     assignment: () => changes.assignment,
     isActive: () => controller.isActive,
     fence: () => controller.fence,

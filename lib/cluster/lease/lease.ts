@@ -20,11 +20,11 @@
  */
 import * as z from "zod";
 import { type Clock, type Timer, until } from "../../base/clock.ts";
+import { folderOf } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
-import { LeaseMarks } from "./lease_marks.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
 import { Fence, FencedError } from "../../volume/fence.ts";
-import { folderOf } from "../../volume/disk/atomic_replace.ts";
+import { LeaseMarks } from "./lease_marks.ts";
 
 /** Interval at which a waiting caller checks whether a doubt is resolved. */
 const DOUBT_POLL_MS = 2;

@@ -10,10 +10,10 @@
  */
 import type { Clock } from "../../base/clock.ts";
 import { type Disk, ignoreDiskError } from "../../volume/disk/disk.ts";
+import { JsonFile } from "../../volume/disk/json_file.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import type { LeaseRecord } from "./lease.ts";
 import { LeaseMarks } from "./lease_marks.ts";
-import { JsonFile } from "../../volume/disk/json_file.ts";
 
 /** Interval at which a process that hears no controller polls the leases of the others. */
 export const LEASE_POLL_MS = 250;

@@ -12,10 +12,10 @@
 
 import { Buffer } from "node:buffer";
 import type { Disk } from "../../volume/disk/disk.ts";
+import { withChecksum, withoutChecksum } from "../../volume/disk/json_checksum.ts";
+import { type Content, JsonFile } from "../../volume/disk/json_file.ts";
 import { type Assignment, parseAssignment, parsePartitions, type PartitionAssignment } from "./assignment.ts";
 import { indexOf, type PartitionIndex } from "./partition_index.ts";
-import { type Content, JsonFile } from "../../volume/disk/json_file.ts";
-import { withChecksum, withoutChecksum } from "../../volume/disk/json_checksum.ts";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true });

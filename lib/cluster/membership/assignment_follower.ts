@@ -5,13 +5,13 @@
  */
 import { type Clock, onTicks, type Timer } from "../../base/clock.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
-import { type Assignment, isLater } from "./assignment.ts";
-import { AssignmentFile } from "./assignment_file.ts";
-import { parseLease } from "../lease/lease.ts";
-import { movesOf } from "./partition_index.ts";
 import { DamagedFileError, JsonFile } from "../../volume/disk/json_file.ts";
 import { FileWatch } from "../../volume/state/file_watch.ts";
+import { parseLease } from "../lease/lease.ts";
 import { LEASE_POLL_MS } from "../lease/lease_watch.ts";
+import { type Assignment, isLater } from "./assignment.ts";
+import { AssignmentFile } from "./assignment_file.ts";
+import { movesOf } from "./partition_index.ts";
 
 export interface FollowerOptions {
   readonly disk: Disk;

@@ -4,9 +4,9 @@
  */
 import * as z from "zod";
 import type { Disk } from "../../volume/disk/disk.ts";
+import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 import { balancePolicySchema } from "./assignment.ts";
 import { lastAssignment } from "./assignment_file.ts";
-import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 
 /** How partitions are spread over brokers. */
 export type BalancePolicy = z.infer<typeof balancePolicySchema>;

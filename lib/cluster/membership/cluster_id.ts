@@ -4,15 +4,15 @@
  */
 
 import * as z from "zod";
+import { repairAdviceAt } from "../../base/advice.ts";
 import type { Random } from "../../base/clock.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import { temporaryPath } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
+import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
 import { FORMAT_VERSION } from "../../volume/state/format_version.ts";
-import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
-import { repairAdviceAt } from "../../base/advice.ts";
 
 const clusterSchema = z.looseObject({ clusterId: z.string().min(1) });
 

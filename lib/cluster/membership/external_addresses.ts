@@ -3,9 +3,9 @@
  * addresses that brokers advertise. Only the Kubernetes operator writes the file; every broker polls it.
  */
 import * as z from "zod";
-import { JsonFile } from "../../volume/disk/json_file.ts";
 import { type Component, polling } from "../../base/lifecycle.ts";
 import { type Disk, ignoreDiskError } from "../../volume/disk/disk.ts";
+import { JsonFile } from "../../volume/disk/json_file.ts";
 import type { Platform } from "../../volume/platform.ts";
 import { FileWatch, WATCH_INTERVAL_MS } from "../../volume/state/file_watch.ts";
 

@@ -14,10 +14,10 @@ import type { BrokerConnections } from "../../network/client/broker_connections.
 import { brokerHeartbeatRequest, brokerHeartbeatResponse } from "../../protocol/messages/broker_heartbeat.ts";
 import type { InputOf, ValueOf } from "../../protocol/schema.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
+import type { StateChangeNotifier } from "../../volume/state/state_file.ts";
 import type { LeaseWatch } from "../lease/lease_watch.ts";
 import { type BrokerRecord, parseBrokerRecord } from "./broker_record.ts";
 import type { Membership } from "./membership.ts";
-import type { StateChangeNotifier } from "../../volume/state/state_file.ts";
 
 const HEARTBEAT_VERSION = 0;
 const INTERVAL_MS = 250;

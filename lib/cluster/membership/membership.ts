@@ -10,7 +10,10 @@ import type { Logger } from "../../base/observability/logger.ts";
 import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
+import { JsonFile } from "../../volume/disk/json_file.ts";
 import { type MachineIdentity, type MachineLocks, sameBoot } from "../../volume/disk/machine.ts";
+import { adviceIfFull } from "../../volume/isolation/ballast.ts";
+import { HeldLease, LeaseHeldError, type LeaseLoss, type LeaseRecord, parseLease } from "../lease/lease.ts";
 import { lastAssignment } from "./assignment_file.ts";
 import {
   brokerName,
@@ -19,10 +22,7 @@ import {
   type PartitionAt,
   registrationOf,
 } from "./broker_record.ts";
-import { HeldLease, LeaseHeldError, type LeaseLoss, type LeaseRecord, parseLease } from "../lease/lease.ts";
 import type { Session } from "./session.ts";
-import { JsonFile } from "../../volume/disk/json_file.ts";
-import { adviceIfFull } from "../../volume/isolation/ballast.ts";
 
 /** Maximum number of changed topics listed for the controller. Beyond that, it reloads all topics. */
 const NAMED_CHANGES = 1000;
@@ -406,7 +406,12 @@ export async function unregisterNode(
 ): Promise<void> {
   const { holder, process, durationMs } = ended;
   const lease = await HeldLease.acquire({
-    ...{ disk, clock, holder, incarnation, process, durationMs },
+    disk,
+    clock,
+    holder,
+    incarnation,
+    process,
+    durationMs,
     path: `${brokersFolder(dataFolder)}/${ended.nodeId}.json`,
     isTombstone: true,
     extraFields: () => ({ ...registrationOf(ended), unregistered: true }),

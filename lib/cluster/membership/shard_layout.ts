@@ -3,8 +3,8 @@
  * format: with other counts, a group would map to a shard that does not hold its state.
  */
 
-import { Witness } from "../../volume/state/witness.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
+import { Witness } from "../../volume/state/witness.ts";
 
 /** The name of the group shards in the assignment. No topic can have this name. */
 export const GROUP_SHARDS = "__cluster/groups";

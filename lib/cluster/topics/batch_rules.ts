@@ -1,10 +1,10 @@
 /** Validation and recompression rules for produced batches, derived from topic settings. */
 import { unreachable } from "../../base/errors.ts";
-import type { Topic } from "./topic_registry.ts";
 import type { TopicSettingValues } from "../../config/topic_settings.ts";
 import { Compression } from "../../protocol/records/batch.ts";
 import type { Preparation } from "../../protocol/records/prepare_batch.ts";
 import type { ProduceRules } from "../../protocol/records/validate.ts";
+import type { Topic } from "./topic_registry.ts";
 
 const codecs: Readonly<Record<string, Compression>> = {
   uncompressed: Compression.none,

@@ -20,15 +20,15 @@
  * - A recreated topic has a new id, so it never sees its predecessor's files.
  */
 import * as z from "zod";
+import { repairAdviceAt } from "../../base/advice.ts";
 import { parseSegmentFileName } from "../../partition_state.ts";
 import type { StorageLogger } from "../../storage/log/log_state.ts";
 import { type Disk, DiskError, ignoreDiskError, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
 import { DamagedFileError, JsonFile, type Replacer, unfenced } from "../../volume/disk/json_file.ts";
-import { type Candidate, Fence } from "../../volume/fence.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
-import { repairAdviceAt } from "../../base/advice.ts";
+import { type Candidate, Fence } from "../../volume/fence.ts";
 
 const knownSchema = z.looseObject({ folders: z.array(z.looseObject({ id: z.string(), path: z.string() })) });
 const clusterSchema = z.looseObject({ clusterId: z.string() });

@@ -9,16 +9,16 @@
  */
 
 import * as z from "zod";
-import { type Disk, ignoreDiskError, ignoreGone } from "../../volume/disk/disk.ts";
-import type { Clock } from "../../base/clock.ts";
-import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
-import { ChangeLock, DELETED_FOLDER } from "../../volume/state/change_lock.ts";
-import { MAX_NAME_BYTES } from "../../volume/disk/atomic_replace.ts";
-import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { mapLimited } from "../../base/async/map_limited.ts";
+import type { Clock } from "../../base/clock.ts";
 import type { Int64 } from "../../base/int64.ts";
 import type { SentMarker } from "../../protocol/records/control.ts";
+import { MAX_NAME_BYTES } from "../../volume/disk/atomic_replace.ts";
+import { type Disk, ignoreDiskError, ignoreGone } from "../../volume/disk/disk.ts";
+import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
+import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
+import { ChangeLock, DELETED_FOLDER } from "../../volume/state/change_lock.ts";
 
 /** All that a topic is, apart from its records. `config` has the overrides in their JSON form. */
 export const topicDefinition = z.object({

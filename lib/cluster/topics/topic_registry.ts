@@ -10,6 +10,7 @@
  * A {@link Topic} is an immutable snapshot; each change creates a new one.
  */
 
+import { repairAdvice } from "../../base/advice.ts";
 import { Barrier } from "../../base/async/barrier.ts";
 import { KeyedMutex } from "../../base/async/mutex.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
@@ -17,6 +18,7 @@ import { type Clock, finishesWithin, type Random, whenSettled } from "../../base
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../base/errors.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
+import { dataFoldersOf } from "../../config/data_folder_settings.ts";
 import type { SettingValue } from "../../config/setting.ts";
 import {
   effectiveSettings,
@@ -34,12 +36,10 @@ import {
   refusalOfChange,
 } from "../../volume/state/change_lock.ts";
 import { GROUP_SHARD_COUNT } from "../membership/shard_layout.ts";
+import type { TopicDefinition } from "./deleted_topics.ts";
 import { collisionKey, OFFSETS_TOPIC, unknownTopic } from "./topic_name.ts";
 import { type ManualLeaders, MAX_PARTITIONS_PER_REQUEST, nameTaken, type TopicPlan } from "./topic_plan.ts";
 import type { FolderTopicStore, StoredConfig, StoredTopic, TopicIdentity } from "./topic_store.ts";
-import type { TopicDefinition } from "./deleted_topics.ts";
-import { repairAdvice } from "../../base/advice.ts";
-import { dataFoldersOf } from "../../config/data_folder_settings.ts";
 
 /** Limit of topics that are prepared concurrently, so that the first of a large request are done early. */
 const CREATED_AT_ONCE = 64;
@@ -287,10 +287,8 @@ export class Topics {
         folder: ignored,
       });
     }
-    const [present, topic] = [
-      this.#byId.get(stored.topicId),
-      this.#snapshotOf(stored, partitionCount, this.#overridesOf(stored)),
-    ];
+    const present = this.#byId.get(stored.topicId);
+    const topic = this.#snapshotOf(stored, partitionCount, this.#overridesOf(stored));
     if (present?.name === topic.name && stateOf(present) === stateOf(topic)) this.#created.delete(present);
     else this.#putConfigured(topic);
   }
@@ -412,7 +410,8 @@ export class Topics {
     if (leftMs() <= 0) throw new ChangeTimeoutError(name);
     const noRoom = this.#refusalIfFull();
     if (noRoom !== null) return noRoom;
-    const [config, partitions] = [overridesToJson(overrides), range(0, partitionCount)];
+    const config = overridesToJson(overrides);
+    const partitions = range(0, partitionCount);
     const stored = { name, topicId: this.newId(), replicationFactor, config, partitions };
     const commit = async (publish: (fence: ChangeFence) => Promise<void>) => {
       if (content) await content.beforeCommit(stored.topicId);

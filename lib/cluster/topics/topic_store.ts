@@ -18,7 +18,6 @@
  */
 
 import * as z from "zod";
-import { backedUpOffsetsFile } from "./backed_up_offsets.ts";
 import { Barrier } from "../../base/async/barrier.ts";
 import { Coalesced } from "../../base/async/coalesced.ts";
 import { mapLimited } from "../../base/async/map_limited.ts";
@@ -27,18 +26,19 @@ import type { Random } from "../../base/clock.ts";
 import { KEEP_RECORDS, overridesToJson, type TopicOverrides } from "../../config/topic_config.ts";
 import { parseSegmentFileName } from "../../partition_state.ts";
 import type { StorageLogger } from "../../storage/log/log_state.ts";
+import { LEADER_ROLE } from "../../storage/takeover/takeover.ts";
 import { replaceFiles, writeSynced } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError, type Entry, ignoreDiskError, ignoreGone, isHung } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
-import { type ChangeFence, DELETED_FOLDER } from "../../volume/state/change_lock.ts";
-import { type DataFolders, LOCATION } from "./data_folders.ts";
-import { collisionKey, isInternalTopic } from "./topic_name.ts";
 import { DamagedFileError, JsonFile } from "../../volume/disk/json_file.ts";
+import { Fence } from "../../volume/fence.ts";
+import { type ChangeFence, DELETED_FOLDER } from "../../volume/state/change_lock.ts";
 import { restoreCopies } from "../../volume/state/state_file.ts";
 import { Witness } from "../../volume/state/witness.ts";
-import { LEADER_ROLE } from "../../storage/takeover/takeover.ts";
-import { Fence } from "../../volume/fence.ts";
+import { backedUpOffsetsFile } from "./backed_up_offsets.ts";
+import { type DataFolders, LOCATION } from "./data_folders.ts";
 import { asideName, DeletedTopics, type DeletedTopicsOptions, type TopicDefinition } from "./deleted_topics.ts";
+import { collisionKey, isInternalTopic } from "./topic_name.ts";
 
 /** A topic's overrides in their JSON form. */
 export type StoredConfig = Readonly<Record<string, unknown>>;

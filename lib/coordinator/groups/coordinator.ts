@@ -9,13 +9,29 @@
 
 import type { Clock, Random } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
+import { MemoryPool } from "../../base/memory_budget.ts";
 import { CONSUMER_PROTOCOL_TYPE } from "../../protocol/messages/consumer_protocol.ts";
 import type { ProducerStatus, SentMarker } from "../../protocol/records/control.ts";
 import type { Journal, JournalOptions } from "../../storage/journal/journal.ts";
 import { bytesIn, type ClassicGroup } from "./classic/classic_group.ts";
+import { memoryOfClassic } from "./classic/classic_members.ts";
 import type { GroupState, JoinRequest, LeavingMember, SyncRequest } from "./classic/classic_requests.ts";
 import { type JoinReply, refusedJoin, refusedSync, type SyncReply } from "./classic/replies.ts";
 import { type ConsumerHeartbeat, heartbeatProblem } from "./consumer/consumer_heartbeat.ts";
+import {
+  type ConsumerGroupDescription,
+  describeClassic,
+  describeConsumer,
+  type GroupDescription,
+} from "./group_descriptions.ts";
+import { downgraded, mayDowngrade, mayUpgrade, type MigrationPolicy, upgraded } from "./group_migration.ts";
+import { GroupOffsets, type OffsetCommit, type OffsetSettings } from "./group_offsets.ts";
+import { type GroupEntry, GroupRegistry } from "./group_registry.ts";
+import { groupRemoval } from "./group_store.ts";
+import { type AnyGroup, type GroupOfType, hasType, type ManagedType, newGroup } from "./group_types.ts";
+import type { GroupPhase, MembershipSettings } from "./membership/group_membership.ts";
+import { emptinessProblem, type HeartbeatContext, type MemberHeartbeat } from "./membership/heartbeat.ts";
+import { JOINING_EPOCH } from "./membership/member.ts";
 import {
   groupIsFull,
   type GroupRefusal,
@@ -28,24 +44,9 @@ import {
 } from "./membership/replies.ts";
 import type { TopicView } from "./membership/topic_view.ts";
 import { membershipRemovals } from "./membership_store.ts";
-import {
-  type ConsumerGroupDescription,
-  describeClassic,
-  describeConsumer,
-  type GroupDescription,
-} from "./group_descriptions.ts";
-import { downgraded, mayDowngrade, mayUpgrade, type MigrationPolicy, upgraded } from "./group_migration.ts";
-import { GroupOffsets, type OffsetCommit, type OffsetSettings } from "./group_offsets.ts";
-import { type GroupEntry, GroupRegistry } from "./group_registry.ts";
-import { groupRemoval } from "./group_store.ts";
 import { inOrder } from "./offset_ledger.ts";
 import { hasMembers } from "./offset_retention.ts";
 import type { CommittedOffsets } from "./offsets.ts";
-import { MemoryPool } from "../../base/memory_budget.ts";
-import type { GroupPhase, MembershipSettings } from "./membership/group_membership.ts";
-import { emptinessProblem, type HeartbeatContext, type MemberHeartbeat } from "./membership/heartbeat.ts";
-import { JOINING_EPOCH } from "./membership/member.ts";
-import { type AnyGroup, type GroupOfType, hasType, type ManagedType, newGroup } from "./group_types.ts";
 import { type ShareHeartbeat, shareHeartbeatProblem } from "./share/share_group.ts";
 import { ShareTopics } from "./share_topics.ts";
 import {
@@ -55,7 +56,6 @@ import {
   type StreamsSettings,
 } from "./streams/streams_group.ts";
 import { type StreamsHeartbeat, streamsHeartbeatProblem } from "./streams/streams_heartbeat.ts";
-import { memoryOfClassic } from "./classic/classic_members.ts";
 
 export type { OffsetCommit, OffsetToCommit } from "./group_offsets.ts";
 export type { GroupDescription } from "./group_descriptions.ts";

@@ -17,13 +17,13 @@ import {
   uuid,
   ZERO_UUID,
 } from "../../protocol/schema.ts";
-import { entryType } from "../../storage/journal/entry_type.ts";
 import {
   endpointStruct,
   keyValues,
   topologyDescriptionStruct,
   topologyStruct,
 } from "../../protocol/streams_structs.ts";
+import { entryType } from "../../storage/journal/entry_type.ts";
 
 const groupKey = { groupId: string() };
 const memberKey = { ...groupKey, memberId: string() };

@@ -3,8 +3,8 @@
 import type { ClassicGroup } from "./classic/classic_group.ts";
 import type { GroupState } from "./classic/classic_requests.ts";
 import type { ConsumerGroup } from "./consumer/consumer_group.ts";
-import { type TopicPartitions, union } from "./membership/topic_partitions.ts";
 import type { GroupPhase, MembershipSettings } from "./membership/group_membership.ts";
+import { type TopicPartitions, union } from "./membership/topic_partitions.ts";
 
 export interface GroupDescription {
   readonly groupId: string;

@@ -19,6 +19,7 @@ import type { GroupMember } from "./classic/group_member.ts";
 import { namedOf, partitionsOf } from "./consumer/classic_protocol_adapter.ts";
 import type { ConsumerGroup } from "./consumer/consumer_group.ts";
 import type { ConsumerMember, ConsumerMetadata } from "./consumer/consumer_member.ts";
+import { Member } from "./membership/member.ts";
 import {
   PartitionsBuilder,
   samePartitions,
@@ -28,7 +29,6 @@ import {
   without,
 } from "./membership/topic_partitions.ts";
 import type { TopicView } from "./membership/topic_view.ts";
-import { Member } from "./membership/member.ts";
 
 export type MigrationPolicy = "disabled" | "downgrade" | "upgrade" | "bidirectional";
 

@@ -70,7 +70,8 @@ export class GroupOffsets {
     if (refused !== ErrorCode.NONE) return refused;
     if (commit.offsets.length === 0) return [];
     const maxLength = this.#settings().offsetMetadataMaxBytes;
-    const [committedAtMs, sinceMs] = [this.#clock.wallMs(), this.#clock.monotonicMs()];
+    const committedAtMs = this.#clock.wallMs();
+    const sinceMs = this.#clock.monotonicMs();
     const expiresAtMs = retentionMs < 0 ? -1 : committedAtMs + retentionMs;
     const sequence = ++this.#registry.sequence;
     const taken: PartitionOffset[] = [];

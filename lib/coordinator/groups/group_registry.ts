@@ -12,14 +12,15 @@
  *   upgrade removes the classic entry last, and a downgrade writes it first.
  */
 
+import { actingFor, NO_CLIENT } from "../../base/client.ts";
 import type { Clock, Random, Timer } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
+import { MemoryPool } from "../../base/memory_budget.ts";
 import { MalformedFrame } from "../../protocol/malformed_frame.ts";
 import { Journal, type JournalEntry, type JournalOptions } from "../../storage/journal/journal.ts";
+import { StateMemory } from "../state_memory.ts";
 import { ClassicGroup } from "./classic/classic_group.ts";
 import type { GroupEffects } from "./classic/classic_requests.ts";
-import type { TopicView } from "./membership/topic_view.ts";
-import { changeEntries, membershipRemovals, StoredMembership } from "./membership_store.ts";
 import {
   departuresEntry,
   departuresRemoval,
@@ -29,16 +30,15 @@ import {
   type StoredEntry,
   type StoredGroup,
 } from "./group_store.ts";
+import { type AnyGroup, type ManagedGroup, newGroup } from "./group_types.ts";
+import { GroupMembership } from "./membership/group_membership.ts";
+import type { TopicView } from "./membership/topic_view.ts";
+import { changeEntries, membershipRemovals, StoredMembership } from "./membership_store.ts";
 import { inOrder, type OffsetChange, OffsetLedger } from "./offset_ledger.ts";
 import { covers, Departures, hasMembers, toMonotonic, topicsIn } from "./offset_retention.ts";
 import type { PartitionOffset } from "./offsets.ts";
 import { hasOffsetsTopicRecord } from "./offsets_topic_records.ts";
 import { ProducerEpochs } from "./producer_epochs.ts";
-import { MemoryPool } from "../../base/memory_budget.ts";
-import { StateMemory } from "../state_memory.ts";
-import { actingFor, NO_CLIENT } from "../../base/client.ts";
-import { type AnyGroup, type ManagedGroup, newGroup } from "./group_types.ts";
-import { GroupMembership } from "./membership/group_membership.ts";
 
 export interface GroupRegistryOptions {
   readonly clock: Clock;
@@ -240,7 +240,8 @@ export class GroupRegistry {
   /** Handles the group's expired deadlines, then runs `command`. */
   run<T>(entry: GroupEntry, command: (nowMs: number, wallMs: number) => T): T {
     const { clock } = this.#options;
-    const [nowMs, wallMs] = [clock.monotonicMs(), clock.wallMs()];
+    const nowMs = clock.monotonicMs();
+    const wallMs = clock.wallMs();
     entry.group.advance(nowMs, wallMs);
     const result = command(nowMs, wallMs);
     this.saveChanges(entry);

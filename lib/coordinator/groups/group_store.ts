@@ -5,8 +5,8 @@ import { ZERO_UUID } from "../../protocol/schema.ts";
 import type { JournalEntry } from "../../storage/journal/journal.ts";
 import type { ClassicGroup } from "./classic/classic_group.ts";
 import type { MemberMetadata } from "./classic/group_member.ts";
-import { type MembershipEntry, readMembershipEntry } from "./membership_store.ts";
 import { classicGroupType, departuresType, offsetType, pendingOffsetType } from "./entry_types.ts";
+import { type MembershipEntry, readMembershipEntry } from "./membership_store.ts";
 import type { CommittedOffset } from "./offsets.ts";
 
 export interface StoredMember {
@@ -50,7 +50,11 @@ export type StoredEntry =
 export function groupEntry(group: ClassicGroup): JournalEntry {
   const { generationId, protocolType, protocolName, leaderId, emptySinceMs } = group;
   return classicGroupType.encode(group, {
-    ...{ generationId, protocolType, protocolName, leaderId, emptySinceMs },
+    generationId,
+    protocolType,
+    protocolName,
+    leaderId,
+    emptySinceMs,
     members: [...group.members.values()],
     isRebalancing: group.state === "PreparingRebalance",
   });

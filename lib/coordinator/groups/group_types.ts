@@ -1,10 +1,10 @@
 /** The types of groups. They share one namespace of group ids. */
 
-import { ConsumerGroup } from "./consumer/consumer_group.ts";
-import { ShareGroup } from "./share/share_group.ts";
-import { ClassicGroup } from "./classic/classic_group.ts";
-import type { TopicView } from "./membership/topic_view.ts";
 import type { Clock, Random } from "../../base/clock.ts";
+import { ClassicGroup } from "./classic/classic_group.ts";
+import { ConsumerGroup } from "./consumer/consumer_group.ts";
+import type { TopicView } from "./membership/topic_view.ts";
+import { ShareGroup } from "./share/share_group.ts";
 import { StreamsGroup } from "./streams/streams_group.ts";
 
 /** The groups whose members get their assignments from the coordinator, in heartbeats. */

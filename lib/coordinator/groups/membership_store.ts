@@ -6,8 +6,9 @@
 import { Buffer } from "node:buffer";
 import type { JournalEntry } from "../../storage/journal/journal.ts";
 import type { ConsumerMetadata } from "./consumer/consumer_member.ts";
-import { listPartitions, NO_PARTITIONS, type TopicPartitions } from "./membership/topic_partitions.ts";
 import { consumerTypes, shareTypes, streamsTypes } from "./entry_types.ts";
+import type { ManagedGroup, ManagedType } from "./group_types.ts";
+import type { GroupChanges } from "./membership/group_membership.ts";
 import {
   type ClientMetadata,
   type Current,
@@ -15,8 +16,7 @@ import {
   NOTHING_YET,
   type ReconciliationState,
 } from "./membership/member.ts";
-import type { ManagedGroup, ManagedType } from "./group_types.ts";
-import type { GroupChanges } from "./membership/group_membership.ts";
+import { listPartitions, NO_PARTITIONS, type TopicPartitions } from "./membership/topic_partitions.ts";
 
 /** Indexed by the state's number in the journal and in `__consumer_offsets`. */
 const states: readonly ReconciliationState[] = ["stable", "unrevoked", "unreleased"];

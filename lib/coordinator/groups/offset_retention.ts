@@ -9,8 +9,8 @@
 import type { Clock } from "../../base/clock.ts";
 import { CONSUMER_PROTOCOL_TYPE, subscribedTopics } from "../../protocol/messages/consumer_protocol.ts";
 import type { MemberProtocol } from "./classic/group_member.ts";
-import type { PartitionOffset } from "./offsets.ts";
 import type { AnyGroup } from "./group_types.ts";
+import type { PartitionOffset } from "./offsets.ts";
 
 /** Topic names, or "all" if they cannot be known. */
 export type Subscribed = ReadonlySet<string> | "all";
@@ -48,7 +48,8 @@ export class Departures {
 
   /** Timestamps new departures, and forgets all but `topics`. Returns the times to store, in wall-clock ms. */
   settle(topics: ReadonlySet<string>): Map<string, number> {
-    const [nowMs, wallMs] = [this.clock.monotonicMs(), this.clock.wallMs()];
+    const nowMs = this.clock.monotonicMs();
+    const wallMs = this.clock.wallMs();
     const before = new Map(this.#leftAtMs);
     this.#leftAtMs.clear();
     for (const topic of topics.size === 0 ? [] : [WHOLE_GROUP, ...topics]) {

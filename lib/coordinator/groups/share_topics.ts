@@ -3,10 +3,10 @@
  * in which topics, and that a group has no members while they are changed.
  */
 
-import { type GroupEntry, GroupRegistry } from "./group_registry.ts";
-import { ShareGroup } from "./share/share_group.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
+import { type GroupEntry, GroupRegistry } from "./group_registry.ts";
 import { memoryOfTexts } from "./membership/member.ts";
+import { ShareGroup } from "./share/share_group.ts";
 
 /** A group from which {@link ShareTopics.whileEmpty} keeps members out. */
 export interface EmptyShareGroup {

@@ -18,12 +18,15 @@
  */
 
 import { Backoff } from "../../base/async/retry.ts";
+import { actingFor, NO_CLIENT } from "../../base/client.ts";
 import { type Clock, finishesWithin, inheritedAgeMs, repeat, sleep, type Timer } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
+import { MemoryPool } from "../../base/memory_budget.ts";
 import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
 import { MalformedFrame } from "../../protocol/malformed_frame.ts";
 import type { SentMarker } from "../../protocol/records/control.ts";
 import { Journal, type JournalEntry, type JournalOptions } from "../../storage/journal/journal.ts";
+import { StateMemory } from "../state_memory.ts";
 import {
   type EndRequest,
   type InitRequest,
@@ -33,9 +36,6 @@ import {
   type TransitionOutcome,
 } from "./transaction.ts";
 import { readTransaction, transactionEntry, transactionRemoval } from "./transaction_store.ts";
-import { MemoryPool } from "../../base/memory_budget.ts";
-import { StateMemory } from "../state_memory.ts";
-import { actingFor, NO_CLIENT } from "../../base/client.ts";
 
 /** Transaction settings, read on every use. */
 export interface TransactionSettings {
@@ -112,7 +112,9 @@ const REPORTED_RETRIES = 4;
 /** Minimum interval between checks for timed-out transactions. */
 const MIN_CHECK_INTERVAL_MS = 20;
 /** Approximate memory of a transactional id, of a topic in its transaction, and of a partition. */
-const [ID_BYTES, TOPIC_BYTES, PARTITION_BYTES] = [1024, 512, 32];
+const ID_BYTES = 1024;
+const TOPIC_BYTES = 512;
+const PARTITION_BYTES = 32;
 
 /** The transaction coordinator of one shard. */
 export class TransactionCoordinator {

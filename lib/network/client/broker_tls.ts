@@ -1,14 +1,14 @@
 /** Opens TLS connections to brokers, for callers that judge the certificate themselves. */
 
 import { once } from "node:events";
+import { createConnection } from "node:net";
+import { Duplex } from "node:stream";
 import { connect, type ConnectionOptions } from "node:tls";
+import type { HostAndPort } from "../../base/ip_address.ts";
+import { isVersion3, Transcript } from "../key_proof.ts";
 import { BROKER_SERVER_NAME, UntrustedBroker } from "../server/login.ts";
 import { StreamSocket } from "../stream_socket.ts";
 import { hasFullTls, peerChain, REISSUE_ADVICE } from "../tls_support.ts";
-import { createConnection } from "node:net";
-import { Duplex } from "node:stream";
-import type { HostAndPort } from "../../base/ip_address.ts";
-import { isVersion3, Transcript } from "../key_proof.ts";
 
 /**
  * The log-in that follows depends on the certificate (see `cluster_secret.ts`), so it suffices that the other side has

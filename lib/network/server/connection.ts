@@ -20,9 +20,11 @@
  * - One write is in flight at a time. Responses that become ready meanwhile are batched into the next.
  */
 
+import { clientOf } from "../../base/client.ts";
 import { type Clock, nextTurn, type Timer, yieldToEventLoop } from "../../base/clock.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
 import { ANONYMOUS_PRINCIPAL } from "../../base/principal.ts";
+import { ConnectionMemory } from "./connection_memory.ts";
 import { ConnectionWaits } from "./connection_waits.ts";
 import type { Dispatcher, Exchange, ExchangeOwner } from "./dispatcher.ts";
 import { FrameBuffers } from "./frame_buffers.ts";
@@ -30,8 +32,6 @@ import { FrameReader, SMALL_TLS_BUFFER_BYTES } from "./frame_reader.ts";
 import { CONNECTION_ENDS, type ConnectionState, type ListenerInfo } from "./handler.ts";
 import type { Login, TlsHandshake } from "./login.ts";
 import { dispose, MAX_UNWRITTEN_BYTES, ReplyBatches, ReplyQueue } from "./reply_queue.ts";
-import { ConnectionMemory } from "./connection_memory.ts";
-import { clientOf } from "../../base/client.ts";
 
 /** Maximum number of requests in flight per connection. */
 export const MAX_UNANSWERED = 100;

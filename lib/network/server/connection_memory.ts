@@ -1,7 +1,7 @@
 /** What one connection holds of the memory budget, and for how long it may. */
 
-import { Holding, type MemoryBudget } from "../../base/memory_budget.ts";
 import type { Clock } from "../../base/clock.ts";
+import { Holding, type MemoryBudget } from "../../base/memory_budget.ts";
 import type { FrameAdmission } from "./frame_reader.ts";
 
 /** How long a client may take to send a large request. Clients themselves give up after 30 s by default. */
@@ -69,7 +69,8 @@ export class ConnectionMemory implements FrameAdmission {
   /** Returns why the connection has to give up its memory, or null. @param isUnfinished whether the frame is incomplete */
   overdue(isUnfinished: boolean): string | null {
     const { requests, responses } = this.budget;
-    const [nowMs, client] = [this.clock.monotonicMs(), this.owner.client()];
+    const nowMs = this.clock.monotonicMs();
+    const client = this.owner.client();
     const frameMs = isUnfinished && this.#frame.bytes > 0 ? nowMs - this.#frameSinceMs : 0;
     if (frameMs >= FRAME_TIMEOUT_MS || (frameMs >= CONTENDED_TIMEOUT_MS && requests.isBlockedBy(client))) {
       return "did not finish its request";

@@ -16,8 +16,11 @@
  * Sockets, ordering and bytes in flight are handled by the connection.
  */
 
+import { Yielder } from "../../base/async/yielding.ts";
+import { actingFor, clientOf } from "../../base/client.ts";
 import { afterMicrotasks, type Clock, systemClock } from "../../base/clock.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
+import { Holding, type MemoryBudget, memoryBudget } from "../../base/memory_budget.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import type { Principal } from "../../base/principal.ts";
 import { decodeAt, encode, MalformedFrame } from "../../protocol/codec.ts";
@@ -46,9 +49,6 @@ import {
   type RequestContext,
 } from "./handler.ts";
 import type { SaslReply } from "./login.ts";
-import { Holding, type MemoryBudget, memoryBudget } from "../../base/memory_budget.ts";
-import { Yielder } from "../../base/async/yielding.ts";
-import { actingFor, clientOf } from "../../base/client.ts";
 
 /** Clients that have not logged in can cause log lines too. */
 const MAX_LOGGED_ID_LENGTH = 256;
@@ -57,7 +57,8 @@ const ELEMENT_BYTES = 384;
 /** Requests that take less memory never wait for it, so that heartbeats get through. */
 const UNCOUNTED_BYTES = 4096;
 /** A request is large if it takes this much memory, or if its frame, unless it has records, is this long. */
-const [LARGE_BYTES, LARGE_FRAME_BYTES] = [2 << 20, 128 << 10];
+const LARGE_BYTES = 2 << 20;
+const LARGE_FRAME_BYTES = 128 << 10;
 /** Reserved for a possibly large response after a wait for memory, so that not all such waits end together. */
 const RESPONSE_BYTES = 1 << 20;
 /** A client that holds twice its share gets no response that takes more memory than this. */
@@ -305,7 +306,8 @@ export class Dispatcher {
   async #runInTurns(exchange: Exchange, frame: Uint8Array, knownBytes?: number): Promise<Reply<unknown>> {
     const { client, handler, connectionState: { waits } } = exchange;
     exchange.lane = `large ${client}`;
-    let [bytes, request] = [knownBytes ?? 0, null as unknown];
+    let bytes = knownBytes ?? 0;
+    let request = null as unknown;
     if (knownBytes === undefined) {
       await this.#inTurn(exchange, () => {
         const decoded = this.#decode(exchange, frame);

@@ -1,7 +1,7 @@
 /** The format of dead letters (KIP-1191). */
 
-import { type BatchRecord, openRecords } from "./record.ts";
 import { RecordsFault } from "./fault.ts";
+import { type BatchRecord, openRecords } from "./record.ts";
 
 /** The headers that say which record a share group has given up, and why. Their values are text. */
 export const DEAD_LETTER_HEADERS = {
@@ -28,7 +28,8 @@ export function payloadsOf(
   const copy = (start: number, length: number) =>
     length < 0 ? null : new Uint8Array(cursor.bytes.subarray(start, start + length));
   const payloads: Payload[] = [];
-  let [hasRecord, bytes] = [cursor.next(), 0];
+  let hasRecord = cursor.next();
+  let bytes = 0;
   for (const offset of offsets) {
     while (hasRecord && cursor.offset < offset) hasRecord = cursor.next();
     if (hasRecord && cursor.offset === offset && cursor.end - cursor.start <= maxBytes) {

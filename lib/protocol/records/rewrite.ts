@@ -104,7 +104,8 @@ export function filterBatch(
   const kept = bytesFrom(scratch, cursor.bytes.length * (isMoved ? MOST_GROWTH : 1));
   let length = 0;
   // Pending run of adjacent unchanged records, copied in one step.
-  let [from, to] = [0, 0];
+  let from = 0;
+  let to = 0;
   let newest: Int64 = NO_TIMESTAMP;
   let count = 0;
   while (cursor.next()) {

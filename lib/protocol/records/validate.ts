@@ -256,7 +256,8 @@ function acceptRecords(batch: Uint8Array, rules: ProduceRules, maxUnpackedBytes:
     ? 1
     : MAX_RECORD_ERRORS;
   let hasTimestampError = false;
-  let [wellFormed, largestBytes] = [0, 0];
+  let wellFormed = 0;
+  let largestBytes = 0;
   const summary = summarizeRecords(batch, maxUnpackedBytes, ({ keyLength, createTime, start, end }, batchIndex) => {
     largestBytes = Math.max(largestBytes, end - start);
     wellFormed++;

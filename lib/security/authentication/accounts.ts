@@ -118,7 +118,8 @@ export class Accounts {
     if (configured.some((one) => isSameSecret(hashed(one), hashed(password)))) {
       return { principal: userPrincipal(name) };
     }
-    const [strong, weak] = [this.user("SCRAM-SHA-512", name), this.user("SCRAM-SHA-256", name)];
+    const strong = this.user("SCRAM-SHA-512", name);
+    const weak = this.user("SCRAM-SHA-256", name);
     const mechanism = only ?? (weak.proof && !strong.proof ? "SCRAM-SHA-256" : "SCRAM-SHA-512");
     const { credential, proof } = mechanism === "SCRAM-SHA-256" ? weak : strong;
     for (const spelling of new Set([password, saslPrep(password)])) {

@@ -1,6 +1,8 @@
 /** Finds out who the clients of a process are, on its Kafka listeners and its HTTP endpoints. */
 
+import { type Clock, repeat, sleep, type Timer } from "../../base/clock.ts";
 import type { Audit } from "../../base/observability/audit.ts";
+import type { Logger } from "../../base/observability/logger.ts";
 import { ANONYMOUS_PRINCIPAL, type Principal, userPrincipal } from "../../base/principal.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { listenerSecurities, type ListenerSecurity } from "../../config/listener_security.ts";
@@ -22,13 +24,11 @@ import type { ListenerTls } from "../tls/listener_tls.ts";
 import { Accounts, type LoginAttempt, type Proof } from "./accounts.ts";
 import { BROKER_MECHANISM, BROKER_SCRAM, type ClusterSecret, principalOfBrokerLogin } from "./cluster_secret.ts";
 import { ConnectionLogin, type ListenerLogins } from "./connection_login.ts";
+import { FailedLogins } from "./failed_logins.ts";
 import type { OAuthValidator } from "./oauth.ts";
 import { PendingLogins } from "./pending_logins.ts";
 import { TokenStore } from "./token_store.ts";
 import { UserStore } from "./user_store.ts";
-import { FailedLogins } from "./failed_logins.ts";
-import { type Clock, repeat, sleep, type Timer } from "../../base/clock.ts";
-import type { Logger } from "../../base/observability/logger.ts";
 
 /** With the polling of files, a change reaches open connections within a second. */
 const RECHECK_MS = 250;
@@ -193,7 +193,10 @@ export class Authentication {
   #loginsOf(security: ListenerSecurity): ListenerLogins {
     const { clock, config, audit } = this.options;
     return {
-      ...{ clock, config, audit, security },
+      clock,
+      config,
+      audit,
+      security,
       pending: new PendingLogins(
         clock,
         config.get("max.unauthenticated.connections"),

@@ -11,10 +11,10 @@ import { finishesWithin } from "../../base/clock.ts";
 import { BROKER_PRINCIPAL, type Principal, userPrincipal } from "../../base/principal.ts";
 import type { SendRequest } from "../../network/client/connection.ts";
 import { type Disk, ignoreDiskError } from "../../volume/disk/disk.ts";
+import { JsonFile } from "../../volume/disk/json_file.ts";
 import { StateFile, type StateOptions } from "../../volume/state/state_file.ts";
 import { authenticate, type SaslCredentials } from "../sasl/client.ts";
 import { hmac, isSameSecret, MIN_ITERATIONS, randomText, type SaltedPassword } from "../sasl/scram.ts";
-import { JsonFile } from "../../volume/disk/json_file.ts";
 
 /** The SASL mechanism of brokers, which is never listed, and shares no names with users. */
 export const BROKER_MECHANISM = "KAAS-BROKER";

@@ -22,8 +22,8 @@ import { saslHandshakeRequest } from "../../protocol/messages/sasl_handshake.ts"
 import { LoginFailure, type SaslExchange } from "../sasl/server.ts";
 import type { LoginAttempt, Proof } from "./accounts.ts";
 import { BROKER_MECHANISM } from "./cluster_secret.ts";
-import type { PendingLogins } from "./pending_logins.ts";
 import { FailedLogins, TooManyFailures } from "./failed_logins.ts";
+import type { PendingLogins } from "./pending_logins.ts";
 
 const LOGIN_APIS = [apiVersionsRequest, saslHandshakeRequest, saslAuthenticateRequest].map(({ apiKey }) => apiKey);
 /** A log-in takes five at most. */

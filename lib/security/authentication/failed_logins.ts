@@ -5,8 +5,8 @@
  * the delay would tell them apart. Where the delay would get too long, no password gets a verdict.
  */
 
-import { type Clock, sleep } from "../../base/clock.ts";
 import { FairCache } from "../../base/client.ts";
+import { type Clock, sleep } from "../../base/clock.ts";
 import { LoginFailure } from "../sasl/server.ts";
 
 /** The failures of this period may come at once. */

@@ -1,7 +1,7 @@
 /** Bounds what the clients of one listener can cost before they have logged in. */
 
-import { afterMicrotasks, type Clock, nextTurn, sleep } from "../../base/clock.ts";
 import { SLICE_MS } from "../../base/async/yielding.ts";
+import { afterMicrotasks, type Clock, nextTurn, sleep } from "../../base/clock.ts";
 
 /** Enough for all but an unusually large OAuth token. Frame and length prefix fit the connection's own buffer. */
 const SMALL_FRAME_BYTES = 16 * 1024 - 4;

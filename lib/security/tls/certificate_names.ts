@@ -1,7 +1,7 @@
 /** Matches the names of a certificate against a host (RFC 2818, as Java does) and against name constraints (RFC 5280). */
 
-import { type Asn1, contentOf, hasTag, membersOf } from "./der.ts";
 import { parseAddress } from "../../base/ip_address.ts";
+import { type Asn1, contentOf, hasTag, membersOf } from "./der.ts";
 import { distinguishedName } from "./principal_names.ts";
 
 /** The tags of GeneralName. */

@@ -5,10 +5,10 @@
 
 import { Buffer } from "node:buffer";
 import { X509Certificate } from "node:crypto";
-import { type Asn1, contentOf, hasTag, membersOf, oidOf, parseDer, pemBlocks, toDer, toPem } from "./der.ts";
-import { commonNameOf, distinguishedName } from "./principal_names.ts";
 import { isVersion3 } from "../../network/key_proof.ts";
 import { meetsConstraints } from "./certificate_names.ts";
+import { type Asn1, contentOf, hasTag, membersOf, oidOf, parseDer, pemBlocks, toDer, toPem } from "./der.ts";
+import { commonNameOf, distinguishedName } from "./principal_names.ts";
 
 const KEY_USAGE = "2.5.29.15";
 const ALTERNATIVE_NAMES = "2.5.29.17";

@@ -6,13 +6,13 @@
 import { CommandFailure } from "../../base/command_errors.ts";
 import { formatAddress, type HostAndPort, parseAddress } from "../../base/ip_address.ts";
 import { connectWithProof } from "../../network/client/broker_tls.ts";
-import { hasFullTls, REISSUE_ADVICE } from "../../network/tls_support.ts";
+import type { Socket } from "../../network/server/connection.ts";
 import { UntrustedBroker } from "../../network/server/login.ts";
-import { Certificate, verifiedPath } from "./certificates.ts";
+import { hasFullTls, REISSUE_ADVICE } from "../../network/tls_support.ts";
 import { hostNamesOf, isForHost } from "./certificate_names.ts";
+import { Certificate, verifiedPath } from "./certificates.ts";
 import { certificatesIn, identityIn, storeAsPem } from "./key_stores.ts";
 import { TlsPolicy } from "./tls_policy.ts";
-import type { Socket } from "../../network/server/connection.ts";
 
 /** Where Debian, Red Hat, SUSE, and Alpine or macOS keep the public certificate authorities. */
 const CA_BUNDLES = [
@@ -41,7 +41,8 @@ export async function tlsConnector(
     (pem) => identityIn(pem, password, Date.now()),
   );
   const trusted = await trustedCertificates(settings);
-  const [own, caCerts] = [identity && { cert: identity.cert, key: identity.key }, trusted.map(({ pem }) => pem)];
+  const own = identity && { cert: identity.cert, key: identity.key };
+  const caCerts = trusted.map(({ pem }) => pem);
   const checksHost = settings["ssl.endpoint.identification.algorithm"] !== "";
   const hasVersion1 = identity?.certificate.isVersion3 === false;
   if (!hasFullTls && hasVersion1) throw new Error(`a certificate of X.509 version 1 needs Deno 2.9; ${REISSUE_ADVICE}`);

@@ -1,8 +1,8 @@
 /** Reads DER and PEM. Everything here throws if its input is malformed. */
 
+import { Buffer } from "node:buffer";
 // @ts-types="npm:@types/node-forge@1.3.14"
 import forge from "node-forge";
-import { Buffer } from "node:buffer";
 
 export type Asn1 = forge.asn1.Asn1;
 

@@ -1,9 +1,9 @@
 /** Issues certificates. The keys are RSA, which every Kafka client supports. */
 
-// @ts-types="npm:@types/node-forge@1.3.14"
-import forge from "node-forge";
 import { generateKeyPair, randomBytes } from "node:crypto";
 import { isIP } from "node:net";
+// @ts-types="npm:@types/node-forge@1.3.14"
+import forge from "node-forge";
 
 /** A certificate chain, its own certificate first, and its unencrypted private key. Both are PEM. */
 export interface KeyPair {

@@ -1,15 +1,15 @@
 /** Reads key stores and trust stores, PEM, PKCS#12 or JKS. No error quotes their content or a password. */
 
-// @ts-types="npm:@types/node-forge@1.3.14"
-import forge from "node-forge";
-import jks from "jks-js";
 import { Buffer } from "node:buffer";
 import { createPrivateKey, createPublicKey, type KeyObject } from "node:crypto";
+import jks from "jks-js";
+// @ts-types="npm:@types/node-forge@1.3.14"
+import forge from "node-forge";
+import { MIN_RSA_BITS } from "../../network/key_proof.ts";
+import { REISSUE_ADVICE } from "../../network/tls_support.ts";
 import { Certificate } from "./certificates.ts";
 import { parseDer, pemBlocks, toDer, toPem } from "./der.ts";
 import type { KeyPair } from "./issuing.ts";
-import { MIN_RSA_BITS } from "../../network/key_proof.ts";
-import { REISSUE_ADVICE } from "../../network/tls_support.ts";
 
 /** A key pair that has been checked. */
 export interface Identity extends KeyPair {

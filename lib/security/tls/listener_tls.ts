@@ -8,13 +8,13 @@ import { Mutex } from "../../base/async/mutex.ts";
 import type { Clock } from "../../base/clock.ts";
 import { errorText, type LogFields, type Logger } from "../../base/observability/logger.ts";
 import type { ListenerSecurity } from "../../config/listener_security.ts";
+import { hasFullTls, REISSUE_ADVICE } from "../../network/tls_support.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
 import { Certificate, isStillTrusted, revokedIds, trustedPart, verifiedPath } from "./certificates.ts";
+import { decrypted } from "./https_bridge.ts";
 import { certificatesIn, type Identity, identityIn, storeAsPem } from "./key_stores.ts";
 import { type PrincipalMapper, principalMapper } from "./principal_names.ts";
 import { TlsPolicy } from "./tls_policy.ts";
-import { hasFullTls, REISSUE_ADVICE } from "../../network/tls_support.ts";
-import { decrypted } from "./https_bridge.ts";
 
 export interface TlsEnvironment {
   readonly disk: Pick<Disk, "readFile">;

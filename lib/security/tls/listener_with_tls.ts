@@ -6,20 +6,21 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket as TcpSocket } from "node:net";
 import { createSecureContext, type SecureContext, TLSSocket } from "node:tls";
+import { FairCache } from "../../base/client.ts";
+import { isVersion3, Transcript } from "../../network/key_proof.ts";
 import type { AcceptedSocket, Acceptor, ListenerAddress } from "../../network/server/listener.ts";
 import { listenOn } from "../../network/server/listener_sockets.ts";
 import type { TlsHandshake } from "../../network/server/login.ts";
 import { StreamSocket } from "../../network/stream_socket.ts";
 import { hasFullTls, peerChain, REISSUE_ADVICE } from "../../network/tls_support.ts";
 import type { ListenerTls } from "./listener_tls.ts";
-import { FairCache } from "../../base/client.ts";
-import { isVersion3, Transcript } from "../../network/key_proof.ts";
 
 /** Sockets that may wait for the broker to start. */
 const MAX_WAITING = 4096;
 const MAX_ADDRESSES = 10_000;
 /** All sockets of this thread read into these. Each chunk is passed on before the next is read. */
-const [ENCRYPTED, DECRYPTED] = [new Uint8Array(64 * 1024), new Uint8Array(128 * 1024)];
+const ENCRYPTED = new Uint8Array(64 * 1024);
+const DECRYPTED = new Uint8Array(128 * 1024);
 /** The runtime keeps, for each connection, a buffer as large as the most that it has decrypted at once. */
 const DECRYPT_BYTES = 16 * 1024;
 
@@ -192,7 +193,8 @@ class KeyWatch {
 
   /** After the handshake: returns whether the client has the key of its certificate, and if so ends the watch. */
   release(certificate: Uint8Array | undefined): boolean {
-    const [{ socket }, transcript] = [this, this.#transcript];
+    const { socket } = this;
+    const transcript = this.#transcript;
     const isProved = certificate === undefined || isVersion3(certificate) ||
       (transcript !== null && socket.getProtocol() === "TLSv1.2" &&
         (this.#inner.isSessionReused() || transcript.proves("client", certificate)));
@@ -242,7 +244,8 @@ function streamOf(socket: TLSSocket, tcp: TcpSocket, turn: () => Promise<void>, 
   const stream = new StreamSocket(socket, { pause: () => outer.readStop(), resume: () => outer.readStart() });
   const symbols = Object.getOwnPropertySymbols(socket);
   const [buffer, callback] = ["kBuffer", "kBufferCb"].map((name) => symbols.find((one) => one.description === name));
-  const [{ onread }, { receive }] = [outer, inner];
+  const { onread } = outer;
+  const { receive } = inner;
   if (!buffer || !callback || !onread || !receive) return stream;
   watch?.begin();
   outer.useUserBuffer(ENCRYPTED);

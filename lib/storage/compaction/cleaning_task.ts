@@ -7,6 +7,7 @@
  */
 
 import type { FileHandle } from "../../volume/disk/disk.ts";
+import type { TemporaryPath, UnfencedDisk } from "../../volume/fence.ts";
 import type { AbortedTransaction } from "../segment/aborted_transactions.ts";
 import { BufferPool } from "../segment/buffer_pool.ts";
 import { BatchCleaner, type LastOfProducer } from "./batch_cleaner.ts";
@@ -17,7 +18,6 @@ import { readBatches } from "./cleaner_reader.ts";
 import { CleanedTransactions } from "./cleaner_transactions.ts";
 import { KeyOffsets } from "./key_offsets.ts";
 import { LastRecords } from "./last_records.ts";
-import type { TemporaryPath, UnfencedDisk } from "../../volume/fence.ts";
 
 /** Parameters of a pass. */
 export interface CleaningPlan {
@@ -160,7 +160,12 @@ export class InlineCleaningTask implements CleaningTask {
   #createCleaner(): BatchCleaner {
     const { aborted, producers, endOffset, nowMs, deleteRetentionMs } = this.#plan;
     return new BatchCleaner({
-      ...{ keys: this.#keys, last: this.#last, producers, nowMs, deleteRetentionMs, pace: this.#parts.pace },
+      keys: this.#keys,
+      last: this.#last,
+      producers,
+      nowMs,
+      deleteRetentionMs,
+      pace: this.#parts.pace,
       transactions: new CleanedTransactions(aborted),
       endOffset: Math.min(endOffset, this.#collector.fullAt ?? Infinity),
     });

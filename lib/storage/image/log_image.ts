@@ -3,21 +3,21 @@
  * offset, it is all that a copy of the log needs.
  */
 
+import { settleAll } from "../../base/async/settle_all.ts";
 import type { OffsetRange } from "../../base/offset_range.ts";
-import type { Disk } from "../../volume/disk/disk.ts";
 import { type SegmentName, segmentStem } from "../../partition_state.ts";
-import type { ProducerEntry, UndecidedRange } from "../side_files/producer_state.ts";
-import { type CleanerCheckpoint, cleanerCheckpointFile } from "../compaction/cleaner_checkpoint.ts";
-import { buildEndTransactionMarker } from "../../protocol/records/control.ts";
 import { nextOffset, setBaseOffset, setLeaderEpoch } from "../../protocol/records/batch.ts";
 import { concatenate } from "../../protocol/records/concatenate.ts";
+import { buildEndTransactionMarker } from "../../protocol/records/control.ts";
+import { writeSynced } from "../../volume/disk/atomic_replace.ts";
+import { copyFile, linkOrCopy } from "../../volume/disk/copy_file.ts";
+import type { Disk } from "../../volume/disk/disk.ts";
+import { type CleanerCheckpoint, cleanerCheckpointFile } from "../compaction/cleaner_checkpoint.ts";
+import { type StoredShare, writeShares } from "../log/share_store.ts";
 import { manifestFile } from "../side_files/manifest.ts";
 import { snapshotFile } from "../side_files/producer_snapshot.ts";
+import type { ProducerEntry, UndecidedRange } from "../side_files/producer_state.ts";
 import { checkpointFile } from "../side_files/recovery_checkpoint.ts";
-import { writeSynced } from "../../volume/disk/atomic_replace.ts";
-import { settleAll } from "../../base/async/settle_all.ts";
-import { copyFile, linkOrCopy } from "../../volume/disk/copy_file.ts";
-import { type StoredShare, writeShares } from "../log/share_store.ts";
 
 export interface SegmentImage extends SegmentName {
   /** The valid bytes of its records. */

@@ -5,10 +5,6 @@
  * transactions that were committed by then, with all their records, and abort the others.
  */
 
-import { type Detachment, isIndexName, isInTransaction, type LogImage } from "./log_image.ts";
-import type { ReadOutcome, ReadRequest } from "../log/log_reader.ts";
-import type { FoundRecord } from "../log/log_lookup.ts";
-import type { ProducerEntry } from "../side_files/producer_state.ts";
 import { ErrorCode, errorName, KafkaError } from "../../base/errors.ts";
 import {
   baseOffset,
@@ -23,8 +19,12 @@ import {
   sizeInBytes,
 } from "../../protocol/records/batch.ts";
 import { readEndTransactionMarker } from "../../protocol/records/control.ts";
-import { buildBatch, recordsOf } from "../../protocol/records/record.ts";
 import { RecordsFault } from "../../protocol/records/fault.ts";
+import { buildBatch, recordsOf } from "../../protocol/records/record.ts";
+import type { FoundRecord } from "../log/log_lookup.ts";
+import type { ReadOutcome, ReadRequest } from "../log/log_reader.ts";
+import type { ProducerEntry } from "../side_files/producer_state.ts";
+import { type Detachment, isIndexName, isInTransaction, type LogImage } from "./log_image.ts";
 
 /** The image, opened as a log. */
 interface ImagedLog {
@@ -100,7 +100,8 @@ async function openTransactions(log: ImagedLog, image: LogImage, unknown: Set<nu
   let endOffset = image.logEndOffset;
   for (const segment of image.segments.toReversed()) {
     if (unknown.size === 0) break;
-    const [begun, ended] = [new Map<number, ProducerEntry>(), new Set<number>()];
+    const begun = new Map<number, ProducerEntry>();
+    const ended = new Set<number>();
     await forEachBatch(log, Math.max(segment.baseOffset, image.logStartOffset), endOffset, (batch) => {
       const id = producerId(batch);
       if (!isTransactional(batch) || !unknown.has(id)) return;
@@ -109,8 +110,12 @@ async function openTransactions(log: ImagedLog, image: LogImage, unknown: Set<nu
         ended.add(id);
       } else if (!begun.has(id)) {
         begun.set(id, {
-          ...{ producerId: id, producerEpoch: producerEpoch(batch), transactionFirstOffset: baseOffset(batch) },
-          ...{ coordinatorEpoch: -1, lastTimestampMs: 0, window: [] },
+          producerId: id,
+          producerEpoch: producerEpoch(batch),
+          transactionFirstOffset: baseOffset(batch),
+          coordinatorEpoch: -1,
+          lastTimestampMs: 0,
+          window: [],
         });
       }
     });

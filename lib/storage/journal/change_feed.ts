@@ -54,7 +54,8 @@ export class ChangeFeed {
 
   /** Returns the index in {@link records} of the first record at or after `offset`. */
   indexOf(offset: number): number {
-    let [low, high] = [0, this.#records.length];
+    let low = 0;
+    let high = this.#records.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
       if (this.#records[middle].offset < offset) low = middle + 1;
@@ -65,7 +66,8 @@ export class ChangeFeed {
 
   /** Drops the replaced values and tombstones that exceed their bounds. */
   compact(): void {
-    let [heldBytes, tombstoneBytes] = [0, 0];
+    let heldBytes = 0;
+    let tombstoneBytes = 0;
     this.#records = this.#records.toReversed().filter((record) => {
       const isKept = record.value === null
         ? tombstoneBytes < TOMBSTONE_BYTES

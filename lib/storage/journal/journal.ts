@@ -11,11 +11,17 @@
  * - files are closed before they are removed.
  */
 
+import { repairAdviceAt } from "../../base/advice.ts";
+import { Gate } from "../../base/async/gate.ts";
+import { Mutex } from "../../base/async/mutex.ts";
+import type { Clock, Timer } from "../../base/clock.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
+import { stopOnFailure } from "../../base/lifecycle.ts";
 import { HEADER_BYTES, NO_TIMESTAMP } from "../../protocol/records/batch.ts";
 import { concatenate } from "../../protocol/records/concatenate.ts";
 import { type Disk, ignoreDiskError } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
+import { Witness } from "../../volume/state/witness.ts";
 import type { ChangeFeed, JournalRecord } from "./change_feed.ts";
 import {
   batchesOf,
@@ -34,12 +40,6 @@ import {
   writeJournal,
 } from "./journal_files.ts";
 import type { FeedFilter, JournalState } from "./journal_state.ts";
-import type { Clock, Timer } from "../../base/clock.ts";
-import { Witness } from "../../volume/state/witness.ts";
-import { Mutex } from "../../base/async/mutex.ts";
-import { stopOnFailure } from "../../base/lifecycle.ts";
-import { Gate } from "../../base/async/gate.ts";
-import { repairAdviceAt } from "../../base/advice.ts";
 
 /** One change: the value under a key, or null to remove it. */
 export type JournalEntry = KeyValue;
@@ -204,7 +204,8 @@ export class Journal {
   /** Captures the durable entries. No further append is acknowledged before `released` resolves. */
   cut(released: Promise<void>): JournalCut {
     this.#gate.hold(released);
-    const [{ epoch }, records] = [this.#options, this.#live.snapshot()];
+    const { epoch } = this.#options;
+    const records = this.#live.snapshot();
     return {
       version: `${epoch} ${this.#appliedCount}`,
       async save(disk, folder) {

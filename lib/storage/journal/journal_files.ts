@@ -33,10 +33,10 @@ import { RecordsFault } from "../../protocol/records/fault.ts";
 import { buildBatch, type RecordInput, recordsOf } from "../../protocol/records/record.ts";
 import { readIfExists, replaceFiles, type Replacement } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, type FileHandle, ignoreDiskError } from "../../volume/disk/disk.ts";
-import type { JournalRecord } from "./change_feed.ts";
-import { bytesOf, type FeedFilter, JournalState } from "./journal_state.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
+import type { JournalRecord } from "./change_feed.ts";
+import { bytesOf, type FeedFilter, JournalState } from "./journal_state.ts";
 
 /** A key and its value, or null for a tombstone. */
 export interface KeyValue {

@@ -1,11 +1,11 @@
 /** Checks the CRCs of a sealed segment in the background. The file is open only while a piece is read. */
 
-import { Segment } from "../segment/segment.ts";
+import { yieldToEventLoop } from "../../base/clock.ts";
+import type { OffsetRange } from "../../base/offset_range.ts";
 import type { ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import type { ScanSource } from "../segment/batch_scan.ts";
 import { checkRecords, wholeSegment } from "../segment/record_check.ts";
-import type { OffsetRange } from "../../base/offset_range.ts";
-import { yieldToEventLoop } from "../../base/clock.ts";
+import { Segment } from "../segment/segment.ts";
 
 /** Large, because opening a file costs a network volume several operations. */
 const PIECE_BYTES = 8 << 20;
@@ -55,7 +55,8 @@ class PieceReader implements ScanSource {
       try {
         this.sizeBytes = await file.size();
         const piece = new Uint8Array(Math.max(minBytes, Math.min(PIECE_BYTES, this.sizeBytes - position)));
-        [this.#piece, this.#position] = [piece.subarray(0, await file.read(position, piece)), position];
+        this.#piece = piece.subarray(0, await file.read(position, piece));
+        this.#position = position;
       } finally {
         await file.close();
       }

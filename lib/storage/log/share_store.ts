@@ -5,17 +5,17 @@
  * Invariant: stored state covers only synced records, so a crash never leaves state for offsets that are used again.
  */
 
+import { Gate } from "../../base/async/gate.ts";
+import { ErrorCode, KafkaError } from "../../base/errors.ts";
+import { SHARE_PREFIX } from "../../partition_state.ts";
+import { NO_TIMESTAMP } from "../../protocol/records/batch.ts";
 import { array, int16, int32, int64, int8, string, struct } from "../../protocol/schema.ts";
+import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { entryType } from "../journal/entry_type.ts";
 import { Journal } from "../journal/journal.ts";
 import { type JournalWriter, writeJournal } from "../journal/journal_files.ts";
-import { SHARE_PREFIX } from "../../partition_state.ts";
-import { LogState, stallKindOf } from "./log_state.ts";
-import { ErrorCode, KafkaError } from "../../base/errors.ts";
-import { type Disk, DiskError } from "../../volume/disk/disk.ts";
-import { Gate } from "../../base/async/gate.ts";
 import { SegmentFile } from "../segment/segment_file.ts";
-import { NO_TIMESTAMP } from "../../protocol/records/batch.ts";
+import { LogState, stallKindOf } from "./log_state.ts";
 
 /** Consecutive offsets in one state, from the end of the run before. */
 export interface StoredRun {
@@ -126,7 +126,10 @@ export class ShareStore {
     const { fence, disk, folder, leaderEpoch: epoch, logger } = this.log;
     const hasExisted = fence.entries.some(({ name }) => name === SHARE_WITNESS);
     const journal = await Journal.openWith(fencedWriter(this.log), {
-      ...{ disk, folder, prefix: SHARE_PREFIX, epoch },
+      disk,
+      folder,
+      prefix: SHARE_PREFIX,
+      epoch,
       mayAcknowledge: async () => await this.mayLead?.() !== false && this.log.phase !== "closed",
       onRepaired: (path) => logger.warn("replaced damaged share state", { path }),
     }, hasExisted);

@@ -10,6 +10,7 @@
 
 import { basename } from "node:path";
 import { ErrorCode } from "../../base/errors.ts";
+import { copyInto } from "../../volume/disk/copy_file.ts";
 import { DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
 import { blocksOf, hasBlocks, lengthOf } from "../remote/extent.ts";
 import { ignoreLost } from "../remote/object_store.ts";
@@ -21,7 +22,6 @@ import { LogSync } from "./log_sync.ts";
 import { deleteRecords, type Rolling } from "./log_trim.ts";
 import { timeOf } from "./retention.ts";
 import { SegmentIndexing } from "./segment_indexing.ts";
-import { copyInto } from "../../volume/disk/copy_file.ts";
 
 /** A partition's segments in the latest backup. Every method throws `DiskError`. */
 export interface SegmentCopies {

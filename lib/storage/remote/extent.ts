@@ -37,7 +37,8 @@ export function blocksOf(extents: readonly Extent[]): Block[] {
   let end = 0;
   return extents.flatMap(({ key, position, length: total, crcs }) =>
     crcs.map((crc, block) => {
-      const [start, length] = [end, Math.min(BLOCK_BYTES, total - block * BLOCK_BYTES)];
+      const start = end;
+      const length = Math.min(BLOCK_BYTES, total - block * BLOCK_BYTES);
       end += length;
       return { key, position: position + block * BLOCK_BYTES, length, crcs: [crc], start };
     })

@@ -1,8 +1,8 @@
 /** What backup and tiering need of an object store. Objects are written once, under keys that are never used again. */
 
 import { type Clock, finishesWithin } from "../../base/clock.ts";
-import { DiskError } from "../../volume/disk/disk.ts";
 import { errorText } from "../../base/observability/logger.ts";
+import { DiskError } from "../../volume/disk/disk.ts";
 
 /** Bytes `[position, position + length)` of an object. */
 export interface ByteRange {

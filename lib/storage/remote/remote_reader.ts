@@ -48,7 +48,10 @@ export class RemoteReader {
     const refuse = () => Promise.reject(new DiskError("permission", "write", path));
     let previous = -Infinity;
     return {
-      ...{ path, write: refuse, sync: refuse, truncate: refuse },
+      path,
+      write: refuse,
+      sync: refuse,
+      truncate: refuse,
       read: async (position, into) => {
         const first = blocks.findIndex(({ start, length }) => start + length > position);
         if (first < 0) return 0;

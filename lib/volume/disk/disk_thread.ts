@@ -5,12 +5,12 @@
  * calls that Deno makes on the disk thread itself can block it. The calls that it has not begun are then withdrawn.
  */
 
+import { Thread } from "../../base/async/thread.ts";
 import { type Clock, repeat, type Timer } from "../../base/clock.ts";
 import { type Disk, DiskError, type DiskErrorKind, type FileHandle, ignoreDiskError, type OpenMode } from "./disk.ts";
 import { type MachineLocks, requireDescriptors } from "./machine.ts";
-import { Thread } from "../../base/async/thread.ts";
-import { asDiskError } from "./system_errors.ts";
 import { realDisk } from "./real_disk.ts";
+import { asDiskError } from "./system_errors.ts";
 
 /** A thread is blocked if it begins none of its waiting calls between two checks. */
 const CHECK_INTERVAL_MS = 500;
@@ -151,7 +151,8 @@ export class DiskThread {
   }
 
   #check(): void {
-    const [taken, last] = [Atomics.load(this.#taken, 0), BigInt(this.#lastId)];
+    const taken = Atomics.load(this.#taken, 0);
+    const last = BigInt(this.#lastId);
     const isStuck = taken === this.#takenAtCheck;
     this.#takenAtCheck = taken === last ? null : taken;
     if (taken === last) {

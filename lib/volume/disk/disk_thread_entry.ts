@@ -3,10 +3,10 @@
 import { batching, type FromThread } from "../../base/async/thread.ts";
 import { DiskError, type FileHandle, type OpenMode } from "./disk.ts";
 import type { DiskCall, DiskFailure } from "./disk_thread.ts";
+import { fileSystemOf } from "./file_system.ts";
+import { machineLocks } from "./machine.ts";
 import { openFile, realDisk } from "./real_disk.ts";
 import { asDiskError } from "./system_errors.ts";
-import { machineLocks } from "./machine.ts";
-import { fileSystemOf } from "./file_system.ts";
 
 /** The thread's global scope. */
 declare const self: {

@@ -10,7 +10,8 @@ import { crc32 } from "node:zlib";
 
 export const CHECKSUM_KEY = "crc32";
 
-const [PREFIX, SUFFIX] = [`\n  "${CHECKSUM_KEY}": "`, '"\n}\n'];
+const PREFIX = `\n  "${CHECKSUM_KEY}": "`;
+const SUFFIX = '"\n}\n';
 const DIGITS = 8;
 const TRAILER_BYTES = PREFIX.length + DIGITS + SUFFIX.length;
 const [COMMA, OPENING_BRACE] = Buffer.from(",{");

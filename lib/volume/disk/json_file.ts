@@ -122,7 +122,8 @@ export class JsonFile<T> {
 
   /** Returns the path of the file or the copy if that one can be restored from the other; otherwise null. */
   async findRestorable(): Promise<string | null> {
-    const [file, copy] = [await this.#read(this.paths[0]), await this.#read(this.paths[1])];
+    const file = await this.#read(this.paths[0]);
+    const copy = await this.#read(this.paths[1]);
     return file.value === copy.value ? null : this.paths[file.kind === "present" ? 1 : 0];
   }
 

@@ -14,19 +14,19 @@
  */
 
 import { statfs } from "node:fs/promises";
+import { basename, dirname } from "node:path";
 import { Mutex } from "../../base/async/mutex.ts";
 import { retry } from "../../base/async/retry.ts";
 import { systemClock } from "../../base/clock.ts";
 import { assert } from "../../base/errors.ts";
-import { type Disk, DiskError, type Entry, type FileHandle, type FileStat, type OpenMode } from "./disk.ts";
-import { asDiskError, systemCodeOf } from "./system_errors.ts";
-import { type FileSystem, fileSystemOf } from "./file_system.ts";
-import { openUndelegated, readUndelegated, returnDelegation } from "./nfs_delegations.ts";
-import { basename, dirname } from "node:path";
-import { isTemporaryName } from "../../partition_state.ts";
-import { VolumeOwner } from "./volume_owner.ts";
-import { isForeignEntry } from "./foreign_entries.ts";
 import { stopOnFailure } from "../../base/lifecycle.ts";
+import { isTemporaryName } from "../../partition_state.ts";
+import { type Disk, DiskError, type Entry, type FileHandle, type FileStat, type OpenMode } from "./disk.ts";
+import { type FileSystem, fileSystemOf } from "./file_system.ts";
+import { isForeignEntry } from "./foreign_entries.ts";
+import { openUndelegated, readUndelegated, returnDelegation } from "./nfs_delegations.ts";
+import { asDiskError, systemCodeOf } from "./system_errors.ts";
+import { VolumeOwner } from "./volume_owner.ts";
 
 const OPEN_OPTIONS: Readonly<Record<OpenMode, Deno.OpenOptions>> = {
   read: { read: true },

@@ -6,10 +6,10 @@
  * the folder was full, across restarts.
  */
 
+import { shellWord } from "../../base/advice.ts";
 import { type Disk, DiskError, type FileHandle } from "../disk/disk.ts";
 import { fillRandom } from "../disk/machine.ts";
 import { createMarker } from "../disk/marker_file.ts";
-import { shellWord } from "../../base/advice.ts";
 
 /** No topic name contains the @. */
 const PREFIX = ".ballast@";

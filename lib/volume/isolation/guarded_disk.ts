@@ -12,11 +12,11 @@ import type { Logger } from "../../base/observability/logger.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { dataFoldersOf } from "../../config/data_folder_settings.ts";
 import { type Disk, DiskError, type Entry, type FileHandle, type FileStat, type OpenMode } from "../disk/disk.ts";
+import type { DiskPool } from "../disk/disk_thread.ts";
 import { Descriptors, SETTLE_MS } from "./descriptors.ts";
 import { FolderSpace } from "./folder_space.ts";
 import { GuardedHandle, type HandleGuard } from "./guarded_handle.ts";
 import { type Operation, POOL_THREADS, ThreadShare } from "./thread_share.ts";
-import type { DiskPool } from "../disk/disk_thread.ts";
 
 /** Threads of a shared pool for the leases, and as many again for the other control files. */
 const CONTROL_THREADS = 3;

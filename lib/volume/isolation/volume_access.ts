@@ -6,11 +6,11 @@
  */
 
 import { within } from "../../base/clock.ts";
-import { GuardedDisk, type GuardedDiskOptions } from "./guarded_disk.ts";
-import { type MachineLocks, machineLocks } from "../disk/machine.ts";
-import { fileSystemOf } from "../disk/file_system.ts";
 import { dataFoldersOf } from "../../config/data_folder_settings.ts";
 import { DiskThread, threadDisk, threadLocks } from "../disk/disk_thread.ts";
+import { fileSystemOf } from "../disk/file_system.ts";
+import { type MachineLocks, machineLocks } from "../disk/machine.ts";
+import { GuardedDisk, type GuardedDiskOptions } from "./guarded_disk.ts";
 
 /** A folder that does not report its file system in this time gets disk threads, which suit any file system. */
 const STATFS_TIMEOUT_MS = 1000;

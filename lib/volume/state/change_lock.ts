@@ -10,16 +10,16 @@
  */
 
 import { KeyedMutex } from "../../base/async/mutex.ts";
+import { settleAll } from "../../base/async/settle_all.ts";
+import { currentClient } from "../../base/client.ts";
 import { type Clock, finishesWithin, type Random, sleep, type Timer } from "../../base/clock.ts";
 import { ErrorCode, type Refusal, refuse } from "../../base/errors.ts";
 import type { Logger } from "../../base/observability/logger.ts";
-import { type Disk, DiskError, type Entry, ignoreDiskError, ignoreGone, isGone } from "../disk/disk.ts";
-import { OwnerFolder } from "../fence.ts";
-import type { Replacer } from "../disk/json_file.ts";
 import { folderOf, replaceFiles } from "../disk/atomic_replace.ts";
+import { type Disk, DiskError, type Entry, ignoreDiskError, ignoreGone, isGone } from "../disk/disk.ts";
+import type { Replacer } from "../disk/json_file.ts";
 import { listIfExists } from "../disk/list_if_exists.ts";
-import { settleAll } from "../../base/async/settle_all.ts";
-import { currentClient } from "../../base/client.ts";
+import { OwnerFolder } from "../fence.ts";
 
 /** The folder in the data folder whose content awaits removal. */
 export const DELETED_FOLDER = ".deleted";

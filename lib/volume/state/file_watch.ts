@@ -39,7 +39,8 @@ export class FileWatch {
       const stat = isListed ? await this.disk.stat(path).catch(ignoreNotFound) : undefined;
       attributes += `${stat?.size} ${stat?.modifiedMs},`;
     }
-    const [isSame, nowMs] = [attributes === this.#seen.attributes, this.clock.monotonicMs()];
+    const isSame = attributes === this.#seen.attributes;
+    const nowMs = this.clock.monotonicMs();
     if (isSame && nowMs < this.#seen.trustedUntilMs) return;
     await read();
     this.#seen = { attributes, trustedUntilMs: nowMs + (isSame ? DISTRUST_MS : SETTLE_MS) };

@@ -6,20 +6,20 @@
  * change rewrites the file.
  */
 
+import { repairAdvice } from "../../base/advice.ts";
+import { Coalesced } from "../../base/async/coalesced.ts";
 import { Mutex } from "../../base/async/mutex.ts";
 import { type Clock, onTicks, type Timer } from "../../base/clock.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../base/errors.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
+import { folderOf } from "../disk/atomic_replace.ts";
 import { type Disk, DiskError, ignoreDiskError } from "../disk/disk.ts";
 import { makeDurableFolder } from "../disk/durable_folder.ts";
+import { JsonFile } from "../disk/json_file.ts";
+import { listIfExists } from "../disk/list_if_exists.ts";
 import { type ChangeLock, refusalOfChange } from "./change_lock.ts";
 import { FileWatch, WATCH_INTERVAL_MS } from "./file_watch.ts";
-import { listIfExists } from "../disk/list_if_exists.ts";
-import { JsonFile } from "../disk/json_file.ts";
-import { Coalesced } from "../../base/async/coalesced.ts";
-import { folderOf } from "../disk/atomic_replace.ts";
 import { Witness } from "./witness.ts";
-import { repairAdvice } from "../../base/advice.ts";
 
 const REPAIR_INTERVAL_MS = 5000;
 /** Clients must not grow a file until reading it stalls every broker. */
@@ -197,7 +197,8 @@ export async function restoreCopies<T>(
 ): Promise<void> {
   if (await file.findRestorable() === null) return;
   await lock.run(key, async (fence) => {
-    const [path, content] = [await file.findRestorable(), await file.read()];
+    const path = await file.findRestorable();
+    const content = await file.read();
     if (path === null || content.kind !== "present") return;
     if (path === file.path) logger.warn("restoring a file from its copy", { file: path });
     await file.write(fence, content.value);

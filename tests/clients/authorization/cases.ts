@@ -20,7 +20,8 @@ export interface Case {
 /** Stands for the id of `topic`. */
 export const TOPIC_ID = "id of topic";
 /** Created again whenever a request has deleted it. */
-export const [DOOMED, DOOMED_ID] = ["topic-doomed", "id of topic-doomed"];
+export const DOOMED = "topic-doomed";
+export const DOOMED_ID = "id of topic-doomed";
 
 const topic = { name: "topic", topic: "topic", topicId: TOPIC_ID };
 const missing = { name: "topic-missing", topic: "topic-missing", topicId: "00000000-0000-4000-8000-000000000009" };
@@ -56,7 +57,9 @@ export const cases: readonly Case[] = [
   one(
     "Produce",
     {
-      ...{ ...producer, acks: -1, timeoutMs },
+      ...producer,
+      acks: -1,
+      timeoutMs,
       topicData: both({
         partitionData: batch({ producerId: 4711, producerEpoch: 0, baseSequence: 0, isTransactional: true }),
       }),

@@ -7,8 +7,7 @@
 import assert from "node:assert/strict";
 import { errorName } from "../../../lib/base/errors.ts";
 import { type Loose, LooseClient, plainUsers, servedApis } from "../../support/clients/loose_client.ts";
-import { acls, leastOf, rightSets, users } from "./rights.ts";
-import { type Case, cases, DOOMED, DOOMED_ID, streamsMember, TOPIC_ID } from "./cases.ts";
+import { forGroupTypes } from "../../support/groups/group_requests.ts";
 import {
   brokerIsKaas,
   brokersAreOwned,
@@ -17,7 +16,8 @@ import {
   until,
 } from "../../support/processes/broker_process.ts";
 import { freePort } from "../../support/processes/ports.ts";
-import { forGroupTypes } from "../../support/groups/group_requests.ts";
+import { type Case, cases, DOOMED, DOOMED_ID, streamsMember, TOPIC_ID } from "./cases.ts";
+import { acls, leastOf, rightSets, users } from "./rights.ts";
 
 const DOCUMENT = new URL("../../../docs/authorization.md", import.meta.url);
 /** Names that a response must not reveal without the right. */
@@ -31,7 +31,9 @@ class Side {
   private constructor(readonly admin: LooseClient, readonly port: number) {}
 
   static async start(cleanup: AsyncDisposableStack, apacheKafka: boolean): Promise<Side> {
-    const [port, secured, controller] = [freePort(), freePort(), freePort()];
+    const port = freePort();
+    const secured = freePort();
+    const controller = freePort();
     const listeners = `PLAINTEXT://127.0.0.1:${port},SASL_PLAINTEXT://127.0.0.1:${secured}`;
     const settings = {
       ...plainUsers(...users),

@@ -1,18 +1,18 @@
 /** Control files that were emptied come back: by themselves, or by `kaas admin repair`. */
 
-import { readdirSync, readFileSync } from "node:fs";
 import assert from "node:assert/strict";
+import { readdirSync, readFileSync } from "node:fs";
+import { ErrorCode } from "../../../lib/base/errors.ts";
 import { lastAssignment } from "../../../lib/cluster/membership/assignment_file.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { withCluster } from "../../support/brokers/cluster_case.ts";
 import type { TestCluster } from "../../support/brokers/cluster_load.ts";
-import { until } from "../../support/processes/broker_process.ts";
-import { run } from "../../unit/cli/support.ts";
-import { onWire, read, settings, troubleTest, write } from "./support.ts";
-import { ask, healthPortOf } from "../../support/processes/health_checks.ts";
-import { ErrorCode } from "../../../lib/base/errors.ts";
 import { fetchedValues } from "../../support/brokers/wire_broker.ts";
+import { until } from "../../support/processes/broker_process.ts";
+import { ask, healthPortOf } from "../../support/processes/health_checks.ts";
+import { run } from "../../unit/cli/support.ts";
 import { damage } from "../../unit/storage/support.ts";
+import { onWire, read, settings, troubleTest, write } from "./support.ts";
 
 /** Empties the matching files below `__cluster`. */
 function empty({ dataFolder }: TestCluster, pattern: RegExp): void {
@@ -33,7 +33,8 @@ troubleTest("Emptied control files are restored, and a person decides where some
     await broker.terminate();
     await broker.restart();
     assert.deepEqual(await read(cluster, "orders", "group"), []);
-    const [before, epoch] = [await cluster.metadata(), await controllerEpoch()];
+    const before = await cluster.metadata();
+    const epoch = await controllerEpoch();
 
     await broker.kill();
     for (

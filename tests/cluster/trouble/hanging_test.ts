@@ -1,8 +1,8 @@
 /** Brokers with more hung file operations than the runtime has threads. */
 
 import assert from "node:assert/strict";
-import { workerId } from "../../../lib/cluster/membership/worker_ids.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
+import { workerId } from "../../../lib/cluster/membership/worker_ids.ts";
 import { withCluster } from "../../support/brokers/cluster_case.ts";
 import { Load } from "../../support/brokers/cluster_load.ts";
 import { until } from "../../support/processes/broker_process.ts";
@@ -32,7 +32,8 @@ troubleTest(
       await cluster.createTopic("sick", SICK + 1);
       await cluster.createTopic("healthy", 1);
       await untilEachWritten(broker, "sick", SICK);
-      const [sick, healthy] = [new Load(cluster, "sick", SICK), new Load(cluster, "healthy", 0)];
+      const sick = new Load(cluster, "sick", SICK);
+      const healthy = new Load(cluster, "healthy", 0);
       await sick.progress(5);
 
       faults.start("hang writes", "/sick/");

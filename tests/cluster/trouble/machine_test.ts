@@ -5,9 +5,9 @@ import { lastAssignment } from "../../../lib/cluster/membership/assignment_file.
 import { replaceFile } from "../../../lib/volume/disk/atomic_replace.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { withCluster } from "../../support/brokers/cluster_case.ts";
+import { batchOf } from "../../support/brokers/wire_broker.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
 import { until } from "../../support/processes/broker_process.ts";
-import { batchOf } from "../../support/brokers/wire_broker.ts";
 import { clockSetBy, hasMachineClocks } from "../../support/processes/machine_clock.ts";
 import { isAvailable, succeeds } from "../../support/processes/programs.ts";
 import { canInjectFaults, InjectedFaults } from "../../support/volumes/injected_faults.ts";

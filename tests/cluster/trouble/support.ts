@@ -5,13 +5,13 @@ import { systemClock } from "../../../lib/base/clock.ts";
 import { produceRequest, produceResponse } from "../../../lib/protocol/messages/produce.ts";
 import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
 import { SESSION_MS, type TestCluster } from "../../support/brokers/cluster_load.ts";
+import { batchOf, WireClient } from "../../support/brokers/wire_broker.ts";
 import { kcat } from "../../support/clients/kcat.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
 import { clientCommand } from "../../support/clients/toolchain.ts";
 import { TransactionalClient } from "../../support/clients/transactional_client.ts";
-import { ask, healthPortOf } from "../../support/processes/health_checks.ts";
 import { brokerIsKaas, type BrokerProcess, brokersAreOwned, until } from "../../support/processes/broker_process.ts";
-import { batchOf, WireClient } from "../../support/brokers/wire_broker.ts";
+import { ask, healthPortOf } from "../../support/processes/health_checks.ts";
 
 export const settings = { "health-listen": "127.0.0.1:0", "group.initial.rebalance.delay.ms": "0" };
 

@@ -5,12 +5,12 @@ import {
   alterPartitionReassignmentsRequest,
   alterPartitionReassignmentsResponse,
 } from "../../../lib/protocol/messages/alter_partition_reassignments.ts";
+import { produceRequest, produceResponse } from "../../../lib/protocol/messages/produce.ts";
+import { buildBatch } from "../../../lib/protocol/records/record.ts";
+import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
 import { askAny, Cluster } from "../../support/brokers/cluster_load.ts";
 import { kaasCommand, until } from "../../support/processes/broker_process.ts";
 import { type Guest, type Lab, MOUNT } from "./lab.ts";
-import { buildBatch } from "../../../lib/protocol/records/record.ts";
-import { produceRequest, produceResponse } from "../../../lib/protocol/messages/produce.ts";
-import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
 
 export const DATA = `${MOUNT}/data`;
 export const HEALTH_PORT = 8080;

@@ -2,7 +2,10 @@
 
 import assert from "node:assert/strict";
 import { findBackups } from "../../../lib/backup/catalog.ts";
+import { readInheritance } from "../../../lib/backup/settings/inheritance.ts";
+import { ProducerIds } from "../../../lib/broker/shards/producer_ids.ts";
 import { refuseKafkaFolders } from "../../../lib/cluster/controller/startup_checks.ts";
+import { readGeneration } from "../../../lib/cluster/membership/generation_file.ts";
 import { idFile } from "../../../lib/cluster/topics/topic_store.ts";
 import { BrokerConfig } from "../../../lib/config/broker_config.ts";
 import { listIfExists } from "../../../lib/volume/disk/list_if_exists.ts";
@@ -11,9 +14,6 @@ import { SeededRandom } from "../machine/seeded_random.ts";
 import { SimulatedClock } from "../machine/simulated_clock.ts";
 import { SimulatedDisk } from "../machine/simulated_disk.ts";
 import { BackupWorld, STORE } from "./backup_world.ts";
-import { ProducerIds } from "../../../lib/broker/shards/producer_ids.ts";
-import { readInheritance } from "../../../lib/backup/settings/inheritance.ts";
-import { readGeneration } from "../../../lib/cluster/membership/generation_file.ts";
 
 /** What has been answered so far. `start` is raised before the request. */
 interface Promised {
@@ -80,7 +80,8 @@ Deno.test("After a crash at any step, the log and the latest backup are whole, a
 });
 
 Deno.test("A restore that a crash interrupts is never served, and can be run again", async () => {
-  const [steps, folder] = [{ count: 0 }, "store/new"];
+  const steps = { count: 0 };
+  const folder = "store/new";
   const run = async (seed: number) => {
     let isDone = false;
     const world = await crashIn(seed, steps, async (world) => {

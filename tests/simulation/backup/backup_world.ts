@@ -1,27 +1,27 @@
 /** A simulated broker with a tiered topic `t`, whose store is a folder of the same simulated volume. */
 
 import assert from "node:assert/strict";
-import { numbers, offsetsOf } from "../../unit/storage/support.ts";
+import { BackupKeeper } from "../../../lib/backup/backup_keeper.ts";
+import { backupStateFile } from "../../../lib/backup/backup_state.ts";
+import { SharedProgress } from "../../../lib/backup/repository/progress.ts";
+import type { BackupSummary } from "../../../lib/backup/repository/repository.ts";
+import { restoreCluster, type RestoreReport } from "../../../lib/backup/restore.ts";
+import { backedUpLog, latestCopies } from "../../../lib/backup/segment_copies.ts";
+import { type Stores, StoreWork } from "../../../lib/backup/store_work.ts";
 import type { Clock, Random } from "../../../lib/base/clock.ts";
 import type { Broker } from "../../../lib/broker/handlers/shared/served_broker.ts";
 import { getOrCreateTopic } from "../../../lib/broker/handlers/shared/topic_creation.ts";
-import { BackupKeeper } from "../../../lib/backup/backup_keeper.ts";
-import { backupStateFile } from "../../../lib/backup/backup_state.ts";
-import { restoreCluster, type RestoreReport } from "../../../lib/backup/restore.ts";
-import { backedUpLog, latestCopies } from "../../../lib/backup/segment_copies.ts";
-import { SharedProgress } from "../../../lib/backup/repository/progress.ts";
-import type { BackupSummary } from "../../../lib/backup/repository/repository.ts";
-import { type Stores, StoreWork } from "../../../lib/backup/store_work.ts";
+import { backedUpOffsetsReader } from "../../../lib/cluster/topics/backed_up_offsets.ts";
+import type { FolderTopicStore } from "../../../lib/cluster/topics/topic_store.ts";
 import { defaultLogConfig, type LogConfig } from "../../../lib/storage/log/log_config.ts";
+import type { LogBackup } from "../../../lib/storage/log/log_damage.ts";
 import { FolderResources } from "../../../lib/storage/log/resources.ts";
 import { PartitionLog } from "../../../lib/storage/partition_log.ts";
 import { RemoteReader } from "../../../lib/storage/remote/remote_reader.ts";
-import type { FolderTopicStore } from "../../../lib/cluster/topics/topic_store.ts";
-import { backedUpOffsetsReader } from "../../../lib/cluster/topics/backed_up_offsets.ts";
-import type { LogBackup } from "../../../lib/storage/log/log_damage.ts";
 import type { Disk } from "../../../lib/volume/disk/disk.ts";
 import { appendRecords } from "../../support/brokers/admin_broker.ts";
 import { SimulatedBroker } from "../../support/brokers/simulated_broker.ts";
+import { numbers, offsetsOf } from "../../unit/storage/support.ts";
 import { SeededRandom } from "../machine/seeded_random.ts";
 import { SimulatedClock } from "../machine/simulated_clock.ts";
 import { SimulatedDisk } from "../machine/simulated_disk.ts";

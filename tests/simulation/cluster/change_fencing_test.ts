@@ -5,8 +5,8 @@
 
 import assert from "node:assert/strict";
 import { sleep, whenSettled } from "../../../lib/base/clock.ts";
-import { type Disk, DiskError, type DiskErrorKind } from "../../../lib/volume/disk/disk.ts";
 import { ErrorCode, isRefusal } from "../../../lib/base/errors.ts";
+import { type Disk, DiskError, type DiskErrorKind } from "../../../lib/volume/disk/disk.ts";
 import { type ClusterState, loadState, LOCK_EXPIRY_MS } from "../../support/brokers/cluster_state.ts";
 import { CachingDisk } from "../machine/caching_disk.ts";
 import { SeededRandom } from "../machine/seeded_random.ts";

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { sleep } from "../../../lib/base/clock.ts";
-import { requestDrain } from "../../../lib/cluster/controller/drain_requests.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
+import { requestDrain } from "../../../lib/cluster/controller/drain_requests.ts";
 import { ClusterWorld } from "./cluster_world.ts";
 
 const MOVES = 4;

@@ -61,7 +61,8 @@ for (const [who, nodeId] of [["The controller", 0], ["A broker", 2]] as const) {
   Deno.test(`${who} corrects a topic of which the volume gave an outdated answer`, async () => {
     using world = await World.of(3);
     const { store } = world.at(nodeId).node!;
-    const [peekTopic, outdated] = [store.peekTopic, await store.peekTopic("orders", "current")];
+    const peekTopic = store.peekTopic;
+    const outdated = await store.peekTopic("orders", "current");
     store.peekTopic = () => Promise.resolve(outdated);
     world.deleteTopic(world.at(1), "orders");
     await world.pass(1200);
@@ -78,7 +79,8 @@ Deno.test("An idle broker reads no lease but its own, and uses the volume no mor
   const callsOf = async (brokerCount: number) => {
     using world = await World.of(brokerCount);
     const { gate } = world.at(1);
-    const [through, readFile] = [gate.through.bind(gate), gate.disk.readFile.bind(gate.disk)];
+    const through = gate.through.bind(gate);
+    const readFile = gate.disk.readFile.bind(gate.disk);
     const leases = new Set<string>();
     let calls = 0;
     gate.through = (run) => (calls++, through(run));
@@ -118,7 +120,8 @@ Deno.test("Nothing moves to a broker before it has started", async () => {
   using world = await World.of(2);
   world.createTopic(world.at(0), "more", 6);
   world.start(2);
-  const [{ disk }, loaded] = [world.at(2).gate, Promise.withResolvers<void>()];
+  const { disk } = world.at(2).gate;
+  const loaded = Promise.withResolvers<void>();
   const list = disk.list.bind(disk);
   disk.list = (path) => path === "/data" ? loaded.promise.then(() => list(path)) : list(path);
   const shareOf = () =>

@@ -4,8 +4,8 @@
  */
 
 import assert from "node:assert/strict";
-import type { ClusterNode } from "../../../lib/broker/join_cluster.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../lib/base/errors.ts";
+import type { ClusterNode } from "../../../lib/broker/join_cluster.ts";
 import { stateOf, type Topic, type Topics } from "../../../lib/cluster/topics/topic_registry.ts";
 import { loadState } from "../../support/brokers/cluster_state.ts";
 import { forEachSeed, isReplay } from "../../support/seeds.ts";

@@ -5,10 +5,10 @@ import { basename } from "node:path/posix";
 import type { Disk, Entry } from "../../../lib/volume/disk/disk.ts";
 import { exists } from "../../../lib/volume/disk/exists.ts";
 import { Fence, FencedError } from "../../../lib/volume/fence.ts";
+import { isOwnerName } from "../../support/volumes/fenced_names.ts";
 import { SeededRandom } from "../machine/seeded_random.ts";
 import { SimulatedDisk } from "../machine/simulated_disk.ts";
 import { assertFenced } from "./late_owner.ts";
-import { isOwnerName } from "../../support/volumes/fenced_names.ts";
 
 const files = (...names: string[]) => names.map((name) => ({ path: `/t/${name}`, bytes: Uint8Array.of(1) }));
 
@@ -83,7 +83,8 @@ Deno.test("Roles share a folder, an equal epoch deposes, and a release leaves on
   const disk = new SimulatedDisk({ random: new SeededRandom(1) });
   await disk.makeFolder("/t");
   const acquire = (role: string, epoch: number) => Fence.acquire(disk, "/t", { role, epoch });
-  const [first, other] = [await acquire("7", 5), await acquire("77", 1)];
+  const first = await acquire("7", 5);
+  const other = await acquire("77", 1);
   const temporary = other.temporaryFor("/t/77.json");
   await (await other.disk.open(temporary, "create")).close();
   await assert.rejects(acquire("7", 4), FencedError);

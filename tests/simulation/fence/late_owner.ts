@@ -6,14 +6,14 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { setImmediate } from "node:timers";
+import { whenSettled } from "../../../lib/base/clock.ts";
 import { isTemporaryName } from "../../../lib/partition_state.ts";
 import type { Disk } from "../../../lib/volume/disk/disk.ts";
+import { isOwnerName } from "../../support/volumes/fenced_names.ts";
 import { SeededRandom } from "../machine/seeded_random.ts";
 import { SimulatedClock } from "../machine/simulated_clock.ts";
 import { SimulatedDisk } from "../machine/simulated_disk.ts";
 import { type FolderNode, Volume } from "../machine/simulated_volume.ts";
-import { whenSettled } from "../../../lib/base/clock.ts";
-import { isOwnerName } from "../../support/volumes/fenced_names.ts";
 
 /** Two machines on one empty volume. Time passes only while a part of the race waits for it. */
 export interface Machines {
@@ -36,7 +36,9 @@ export interface Race {
 /** Runs the race that `prepare` sets up, once for each step of the owner. */
 export async function assertFenced(prepare: (machines: Machines) => Promise<Race>): Promise<void> {
   for (let step = 0;; step++) {
-    const [volume, clock, resumed] = [new Volume(), new SimulatedClock(), Promise.withResolvers<void>()];
+    const volume = new Volume();
+    const clock = new SimulatedClock();
+    const resumed = Promise.withResolvers<void>();
     let stepsLeft = Infinity;
     let heldAt: string | undefined;
     const delay = (call: string) => stepsLeft-- > 0 ? undefined : (heldAt ??= call, resumed.promise);
@@ -74,7 +76,8 @@ export async function assertFenced(prepare: (machines: Machines) => Promise<Race
       await finish(acting.catch(() => {}));
       const after = new Map(visibleFiles(volume.root, race));
       for (const path of new Set([...before.keys(), ...after.keys()])) {
-        const [was, is] = [before.get(path), after.get(path)];
+        const was = before.get(path);
+        const is = after.get(path);
         // Appends are not fenced: the successor's segment hides them.
         assert.ok(was === is || (was && path.endsWith(".log") && is?.startsWith(was)), `late change of ${path}`);
       }

@@ -14,7 +14,12 @@ const PATH = `${FOLDER}/controller.lease`;
 
 function acquire(disk: Disk, clock: Clock, holder: string): Promise<HeldLease> {
   return HeldLease.acquire({
-    ...{ disk, clock, holder, path: PATH, incarnation: holder, durationMs: 2000 },
+    disk,
+    clock,
+    holder,
+    path: PATH,
+    incarnation: holder,
+    durationMs: 2000,
     process: { host: holder, bootMs: 0, address: "" },
     holderIsGone: (lease) => lease.holder === "owner",
   });
@@ -25,7 +30,12 @@ const operations: Record<string, (lease: HeldLease, disk: Disk) => Promise<unkno
   "release": (lease) => lease.release(),
   "assignment": ({ fence, epoch }, disk) =>
     new AssignmentFile(disk, FOLDER).write(fence, {
-      ...{ controllerEpoch: epoch, assignmentVersion: 1, generatedAt: "", controller: "", brokers: [], partitions: [] },
+      controllerEpoch: epoch,
+      assignmentVersion: 1,
+      generatedAt: "",
+      controller: "",
+      brokers: [],
+      partitions: [],
     }),
   "list of addresses": ({ fence }, disk) => addressesFile(disk, "/data").write(fence, { version: 1, addresses: [] }),
 };

@@ -1,20 +1,20 @@
 /** Everything that a leader does to a partition's files, against everyone who can come after that leader. */
 
 import assert from "node:assert/strict";
-import { buildBatch } from "../../../lib/protocol/records/record.ts";
-import { clean, configOf, put } from "../../unit/storage/compaction/support.ts";
-import { consume, produce } from "../../unit/storage/support.ts";
-import { assertFenced } from "./late_owner.ts";
-import type { Disk } from "../../../lib/volume/disk/disk.ts";
 import type { Clock } from "../../../lib/base/clock.ts";
 import { silentLogger } from "../../../lib/base/observability/logger.ts";
-import { LockingTopicStore } from "../../support/brokers/cluster_state.ts";
-import { SeededRandom } from "../machine/seeded_random.ts";
-import { DataFolders } from "../../../lib/cluster/topics/data_folders.ts";
-import { Partitions } from "../../../lib/broker/partitions/partitions.ts";
 import { moveToFolder } from "../../../lib/broker/partitions/folder_move.ts";
-import { buildEndTransactionMarker } from "../../../lib/protocol/records/control.ts";
+import { Partitions } from "../../../lib/broker/partitions/partitions.ts";
+import { DataFolders } from "../../../lib/cluster/topics/data_folders.ts";
 import { segmentStem } from "../../../lib/partition_state.ts";
+import { buildEndTransactionMarker } from "../../../lib/protocol/records/control.ts";
+import { buildBatch } from "../../../lib/protocol/records/record.ts";
+import type { Disk } from "../../../lib/volume/disk/disk.ts";
+import { LockingTopicStore } from "../../support/brokers/cluster_state.ts";
+import { clean, configOf, put } from "../../unit/storage/compaction/support.ts";
+import { consume, produce } from "../../unit/storage/support.ts";
+import { SeededRandom } from "../machine/seeded_random.ts";
+import { assertFenced } from "./late_owner.ts";
 
 const HOME = "/data/t/0";
 const PATHS = ["/data", "/other"];
@@ -48,7 +48,13 @@ async function startBroker(disk: Disk, clock: Clock, seed: number) {
       const { partition, log } = this;
       const { leaderEpoch, topicId } = partition;
       await moveToFolder({
-        ...{ disk, folders, homeDirectory: HOME, topicId: topicId!, leaderEpoch, target, isOpen: true },
+        disk,
+        folders,
+        homeDirectory: HOME,
+        topicId: topicId!,
+        leaderEpoch,
+        target,
+        isOpen: true,
         roll: () => log.roll(),
         close: () => partition.relinquish(),
         mayLead: () => this.hasSession,
@@ -122,7 +128,8 @@ for (const [operation, steps] of Object.entries(operations)) {
     Deno.test(`A late ${operation} changes nothing for ${who}`, () =>
       assertFenced(async ({ ownerDisk, rivalDisk, clock }) => {
         await rivalDisk.makeFolder("/data/__cluster");
-        const [owner, rival] = [await startBroker(ownerDisk, clock, 1), await startBroker(rivalDisk, clock, 2)];
+        const owner = await startBroker(ownerDisk, clock, 1);
+        const rival = await startBroker(rivalDisk, clock, 2);
         await rival.store.createTopic(OLD);
         for (const step of steps.slice(0, -1)) await step(owner, ownerDisk);
         let ignored = /^\/data\/\.deleted/;

@@ -8,8 +8,8 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../lib/base/errors.ts";
 import { GroupWorld } from "../../support/groups/group_world.ts";
-import { ClassicClient, ConsumerClient, GROUP, type ModelClient } from "./consumer_group_clients.ts";
 import type { SeededRandom } from "../machine/seeded_random.ts";
+import { ClassicClient, ConsumerClient, GROUP, type ModelClient } from "./consumer_group_clients.ts";
 
 const MAX_CLIENTS = 5;
 const MAX_TOPICS = 3;

@@ -1,7 +1,7 @@
 /** Runs a group model with many seeds. A failure names its seed and history; `KAAS_TEST_SEED=n` runs that one alone. */
 
-import { SeededRandom } from "../machine/seeded_random.ts";
 import { seeds } from "../../support/seeds.ts";
+import { SeededRandom } from "../machine/seeded_random.ts";
 
 /** Makes random things happen to a coordinator, and checks it after each. */
 export interface Model {

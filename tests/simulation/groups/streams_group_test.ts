@@ -4,10 +4,10 @@
  */
 
 import assert from "node:assert/strict";
-import { type Model, runModel } from "./model_seeds.ts";
-import { taskNames, ToyThread } from "../../support/groups/streams_group_world.ts";
 import { GroupWorld, NO_DELAY } from "../../support/groups/group_world.ts";
+import { taskNames, ToyThread } from "../../support/groups/streams_group_world.ts";
 import { SeededRandom } from "../machine/seeded_random.ts";
+import { type Model, runModel } from "./model_seeds.ts";
 
 class StreamsModel implements Model {
   readonly history: string[] = [];

@@ -1,7 +1,7 @@
 /** Disks that keep a promise less than they should: for proving that the simulation notices. */
 
-import type { Disk, Entry, FileHandle, FileStat, OpenMode } from "../../../lib/volume/disk/disk.ts";
 import { isTemporaryName } from "../../../lib/partition_state.ts";
+import type { Disk, Entry, FileHandle, FileStat, OpenMode } from "../../../lib/volume/disk/disk.ts";
 import { isOwnerName } from "../../support/volumes/fenced_names.ts";
 
 /** Passes everything on; the base of the others. */

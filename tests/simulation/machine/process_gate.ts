@@ -8,8 +8,8 @@
 
 import type { Clock, Timer } from "../../../lib/base/clock.ts";
 import type { Disk, Entry, FileHandle, FileStat, OpenMode } from "../../../lib/volume/disk/disk.ts";
-import { CachingDisk } from "./caching_disk.ts";
 import { isFencedRemoval } from "../../support/volumes/fenced_names.ts";
+import { CachingDisk } from "./caching_disk.ts";
 
 export interface GateOptions {
   /** How long names and attributes are cached, in ms; see {@link CachingDisk}. */

@@ -6,16 +6,16 @@
  */
 
 import assert from "node:assert/strict";
-import { DEAD_LETTERS, ShareWorld } from "./share_world.ts";
+import { nextTurn } from "../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
+import { buildBatch } from "../../../lib/protocol/records/record.ts";
+import { inlineCleaner } from "../../../lib/storage/compaction/cleaning_task.ts";
+import { ignoreDiskError } from "../../../lib/volume/disk/disk.ts";
+import { fetchedRecords } from "../../support/brokers/wire_broker.ts";
 import { Sharer, type Verdict } from "../../support/groups/share_client.ts";
 import { forEachSeed } from "../../support/seeds.ts";
-import { fetchedRecords } from "../../support/brokers/wire_broker.ts";
-import { inlineCleaner } from "../../../lib/storage/compaction/cleaning_task.ts";
-import { buildBatch } from "../../../lib/protocol/records/record.ts";
 import { NO_FAULTS } from "../machine/simulated_handle.ts";
-import { ignoreDiskError } from "../../../lib/volume/disk/disk.ts";
-import { nextTurn } from "../../../lib/base/clock.ts";
+import { DEAD_LETTERS, ShareWorld } from "./share_world.ts";
 
 const LOCK_MS = 30_000;
 
@@ -91,7 +91,8 @@ class Model {
       const verdict: Verdict = [offset, offset, type];
       return { value, type, verdict };
     });
-    const [before, leader] = [new Set(this.confirmed), this.#leader()];
+    const before = new Set(this.confirmed);
+    const leader = this.#leader();
     const terms = {
       maxRecords: random.pick([1, 3, 50]),
       shareAcquireMode: random.below(2),
@@ -106,7 +107,8 @@ class Model {
       if (acknowledgeErrorCode === ErrorCode.NONE && type !== "release") this.confirmed.add(value);
     }
     for (const record of fetchedRecords(records)) {
-      const [{ offset }, value] = [record, valueOf(record)];
+      const { offset } = record;
+      const value = valueOf(record);
       if (!acquiredRecords.some(({ firstOffset, lastOffset }) => offset >= firstOffset && offset <= lastOffset)) {
         continue;
       }
@@ -188,7 +190,8 @@ Deno.test("A crash after any file operation of a takeover, an acknowledgement or
   forEachSeed(1, async (seed) => {
     for (let point = 1, hasCrashed = true; hasCrashed; point++) {
       const world = await new ShareWorld(1000 * seed + point).start(DEAD_LETTERS);
-      const [{ disk }, a] = [world, world.member()];
+      const { disk } = world;
+      const a = world.member();
       await Promise.all([world.append(4), world.log("dlq.t")]);
       await a.take();
       await a.acknowledge([1, 1, "accept"]);

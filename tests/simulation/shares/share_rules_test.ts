@@ -1,21 +1,21 @@
 /** The rules of share groups, one at a time. */
 
 import assert from "node:assert/strict";
-import { DEAD_LETTERS, ShareWorld } from "./share_world.ts";
-import { ErrorCode } from "../../../lib/base/errors.ts";
-import { AcquireMode, shareFetchRequest, shareFetchResponse } from "../../../lib/protocol/messages/share_fetch.ts";
-import { Queue, type Verdict } from "../../support/groups/share_client.ts";
-import { TransactionalClient } from "../../support/clients/transactional_client.ts";
 import { findDamage } from "../../../lib/admin/repair.ts";
 import { actingFor } from "../../../lib/base/client.ts";
+import { ErrorCode } from "../../../lib/base/errors.ts";
+import { askLeaders } from "../../../lib/broker/shares/share_offsets.ts";
+import { segmentStem } from "../../../lib/partition_state.ts";
 import { deleteGroupsRequest, deleteGroupsResponse } from "../../../lib/protocol/messages/delete_groups.ts";
+import { AcquireMode, shareFetchRequest, shareFetchResponse } from "../../../lib/protocol/messages/share_fetch.ts";
 import {
   deleteShareGroupOffsetsRequest,
   deleteShareGroupOffsetsResponse,
 } from "../../../lib/protocol/messages/share_offsets.ts";
 import { batchOf } from "../../support/brokers/wire_broker.ts";
-import { askLeaders } from "../../../lib/broker/shares/share_offsets.ts";
-import { segmentStem } from "../../../lib/partition_state.ts";
+import { TransactionalClient } from "../../support/clients/transactional_client.ts";
+import { Queue, type Verdict } from "../../support/groups/share_client.ts";
+import { DEAD_LETTERS, ShareWorld } from "./share_world.ts";
 
 const exactly = (maxRecords: number) => ({ maxRecords, shareAcquireMode: AcquireMode.recordLimit });
 const LONG = { maxWaitMs: 1e6 };
@@ -41,7 +41,8 @@ shareTest("A group goes on inside a batch after a restart", {}, async (world) =>
 
 shareTest("Records in front of accepted ones are still owed after a takeover", {}, async (world) => {
   await world.append(10, 10, 10);
-  const [a, b] = [world.member("a"), world.member("b")];
+  const a = world.member("a");
+  const b = world.member("b");
   assert.deepEqual([await a.take({ maxRecords: 1 }), await b.take({ maxRecords: 1 })], ["0-9#1", "10-19#1"]);
   await b.acknowledge([10, 19, "accept"]);
   await world.move(false);
@@ -72,7 +73,12 @@ shareTest("A delivery that ends with its session counts", DEAD_LETTERS, async (w
   }
   assert.equal(await world.member().take(), "");
   assert.deepEqual((await world.letters())[0], {
-    ...{ topic: "t", partition: "0", offset: "0", group: "q", "delivery.count": "5", value: "v" },
+    topic: "t",
+    partition: "0",
+    offset: "0",
+    group: "q",
+    "delivery.count": "5",
+    value: "v",
     message: "Offset delivery count exceeded the threshold.",
   });
 });
@@ -149,7 +155,8 @@ shareTest("Records wait while their dead letters cannot be written", {
 
 shareTest("A lock expires unless it is renewed", {}, async (world) => {
   await world.append(2);
-  const [a, b] = [world.member("a"), world.member("b")];
+  const a = world.member("a");
+  const b = world.member("b");
   await a.take();
   await world.pass(29_999);
   assert.equal(await a.acknowledge([1, 1, "renew"]), 0);
@@ -175,7 +182,8 @@ shareTest("Retries wait ever longer, also through restarts, while other records 
   for (const [round, delayMs] of [1000, 2000, 3000, 3000].entries()) {
     await a.acknowledge([0, 0, "release"]);
     await world.append(200);
-    const [first, last] = [200 * round + 1, 200 * round + 200];
+    const first = 200 * round + 1;
+    const last = 200 * round + 200;
     assert.equal(await a.take(), `${first}-${last}#1`);
     await a.acknowledge([first, last, "accept"]);
     await world.pass(delayMs - 1);
@@ -189,7 +197,8 @@ shareTest("Retries wait ever longer, also through restarts, while other records 
 
 shareTest("Bad requests change nothing", {}, async (world) => {
   await world.append(5, 5);
-  const [a, b] = [world.member("a"), world.member("b")];
+  const a = world.member("a");
+  const b = world.member("b");
   await a.take(exactly(5));
   await b.take();
   const { INVALID_REQUEST, INVALID_RECORD_STATE } = ErrorCode;
@@ -216,7 +225,8 @@ shareTest("Bad requests change nothing", {}, async (world) => {
 shareTest("With read_committed, open transactions wait and aborted ones are skipped", {
   "share.isolation.level": "read_committed",
 }, async (world) => {
-  const [a, producer] = [world.member(), new TransactionalClient(world.server, "x", 2)];
+  const a = world.member();
+  const producer = new TransactionalClient(world.server, "x", 2);
   await producer.init();
   const transact = async (commits: boolean) => {
     assert.equal(await producer.produce("t", 0, ["1", "2"]), 0);
@@ -344,7 +354,8 @@ shareTest("The journal is compacted, and keeps one handle", {}, async (world) =>
 
 Deno.test("With relaxed durability, records are synced before their acknowledgement is", async () => {
   const world = await new ShareWorld().start({}, { "flush.messages": "100" });
-  const [log, a] = [await world.log(), world.member()];
+  const log = await world.log();
+  const a = world.member();
   log.append(batchOf(["v"]), 0);
   await log.durable(1);
   assert.deepEqual([await a.take(), log.durableOffset], ["0-0#1", 0]);
@@ -358,15 +369,13 @@ shareTest("Partitions take turns, and a record that keeps failing goes alone", {
   const [t, u] = ["t", "u"].map((name) => world.server.topicIdOf(name));
   const fetch = async (shareSessionEpoch: number, maxRecords: number) => {
     const { responses } = await world.server.call(shareFetchRequest, shareFetchResponse, 2, {
-      ...{
-        groupId: "q",
-        memberId: "a",
-        shareSessionEpoch,
-        maxWaitMs: 0,
-        minBytes: 1,
-        batchSize: 9,
-        ...exactly(maxRecords),
-      },
+      groupId: "q",
+      memberId: "a",
+      shareSessionEpoch,
+      maxWaitMs: 0,
+      minBytes: 1,
+      batchSize: 9,
+      ...exactly(maxRecords),
       topics: [t, u].map((topicId) => ({ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches: [] }] })),
       forgottenTopicsData: [],
     });

@@ -1,17 +1,17 @@
 /** One simulated broker with a topic `t`, a dead-letter topic `dlq.t`, and a share group `q` that starts at offset 0. */
 
 import assert from "node:assert/strict";
+import { ErrorCode } from "../../../lib/base/errors.ts";
 import { createTopic } from "../../../lib/broker/handlers/shared/topic_creation.ts";
+import { nextOffset } from "../../../lib/protocol/records/batch.ts";
+import { buildBatch, type RecordInput } from "../../../lib/protocol/records/record.ts";
+import { PartitionLog } from "../../../lib/storage/partition_log.ts";
 import { SimulatedBroker, type SimulatedBrokerOptions } from "../../support/brokers/simulated_broker.ts";
+import { fetchedRecords } from "../../support/brokers/wire_broker.ts";
+import { Queue, Sharer } from "../../support/groups/share_client.ts";
+import { SeededRandom } from "../machine/seeded_random.ts";
 import { SimulatedClock } from "../machine/simulated_clock.ts";
 import { SimulatedDisk } from "../machine/simulated_disk.ts";
-import { SeededRandom } from "../machine/seeded_random.ts";
-import { Queue, Sharer } from "../../support/groups/share_client.ts";
-import { PartitionLog } from "../../../lib/storage/partition_log.ts";
-import { buildBatch, type RecordInput } from "../../../lib/protocol/records/record.ts";
-import { fetchedRecords } from "../../support/brokers/wire_broker.ts";
-import { nextOffset } from "../../../lib/protocol/records/batch.ts";
-import { ErrorCode } from "../../../lib/base/errors.ts";
 
 export const DEAD_LETTERS = {
   "errors.deadletterqueue.topic.name": "dlq.t",
@@ -73,7 +73,8 @@ export class ShareWorld {
 
   /** Appends a batch for each of these record counts or lists of records. */
   async append(...batches: (number | RecordInput[])[]): Promise<void> {
-    const [log, timestamp] = [await this.log(), this.clock.wallMs()];
+    const log = await this.log();
+    const timestamp = this.clock.wallMs();
     for (const batch of batches) {
       const records = typeof batch === "number" ? new Array(batch).fill({ value: "v" }) : batch;
       log.append(buildBatch({ records, timestamp }), timestamp);

@@ -3,18 +3,18 @@
  * with wrong timestamps, as the Rust system stores them. A list of the acknowledged records is the model.
  */
 import assert from "node:assert/strict";
-import { replaceFile } from "../../../lib/volume/disk/atomic_replace.ts";
 import { baseOffset, checkBatch, Compression, nextOffset } from "../../../lib/protocol/records/batch.ts";
 import { buildBatch } from "../../../lib/protocol/records/record.ts";
 import { inlineCleaner } from "../../../lib/storage/compaction/cleaning_task.ts";
 import { defaultLogConfig, type LogConfig } from "../../../lib/storage/log/log_config.ts";
 import { PartitionLog } from "../../../lib/storage/partition_log.ts";
+import { replaceFile } from "../../../lib/volume/disk/atomic_replace.ts";
 import { batchesOf, fetchedRecords } from "../../support/brokers/wire_broker.ts";
+import { forEachSeed } from "../../support/seeds.ts";
 import { produce } from "../../unit/storage/support.ts";
 import { SeededRandom } from "../machine/seeded_random.ts";
 import { SimulatedClock } from "../machine/simulated_clock.ts";
 import { SimulatedDisk } from "../machine/simulated_disk.ts";
-import { forEachSeed } from "../../support/seeds.ts";
 
 const FOLDER = "/data";
 const RETENTION_MS = 20_000;

@@ -1,8 +1,8 @@
 /** A leader of the simulated partition, and reading through it: whole logs, and what transactions make of them. */
 
-import type { HandleRegistry } from "../../support/volumes/handle_registry.ts";
 import { nextOffset, sizeInBytes } from "../../../lib/protocol/records/batch.ts";
 import type { PartitionLog } from "../../../lib/storage/partition_log.ts";
+import type { HandleRegistry } from "../../support/volumes/handle_registry.ts";
 import type { SeededRandom } from "../machine/seeded_random.ts";
 import type { SimulatedDisk } from "../machine/simulated_disk.ts";
 import { demand, type History, type Offsets } from "./storage_history.ts";

@@ -1,6 +1,15 @@
 /** After a crash without a checkpoint, recovery tells damage to synced records from an unfinished write. */
 
 import assert from "node:assert/strict";
+import { ErrorCode } from "../../../lib/base/errors.ts";
+import { silentLogger } from "../../../lib/base/observability/logger.ts";
+import { segmentStem } from "../../../lib/partition_state.ts";
+import { leaderEpoch, setBaseOffset, setLeaderEpoch } from "../../../lib/protocol/records/batch.ts";
+import { buildEndTransactionMarker } from "../../../lib/protocol/records/control.ts";
+import { buildBatch } from "../../../lib/protocol/records/record.ts";
+import { defaultLogConfig } from "../../../lib/storage/log/log_config.ts";
+import { PartitionLog } from "../../../lib/storage/partition_log.ts";
+import { replaceFiles } from "../../../lib/volume/disk/atomic_replace.ts";
 import {
   append,
   batchOf,
@@ -11,18 +20,9 @@ import {
   rangesOf,
   read,
 } from "../../unit/storage/support.ts";
-import { ErrorCode } from "../../../lib/base/errors.ts";
-import { buildBatch } from "../../../lib/protocol/records/record.ts";
-import { segmentStem } from "../../../lib/partition_state.ts";
-import { PartitionLog } from "../../../lib/storage/partition_log.ts";
-import { SimulatedDisk } from "../machine/simulated_disk.ts";
 import { SeededRandom } from "../machine/seeded_random.ts";
-import { defaultLogConfig } from "../../../lib/storage/log/log_config.ts";
 import { SimulatedClock } from "../machine/simulated_clock.ts";
-import { replaceFiles } from "../../../lib/volume/disk/atomic_replace.ts";
-import { leaderEpoch, setBaseOffset, setLeaderEpoch } from "../../../lib/protocol/records/batch.ts";
-import { buildEndTransactionMarker } from "../../../lib/protocol/records/control.ts";
-import { silentLogger } from "../../../lib/base/observability/logger.ts";
+import { SimulatedDisk } from "../machine/simulated_disk.ts";
 
 const PATH = `/p/${segmentStem(1, 0)}.log`;
 const SECTOR_BYTES = 512;

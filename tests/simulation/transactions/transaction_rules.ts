@@ -10,6 +10,7 @@
  */
 
 import type { ErrorCode } from "../../../lib/base/errors.ts";
+import type { TransactionProtocol } from "../../../lib/coordinator/transactions/transaction.ts";
 import {
   baseOffset,
   isControl,
@@ -22,7 +23,6 @@ import { readEndTransactionMarker } from "../../../lib/protocol/records/control.
 import { RecordsFault } from "../../../lib/protocol/records/fault.ts";
 import { recordsOf } from "../../../lib/protocol/records/record.ts";
 import type { PartitionLog } from "../../../lib/storage/partition_log.ts";
-import type { TransactionProtocol } from "../../../lib/coordinator/transactions/transaction.ts";
 
 /** What a client did in one transaction, and knows of. */
 export interface Attempt {

@@ -1,13 +1,8 @@
 /** Topics, settings and quotas of one process, put together as a broker does. */
 
-import { UserStore } from "../../../lib/security/authentication/user_store.ts";
 import { type Clock, type Random, systemRandom } from "../../../lib/base/clock.ts";
-import { BrokerConfig } from "../../../lib/config/broker_config.ts";
-import { ConfigStore } from "../../../lib/cluster/broker_config_store.ts";
-import type { Disk } from "../../../lib/volume/disk/disk.ts";
 import { type Logger, silentLogger } from "../../../lib/base/observability/logger.ts";
-import { QuotaStore } from "../../../lib/security/quotas/quota_store.ts";
-import { type ChangeFence, ChangeLock } from "../../../lib/volume/state/change_lock.ts";
+import { ConfigStore } from "../../../lib/cluster/broker_config_store.ts";
 import type { DataFolders } from "../../../lib/cluster/topics/data_folders.ts";
 import { Topics } from "../../../lib/cluster/topics/topic_registry.ts";
 import {
@@ -16,7 +11,12 @@ import {
   type StoredTopic,
   type TopicIdentity,
 } from "../../../lib/cluster/topics/topic_store.ts";
+import { BrokerConfig } from "../../../lib/config/broker_config.ts";
+import { UserStore } from "../../../lib/security/authentication/user_store.ts";
+import { QuotaStore } from "../../../lib/security/quotas/quota_store.ts";
+import type { Disk } from "../../../lib/volume/disk/disk.ts";
 import type { Platform } from "../../../lib/volume/platform.ts";
+import { type ChangeFence, ChangeLock } from "../../../lib/volume/state/change_lock.ts";
 
 /** The process and its volume. */
 export interface StatePlace {

@@ -1,10 +1,10 @@
 /** Authorization for tests that are about something else. */
 
-import { Authorizer } from "../../../lib/security/authorization/authorizer.ts";
 import { systemClock } from "../../../lib/base/clock.ts";
-import { BrokerConfig } from "../../../lib/config/broker_config.ts";
 import { Audit } from "../../../lib/base/observability/audit.ts";
 import { silentLogger } from "../../../lib/base/observability/logger.ts";
+import { BrokerConfig } from "../../../lib/config/broker_config.ts";
+import { Authorizer } from "../../../lib/security/authorization/authorizer.ts";
 
 /** Allows everything and audits nothing. */
 export const noAuthorizer = new Authorizer(BrokerConfig.of(), new Audit(systemClock, silentLogger, "off"));

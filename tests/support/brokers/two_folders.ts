@@ -21,14 +21,17 @@ export async function withTwoFolders(
   options: Parameters<typeof WireBroker.start>[1] = {},
 ): Promise<void> {
   const root = await Deno.makeTempDir({ prefix: "kaas-folders-" });
-  const [home, other] = [`${root}/home`, `${root}/other`];
+  const home = `${root}/home`;
+  const other = `${root}/other`;
   await Deno.mkdir(home);
   const restore = await prepare(other);
   const wire = await WireBroker.start({ "log.dirs": [home, other] }, options);
   const described = async () => {
     const { results } = await wire.client.call(describeLogDirsRequest, describeLogDirsResponse, 5, { topics: null });
     return results.map(({ logDir, errorCode, isCordoned, topics }) => ({
-      ...{ folder: logDir, errorCode, isCordoned },
+      folder: logDir,
+      errorCode,
+      isCordoned,
       partitions: topics.flatMap(({ partitions }) => partitions.map(({ partitionIndex }) => partitionIndex)),
     }));
   };

@@ -200,7 +200,12 @@ function positionTests(traits: ClientTraits, test: ClientTest): void {
     const topic = await tenRecords(context, timestamps);
     const count = 8;
     const reading = client.start<{ records: { offset: number }[] }>("consume", {
-      ...{ topic, from: "latest", count, maxWaitMs: 60_000, timeoutMs: 25_000, stream: true },
+      topic,
+      from: "latest",
+      count,
+      maxWaitMs: 60_000,
+      timeoutMs: 25_000,
+      stream: true,
     });
     await reading.until(({ event }) => event === "positioned");
     for (let offset = 10; offset < 10 + count; offset++) {
@@ -385,7 +390,11 @@ function idempotenceTest(test: ClientTest): void {
     const writing = client.start<{ acked: [number, number][] }>("produce", {
       topic: name,
       generate: { count, prefix: "once", valueBytes: 500 },
-      ...{ idempotent: true, acks: -1, lingerMs: 5, batchBytes: 8_000, timeoutMs: 90_000 },
+      idempotent: true,
+      acks: -1,
+      lingerMs: 5,
+      batchBytes: 8_000,
+      timeoutMs: 90_000,
     });
     await writing.until((event) => event.event === "progress" && event.acked >= 600);
     await broker.kill();

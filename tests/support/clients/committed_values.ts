@@ -1,8 +1,8 @@
 /** What a read_committed consumer gets from a partition. */
 
 import assert from "node:assert/strict";
-import { batchesOf, type FetchedPartition, fetchedValues } from "../brokers/wire_broker.ts";
 import { baseOffset, isControl, isTransactional, nextOffset, producerId } from "../../../lib/protocol/records/batch.ts";
+import { batchesOf, type FetchedPartition, fetchedValues } from "../brokers/wire_broker.ts";
 
 /** Reads from offset 0 to the end. Fails if a transaction is open. */
 export async function committedValues(fetch: (offset: number) => Promise<FetchedPartition>): Promise<string[]> {

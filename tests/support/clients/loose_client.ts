@@ -1,11 +1,11 @@
 /** Sends requests by the name of their API, with only the fields that matter to a test. */
 
 import assert from "node:assert/strict";
-import { type Acl, type AclFilter, CLUSTER } from "../../../lib/security/authorization/acl.ts";
-import { aclToWire, filterToWire } from "../../../lib/security/authorization/acl_wire.ts";
 import type { Broker } from "../../../lib/broker/handlers/shared/served_broker.ts";
 import { handlersOf } from "../../../lib/broker/handlers/table.ts";
 import { defaultOf, type FieldSpec, type MemberSpec } from "../../../lib/protocol/schema.ts";
+import { type Acl, type AclFilter, CLUSTER } from "../../../lib/security/authorization/acl.ts";
+import { aclToWire, filterToWire } from "../../../lib/security/authorization/acl_wire.ts";
 import { RawClient } from "./raw_client.ts";
 
 // deno-lint-ignore no-explicit-any

@@ -86,7 +86,8 @@ export function messagesIn(magic: 0 | 1, set: Uint8Array): OldMessage[] {
     const valueAt = prefix + 4 + Math.max(0, keyLength);
     const valueLength = view.getInt32(valueAt);
     const field = (start: number, length: number) => length < 0 ? null : set.subarray(at + start, at + start + length);
-    const [key, value] = [field(prefix + 4, keyLength), field(valueAt + 4, valueLength)];
+    const key = field(prefix + 4, keyLength);
+    const value = field(valueAt + 4, valueLength);
     assert.equal(at + valueAt + 4 + Math.max(0, valueLength), end, "a message has bytes left over");
     const offset = Number(view.getBigInt64(0));
     if ((attributes & 7) === 0) {

@@ -3,7 +3,19 @@
  * what it is about, and gives the code of the answer.
  */
 
+import type { Clock } from "../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
+import type { TopicPartition } from "../../../lib/base/topic_partition.ts";
+import {
+  groupParticipant,
+  TRANSACTION_SHARDS,
+  transactionShardOf,
+} from "../../../lib/cluster/membership/shard_layout.ts";
+import {
+  NO_PRODUCER,
+  type ProducerIdentity,
+  type TransactionProtocol,
+} from "../../../lib/coordinator/transactions/transaction.ts";
 import { addOffsetsToTxnRequest, addOffsetsToTxnResponse } from "../../../lib/protocol/messages/add_offsets_to_txn.ts";
 import {
   addPartitionsToTxnRequest,
@@ -14,19 +26,7 @@ import { initProducerIdRequest, initProducerIdResponse } from "../../../lib/prot
 import { produceRequest, produceResponse } from "../../../lib/protocol/messages/produce.ts";
 import { txnOffsetCommitRequest, txnOffsetCommitResponse } from "../../../lib/protocol/messages/txn_offset_commit.ts";
 import { buildBatch } from "../../../lib/protocol/records/record.ts";
-import {
-  NO_PRODUCER,
-  type ProducerIdentity,
-  type TransactionProtocol,
-} from "../../../lib/coordinator/transactions/transaction.ts";
-import {
-  groupParticipant,
-  TRANSACTION_SHARDS,
-  transactionShardOf,
-} from "../../../lib/cluster/membership/shard_layout.ts";
-import type { Clock } from "../../../lib/base/clock.ts";
 import type { SimulatedBroker } from "../brokers/simulated_broker.ts";
-import type { TopicPartition } from "../../../lib/base/topic_partition.ts";
 
 /** The versions of requests that clients of a protocol use. */
 const versions = {

@@ -33,7 +33,13 @@ export async function verifyLog(
     })
       .result;
     const { records, position } = await client.start<Consumed>("consume", {
-      ...{ topic, partition, from: 0, keysOnly: true, config: committed, untilPosition: end, timeoutMs: 120_000 },
+      topic,
+      partition,
+      from: 0,
+      keysOnly: true,
+      config: committed,
+      untilPosition: end,
+      timeoutMs: 120_000,
     }).result;
     const keys = records.map(([, key]) => Number(key));
     const inOrder = topic === "plain" ? keys.toSorted((a, b) => a - b) : keys;

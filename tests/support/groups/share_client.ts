@@ -1,9 +1,11 @@
 /** A share group on partition 0 of one topic, request by request. Works with real and simulated brokers. */
 
 import assert from "node:assert/strict";
-import { until } from "../processes/broker_process.ts";
-import { RawClient } from "../clients/raw_client.ts";
-import type { InputOf } from "../../../lib/protocol/schema.ts";
+import { ErrorCode } from "../../../lib/base/errors.ts";
+import {
+  incrementalAlterConfigsRequest,
+  incrementalAlterConfigsResponse,
+} from "../../../lib/protocol/messages/incremental_alter_configs.ts";
 import {
   AcknowledgeType,
   shareAcknowledgeRequest,
@@ -11,21 +13,19 @@ import {
   shareFetchRequest,
   shareFetchResponse,
 } from "../../../lib/protocol/messages/share_fetch.ts";
-import { ErrorCode } from "../../../lib/base/errors.ts";
+import {
+  shareGroupHeartbeatRequest,
+  shareGroupHeartbeatResponse,
+} from "../../../lib/protocol/messages/share_group_heartbeat.ts";
 import {
   alterShareGroupOffsetsRequest,
   alterShareGroupOffsetsResponse,
   describeShareGroupOffsetsRequest,
   describeShareGroupOffsetsResponse,
 } from "../../../lib/protocol/messages/share_offsets.ts";
-import {
-  incrementalAlterConfigsRequest,
-  incrementalAlterConfigsResponse,
-} from "../../../lib/protocol/messages/incremental_alter_configs.ts";
-import {
-  shareGroupHeartbeatRequest,
-  shareGroupHeartbeatResponse,
-} from "../../../lib/protocol/messages/share_group_heartbeat.ts";
+import type { InputOf } from "../../../lib/protocol/schema.ts";
+import { RawClient } from "../clients/raw_client.ts";
+import { until } from "../processes/broker_process.ts";
 
 type Server = Pick<RawClient, "call">;
 export type Verdict = readonly [first: number, last: number, ...types: (keyof typeof AcknowledgeType)[]];
@@ -92,7 +92,11 @@ export class Sharer {
   /** Fetches; by default without waiting. */
   async fetch(terms: Partial<InputOf<typeof shareFetchRequest>> = {}, ...verdicts: Verdict[]) {
     const reply = await this.server.call(shareFetchRequest, shareFetchResponse, 2, {
-      ...{ maxWaitMs: 0, minBytes: 1, maxRecords: 500, batchSize: 500, forgottenTopicsData: [] },
+      maxWaitMs: 0,
+      minBytes: 1,
+      maxRecords: 500,
+      batchSize: 500,
+      forgottenTopicsData: [],
       ...this.#next(verdicts),
       ...terms,
     });
@@ -132,7 +136,10 @@ export class Sharer {
       { firstOffset, lastOffset, acknowledgeTypes: types.map((type) => AcknowledgeType[type]) }
     ));
     return {
-      ...{ groupId, memberId, shareSessionEpoch: this.epoch++, isRenewAck: verdicts.flat().includes("renew") },
+      groupId,
+      memberId,
+      shareSessionEpoch: this.epoch++,
+      isRenewAck: verdicts.flat().includes("renew"),
       topics: [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches }] }],
     };
   }

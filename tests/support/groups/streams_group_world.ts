@@ -1,12 +1,12 @@
 /** Topologies, and threads of a Kafka Streams application in a {@link GroupWorld}. */
 
-import { SILENT } from "./consumer_group_world.ts";
-import type { InternalTopic, Subtopology, Topology } from "../../../lib/coordinator/groups/streams/topology.ts";
-import { listTasks } from "../../../lib/coordinator/groups/streams/tasks.ts";
 import { NO_PARTITIONS, type TopicPartitions } from "../../../lib/coordinator/groups/membership/topic_partitions.ts";
-import { GroupWorld } from "./group_world.ts";
-import type { StreamsHeartbeat } from "../../../lib/coordinator/groups/streams/streams_heartbeat.ts";
 import type { StreamsReply } from "../../../lib/coordinator/groups/streams/streams_group.ts";
+import type { StreamsHeartbeat } from "../../../lib/coordinator/groups/streams/streams_heartbeat.ts";
+import { listTasks } from "../../../lib/coordinator/groups/streams/tasks.ts";
+import type { InternalTopic, Subtopology, Topology } from "../../../lib/coordinator/groups/streams/topology.ts";
+import { SILENT } from "./consumer_group_world.ts";
+import { GroupWorld } from "./group_world.ts";
 
 export function internalTopic(name: string, partitions = 0): InternalTopic {
   return { name, partitions, replicationFactor: 0, topicConfigs: [] };
@@ -53,9 +53,22 @@ export class ToyThread {
     const { memberId, processId, owned } = this;
     const { memberEpoch = this.epoch } = said;
     const reply = this.world.groups.streamsHeartbeat({
-      ...{ ...SILENT, groupId: "g", apiVersion: 1, endpointInformationEpoch: 0, shutdownApplication: false },
-      ...{ topology: null, userEndpoint: null, clientTags: null, taskOffsets: null, taskEndOffsets: null },
-      ...{ ...listTasks(owned), ...memberEpoch === 0 && JOINING_THREAD, memberId, processId, memberEpoch, owned },
+      ...SILENT,
+      groupId: "g",
+      apiVersion: 1,
+      endpointInformationEpoch: 0,
+      shutdownApplication: false,
+      topology: null,
+      userEndpoint: null,
+      clientTags: null,
+      taskOffsets: null,
+      taskEndOffsets: null,
+      ...listTasks(owned),
+      ...memberEpoch === 0 && JOINING_THREAD,
+      memberId,
+      processId,
+      memberEpoch,
+      owned,
       ...said,
     });
     await this.world.settle();

@@ -195,7 +195,9 @@ export class FakeKube {
     }
     const ended = Promise.withResolvers<void>();
     const watcher: Watcher = {
-      ...{ plural, options, onEvent },
+      plural,
+      options,
+      onEvent,
       end: (error) => error === null ? ended.resolve() : ended.reject(error),
     };
     options.signal?.addEventListener("abort", () => ended.resolve(), { once: true });
@@ -220,7 +222,8 @@ function keyOf({ plural, group, namespaced }: ResourceKind, namespace: string, n
 
 /** Tells a change as far as it is to be seen: what does not match any more is gone, what does so newly has been added. */
 function show({ event, before }: Change, { options, onEvent }: Pick<Watcher, "options" | "onEvent">): void {
-  const [was, is] = [before !== null && matches(before, options), matches(event.object, options)];
+  const was = before !== null && matches(before, options);
+  const is = matches(event.object, options);
   if (event.type === "DELETED" ? was : is) {
     onEvent(was || event.type === "DELETED" ? event : { ...event, type: "ADDED" });
   } else if (was) onEvent({ type: "DELETED", object: event.object });

@@ -1,10 +1,10 @@
 /** Runs the commands of deploy/README.md as they stand. */
 import assert from "node:assert/strict";
+import { denoArguments } from "../../../deploy/build/deno_flags.ts";
 import { shellWord } from "../../../lib/base/advice.ts";
 import { readSource } from "../source/source_files.ts";
 import type { KubeServer } from "./kube.ts";
 import { outputOf } from "./tools.ts";
-import { denoArguments } from "../../../deploy/build/deno_flags.ts";
 
 const text = readSource("deploy/README.md");
 const commands = Array.from(

@@ -41,7 +41,11 @@ export async function recordRequests(
     const forged = forge(requestOf(method!, url!));
     if (forged !== null) return void asked.resume().on("end", () => answer.end(`${forged}\n`));
     const forward = httpsRequest({
-      ...{ host: "127.0.0.1", port, method, path: url, headers: { ...headers, host: `127.0.0.1:${port}` } },
+      host: "127.0.0.1",
+      port,
+      method,
+      path: url,
+      headers: { ...headers, host: `127.0.0.1:${port}` },
       rejectUnauthorized: false,
     }, (answered) => {
       requests.push({ ...requestOf(method!, url!), status: answered.statusCode! });

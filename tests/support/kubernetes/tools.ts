@@ -22,7 +22,8 @@ export function hasKubeTools(): boolean {
 export async function runTool(command: readonly string[], { input, cwd, env }: ToolOptions = {}): Promise<ToolResult> {
   const child = new Deno.Command("env", {
     args: [`PATH=${installedFolder("kube-tools")}/bin:${Deno.env.get("PATH")}`, ...command],
-    ...{ cwd, env: { KUBECONFIG: "/dev/null", GOGC: "400", ...env } },
+    cwd,
+    env: { KUBECONFIG: "/dev/null", GOGC: "400", ...env },
     ...{ stdin: input === undefined ? "null" : "piped", stdout: "piped", stderr: "piped" } as const,
   }).spawn();
   // A command that fails early does not read its input.

@@ -1,7 +1,7 @@
 /** `kaas broker` with the command line of its task, for tests of what the process prints. */
 
-import { repositoryFolder } from "../source/source_files.ts";
 import { denoArguments } from "../../../deploy/build/deno_flags.ts";
+import { repositoryFolder } from "../source/source_files.ts";
 
 interface Started {
   readonly child: Deno.ChildProcess;

@@ -1,19 +1,19 @@
 /** A secured broker with an ordinary producer, and the loads with which other users try to take it down. */
 
 import assert from "node:assert/strict";
+import { describeGroupsRequest } from "../../../lib/protocol/messages/describe_groups.ts";
+import { Compression } from "../../../lib/protocol/records/batch.ts";
+import { buildBatch } from "../../../lib/protocol/records/record.ts";
 import { type Served, startServed } from "../../console/served.ts";
+import { scrape } from "../../metrics/scrape.ts";
 import { batchOf, fetchedValues, WireClient } from "../brokers/wire_broker.ts";
+import { LooseClient, plainUsers } from "../clients/loose_client.ts";
+import { RawClient, requestFrame } from "../clients/raw_client.ts";
+import { JOINING_THREAD } from "../groups/streams_group_world.ts";
 import { until } from "../processes/broker_process.ts";
 import { freePort } from "../processes/ports.ts";
-import { scrape } from "../../metrics/scrape.ts";
-import { isServed } from "./sasl_steps.ts";
-import { LooseClient, plainUsers } from "../clients/loose_client.ts";
 import { Pki } from "./pki.ts";
-import { buildBatch } from "../../../lib/protocol/records/record.ts";
-import { Compression } from "../../../lib/protocol/records/batch.ts";
-import { RawClient, requestFrame } from "../clients/raw_client.ts";
-import { describeGroupsRequest } from "../../../lib/protocol/messages/describe_groups.ts";
-import { JOINING_THREAD } from "../groups/streams_group_world.ts";
+import { isServed } from "./sasl_steps.ts";
 
 /** `nobody` has no ACL. `tenant` may use the topic `t`, and the groups and transactional ids that start with `t`. */
 export const greedyUsers = ["nobody", "tenant"] as const;
@@ -31,7 +31,8 @@ export class BesiegedBroker implements AsyncDisposable {
   ) {}
 
   static async start(settings: Record<string, string> = {}): Promise<BesiegedBroker> {
-    const [pki, ports] = [new Pki(), { sasl: freePort(), tls: freePort(), health: freePort() }];
+    const pki = new Pki();
+    const ports = { sasl: freePort(), tls: freePort(), health: freePort() };
     const process = await startServed({
       flags: [
         `--listen=SASL_PLAINTEXT=127.0.0.1:${ports.sasl}`,

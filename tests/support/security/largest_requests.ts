@@ -1,8 +1,6 @@
 /** Generates the largest and most repetitive requests of every API in the handler table, from its schema alone. */
 
-import { batchOf } from "../brokers/wire_broker.ts";
-import { servedApis } from "../clients/loose_client.ts";
-import { requestFrame } from "../clients/raw_client.ts";
+import { BrokerConfig } from "../../../lib/config/broker_config.ts";
 import {
   type AnyMessage,
   defaultOf,
@@ -10,7 +8,9 @@ import {
   isPresent,
   type MemberSpec,
 } from "../../../lib/protocol/schema.ts";
-import { BrokerConfig } from "../../../lib/config/broker_config.ts";
+import { batchOf } from "../brokers/wire_broker.ts";
+import { servedApis } from "../clients/loose_client.ts";
+import { requestFrame } from "../clients/raw_client.ts";
 
 export interface LargeRequest {
   /** Such as `Fetch v12, distinct topics.partitions`. */
@@ -26,8 +26,16 @@ export interface Target {
 
 /** Values without which a request would be refused before its items are looked at. */
 const plausible: Readonly<Record<string, unknown>> = {
-  ...{ acks: -1, timeoutMs: 30_000, resourceType: 2, partitionMaxBytes: 1 << 20, sessionEpoch: 0, replicaId: -1 },
-  ...{ sessionTimeoutMs: 6000, rebalanceTimeoutMs: 100, transactionTimeoutMs: 1000, principalType: "User" },
+  acks: -1,
+  timeoutMs: 30_000,
+  resourceType: 2,
+  partitionMaxBytes: 1 << 20,
+  sessionEpoch: 0,
+  replicaId: -1,
+  sessionTimeoutMs: 6000,
+  rebalanceTimeoutMs: 100,
+  transactionTimeoutMs: 1000,
+  principalType: "User",
 };
 export const MAX_ELEMENTS = BrokerConfig.of().get("max.request.elements");
 /** Leaves room for the other arrays of a request. */

@@ -1,9 +1,9 @@
 /** Certificates made by openssl, so that tests do not depend on kaas's own issuing. */
 
 import assert from "node:assert/strict";
-import { isAvailable, succeeds } from "../processes/programs.ts";
 import { X509Certificate } from "node:crypto";
 import { membersOf, parseDer, toDer, toPem } from "../../../lib/security/tls/der.ts";
+import { isAvailable, succeeds } from "../processes/programs.ts";
 
 export const hasOpenssl = () => isAvailable("openssl", succeeds("openssl", "version"));
 

@@ -1,13 +1,13 @@
 /** The tables in docs/ that are generated from the code. `deno task docs` writes them, and a test checks them. */
 
 import type { Broker } from "../../../lib/broker/handlers/shared/served_broker.ts";
+import { handlersOf } from "../../../lib/broker/handlers/table.ts";
+import { groupSettings } from "../../../lib/config/group_config.ts";
+import { formatSetting, type Setting } from "../../../lib/config/setting.ts";
 import { brokerSettings } from "../../../lib/config/settings.ts";
 import { topicSettings } from "../../../lib/config/topic_settings.ts";
-import { formatSetting, type Setting } from "../../../lib/config/setting.ts";
 import { missingFeatures } from "../../../lib/config/unused_settings.ts";
-import { handlersOf } from "../../../lib/broker/handlers/table.ts";
 import { readSource } from "./source_files.ts";
-import { groupSettings } from "../../../lib/config/group_config.ts";
 
 /** The tables of each document, by the name in their markers. */
 const tables: Record<string, Record<string, () => string>> = {

@@ -14,7 +14,8 @@ export function unmountSmallVolume(folder: string): void {
 /** Mounts an ext4 image, or a tmpfs where there are no loop devices. Null where this process may not mount. */
 export async function mountImage(bytes: number): Promise<({ readonly folder: string } & Disposable) | null> {
   const base = await Deno.makeTempDir({ prefix: "kaas-image-" });
-  const [image, folder] = [`${base}/image`, `${base}/mounted`];
+  const image = `${base}/image`;
+  const folder = `${base}/mounted`;
   await Deno.mkdir(folder);
   const isMounted = succeeds("mkfs.ext4", "-m", "0", "-b", "4096", image, `${bytes / 1024}k`) &&
       succeeds("mount", "-o", "loop", image, folder) || await mountSmallVolume(folder, bytes);

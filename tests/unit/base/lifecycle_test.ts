@@ -1,8 +1,8 @@
 /** The order in which components start and stop, and repeating timers. */
 import assert from "node:assert/strict";
 import { repeat, sleep, yieldToEventLoop } from "../../../lib/base/clock.ts";
-import { SimulatedClock } from "../../simulation/machine/simulated_clock.ts";
 import { type Component, inOrder, Rollback, stopOnFailure } from "../../../lib/base/lifecycle.ts";
+import { SimulatedClock } from "../../simulation/machine/simulated_clock.ts";
 
 /** Returns the components a, b and c, which record their calls in `events` and throw at those in `failing`. */
 function components(events: string[], ...failing: string[]): Component[] {

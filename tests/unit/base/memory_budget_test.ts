@@ -1,8 +1,8 @@
 /** The shares of clients in memory. */
 
 import assert from "node:assert/strict";
-import { Holding, MemoryPool } from "../../../lib/base/memory_budget.ts";
 import { actingFor, FairCache } from "../../../lib/base/client.ts";
+import { Holding, MemoryPool } from "../../../lib/base/memory_budget.ts";
 
 Deno.test("Each greedy client gets half of what the others have left", () => {
   const pool = new MemoryPool(1024);

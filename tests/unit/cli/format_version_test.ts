@@ -5,11 +5,11 @@ import { readdirSync } from "node:fs";
 import { systemRandom } from "../../../lib/base/clock.ts";
 import { silentLogger } from "../../../lib/base/observability/logger.ts";
 import { clusterIdOf } from "../../../lib/cluster/membership/cluster_id.ts";
-import { requireKnownFormat } from "../../../lib/volume/state/format_version.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
+import { requireKnownFormat } from "../../../lib/volume/state/format_version.ts";
+import { replaceJson } from "../../support/volumes/json_files.ts";
 import { writeRustFolder } from "../../support/volumes/rust_folder.ts";
 import { run } from "./support.ts";
-import { replaceJson } from "../../support/volumes/json_files.ts";
 
 const commands = [
   "broker --listen 127.0.0.1:0 --data DIR",

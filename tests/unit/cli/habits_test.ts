@@ -3,13 +3,13 @@
 import assert from "node:assert/strict";
 import { Command } from "@commander-js/extra-typings";
 import { brokerCommand } from "../../../cli/broker.ts";
-import { run } from "./support.ts";
 import type { CommandContext } from "../../../cli/command_context.ts";
 import { addCommands } from "../../../cli/commands.ts";
 import { translate } from "../../../cli/habits.ts";
-import { withoutUnit } from "../../../lib/base/units.ts";
 import { Profiles } from "../../../cli/profiles/store.ts";
+import { withoutUnit } from "../../../lib/base/units.ts";
 import { temporaryFolder } from "../../backup/support.ts";
+import { run } from "./support.ts";
 
 Deno.test("The words of other tools become those of kaas, and values stay as they are", () => {
   const context = { environment: {} } as CommandContext;

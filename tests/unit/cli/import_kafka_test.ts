@@ -1,15 +1,15 @@
 /** Imports of folders that a healthy single Kafka does not write: lagging replicas, damage, and wide gaps. */
 
 import assert from "node:assert/strict";
-import { startBroker } from "../../../lib/broker/start_broker.ts";
-import { systemClock, systemRandom } from "../../../lib/base/clock.ts";
-import { BrokerConfig } from "../../../lib/config/broker_config.ts";
-import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { importKafka } from "../../../lib/admin/import_kafka/import_kafka.ts";
+import { systemClock, systemRandom } from "../../../lib/base/clock.ts";
 import { silentLogger } from "../../../lib/base/observability/logger.ts";
+import { startBroker } from "../../../lib/broker/start_broker.ts";
+import { BrokerConfig } from "../../../lib/config/broker_config.ts";
 import { baseOffset, nextOffset, recordsCount } from "../../../lib/protocol/records/batch.ts";
 import { concatenate } from "../../../lib/protocol/records/concatenate.ts";
 import { type BatchInput, buildBatch } from "../../../lib/protocol/records/record.ts";
+import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { WireBroker } from "../../support/brokers/wire_broker.ts";
 import { HookedDisk } from "../storage/support.ts";
 import { type Ran, run } from "./support.ts";

@@ -4,11 +4,11 @@ import assert from "node:assert/strict";
 import type { StartSettings } from "../../../cli/broker_settings.ts";
 import type { CommandContext } from "../../../cli/command_context.ts";
 import { gatherSettings } from "../../../cli/start_options.ts";
+import { UsageError } from "../../../lib/base/command_errors.ts";
 import { listenerSecurities, ListenerSecurity } from "../../../lib/config/listener_security.ts";
 import { isProperties, parseProperties } from "../../../lib/config/properties.ts";
 import { planListeners } from "../../../lib/network/server/listener_plan.ts";
 import { jaasOptions } from "../../../lib/security/sasl/jaas.ts";
-import { UsageError } from "../../../lib/base/command_errors.ts";
 
 type Texts = Readonly<Record<string, string>>;
 
@@ -87,8 +87,11 @@ Deno.test("A misspelled property is reported with its line, and all wrong values
 
 Deno.test("KAAS_* wins over KAFKA_*, that over a file, and that over the image's defaults", async () => {
   const settings = await inImage({
-    ...{ KAAS_NUM_PARTITIONS: "2", KAFKA_NUM_PARTITIONS: "3", KAFKA_LOG_ROLL_MS: "5" },
-    ...{ KAFKA_NUM_IO_THREADS: "1", KAFKA_HEAP_OPTS: "-Xmx1g" },
+    KAAS_NUM_PARTITIONS: "2",
+    KAFKA_NUM_PARTITIONS: "3",
+    KAFKA_LOG_ROLL_MS: "5",
+    KAFKA_NUM_IO_THREADS: "1",
+    KAFKA_HEAP_OPTS: "-Xmx1g",
   }, { "/mnt/shared/config/server.properties": "log.roll.ms=6\nlog.dir=/logs" });
   const { config, dataFolder, kafkaVariables } = settings;
   assert.deepEqual([config.get("num.partitions"), config.get("log.roll.ms"), dataFolder], [2, 5, "/logs"]);
@@ -100,8 +103,14 @@ Deno.test("KAAS_* wins over KAFKA_*, that over a file, and that over the image's
 
 Deno.test("Variables of Kubernetes and of clients change nothing", async () => {
   const settings = await inImage({
-    ...{ KAFKA_PORT: "tcp://10.0.0.1:1", KAFKA_PORT_1_TCP_PORT: "1", KAFKA_SERVICE_HOST: "h", KAFKA_DATA: "/x" },
-    ...{ KAFKA_LOG_LEVEL: "loud", KAFKA_SASL_USERNAME: "u", KAFKA_SECURITY_PROTOCOL: "SSL", KAFKA_NODE_ID: "" },
+    KAFKA_PORT: "tcp://10.0.0.1:1",
+    KAFKA_PORT_1_TCP_PORT: "1",
+    KAFKA_SERVICE_HOST: "h",
+    KAFKA_DATA: "/x",
+    KAFKA_LOG_LEVEL: "loud",
+    KAFKA_SASL_USERNAME: "u",
+    KAFKA_SECURITY_PROTOCOL: "SSL",
+    KAFKA_NODE_ID: "",
   });
   assert.deepEqual([addresses(settings), settings.dataFolder], [":9092 > localhost:9092", "/data"]);
   assert.equal(settings.ignored.length, 4);
@@ -219,7 +228,8 @@ Deno.test("Bitnami's certificates, password files and data folder are found, and
     KAFKA_CFG_LISTENERS: "SSL://:1,SASL_SSL://:2",
     KAFKA_LISTENERS: "PLAINTEXT://:3",
     KAFKA_CERTIFICATE_PASSWORD_FILE: "/word",
-    ...{ KAFKA_INTER_BROKER_USER: "root", KAFKA_INTER_BROKER_PASSWORD: 'a"b' },
+    KAFKA_INTER_BROKER_USER: "root",
+    KAFKA_INTER_BROKER_PASSWORD: 'a"b',
   };
   const files = {
     "/word": "secret\n",

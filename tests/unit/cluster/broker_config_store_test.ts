@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import type { Clock } from "../../../lib/base/clock.ts";
+import { ErrorCode, refuse } from "../../../lib/base/errors.ts";
+import { ConfigStore } from "../../../lib/cluster/broker_config_store.ts";
+import { BrokerConfig } from "../../../lib/config/broker_config.ts";
+import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import type { ChangeLock } from "../../../lib/volume/state/change_lock.ts";
 import { CachingDisk } from "../../simulation/machine/caching_disk.ts";
 import { SimulatedClock } from "../../simulation/machine/simulated_clock.ts";
-import { BrokerConfig } from "../../../lib/config/broker_config.ts";
-import { ConfigStore } from "../../../lib/cluster/broker_config_store.ts";
-import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { stateOptions } from "../../support/brokers/cluster_state.ts";
 import { readJson, replaceJson } from "../../support/volumes/json_files.ts";
-import { ErrorCode, refuse } from "../../../lib/base/errors.ts";
 
 async function withFolder(
   test: (open: () => Promise<{ store: ConfigStore; config: BrokerConfig }>, folder: string) => Promise<void>,
@@ -84,7 +84,8 @@ Deno.test("Settings of a newer kaas in the file have no effect and are kept", as
 Deno.test("What one broker alters for all is altered further by another, not undone, and reaches the first by itself", async () => {
   const clock = new SimulatedClock();
   await withFolder(async (open) => {
-    const [one, other] = [await open(), await open()];
+    const one = await open();
+    const other = await open();
     one.store.start();
     await one.store.alter("dynamic-default", () => new Map([["message.max.bytes", 77]]));
     await other.store.alter("dynamic-default", (present) => new Map([...present, ["log.retention.ms", 1000]]));

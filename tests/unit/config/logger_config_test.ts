@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { alterLogger, describeLogger } from "../../../lib/config/logger_config.ts";
-import { describeValues } from "../../../lib/config/description.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
 import { createLogger } from "../../../lib/base/observability/logger.ts";
+import { describeValues } from "../../../lib/config/description.ts";
+import { alterLogger, describeLogger } from "../../../lib/config/logger_config.ts";
 
 function setUp() {
   const lines: string[] = [];

@@ -4,17 +4,17 @@
  */
 
 import assert from "node:assert/strict";
+import { toInt64 } from "../../../lib/base/int64.ts";
 import { decode, decodeFront, encode, MalformedFrame } from "../../../lib/protocol/codec.ts";
 import { MAX_REQUEST_ELEMENTS } from "../../../lib/protocol/compile_decoder.ts";
-import * as schema from "../../../lib/protocol/schema.ts";
 import { fetchRequest } from "../../../lib/protocol/messages/fetch.ts";
 import { metadataRequest, metadataResponse } from "../../../lib/protocol/messages/metadata.ts";
+import * as schema from "../../../lib/protocol/schema.ts";
 import { Writer } from "../../../lib/protocol/writer.ts";
 import { forEachVersion } from "./support/all_messages.ts";
 import { interpretDecode, interpretEncode, type UnknownTag } from "./support/interpreter.ts";
 import { randomMessage } from "./support/random_message.ts";
 import { Seeded } from "./support/seeded.ts";
-import { toInt64 } from "../../../lib/base/int64.ts";
 
 const VALUES_PER_VERSION = 8;
 

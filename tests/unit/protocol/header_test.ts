@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { MalformedFrame } from "../../../lib/protocol/malformed_frame.ts";
 import {
   parseRequestHeader,
   type RequestHeaderVersion,
@@ -8,6 +7,7 @@ import {
   writeRequestHeader,
   writeResponseHeader,
 } from "../../../lib/protocol/header.ts";
+import { MalformedFrame } from "../../../lib/protocol/malformed_frame.ts";
 import { apiVersionsRequest, apiVersionsResponse } from "../../../lib/protocol/messages/api_versions.ts";
 import { offsetFetchRequest, offsetFetchResponse } from "../../../lib/protocol/messages/offset_fetch.ts";
 import { Writer } from "../../../lib/protocol/writer.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { readText, readUuid, readVarint, skipTaggedFields } from "../../../lib/protocol/primitives.ts";
 import { MalformedFrame } from "../../../lib/protocol/malformed_frame.ts";
+import { readText, readUuid, readVarint, skipTaggedFields } from "../../../lib/protocol/primitives.ts";
 import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
 import { golden } from "../../golden/message_bodies.ts";
 

@@ -4,8 +4,12 @@
  */
 
 import { Buffer } from "node:buffer";
+import { KeyedMutex } from "../../../base/async/mutex.ts";
 import { Thread } from "../../../base/async/thread.ts";
+import { clientOf } from "../../../base/client.ts";
+import { systemClock, type Timer } from "../../../base/clock.ts";
 import { formatAddress } from "../../../base/ip_address.ts";
+import { Holding } from "../../../base/memory_budget.ts";
 import { ANONYMOUS_PRINCIPAL, type Principal } from "../../../base/principal.ts";
 import type { RunningBroker } from "../../../broker/start_broker.ts";
 import { interBrokerListener, type ListenerSecurity } from "../../../config/listener_security.ts";
@@ -15,10 +19,6 @@ import { foreignRequest, protectiveHeaders } from "./browser_guard.ts";
 import { type Home, jsonReply, type Reply, type Task } from "./calls.ts";
 import { Sessions } from "./sessions.ts";
 import type { ConsoleSettings, HostSettings } from "./settings.ts";
-import { KeyedMutex } from "../../../base/async/mutex.ts";
-import { Holding } from "../../../base/memory_budget.ts";
-import { clientOf } from "../../../base/client.ts";
-import { systemClock, type Timer } from "../../../base/clock.ts";
 
 const IDLE_MS = 300_000;
 const MAX_BODY_BYTES = 4 << 20;
@@ -29,7 +29,8 @@ const UNREAD_MS = 60_000;
 /** What a search is charged, and the room that opening a message needs. */
 const READING_BYTES = 3 << 20;
 /** A parsed body takes several times its size. A small body is not counted. */
-const [BODY_FACTOR, SMALL_BODY_BYTES] = [8, 16 << 10];
+const BODY_FACTOR = 8;
+const SMALL_BODY_BYTES = 16 << 10;
 const NO_ROOM = jsonReply({ error: "too many searches and downloads are running" }, 503);
 
 export class Gateway {
@@ -170,7 +171,8 @@ export class Gateway {
     const [loginListener] = this.loginListeners;
     const { host, port } = advertised.find((one) => one.name === loginListener.name)!;
     return {
-      ...{ isReadOnly, registryUrl },
+      isReadOnly,
+      registryUrl,
       listener: { bound: listeners[at], advertised: advertised[at], hasTls },
       authorities: authentication.tlsOf(name)?.knownIssuers ?? [],
       brokersKey: isOpen ? null : await secret.derive("brokers"),

@@ -1,12 +1,12 @@
 /** Binds the console's port. All else is loaded with the first request, and nothing here can fail a broker. */
 
+import { isLoopback } from "../../../base/ip_address.ts";
 import { HttpServer } from "../../../base/observability/http_server.ts";
 import { errorText, type Logger } from "../../../base/observability/logger.ts";
 import type { RunningBroker } from "../../../broker/start_broker.ts";
 import { listenerSecurities, type ListenerSecurity } from "../../../config/listener_security.ts";
 import type { Gateway } from "./gateway.ts";
 import { type ConsoleSettings, DEFAULT_ADDRESS, type HostSettings } from "./settings.ts";
-import { isLoopback } from "../../../base/ip_address.ts";
 
 /** A browser opens up to six. */
 const MAX_CONNECTIONS = 256;

@@ -4,10 +4,12 @@ import * as z from "zod";
 import { type FromThread, textOfFailure } from "../../../base/async/thread.ts";
 import { CommandFailure, UsageError } from "../../../base/command_errors.ts";
 import { KafkaError } from "../../../base/errors.ts";
+import { collectIfGrown } from "../../../base/observability/garbage.ts";
 import { DiskError } from "../../../volume/disk/disk.ts";
 import { jsonReply, type Reply, type Task } from "../gateway/calls.ts";
 import { webFile } from "./files.ts";
 import { access } from "./operations/access.ts";
+import { backup } from "./operations/backup.ts";
 import { cluster } from "./operations/cluster.ts";
 import { groups } from "./operations/groups.ts";
 import { messages, search } from "./operations/messages.ts";
@@ -17,8 +19,6 @@ import { topics } from "./operations/topics.ts";
 import { transactions } from "./operations/transactions.ts";
 import { Streams } from "./streams.ts";
 import { Visitor } from "./visitor.ts";
-import { backup } from "./operations/backup.ts";
-import { collectIfGrown } from "../../../base/observability/garbage.ts";
 
 declare const self: {
   onmessage(event: MessageEvent<Task & { id: number }>): void;

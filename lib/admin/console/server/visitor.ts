@@ -63,7 +63,10 @@ export class Visitor {
     const { brokersKey, listener: { bound, advertised, hasTls } } = this.home;
     // Inside a container, the broker's advertised address may lead nowhere.
     const isOwn = host === advertised.host && port === advertised.port;
-    if (isOwn) [host, port] = [loopbackOf[bound.host] ?? bound.host, bound.port];
+    if (isOwn) {
+      host = loopbackOf[bound.host] ?? bound.host;
+      port = bound.port;
+    }
     const { socket, serverCertificate } = await connectInterBroker({
       host,
       port,

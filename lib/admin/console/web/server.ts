@@ -81,7 +81,8 @@ export function useQuery<Name extends keyof Queries>(name: Name, input: Input<Na
     const ask = async () => {
       clearTimeout(timer);
       if (document.hidden && latest > 0) return;
-      const [turn, startMs] = [++latest, performance.now()];
+      const turn = ++latest;
+      const startMs = performance.now();
       const next = await query(name, input).then((data) => ({ data }), (error: Error) => ({ error }));
       if (turn !== latest) return;
       setAnswer((last) => ({ data: last.key === key ? last.data : undefined, key, ...next }));

@@ -4,17 +4,17 @@
  */
 
 import { Buffer } from "node:buffer";
-import { describeConfigs, ResourceType } from "../configs.ts";
-import { ClusterClient } from "../../../network/client/cluster_client.ts";
-import { Leaders } from "../../../network/client/leaders.ts";
-import { type ReadRecord, RecordReader } from "../../../network/client/record_reader.ts";
-import { type NewRecord, RecordWriter } from "../../../network/client/record_writer.ts";
 import { systemRandom } from "../../../base/clock.ts";
-import { setStartOffsets, sharePositions } from "./share_offsets.ts";
-import { DEAD_LETTER_HEADERS } from "../../../protocol/records/dead_letter.ts";
 import { CommandFailure } from "../../../base/command_errors.ts";
 import { partitionKey, type TopicPartition } from "../../../base/topic_partition.ts";
+import { ClusterClient } from "../../../network/client/cluster_client.ts";
+import { Leaders } from "../../../network/client/leaders.ts";
 import { LATEST, offsetsAt } from "../../../network/client/offsets.ts";
+import { type ReadRecord, RecordReader } from "../../../network/client/record_reader.ts";
+import { type NewRecord, RecordWriter } from "../../../network/client/record_writer.ts";
+import { DEAD_LETTER_HEADERS } from "../../../protocol/records/dead_letter.ts";
+import { describeConfigs, ResourceType } from "../configs.ts";
+import { setStartOffsets, sharePositions } from "./share_offsets.ts";
 
 export interface RedriveReport {
   readonly deadLetterTopic: string;
@@ -44,18 +44,21 @@ export async function redrive(
   groupId: string,
   { isDryRun }: { isDryRun: boolean },
 ): Promise<RedriveReport> {
-  const [leaders, progressId] = [client.leaders(), `${groupId}.redrive`];
+  const leaders = client.leaders();
+  const progressId = `${groupId}.redrive`;
   const deadLetterTopic = await deadLetterTopicOf(client, groupId);
   const offsetsOf = async (id: string) =>
     new Map((await sharePositions(client, id)).map((one) => [partitionKey(one), one.offset]));
   // Whoever may write to the dead-letter topic must not get records into any topic by forging a letter.
-  const [sources, done] = [await offsetsOf(groupId), await offsetsOf(progressId)];
+  const sources = await offsetsOf(groupId);
+  const done = await offsetsOf(progressId);
   if (sources.size === 0) throw new CommandFailure(`share group ${groupId} reads no topic that this user may describe`);
   const reader = new RecordReader(leaders, "read_committed");
   const partitions = await leaders.partitionsOf(deadLetterTopic);
   await reader.assign(partitions.map((key) => ({ ...key, offset: done.get(partitionKey(key)) })), "start", "end");
   const remember = () => isDryRun || setStartOffsets(client, progressId, reader.ranges);
-  const [writers, sent] = [new Map<string, RecordWriter>(), new Map<string, number>()];
+  const writers = new Map<string, RecordWriter>();
+  const sent = new Map<string, number>();
   let skipped = 0;
   // The first call finds missing rights before anything is sent.
   for (await remember(); !reader.isDone; await remember()) {
@@ -100,7 +103,8 @@ async function recordsOf(leaders: Leaders, letters: readonly Letter[]): Promise<
   const [{ topic, partition }] = letters;
   const [logEnd] = await offsetsAt(leaders, [{ topic, partition }], LATEST);
   const wanted = new Set(letters.map(({ offset }) => offset).filter((offset) => offset < logEnd).sort((a, b) => a - b));
-  const [reader, originals] = [new RecordReader(leaders, "read_uncommitted"), new Map<number, ReadRecord>()];
+  const reader = new RecordReader(leaders, "read_uncommitted");
+  const originals = new Map<number, ReadRecord>();
   const range = { topic, partition, offset: 0, endOffset: Math.max(...wanted) + 1 };
   reader.add(range);
   for (const offset of wanted) {
@@ -109,7 +113,8 @@ async function recordsOf(leaders: Leaders, letters: readonly Letter[]): Promise<
     }
   }
   return letters.flatMap(({ offset, copy }) => {
-    const [original, hasCopy] = [originals.get(offset), copy.key !== null || copy.value !== null];
+    const original = originals.get(offset);
+    const hasCopy = copy.key !== null || copy.value !== null;
     // After a topic was recreated or restored, another record has the offset.
     const isSame = original &&
       (hasCopy

@@ -1,9 +1,9 @@
 /** Reads and changes the offsets of share groups. All functions throw {@link Refused}. */
 
-import { ClusterClient } from "../../../network/client/cluster_client.ts";
-import { Refused } from "../../../network/client/refused.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import type { TopicPartition } from "../../../base/topic_partition.ts";
+import { ClusterClient } from "../../../network/client/cluster_client.ts";
+import { Refused } from "../../../network/client/refused.ts";
 import {
   alterShareGroupOffsetsRequest,
   alterShareGroupOffsetsResponse,

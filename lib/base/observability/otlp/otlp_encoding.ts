@@ -73,7 +73,8 @@ interface Origin {
 
 /** Encodes a metric that has been counted from `startMs` to `nowMs`. */
 export function encodeMetric(resource: Attributes, metric: Metric, startMs: number, nowMs: number): Uint8Array {
-  const [start, time] = [nanosOf(startMs), nanosOf(nowMs)];
+  const start = nanosOf(startMs);
+  const time = nanosOf(nowMs);
   const points = metric.values.flatMap((value, at): object | [] => {
     if (value === null) return [];
     const labels = attributesOf(metric.labels[at].pairs);

@@ -47,7 +47,8 @@ export function otlpSettingsOf(
     return null;
   };
   if (read("SDK_DISABLED", word("true", "false")) === "true") return null;
-  const [metrics, traces] = [targetOf("METRICS", read), targetOf("TRACES", read)];
+  const metrics = targetOf("METRICS", read);
+  const traces = targetOf("TRACES", read);
   if (metrics === null && traces === null) return null;
   const resource = read("RESOURCE_ATTRIBUTES", PAIRS);
   const samplers = ["always_on", "always_off", "traceidratio"].flatMap((name) => [name, `parentbased_${name}`]);

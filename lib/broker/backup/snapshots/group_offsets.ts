@@ -1,24 +1,24 @@
 /** Reads a topic's committed offsets from journals, and gives them to the coordinators when that topic comes back. */
 
-import { type Disk, ignoreGone } from "../../../volume/disk/disk.ts";
-import type { GroupOffset } from "../../../cluster/topics/deleted_topics.ts";
-import type { TopicIdentity } from "../../../cluster/topics/topic_store.ts";
+import { settleAll } from "../../../base/async/settle_all.ts";
+import { ErrorCode, errorName, KafkaError } from "../../../base/errors.ts";
 import {
   coordinatorKinds,
   GROUP_SHARD_COUNT,
   GROUP_SHARDS,
   groupShardOf,
 } from "../../../cluster/membership/shard_layout.ts";
-import { findJournalFiles, readState } from "../../../storage/journal/journal_files.ts";
-import { DamagedFileError } from "../../../volume/disk/json_file.ts";
-import { readTransaction } from "../../../coordinator/transactions/transaction_store.ts";
+import type { GroupOffset } from "../../../cluster/topics/deleted_topics.ts";
+import type { TopicIdentity } from "../../../cluster/topics/topic_store.ts";
 import { readEntry, type StoredEntry } from "../../../coordinator/groups/group_store.ts";
-import type { JournalEntry } from "../../../storage/journal/journal.ts";
-import { type SnapshotContext, throughFailover, unavailable } from "./snapshot_context.ts";
-import type { ValueOf } from "../../../protocol/schema.ts";
+import { readTransaction } from "../../../coordinator/transactions/transaction_store.ts";
 import { restoreOffsetsRequest, restoreOffsetsResponse } from "../../../protocol/messages/snapshots.ts";
-import { ErrorCode, errorName, KafkaError } from "../../../base/errors.ts";
-import { settleAll } from "../../../base/async/settle_all.ts";
+import type { ValueOf } from "../../../protocol/schema.ts";
+import type { JournalEntry } from "../../../storage/journal/journal.ts";
+import { findJournalFiles, readState } from "../../../storage/journal/journal_files.ts";
+import { type Disk, ignoreGone } from "../../../volume/disk/disk.ts";
+import { DamagedFileError } from "../../../volume/disk/json_file.ts";
+import { type SnapshotContext, throughFailover, unavailable } from "./snapshot_context.ts";
 
 /** What the journals of a snapshot or a data folder say. */
 export interface StoredCoordinators {
@@ -134,7 +134,12 @@ export async function commitRestored(
   const outcomes = await Promise.all(
     Array.from(Map.groupBy(missing, ({ groupId }) => groupId), ([groupId, own]) =>
       coordinator.commit({
-        ...{ groupId, memberId: "", instanceId: null, generationId: -1, retentionMs: -1, isRestored: true },
+        groupId,
+        memberId: "",
+        instanceId: null,
+        generationId: -1,
+        retentionMs: -1,
+        isRestored: true,
         offsets: own.map((one) => ({ ...one, topic, topicId, leaderEpoch: -1 })),
       })),
   );

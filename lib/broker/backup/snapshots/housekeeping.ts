@@ -1,13 +1,13 @@
 /** Takes the scheduled snapshots, expires old ones, and makes what is kept give way when a data folder fills up. */
 
-import { refusalOfFailure, type SnapshotContext } from "./snapshot_context.ts";
-import { Snapshots } from "./snapshots.ts";
 import { isListed, type Snapshot } from "../../../backup/snapshots/snapshot_store.ts";
+import { finishesWithin, onTicks, type Timer } from "../../../base/clock.ts";
+import type { Component } from "../../../base/lifecycle.ts";
 import { counter, gauge, type Metric } from "../../../base/observability/metric.ts";
 import { ignoreDiskError } from "../../../volume/disk/disk.ts";
 import { exists } from "../../../volume/disk/exists.ts";
-import type { Component } from "../../../base/lifecycle.ts";
-import { finishesWithin, onTicks, type Timer } from "../../../base/clock.ts";
+import { refusalOfFailure, type SnapshotContext } from "./snapshot_context.ts";
+import { Snapshots } from "./snapshots.ts";
 
 const TICK_MS = 1000;
 /** How often snapshots expire, and are counted for the metrics. */

@@ -1,23 +1,23 @@
 /** What snapshots and the recovery of topics need of their broker, and how they fail. */
 
-import type { Cluster } from "../../partitions/cluster_view.ts";
+import type { SavedSettings } from "../../../backup/settings/saved_settings.ts";
 import type { SnapshotStoreOptions } from "../../../backup/snapshots/snapshot_store.ts";
+import { retry } from "../../../base/async/retry.ts";
 import type { Random } from "../../../base/clock.ts";
+import { ErrorCode, KafkaError, type Refusal, refuse } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/observability/logger.ts";
-import { BrokerConfig } from "../../../config/broker_config.ts";
 import type { Session } from "../../../cluster/membership/session.ts";
 import { Topics } from "../../../cluster/topics/topic_registry.ts";
 import { FolderTopicStore } from "../../../cluster/topics/topic_store.ts";
-import { type Partition, Partitions } from "../../partitions/partitions.ts";
-import { FolderResources } from "../../../storage/log/resources.ts";
-import { GroupCoordinators } from "../../shards/group_coordinators.ts";
-import { TransactionCoordinators } from "../../shards/transaction_coordinators.ts";
+import { BrokerConfig } from "../../../config/broker_config.ts";
 import { BrokerConnections } from "../../../network/client/broker_connections.ts";
-import { ErrorCode, KafkaError, type Refusal, refuse } from "../../../base/errors.ts";
+import { FolderResources } from "../../../storage/log/resources.ts";
 import { DamagedFileError } from "../../../volume/disk/json_file.ts";
 import { refusalOfChange } from "../../../volume/state/change_lock.ts";
-import { retry } from "../../../base/async/retry.ts";
-import type { SavedSettings } from "../../../backup/settings/saved_settings.ts";
+import type { Cluster } from "../../partitions/cluster_view.ts";
+import { type Partition, Partitions } from "../../partitions/partitions.ts";
+import { GroupCoordinators } from "../../shards/group_coordinators.ts";
+import { TransactionCoordinators } from "../../shards/transaction_coordinators.ts";
 
 export interface SnapshotContext extends SnapshotStoreOptions {
   readonly nodeId: number;

@@ -19,18 +19,18 @@ import {
   type SavedPartition,
   SnapshotStore,
 } from "../../../backup/snapshots/snapshot_store.ts";
-import type { ValueOf } from "../../../protocol/schema.ts";
+import { mapLimited } from "../../../base/async/map_limited.ts";
+import { settleAll } from "../../../base/async/settle_all.ts";
+import type { Timer } from "../../../base/clock.ts";
+import { ErrorCode, KafkaError } from "../../../base/errors.ts";
+import { GROUP_SHARDS, TRANSACTION_SHARDS } from "../../../cluster/membership/shard_layout.ts";
 import { snapshotStepRequest, snapshotStepResponse } from "../../../protocol/messages/snapshots.ts";
-import { Partition } from "../../partitions/partitions.ts";
+import type { ValueOf } from "../../../protocol/schema.ts";
 import { LogCut } from "../../../storage/image/log_cut.ts";
 import type { JournalCut } from "../../../storage/journal/journal.ts";
-import type { Timer } from "../../../base/clock.ts";
-import { mapLimited } from "../../../base/async/map_limited.ts";
-import { GROUP_SHARDS, TRANSACTION_SHARDS } from "../../../cluster/membership/shard_layout.ts";
-import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import { folderOf } from "../../../volume/disk/atomic_replace.ts";
-import { settleAll } from "../../../base/async/settle_all.ts";
 import { DiskError, isGone } from "../../../volume/disk/disk.ts";
+import { Partition } from "../../partitions/partitions.ts";
 import { type PartitionHealer, refusalOfFailure, type SnapshotContext, unavailable } from "./snapshot_context.ts";
 
 export type Step = "prepare" | "hold" | "release" | "save" | "discard" | "heal";

@@ -1,6 +1,8 @@
 /** Takes snapshots, by leading all brokers through the steps of `snapshot_member.ts`. Any broker may, at any time. */
 
 import { createHash } from "node:crypto";
+import type { Suspect } from "../../../backup/snapshot_upload.ts";
+import { readClusterFiles, writeClusterFiles } from "../../../backup/snapshots/cluster_files.ts";
 import {
   isListed,
   isSelected,
@@ -9,22 +11,20 @@ import {
   snapshotIdOf,
   SnapshotStore,
 } from "../../../backup/snapshots/snapshot_store.ts";
-import type { Suspect } from "../../../backup/snapshot_upload.ts";
-import { OFFLINE, SnapshotMember, type Step, type StepReply, type StepRequest } from "./snapshot_member.ts";
-import type { Progress } from "./jobs.ts";
 import { Mutex } from "../../../base/async/mutex.ts";
-import { snapshotStepRequest, snapshotStepResponse } from "../../../protocol/messages/snapshots.ts";
-import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import { settleAll } from "../../../base/async/settle_all.ts";
-import { definitionOf } from "../../../cluster/topics/topic_registry.ts";
-import { coordinatorKinds } from "../../../cluster/membership/shard_layout.ts";
-import { readClusterFiles, writeClusterFiles } from "../../../backup/snapshots/cluster_files.ts";
-import { exactJson } from "../../../base/int64.ts";
-import { ignoreDiskError } from "../../../volume/disk/disk.ts";
-import type { TopicDefinition } from "../../../cluster/topics/deleted_topics.ts";
-import { within } from "../../../base/clock.ts";
 import { unlessHung } from "../../../base/async/unless_hung.ts";
+import { within } from "../../../base/clock.ts";
+import { ErrorCode, KafkaError } from "../../../base/errors.ts";
+import { exactJson } from "../../../base/int64.ts";
+import { coordinatorKinds } from "../../../cluster/membership/shard_layout.ts";
+import type { TopicDefinition } from "../../../cluster/topics/deleted_topics.ts";
+import { definitionOf } from "../../../cluster/topics/topic_registry.ts";
+import { snapshotStepRequest, snapshotStepResponse } from "../../../protocol/messages/snapshots.ts";
+import { ignoreDiskError } from "../../../volume/disk/disk.ts";
+import type { Progress } from "./jobs.ts";
 import { type PartitionHealer, type SnapshotContext, throughFailover, unavailable } from "./snapshot_context.ts";
+import { OFFLINE, SnapshotMember, type Step, type StepReply, type StepRequest } from "./snapshot_member.ts";
 
 export interface SnapshotOrder {
   readonly kind: Snapshot["kind"];
@@ -112,14 +112,16 @@ export class Snapshots {
       if (this.context.topics.get(pattern) || selected().some(({ name }) => isSelected([pattern], name))) continue;
       throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `topic ${pattern} does not exist`);
     }
-    const [id, nodeIds] = [snapshotIdOf(clock.wallMs(), random.uuid()), cluster.nodeIds()];
+    const id = snapshotIdOf(clock.wallMs(), random.uuid());
+    const nodeIds = cluster.nodeIds();
     const isBackup = kind === "backup";
     const request = { id, topics: patterns && [...patterns], rolls: !isBackup, skipsOffline: isBackup, suspects: [] };
     const everywhere = (step: Step) => settleAll(nodeIds.map((nodeId) => this.#ask(nodeId, { ...request, step })));
     progress?.("opening partitions");
     await everywhere("prepare");
     try {
-      const [takenMs, present] = [clock.wallMs(), selected()];
+      const takenMs = clock.wallMs();
+      const present = selected();
       await everywhere("hold");
       const released = await everywhere("release");
       const topics = present.map(definitionOf).sort((a, b) => a.name < b.name ? -1 : 1);

@@ -6,20 +6,6 @@
  * `lib/backup/restored_settings.ts`.
  */
 
-import type { SnapshotContext } from "./snapshot_context.ts";
-import { Snapshots } from "./snapshots.ts";
-import type { Snapshot } from "../../../backup/snapshots/snapshot_store.ts";
-import type { Progress } from "./jobs.ts";
-import type { TopicContent } from "../../../cluster/topics/topic_store.ts";
-import type { DeletedTopic, GroupOffset, TopicDefinition } from "../../../cluster/topics/deleted_topics.ts";
-import { definitionOf, type Topic } from "../../../cluster/topics/topic_registry.ts";
-import { ErrorCode, isRefusal, KafkaError } from "../../../base/errors.ts";
-import { planTopic } from "../../../cluster/topics/topic_plan.ts";
-import { activeGroupsOf, latestOf, readCoordinators, restoreOffsets } from "./group_offsets.ts";
-import { type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
-import { mapLimited } from "../../../base/async/map_limited.ts";
-import { type Detachment, EMPTY_IMAGE, sharing, writeLog } from "../../../storage/image/log_image.ts";
-import { ignoreDiskError } from "../../../volume/disk/disk.ts";
 import { topicEpochs } from "../../../backup/generation.ts";
 import {
   type GivenSettings,
@@ -27,9 +13,23 @@ import {
   RestoredSettings,
   type RetentionReport,
 } from "../../../backup/restored_settings.ts";
+import type { Snapshot } from "../../../backup/snapshots/snapshot_store.ts";
+import { mapLimited } from "../../../base/async/map_limited.ts";
+import { ErrorCode, isRefusal, KafkaError } from "../../../base/errors.ts";
+import type { DeletedTopic, GroupOffset, TopicDefinition } from "../../../cluster/topics/deleted_topics.ts";
+import { planTopic } from "../../../cluster/topics/topic_plan.ts";
+import { definitionOf, type Topic } from "../../../cluster/topics/topic_registry.ts";
+import type { TopicContent } from "../../../cluster/topics/topic_store.ts";
+import { cloneTopicRequest, undeleteTopicRequest } from "../../../protocol/messages/snapshots.ts";
+import { type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
+import { type Detachment, EMPTY_IMAGE, sharing, writeLog } from "../../../storage/image/log_image.ts";
+import { ignoreDiskError } from "../../../volume/disk/disk.ts";
+import { activeGroupsOf, latestOf, readCoordinators, restoreOffsets } from "./group_offsets.ts";
+import type { Progress } from "./jobs.ts";
+import type { SnapshotContext } from "./snapshot_context.ts";
+import { Snapshots } from "./snapshots.ts";
 import { type PastTopic, TopicHistory, withUnservedLog } from "./topic_history.ts";
 import { abortTransactionsIn } from "./topic_transactions.ts";
-import { cloneTopicRequest, undeleteTopicRequest } from "../../../protocol/messages/snapshots.ts";
 
 /** A topic that is to appear with records. */
 export interface Installation extends Pick<TopicContent, "folders"> {

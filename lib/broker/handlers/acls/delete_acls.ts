@@ -14,7 +14,9 @@ type Response = InputOf<typeof deleteAclsResponse>;
 
 const SUCCESS = { errorCode: ErrorCode.NONE, errorMessage: null };
 /** Bounds the time and the response of a request with many wide filters. */
-const [MAX_COMPARISONS, MAX_MATCHES, MAX_MATCHED_LENGTH] = [10_000_000, 250_000, 64 << 20];
+const MAX_COMPARISONS = 10_000_000;
+const MAX_MATCHES = 250_000;
+const MAX_MATCHED_LENGTH = 64 << 20;
 const TOO_WIDE = refuse(ErrorCode.INVALID_REQUEST, "the filters cover too many ACLs; send fewer in one request");
 
 export function deleteAclsHandler({ aclStore }: Pick<Broker, "aclStore">): CheckingHandler<Request, Response> {
@@ -41,7 +43,9 @@ export function deleteAclsHandler({ aclStore }: Pick<Broker, "aclStore">): Check
 
 function matchesOf(filters: Request["filters"], acls: readonly Acl[]): (Acl[] | Refusal)[] {
   const byName = Map.groupBy(acls, ({ name }) => name);
-  let [comparisons, matches, length] = [0, 0, 0];
+  let comparisons = 0;
+  let matches = 0;
+  let length = 0;
   return filters.map(filterFromWire).map((filter) => {
     if (filter === null) return INVALID_CODE;
     if (comparisons > MAX_COMPARISONS || matches > MAX_MATCHES || length > MAX_MATCHED_LENGTH) return TOO_WIDE;

@@ -1,6 +1,5 @@
 /** DescribeBackup, RunBackup, VerifyBackup and RestoreTopic: APIs of kaas, which the controller serves. */
 
-import type { Backups } from "../../backup/backups.ts";
 import { CommandFailure } from "../../../base/command_errors.ts";
 import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import { errorText } from "../../../base/observability/logger.ts";
@@ -15,6 +14,7 @@ import {
   verifyBackupResponse,
 } from "../../../protocol/messages/snapshots.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import type { Backups } from "../../backup/backups.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import { isOwnTool, jobHandler } from "../shared/own_apis.ts";
 import type { Broker } from "../shared/served_broker.ts";

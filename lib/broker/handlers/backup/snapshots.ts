@@ -1,9 +1,8 @@
 /** ListSnapshots, CreateSnapshot, DeleteSnapshot and SnapshotStep: APIs of kaas. */
 
-import type { Broker } from "../shared/served_broker.ts";
-import type { CheckingHandler } from "../shared/guard.ts";
-import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
-import { isOwnTool, jobHandler } from "../shared/own_apis.ts";
+import { isListed, type Snapshot } from "../../../backup/snapshots/snapshot_store.ts";
+import { Coalesced } from "../../../base/async/coalesced.ts";
+import { ErrorCode, isRefusal, KafkaError } from "../../../base/errors.ts";
 import {
   createSnapshotRequest,
   createSnapshotResponse,
@@ -14,11 +13,12 @@ import {
   snapshotStepRequest,
   snapshotStepResponse,
 } from "../../../protocol/messages/snapshots.ts";
-import { isListed, type Snapshot } from "../../../backup/snapshots/snapshot_store.ts";
+import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import { Access } from "../../../security/authorization/authorizer.ts";
-import { ErrorCode, isRefusal, KafkaError } from "../../../base/errors.ts";
 import { refusalOfFailure } from "../../backup/snapshots/snapshot_context.ts";
-import { Coalesced } from "../../../base/async/coalesced.ts";
+import type { CheckingHandler } from "../shared/guard.ts";
+import { isOwnTool, jobHandler } from "../shared/own_apis.ts";
+import type { Broker } from "../shared/served_broker.ts";
 
 /** Each pattern is compared with each topic, also while acknowledgements are held. */
 const MAX_PATTERNS = 100;

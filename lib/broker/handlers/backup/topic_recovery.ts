@@ -1,9 +1,9 @@
 /** ListDeletedTopics, PurgeTopic, UndeleteTopic, CloneTopic, RestoreOffsets and AbortTransactions: APIs of kaas. */
 
-import type { Broker } from "../shared/served_broker.ts";
-import type { AccessRule, CheckingHandler } from "../shared/guard.ts";
-import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
-import { isOwnTool, jobHandler } from "../shared/own_apis.ts";
+import type { GivenSettings } from "../../../backup/restored_settings.ts";
+import { Coalesced } from "../../../base/async/coalesced.ts";
+import { ErrorCode, isRefusal, KafkaError } from "../../../base/errors.ts";
+import { topicNameProblem } from "../../../cluster/topics/topic_name.ts";
 import {
   abortTransactionsRequest,
   abortTransactionsResponse,
@@ -18,14 +18,14 @@ import {
   undeleteTopicRequest,
   undeleteTopicResponse,
 } from "../../../protocol/messages/snapshots.ts";
-import { commitRestored } from "../../backup/snapshots/group_offsets.ts";
+import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import { Access } from "../../../security/authorization/authorizer.ts";
-import { ErrorCode, isRefusal, KafkaError } from "../../../base/errors.ts";
+import { commitRestored } from "../../backup/snapshots/group_offsets.ts";
 import { refusalOfFailure } from "../../backup/snapshots/snapshot_context.ts";
-import { Coalesced } from "../../../base/async/coalesced.ts";
+import type { AccessRule, CheckingHandler } from "../shared/guard.ts";
+import { isOwnTool, jobHandler } from "../shared/own_apis.ts";
+import type { Broker } from "../shared/served_broker.ts";
 import { allowsCreation } from "../shared/topic_creation.ts";
-import { topicNameProblem } from "../../../cluster/topics/topic_name.ts";
-import type { GivenSettings } from "../../../backup/restored_settings.ts";
 
 const MAX_GROUPS = 1000;
 

@@ -4,6 +4,7 @@
  */
 
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
+import type { ChosenLeader } from "../../../cluster/membership/membership.ts";
 import { replicasRefusal } from "../../../cluster/topics/topic_plan.ts";
 import {
   alterPartitionReassignmentsRequest,
@@ -13,7 +14,6 @@ import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import { reassignedTo, replicasOf } from "../../partitions/assignment_view.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import type { ChosenLeader } from "../../../cluster/membership/membership.ts";
 
 type Request = ValueOf<typeof alterPartitionReassignmentsRequest>;
 type Response = InputOf<typeof alterPartitionReassignmentsResponse>;

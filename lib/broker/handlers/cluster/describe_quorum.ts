@@ -3,14 +3,14 @@
  * are observers. Offsets are versions of the assignment. A dedicated controller has no node id, and shows as -1.
  */
 
-import type { Broker } from "../shared/served_broker.ts";
-import type { CheckingHandler } from "../shared/guard.ts";
-import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
-import { describeQuorumRequest, describeQuorumResponse } from "../../../protocol/messages/describe_quorum.ts";
-import { ErrorCode } from "../../../base/errors.ts";
-import { brokerAddresses } from "../shared/topic_metadata.ts";
 import { until } from "../../../base/clock.ts";
+import { ErrorCode } from "../../../base/errors.ts";
 import { nodeIdOf } from "../../../cluster/membership/broker_record.ts";
+import { describeQuorumRequest, describeQuorumResponse } from "../../../protocol/messages/describe_quorum.ts";
+import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import type { CheckingHandler } from "../shared/guard.ts";
+import type { Broker } from "../shared/served_broker.ts";
+import { brokerAddresses } from "../shared/topic_metadata.ts";
 
 type Serving = Pick<Broker, "clock" | "cluster" | "heartbeats" | "nodeId">;
 
@@ -57,7 +57,8 @@ async function quorumOf({ clock, cluster, heartbeats, nodeId }: Serving) {
   if (assignment === undefined) return { ...NO_QUORUM, errorCode: ErrorCode.NOT_LEADER_OR_FOLLOWER };
   const { controllerEpoch: leaderEpoch, assignmentVersion: highWatermark } = assignment;
   await until(clock, () => heartbeats.haveApplied(highWatermark), REPORTS);
-  const [leaderId, nowMs] = [nodeIdOf(assignment.controller), clock.wallMs()];
+  const leaderId = nodeIdOf(assignment.controller);
+  const nowMs = clock.wallMs();
   const replica = (replicaId: number, version: number) => ({
     replicaId,
     logEndOffset: Math.min(version, highWatermark),

@@ -1,18 +1,18 @@
 /** DrainBroker and Rebalance: APIs of kaas. An order is durable when it is answered. */
 
-import type { Broker } from "../shared/served_broker.ts";
-import type { CheckingHandler } from "../shared/guard.ts";
-import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import { CommandFailure } from "../../../base/command_errors.ts";
+import { ErrorCode } from "../../../base/errors.ts";
 import {
   drainBrokerRequest,
   drainBrokerResponse,
   rebalanceRequest,
   rebalanceResponse,
 } from "../../../protocol/messages/operations.ts";
-import { isOwnTool } from "../shared/own_apis.ts";
-import { CommandFailure } from "../../../base/command_errors.ts";
+import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import { DiskError } from "../../../volume/disk/disk.ts";
-import { ErrorCode } from "../../../base/errors.ts";
+import type { CheckingHandler } from "../shared/guard.ts";
+import { isOwnTool } from "../shared/own_apis.ts";
+import type { Broker } from "../shared/served_broker.ts";
 
 export function drainBrokerHandler(
   broker: Broker,

@@ -4,18 +4,18 @@
  * leads.
  */
 
-import type { Broker } from "../shared/served_broker.ts";
-import type { CheckingHandler } from "../shared/guard.ts";
-import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
-import { unregisterBrokerRequest, unregisterBrokerResponse } from "../../../protocol/messages/unregister_broker.ts";
-import { LeaseHeldError } from "../../../cluster/lease/lease.ts";
-import { DiskError, ignoreDiskError } from "../../../volume/disk/disk.ts";
-import { ErrorCode, type Refusal, refuse } from "../../../base/errors.ts";
-import { brokerIdOf } from "../../../cluster/membership/worker_ids.ts";
-import { cancelDrain } from "../../../cluster/controller/drain_requests.ts";
-import { Ballast } from "../../../volume/isolation/ballast.ts";
-import { unregisterNode } from "../../../cluster/membership/membership.ts";
 import { until } from "../../../base/clock.ts";
+import { ErrorCode, type Refusal, refuse } from "../../../base/errors.ts";
+import { cancelDrain } from "../../../cluster/controller/drain_requests.ts";
+import { LeaseHeldError } from "../../../cluster/lease/lease.ts";
+import { unregisterNode } from "../../../cluster/membership/membership.ts";
+import { brokerIdOf } from "../../../cluster/membership/worker_ids.ts";
+import { unregisterBrokerRequest, unregisterBrokerResponse } from "../../../protocol/messages/unregister_broker.ts";
+import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import { DiskError, ignoreDiskError } from "../../../volume/disk/disk.ts";
+import { Ballast } from "../../../volume/isolation/ballast.ts";
+import type { CheckingHandler } from "../shared/guard.ts";
+import type { Broker } from "../shared/served_broker.ts";
 
 type Serving = Pick<Broker, "clock" | "cluster" | "dataFolders" | "disk" | "random">;
 

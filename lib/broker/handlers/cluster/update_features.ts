@@ -1,9 +1,9 @@
 /** UpdateFeatures (0–2). Each feature has one fixed level, so only updates that change nothing succeed. */
 
-import type { CheckingHandler } from "../shared/guard.ts";
-import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
-import { updateFeaturesRequest, updateFeaturesResponse } from "../../../protocol/messages/update_features.ts";
 import { ErrorCode } from "../../../base/errors.ts";
+import { updateFeaturesRequest, updateFeaturesResponse } from "../../../protocol/messages/update_features.ts";
+import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import type { CheckingHandler } from "../shared/guard.ts";
 
 /** The level of each feature (KIP-584). Clients of lower levels are served too. */
 export const featureLevels: ReadonlyMap<string, number> = new Map([

@@ -66,7 +66,8 @@ export function describeConfigsHandler(
 
 /** Describes the resources of one request. A repeated resource counts in full towards the limit on repeats. */
 function describerFor(broker: DescribingBroker) {
-  const [answers, seen] = [new RepeatedAnswers(), new Set<string>()];
+  const answers = new RepeatedAnswers();
+  const seen = new Set<string>();
   return (resource: ConfigResource, spec: DescribeRequest): DescribedConfig[] | Refusal => {
     const key = answerKey(broker, resource);
     if (spec.keys !== null && !seen.has(key)) {
@@ -92,8 +93,13 @@ function describeReport({ cluster }: DescribingBroker): DescribedConfig[] {
   return cluster.report().map((entry, at) => ({
     name: `${REPORT_KEY}.${at}`,
     value: JSON.stringify(entry),
-    ...{ readOnly: true, isDefault: false, isSensitive: false },
-    ...{ configSource: 0, configType: 0, synonyms: [], documentation: null },
+    readOnly: true,
+    isDefault: false,
+    isSensitive: false,
+    configSource: 0,
+    configType: 0,
+    synonyms: [],
+    documentation: null,
   }));
 }
 

@@ -4,9 +4,9 @@ import { YieldingItems } from "../../../base/async/yielding.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import { deleteGroupsRequest, deleteGroupsResponse } from "../../../protocol/messages/delete_groups.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import { deleteShareGroup } from "../../shares/share_offsets.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import { deleteShareGroup } from "../../shares/share_offsets.ts";
 
 export function deleteGroupsHandler(
   { groups, shares }: Pick<Broker, "groups" | "shares">,

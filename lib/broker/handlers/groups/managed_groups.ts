@@ -1,14 +1,14 @@
 /** What the handlers of consumer, share and streams groups have in common. */
 
-import type { Broker } from "../shared/served_broker.ts";
-import type { GroupRefusal, HeartbeatReply } from "../../../coordinator/groups/membership/replies.ts";
+import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import { GroupMembership, type MembershipSettings } from "../../../coordinator/groups/membership/group_membership.ts";
+import type { GroupRefusal, HeartbeatReply } from "../../../coordinator/groups/membership/replies.ts";
 import { listPartitions, type TopicPartitions } from "../../../coordinator/groups/membership/topic_partitions.ts";
 import { later, type RequestContext } from "../../../network/server/handler.ts";
 import { Access } from "../../../security/authorization/authorizer.ts";
-import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import { authorizedOperations, NOT_ASKED } from "../shared/authorized_operations.ts";
 import { RepeatedAnswers } from "../shared/repeated_keys.ts";
+import type { Broker } from "../shared/served_broker.ts";
 
 /** Returns the response to a ConsumerGroupHeartbeat or ShareGroupHeartbeat. */
 export function heartbeatResponse(

@@ -1,12 +1,12 @@
 /** ShareGroupDescribe (1): the state, members and assignments of share groups (KIP-932). */
 
-import type { Broker } from "../shared/served_broker.ts";
-import type { CheckingHandler } from "../shared/guard.ts";
-import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import {
   shareGroupDescribeRequest,
   shareGroupDescribeResponse,
 } from "../../../protocol/messages/share_group_describe.ts";
+import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import type { CheckingHandler } from "../shared/guard.ts";
+import type { Broker } from "../shared/served_broker.ts";
 import { describeEach, withTopicNames } from "./managed_groups.ts";
 
 export function shareGroupDescribeHandler(

@@ -1,14 +1,14 @@
 /** ShareGroupHeartbeat (1): a member of a share group joins, renews its session, subscribes or leaves (KIP-932). */
 
-import type { Broker } from "../shared/served_broker.ts";
-import type { CheckingHandler } from "../shared/guard.ts";
-import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import { SHARE_DEFAULTS } from "../../../coordinator/groups/share/share_group.ts";
 import {
   shareGroupHeartbeatRequest,
   shareGroupHeartbeatResponse,
 } from "../../../protocol/messages/share_group_heartbeat.ts";
+import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import type { CheckingHandler } from "../shared/guard.ts";
+import type { Broker } from "../shared/served_broker.ts";
 import { heartbeatResponse, memberClientOf, requireDescribe } from "./managed_groups.ts";
-import { SHARE_DEFAULTS } from "../../../coordinator/groups/share/share_group.ts";
 
 export function shareGroupHeartbeatHandler(
   { groups }: Pick<Broker, "groups">,

@@ -1,15 +1,15 @@
 /** StreamsGroupDescribe (0–1): the state, topology, members and tasks of streams groups (KIP-1071). */
 
-import type { Broker } from "../shared/served_broker.ts";
-import type { CheckingHandler } from "../shared/guard.ts";
-import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import { listTasks } from "../../../coordinator/groups/streams/tasks.ts";
+import { topicsOfTopology } from "../../../coordinator/groups/streams/topology.ts";
 import {
   streamsGroupDescribeRequest,
   streamsGroupDescribeResponse,
 } from "../../../protocol/messages/streams_group_describe.ts";
+import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import type { CheckingHandler } from "../shared/guard.ts";
+import type { Broker } from "../shared/served_broker.ts";
 import { describeEach } from "./managed_groups.ts";
-import { listTasks } from "../../../coordinator/groups/streams/tasks.ts";
-import { topicsOfTopology } from "../../../coordinator/groups/streams/topology.ts";
 
 const DescriptionStatus = { NOT_STORED: 1, AVAILABLE: 3 } as const;
 

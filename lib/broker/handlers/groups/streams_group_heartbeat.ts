@@ -3,29 +3,29 @@
  * revocations, or leaves (KIP-1071). Missing internal topics are created with the member's rights and quota.
  */
 
-import type { Broker } from "../shared/served_broker.ts";
-import { audited, type CheckingHandler, TOPIC_DENIED } from "../shared/guard.ts";
-import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
-import {
-  streamsGroupHeartbeatRequest,
-  streamsGroupHeartbeatResponse,
-} from "../../../protocol/messages/streams_group_heartbeat.ts";
+import { within } from "../../../base/clock.ts";
+import { ErrorCode, isRefusal, KafkaError } from "../../../base/errors.ts";
+import { internalTopicRefusal, topicNameProblem } from "../../../cluster/topics/topic_name.ts";
+import { MAX_PARTITIONS_PER_REQUEST, planTopic } from "../../../cluster/topics/topic_plan.ts";
+import { listTasks, taskSetOf } from "../../../coordinator/groups/streams/tasks.ts";
 import {
   type InternalTopic,
   streamsStatus,
   StreamsStatusCode,
   topicsOfTopology,
 } from "../../../coordinator/groups/streams/topology.ts";
-import { internalTopicRefusal, topicNameProblem } from "../../../cluster/topics/topic_name.ts";
-import { ErrorCode, isRefusal, KafkaError } from "../../../base/errors.ts";
-import { memberClientOf, requireDescribe } from "./managed_groups.ts";
-import { listTasks, taskSetOf } from "../../../coordinator/groups/streams/tasks.ts";
 import { later } from "../../../network/server/handler.ts";
+import {
+  streamsGroupHeartbeatRequest,
+  streamsGroupHeartbeatResponse,
+} from "../../../protocol/messages/streams_group_heartbeat.ts";
+import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import { Access } from "../../../security/authorization/authorizer.ts";
 import type { MutationQuota } from "../../../security/quotas/client_quotas.ts";
-import { MAX_PARTITIONS_PER_REQUEST, planTopic } from "../../../cluster/topics/topic_plan.ts";
+import { audited, type CheckingHandler, TOPIC_DENIED } from "../shared/guard.ts";
+import type { Broker } from "../shared/served_broker.ts";
 import { allowsCreation, createTopic, planContext } from "../shared/topic_creation.ts";
-import { within } from "../../../base/clock.ts";
+import { memberClientOf, requireDescribe } from "./managed_groups.ts";
 
 type Serving = Pick<Broker, "clock" | "cluster" | "config" | "groups" | "quotas" | "topics">;
 

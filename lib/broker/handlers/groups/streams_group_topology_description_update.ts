@@ -3,15 +3,15 @@
  * is durable.
  */
 
-import type { Broker } from "../shared/served_broker.ts";
-import type { CheckingHandler } from "../shared/guard.ts";
-import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import { ErrorCode } from "../../../base/errors.ts";
+import { later } from "../../../network/server/handler.ts";
 import {
   streamsGroupTopologyDescriptionUpdateRequest,
   streamsGroupTopologyDescriptionUpdateResponse,
 } from "../../../protocol/messages/streams_group_topology_description_update.ts";
-import { later } from "../../../network/server/handler.ts";
-import { ErrorCode } from "../../../base/errors.ts";
+import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import type { CheckingHandler } from "../shared/guard.ts";
+import type { Broker } from "../shared/served_broker.ts";
 
 export function streamsGroupTopologyDescriptionUpdateHandler(
   { groups }: Pick<Broker, "groups">,

@@ -1,14 +1,14 @@
 /** DescribeStatus, DescribeLag and DescribeHealth: what the console and `kaas admin` show beyond Kafka's APIs. */
 
+import { metricsResponse } from "../../../base/observability/exposition.ts";
+import { version } from "../../../base/version.ts";
 import { describeLagRequest, describeLagResponse, MAX_LAG_POSITIONS } from "../../../protocol/messages/describe_lag.ts";
 import { describeStatusRequest, describeStatusResponse } from "../../../protocol/messages/describe_status.ts";
+import { describeHealthRequest, describeHealthResponse } from "../../../protocol/messages/operations.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
-import type { Broker } from "../shared/served_broker.ts";
 import { isOwnTool } from "../shared/own_apis.ts";
-import { describeHealthRequest, describeHealthResponse } from "../../../protocol/messages/operations.ts";
-import { version } from "../../../base/version.ts";
-import { metricsResponse } from "../../../base/observability/exposition.ts";
+import type { Broker } from "../shared/served_broker.ts";
 
 /** Serves DescribeStatus. It leaves out what the caller may not describe. */
 export function describeStatusHandler(

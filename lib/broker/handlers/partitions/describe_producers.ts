@@ -23,7 +23,8 @@ export function describeProducersHandler(
     response: describeProducersResponse,
     largeReplies: true,
     async handle(request, _, access) {
-      const [items, answers] = [new YieldingItems(), new RepeatedAnswers()];
+      const items = new YieldingItems();
+      const answers = new RepeatedAnswers();
       const topics = await items.map(request.topics, async ({ name, partitionIndexes }) => ({
         name,
         partitions: await items.map(partitionIndexes, (index) => describe(broker, access, answers, name, index)),

@@ -6,6 +6,7 @@
  *
  * kaas has no followers: a request that names a replica is served like a consumer's, but needs ClusterAction.
  */
+import { clientOf } from "../../../base/client.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import {
   CONNECTION_ENDS,
@@ -25,6 +26,7 @@ import {
 } from "../../partitions/fetch_sessions.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import { nodeEndpoints, withoutStorageError } from "../shared/leader_hint.ts";
+import { MAX_REFUSED_IN_SESSION, maxResponseBytes, MIN_RESPONSE_BYTES } from "../shared/response_size.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import {
   type FetchReading,
@@ -36,8 +38,6 @@ import {
   topicOf,
 } from "./fetch_reading.ts";
 import { type WaitedFor, waitForBytes } from "./fetch_wait.ts";
-import { clientOf } from "../../../base/client.ts";
-import { MAX_REFUSED_IN_SESSION, maxResponseBytes, MIN_RESPONSE_BYTES } from "../shared/response_size.ts";
 
 type FetchRequest = ValueOf<typeof fetchRequest>;
 type FetchResponse = InputOf<typeof fetchResponse>;

@@ -5,6 +5,7 @@
  * are read synchronously. Cold records are read off the event loop, and the result is then a promise.
  */
 import { ErrorCode } from "../../../base/errors.ts";
+import { storedCodec } from "../../../cluster/topics/batch_rules.ts";
 import type { Topic } from "../../../cluster/topics/topic_registry.ts";
 import { Compression, nextOffset, sizeInBytes } from "../../../protocol/records/batch.ts";
 import { concatenate } from "../../../protocol/records/concatenate.ts";
@@ -15,7 +16,6 @@ import type { FetchPartition } from "../../partitions/fetch_sessions.ts";
 import type { ReadableLog, ReadablePartition } from "../../partitions/readable_partition.ts";
 import { checkLeaderEpoch, currentLeader, notLedReason } from "../shared/leader_hint.ts";
 import { type Broker, readablePartition } from "../shared/served_broker.ts";
-import { storedCodec } from "../../../cluster/topics/batch_rules.ts";
 
 /** First Fetch version that may carry record batches as they are stored. */
 const RECORD_BATCHES_SINCE = 4;

@@ -15,6 +15,7 @@ import { andThen } from "../../../base/async/yielding.ts";
 import { finishesWithin } from "../../../base/clock.ts";
 import { ErrorCode, isRetriable } from "../../../base/errors.ts";
 import type { TopicPartition } from "../../../base/topic_partition.ts";
+import { preparationFor } from "../../../cluster/topics/batch_rules.ts";
 import { isInternalTopic } from "../../../cluster/topics/topic_name.ts";
 import type { Topic } from "../../../cluster/topics/topic_registry.ts";
 import type { ProducerIdentity } from "../../../coordinator/transactions/transaction.ts";
@@ -53,7 +54,6 @@ import type { CheckingHandler } from "../shared/guard.ts";
 import { currentLeader, nodeEndpoints, notLedReason, withoutStorageError } from "../shared/leader_hint.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import { produceErrorFor } from "../shared/transaction_errors.ts";
-import { preparationFor } from "../../../cluster/topics/batch_rules.ts";
 
 type PartitionReply = ProduceResponse["responses"][number]["partitionResponses"][number];
 

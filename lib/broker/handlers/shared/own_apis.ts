@@ -1,12 +1,12 @@
 /** What the APIs that Kafka does not have share. */
 
-import type { InputOf, Message, ValueOf } from "../../../protocol/schema.ts";
+import { isRefusal } from "../../../base/errors.ts";
 import type { RequestContext } from "../../../network/server/handler.ts";
-import type { CheckingHandler } from "./guard.ts";
+import { describeJobRequest, describeJobResponse } from "../../../protocol/messages/snapshots.ts";
+import type { InputOf, Message, ValueOf } from "../../../protocol/schema.ts";
 import { Access } from "../../../security/authorization/authorizer.ts";
 import { Jobs, type Progress } from "../../backup/snapshots/jobs.ts";
-import { describeJobRequest, describeJobResponse } from "../../../protocol/messages/snapshots.ts";
-import { isRefusal } from "../../../base/errors.ts";
+import type { CheckingHandler } from "./guard.ts";
 
 /** ApiVersions lists kaas's own APIs only to kaas's own tools. */
 export function isOwnTool({ clientId }: RequestContext): boolean {

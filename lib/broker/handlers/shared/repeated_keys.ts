@@ -8,7 +8,8 @@ const FIELD_BYTES = 4;
 
 /** Returns the keys that several items have. */
 export function repeatedKeys<T>(items: readonly T[], keyOf: (item: T) => string): ReadonlySet<string> {
-  const [seen, repeated] = [new Set<string>(), new Set<string>()];
+  const seen = new Set<string>();
+  const repeated = new Set<string>();
   for (const key of items.map(keyOf)) (seen.has(key) ? repeated : seen).add(key);
   return repeated;
 }

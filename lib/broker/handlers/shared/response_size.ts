@@ -1,7 +1,7 @@
 /** The size of responses with records. */
 
-import type { RequestContext } from "../../../network/server/handler.ts";
 import { clientOf } from "../../../base/client.ts";
+import type { RequestContext } from "../../../network/server/handler.ts";
 import type { Broker } from "./served_broker.ts";
 
 /** Each response of a session repeats its unknown and forbidden partitions. A session with more of these ends. */

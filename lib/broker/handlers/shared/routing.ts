@@ -3,12 +3,12 @@
  * then go on naming itself as leader and coordinator. A closed connection makes every client ask another broker.
  */
 
+import { until } from "../../../base/clock.ts";
+import { ConnectionRegistry } from "../../../network/server/connection_registry.ts";
 import { CloseConnection, type ConnectionState } from "../../../network/server/handler.ts";
+import { GuardedDisk } from "../../../volume/isolation/guarded_disk.ts";
 import type { GuardedHandler } from "./guard.ts";
 import type { Broker } from "./served_broker.ts";
-import { until } from "../../../base/clock.ts";
-import { GuardedDisk } from "../../../volume/isolation/guarded_disk.ts";
-import { ConnectionRegistry } from "../../../network/server/connection_registry.ts";
 
 const POLL_MS = 100;
 /** How long the requests in flight may take to fail by themselves. */

@@ -1,20 +1,31 @@
 /** The broker interface used by request handlers. */
 import type { Yielder } from "../../../base/async/yielding.ts";
 import type { Clock, Random } from "../../../base/clock.ts";
+import type { MemoryBudget } from "../../../base/memory_budget.ts";
 import type { Logger } from "../../../base/observability/logger.ts";
+import type { Metric } from "../../../base/observability/metric.ts";
 import type { ConfigStore } from "../../../cluster/broker_config_store.ts";
+import type { Placement } from "../../../cluster/controller/placement.ts";
+import type { Heartbeats } from "../../../cluster/membership/heartbeats.ts";
 import type { Session } from "../../../cluster/membership/session.ts";
 import { OFFSETS_TOPIC } from "../../../cluster/topics/topic_name.ts";
 import type { Topics } from "../../../cluster/topics/topic_registry.ts";
 import type { BrokerConfig } from "../../../config/broker_config.ts";
 import type { BrokerConnections } from "../../../network/client/broker_connections.ts";
 import type { ListenerInfo } from "../../../network/server/handler.ts";
+import { describeHealthResponse } from "../../../protocol/messages/operations.ts";
+import type { ValueOf } from "../../../protocol/schema.ts";
 import type { Authentication } from "../../../security/authentication/authentication.ts";
 import type { AclStore } from "../../../security/authorization/acl_store.ts";
 import type { Authorizer } from "../../../security/authorization/authorizer.ts";
 import type { ClientQuotas } from "../../../security/quotas/client_quotas.ts";
 import type { QuotaStore } from "../../../security/quotas/quota_store.ts";
 import type { Disk } from "../../../volume/disk/disk.ts";
+import type { Backups } from "../../backup/backups.ts";
+import { Jobs } from "../../backup/snapshots/jobs.ts";
+import { Snapshots } from "../../backup/snapshots/snapshots.ts";
+import { TopicRecovery } from "../../backup/snapshots/topic_recovery.ts";
+import type { Measurements } from "../../metrics/broker_metrics.ts";
 import type { ClientTelemetry } from "../../metrics/client_telemetry.ts";
 import type { TopicTraffic } from "../../metrics/topic_traffic.ts";
 import type { AwaitedRetries } from "../../partitions/awaited_retries.ts";
@@ -29,18 +40,7 @@ import type { GroupCoordinators } from "../../shards/group_coordinators.ts";
 import type { ProducerIds } from "../../shards/producer_ids.ts";
 import type { TransactionCoordinators } from "../../shards/transaction_coordinators.ts";
 import type { TransactionGuards } from "../../shards/transaction_guards.ts";
-import type { Heartbeats } from "../../../cluster/membership/heartbeats.ts";
-import { Snapshots } from "../../backup/snapshots/snapshots.ts";
-import { TopicRecovery } from "../../backup/snapshots/topic_recovery.ts";
-import { Jobs } from "../../backup/snapshots/jobs.ts";
-import type { Backups } from "../../backup/backups.ts";
-import type { MemoryBudget } from "../../../base/memory_budget.ts";
 import { SharePartitions } from "../../shares/share_partitions.ts";
-import type { Placement } from "../../../cluster/controller/placement.ts";
-import type { ValueOf } from "../../../protocol/schema.ts";
-import { describeHealthResponse } from "../../../protocol/messages/operations.ts";
-import type { Metric } from "../../../base/observability/metric.ts";
-import type { Measurements } from "../../metrics/broker_metrics.ts";
 
 /** The state and services of the running broker. */
 export interface Broker {

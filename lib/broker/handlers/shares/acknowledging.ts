@@ -1,13 +1,13 @@
 /** What ShareFetch and ShareAcknowledge have in common: both carry acknowledgements, and answer by partition. */
 
-import { Access } from "../../../security/authorization/authorizer.ts";
+import { ErrorCode, type Refusal, refuse } from "../../../base/errors.ts";
 import type { RequestContext } from "../../../network/server/handler.ts";
-import type { ValueOf } from "../../../protocol/schema.ts";
 import { AcknowledgeType, shareAcknowledgeRequest } from "../../../protocol/messages/share_fetch.ts";
-import type { Acknowledgement } from "../../shares/share_window.ts";
+import type { ValueOf } from "../../../protocol/schema.ts";
+import { Access } from "../../../security/authorization/authorizer.ts";
 import { partitionRefusal, type TopicIdPartition } from "../../shares/share_context.ts";
 import { shareKey } from "../../shares/share_sessions.ts";
-import { ErrorCode, type Refusal, refuse } from "../../../base/errors.ts";
+import type { Acknowledgement } from "../../shares/share_window.ts";
 import { type AccessRule, TOPIC_DENIED } from "../shared/guard.ts";
 import { currentLeader, nodeEndpoints } from "../shared/leader_hint.ts";
 import type { Broker } from "../shared/served_broker.ts";

@@ -1,8 +1,5 @@
 /** The requests with which brokers serve share groups together. */
 
-import type { Broker } from "../shared/served_broker.ts";
-import type { CheckingHandler } from "../shared/guard.ts";
-import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import { later } from "../../../network/server/handler.ts";
 import {
@@ -13,6 +10,9 @@ import {
   verifyShareTopicRequest,
   verifyShareTopicResponse,
 } from "../../../protocol/messages/share_offsets.ts";
+import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import type { CheckingHandler } from "../shared/guard.ts";
+import type { Broker } from "../shared/served_broker.ts";
 
 /** Served by the leader of the partitions. */
 export function shareStateHandler(

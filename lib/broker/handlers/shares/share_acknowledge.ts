@@ -1,16 +1,16 @@
 /** ShareAcknowledge (1–2): acknowledges records without fetching, and responds when that is durable. */
 
-import type { CheckingHandler } from "../shared/guard.ts";
-import { acknowledge, type Acknowledging, byTopic, namedPartitions } from "./acknowledging.ts";
-import type { InputOf } from "../../../protocol/schema.ts";
+import { ErrorCode } from "../../../base/errors.ts";
+import { later } from "../../../network/server/handler.ts";
 import {
   shareAcknowledgeRequest,
   shareAcknowledgeResponse,
   ShareSessionEpoch,
 } from "../../../protocol/messages/share_fetch.ts";
-import { later } from "../../../network/server/handler.ts";
-import { ErrorCode } from "../../../base/errors.ts";
+import type { InputOf } from "../../../protocol/schema.ts";
+import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
+import { acknowledge, type Acknowledging, byTopic, namedPartitions } from "./acknowledging.ts";
 
 export function shareAcknowledgeHandler(
   broker: Broker,

@@ -3,24 +3,24 @@
  * partitions, waiting for them if asked to. The read overlaps with the sync of the acknowledgements.
  */
 
-import type { CheckingHandler } from "../shared/guard.ts";
-import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import { sleep, yieldToEventLoop } from "../../../base/clock.ts";
+import { ErrorCode, errorName, isRefusal, KafkaError, type Refusal, refuse } from "../../../base/errors.ts";
+import { later, type Reply, type RequestContext, withRelease } from "../../../network/server/handler.ts";
 import {
   AcquireMode,
   shareFetchRequest,
   shareFetchResponse,
   ShareSessionEpoch,
 } from "../../../protocol/messages/share_fetch.ts";
-import { acknowledge, byTopic, type NamedPartition, namedPartitions, unreadable } from "./acknowledging.ts";
-import { later, type Reply, type RequestContext, withRelease } from "../../../network/server/handler.ts";
-import { ErrorCode, errorName, isRefusal, KafkaError, type Refusal, refuse } from "../../../base/errors.ts";
-import { type SessionPartition, shareKey, type ShareSession } from "../../shares/share_sessions.ts";
-import { type Delivery, SharePartition } from "../../shares/share_partition.ts";
+import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import { Access } from "../../../security/authorization/authorizer.ts";
 import { partitionRefusal, type TopicIdPartition } from "../../shares/share_context.ts";
+import { type Delivery, SharePartition } from "../../shares/share_partition.ts";
+import { type SessionPartition, shareKey, type ShareSession } from "../../shares/share_sessions.ts";
+import type { CheckingHandler } from "../shared/guard.ts";
 import { MAX_REFUSED_IN_SESSION, maxResponseBytes } from "../shared/response_size.ts";
-import { sleep, yieldToEventLoop } from "../../../base/clock.ts";
 import type { Broker } from "../shared/served_broker.ts";
+import { acknowledge, byTopic, type NamedPartition, namedPartitions, unreadable } from "./acknowledging.ts";
 
 type Request = ValueOf<typeof shareFetchRequest>;
 type Response = InputOf<typeof shareFetchResponse>;
@@ -122,8 +122,10 @@ class ShareFetching {
       parts.set(shareKey(one), part);
       one.isReported = outcome === null || !isRefusal(outcome);
       if (outcome === null) continue;
-      if (isRefusal(outcome)) [part.errorCode, part.errorMessage] = [outcome.errorCode, outcome.message];
-      else {
+      if (isRefusal(outcome)) {
+        part.errorCode = outcome.errorCode;
+        part.errorMessage = outcome.message;
+      } else {
         deliveries.push(outcome);
         part.records = outcome.records;
         part.acquiredRecords = outcome.runs.map(({ first, end, deliveryCount }) => ({
@@ -186,12 +188,14 @@ class ShareFetching {
 
   async #acquire(open: readonly SessionPartition[]): Promise<void> {
     const { broker, context, request: { batchSize, shareAcquireMode }, session: { memberId, partitions } } = this;
-    const [isStrict, isWanted] = [shareAcquireMode === AcquireMode.recordLimit, () => this.#isWanted()];
+    const isStrict = shareAcquireMode === AcquireMode.recordLimit;
+    const isWanted = () => this.#isWanted();
     const limit = maxResponseBytes(broker, context, this.request.maxBytes);
     let { maxRecords } = this.request;
     for (const one of open) {
       if (maxRecords <= 0 || this.#bytes >= limit) return;
-      const [maxBytes, isFirst] = [limit - this.#bytes, this.#bytes === 0];
+      const maxBytes = limit - this.#bytes;
+      const isFirst = this.#bytes === 0;
       const outcome = await one.share!.acquire({
         memberId,
         maxRecords,

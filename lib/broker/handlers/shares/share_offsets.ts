@@ -1,14 +1,7 @@
 /** The APIs for the offsets of share groups, which their coordinator serves. */
 
-import type { Broker } from "../shared/served_broker.ts";
-import type { CheckingHandler } from "../shared/guard.ts";
-import { type InputOf, type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
-import { Access } from "../../../security/authorization/authorizer.ts";
+import { yieldToEventLoop } from "../../../base/clock.ts";
 import { ErrorCode, errorName } from "../../../base/errors.ts";
-import { askLeaders, partitionsOfTopics, removeShareState } from "../../shares/share_offsets.ts";
-import { noShareStatus } from "../../shares/share_partitions.ts";
-import { isOwnTool } from "../shared/own_apis.ts";
-import { RepeatedAnswers } from "../shared/repeated_keys.ts";
 import { partitionKey, type TopicPartition } from "../../../base/topic_partition.ts";
 import {
   alterShareGroupOffsetsRequest,
@@ -18,7 +11,14 @@ import {
   describeShareGroupOffsetsRequest,
   describeShareGroupOffsetsResponse,
 } from "../../../protocol/messages/share_offsets.ts";
-import { yieldToEventLoop } from "../../../base/clock.ts";
+import { type InputOf, type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
+import { Access } from "../../../security/authorization/authorizer.ts";
+import { askLeaders, partitionsOfTopics, removeShareState } from "../../shares/share_offsets.ts";
+import { noShareStatus } from "../../shares/share_partitions.ts";
+import type { CheckingHandler } from "../shared/guard.ts";
+import { isOwnTool } from "../shared/own_apis.ts";
+import { RepeatedAnswers } from "../shared/repeated_keys.ts";
+import type { Broker } from "../shared/served_broker.ts";
 
 type AskedGroup = ValueOf<typeof describeShareGroupOffsetsRequest>["groups"][number];
 

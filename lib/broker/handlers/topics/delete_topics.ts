@@ -73,7 +73,8 @@ function targetsOf({ topics }: DeletingBroker, specs: readonly TopicRequest[], a
   });
   const repeated = (spec: TopicRequest) => invalid(spec, "the topic is named more than once");
   const malformed: Target[] = [];
-  const [byName, byId] = [new Map<string, Target>(), new Map<string, Target>()];
+  const byName = new Map<string, Target>();
+  const byId = new Map<string, Target>();
   for (const spec of specs) {
     const { name, topicId } = spec;
     if ((name === null) === (topicId === ZERO_UUID)) {

@@ -17,12 +17,12 @@ import {
 } from "../../../protocol/messages/consumer_protocol.ts";
 import type { JoinRequest, LeavingMember, SyncRequest } from "../classic/classic_requests.ts";
 import { type JoinReply, refusedJoin, refusedSync, type SyncReply } from "../classic/replies.ts";
-import type { ConsumerMember, ConsumerMetadata } from "./consumer_member.ts";
+import type { MembershipSettings } from "../membership/group_membership.ts";
+import { Member } from "../membership/member.ts";
+import { SubscribingGroup } from "../membership/subscribing_group.ts";
 import { PartitionsBuilder, type TopicPartitions } from "../membership/topic_partitions.ts";
 import type { TopicView } from "../membership/topic_view.ts";
-import type { MembershipSettings } from "../membership/group_membership.ts";
-import { SubscribingGroup } from "../membership/subscribing_group.ts";
-import { Member } from "../membership/member.ts";
+import type { ConsumerMember, ConsumerMetadata } from "./consumer_member.ts";
 
 /** Handles classic-protocol requests for one consumer-protocol group. */
 export class ClassicProtocolAdapter {

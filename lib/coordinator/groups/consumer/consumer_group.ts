@@ -4,20 +4,20 @@
  */
 
 import { ErrorCode } from "../../../base/errors.ts";
-import type { Assignor } from "../membership/assignor.ts";
-import { assignUniformly } from "./assignors/uniform.ts";
-import { assignByRange } from "./assignors/range.ts";
-import { SubscribingGroup, topicNamesAfter } from "../membership/subscribing_group.ts";
-import type { ConsumerMember, ConsumerMetadata } from "./consumer_member.ts";
-import { ClassicProtocolAdapter } from "./classic_protocol_adapter.ts";
-import type { TopicView } from "../membership/topic_view.ts";
-import { type ConsumerHeartbeat, regexProblem } from "./consumer_heartbeat.ts";
-import { clientAfter, handleHeartbeat, type HeartbeatContext } from "../membership/heartbeat.ts";
-import type { HeartbeatReply } from "../membership/replies.ts";
-import { JOINING_EPOCH } from "../membership/member.ts";
-import { PartitionsBuilder } from "../membership/topic_partitions.ts";
-import type { MembershipSettings } from "../membership/group_membership.ts";
 import { memoryOfClassic } from "../classic/classic_members.ts";
+import type { Assignor } from "../membership/assignor.ts";
+import type { MembershipSettings } from "../membership/group_membership.ts";
+import { clientAfter, handleHeartbeat, type HeartbeatContext } from "../membership/heartbeat.ts";
+import { JOINING_EPOCH } from "../membership/member.ts";
+import type { HeartbeatReply } from "../membership/replies.ts";
+import { SubscribingGroup, topicNamesAfter } from "../membership/subscribing_group.ts";
+import { PartitionsBuilder } from "../membership/topic_partitions.ts";
+import type { TopicView } from "../membership/topic_view.ts";
+import { assignByRange } from "./assignors/range.ts";
+import { assignUniformly } from "./assignors/uniform.ts";
+import { ClassicProtocolAdapter } from "./classic_protocol_adapter.ts";
+import { type ConsumerHeartbeat, regexProblem } from "./consumer_heartbeat.ts";
+import type { ConsumerMember, ConsumerMetadata } from "./consumer_member.ts";
 
 /** Assignors by the names that members may ask for. */
 const assignors: ReadonlyMap<string, Assignor> = new Map([["uniform", assignUniformly], ["range", assignByRange]]);

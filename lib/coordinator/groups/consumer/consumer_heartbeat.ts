@@ -1,11 +1,11 @@
 /** The heartbeat request of the consumer protocol (KIP-848), and its validation. */
 
 import { ErrorCode } from "../../../base/errors.ts";
-import { SubscriptionRegex } from "../regex/subscription_regex.ts";
-import { type GroupRefusal, invalidRequest, refusal } from "../membership/replies.ts";
-import { JOINING_EPOCH, LEAVING_EPOCH } from "../membership/member.ts";
 import { commonProblem, type MemberHeartbeat } from "../membership/heartbeat.ts";
+import { JOINING_EPOCH, LEAVING_EPOCH } from "../membership/member.ts";
+import { type GroupRefusal, invalidRequest, refusal } from "../membership/replies.ts";
 import { subscriptionProblem } from "../membership/subscribing_group.ts";
+import { SubscriptionRegex } from "../regex/subscription_regex.ts";
 
 /** A heartbeat. Its member id is empty if the server must generate one. */
 export interface ConsumerHeartbeat extends MemberHeartbeat {

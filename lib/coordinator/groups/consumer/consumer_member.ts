@@ -1,8 +1,8 @@
 /** One member of a consumer-protocol group (KIP-848). */
 
 import type { MemberProtocol } from "../classic/group_member.ts";
-import type { Subscriber } from "../membership/subscribed_topics.ts";
 import { Member } from "../membership/member.ts";
+import type { Subscriber } from "../membership/subscribed_topics.ts";
 
 /** Additional metadata of a member that uses the classic protocol. */
 export interface ClassicSide {

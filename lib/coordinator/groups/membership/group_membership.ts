@@ -24,7 +24,7 @@ import {
   memoryOfMember,
   NOTHING_YET,
 } from "./member.ts";
-import { fingerprintOf, type TopicView } from "./topic_view.ts";
+import { reconcile } from "./reconciliation.ts";
 import {
   countPartitions,
   overlap,
@@ -33,7 +33,7 @@ import {
   type TopicPartitions,
   union,
 } from "./topic_partitions.ts";
-import { reconcile } from "./reconciliation.ts";
+import { fingerprintOf, type TopicView } from "./topic_view.ts";
 
 /** Approximate memory of an assigned partition. */
 const PARTITION_BYTES = 128;
@@ -165,7 +165,8 @@ export abstract class GroupMembership<M extends ClientMetadata = ClientMetadata>
   /** Finishes restoring. Targets are recomputed if a member was dropped, or a partial save has left them inconsistent. */
   restored(): void {
     if (this.changes.removed.size > 0) return this.raiseEpoch();
-    const [claimed, targets] = [new PartitionsBuilder(), new PartitionsBuilder()];
+    const claimed = new PartitionsBuilder();
+    const targets = new PartitionsBuilder();
     for (const { metadata, target, current } of this.members.values()) {
       const claims = new Map(this.#claims(metadata, target));
       if (current.epoch === JOINING_EPOCH || overlap(claims, claimed.build())) return this.raiseEpoch();

@@ -7,8 +7,8 @@
  */
 
 import { ErrorCode } from "../../../base/errors.ts";
+import { GroupMembership, type MembershipSettings } from "./group_membership.ts";
 import { type ClientMetadata, JOINING_EPOCH, Member, STATIC_LEAVING_EPOCH } from "./member.ts";
-import { isSubset, NO_PARTITIONS, samePartitions, type TopicPartitions, withEpochs } from "./topic_partitions.ts";
 import {
   fencedEpoch,
   fencedInstance,
@@ -21,7 +21,7 @@ import {
   unknownMember,
   unreleasedInstance,
 } from "./replies.ts";
-import { GroupMembership, type MembershipSettings } from "./group_membership.ts";
+import { isSubset, NO_PARTITIONS, samePartitions, type TopicPartitions, withEpochs } from "./topic_partitions.ts";
 
 /** The common fields of heartbeats. Those that are null or −1 are unchanged since the last heartbeat. */
 export interface MemberHeartbeat extends ClientMetadata {

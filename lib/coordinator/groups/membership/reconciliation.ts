@@ -5,6 +5,7 @@
  */
 
 import { unreachable } from "../../../base/errors.ts";
+import { assignmentEpoch, type Current } from "./member.ts";
 import {
   hasPartition,
   NO_PARTITIONS,
@@ -15,7 +16,6 @@ import {
   withEpochs,
   without,
 } from "./topic_partitions.ts";
-import { assignmentEpoch, type Current } from "./member.ts";
 
 export interface Goal {
   readonly epoch: number;
@@ -59,7 +59,9 @@ function step(
   owned: TopicPartitions | null,
   isTaken: (topicId: string, partition: number) => boolean,
 ): Current {
-  const [kept, revoking, gained] = [new PartitionsBuilder(), new PartitionsBuilder(), new PartitionsBuilder()];
+  const kept = new PartitionsBuilder();
+  const revoking = new PartitionsBuilder();
+  const gained = new PartitionsBuilder();
   let waits = false;
   for (const [topicId, partitions] of current.assigned) {
     const wanted = goal.partitions.get(topicId);

@@ -4,8 +4,8 @@
  */
 
 import { SubscriptionRegex } from "../regex/subscription_regex.ts";
-import type { TopicView } from "./topic_view.ts";
 import type { ClientMetadata } from "./member.ts";
+import type { TopicView } from "./topic_view.ts";
 
 /** The metadata of a member that subscribes to topics. */
 export interface Subscriber extends ClientMetadata {
@@ -96,7 +96,8 @@ export class SubscribedTopics {
     if (earlier?.progress === null && earlier.version === version) this.#matches.set(regex, earlier);
     const known = this.#matches.get(regex);
     if (known !== undefined) return known.names;
-    const [matchedEarlier, results] = [new Set(earlier?.names), earlier?.progress ?? new Map<string, boolean>()];
+    const matchedEarlier = new Set(earlier?.names);
+    const results = earlier?.progress ?? new Map<string, boolean>();
     const nowMs = () => this.#topics.monotonicMs?.() ?? 0;
     const startMs = nowMs() - this.#spentMs;
     let compiled: ReturnType<typeof SubscriptionRegex.compile> | undefined;

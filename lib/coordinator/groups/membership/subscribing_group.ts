@@ -1,12 +1,12 @@
 /** What consumer and share groups have in common: members subscribe to topics, and are assigned their partitions. */
 
-import { SubscribedTopics, type Subscriber } from "./subscribed_topics.ts";
-import { GroupMembership, type MembershipSettings } from "./group_membership.ts";
 import type { Assignor } from "./assignor.ts";
+import { GroupMembership, type MembershipSettings } from "./group_membership.ts";
 import { Member, memoryOfTexts } from "./member.ts";
-import type { TopicPartitions } from "./topic_partitions.ts";
 import { revokeUnsubscribed } from "./reconciliation.ts";
 import { type GroupRefusal, invalidRequest } from "./replies.ts";
+import { SubscribedTopics, type Subscriber } from "./subscribed_topics.ts";
+import type { TopicPartitions } from "./topic_partitions.ts";
 
 /** Maximum number of topic names in a subscription. */
 const MAX_TOPICS = 100_000;

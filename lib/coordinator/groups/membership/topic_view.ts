@@ -24,7 +24,8 @@ export interface TopicView {
 
 /** Returns a 53-bit hash of these topics' names, ids and partition counts (FNV-1a for each half). */
 export function fingerprintOf(names: Iterable<string>, topics: TopicView): number {
-  let [low, high] = [0x811c9dc5, 0x1b873593];
+  let low = 0x811c9dc5;
+  let high = 0x1b873593;
   for (const name of [...names].sort()) {
     const topic = topics.byName(name);
     if (topic === undefined) continue;

@@ -3,6 +3,9 @@
  * partitions, and move to a new assignment at once, without revoking anything.
  */
 
+import { ErrorCode } from "../../../base/errors.ts";
+import type { Assignor } from "../membership/assignor.ts";
+import type { GroupPhase, MembershipSettings } from "../membership/group_membership.ts";
 import {
   clientAfter,
   commonProblem,
@@ -10,7 +13,7 @@ import {
   type HeartbeatContext,
   type MemberHeartbeat,
 } from "../membership/heartbeat.ts";
-import { NO_PARTITIONS, type TopicPartitions } from "../membership/topic_partitions.ts";
+import { JOINING_EPOCH, LEAVING_EPOCH, memoryOfTexts } from "../membership/member.ts";
 import {
   type GroupRefusal,
   type HeartbeatReply,
@@ -18,13 +21,10 @@ import {
   refusal,
   refusedHeartbeat,
 } from "../membership/replies.ts";
-import { JOINING_EPOCH, LEAVING_EPOCH, memoryOfTexts } from "../membership/member.ts";
-import { SubscribingGroup, subscriptionProblem, topicNamesAfter } from "../membership/subscribing_group.ts";
 import type { Subscriber } from "../membership/subscribed_topics.ts";
-import type { GroupPhase, MembershipSettings } from "../membership/group_membership.ts";
-import type { Assignor } from "../membership/assignor.ts";
+import { SubscribingGroup, subscriptionProblem, topicNamesAfter } from "../membership/subscribing_group.ts";
+import { NO_PARTITIONS, type TopicPartitions } from "../membership/topic_partitions.ts";
 import { assignSimply } from "./simple_assignor.ts";
-import { ErrorCode } from "../../../base/errors.ts";
 
 export interface ShareHeartbeat extends MemberHeartbeat {
   readonly topicNames: readonly string[] | null;

@@ -8,10 +8,19 @@
  * - the topology is that of the first member. Whether it is ready follows from the topics, and is not stored.
  */
 
-import { GroupMembership, type GroupPhase, type MembershipSettings } from "../membership/group_membership.ts";
-import { type GroupRefusal, type HeartbeatReply, invalidRequest, unknownMember } from "../membership/replies.ts";
-import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import { ErrorCode } from "../../../base/errors.ts";
 import { streamsGroupHeartbeatResponse } from "../../../protocol/messages/streams_group_heartbeat.ts";
+import { streamsGroupTopologyDescriptionUpdateRequest } from "../../../protocol/messages/streams_group_topology_description_update.ts";
+import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import { GroupMembership, type GroupPhase, type MembershipSettings } from "../membership/group_membership.ts";
+import { handleHeartbeat, type HeartbeatContext } from "../membership/heartbeat.ts";
+import { type Current, JOINING_EPOCH, Member, memoryOfTexts, NOTHING_YET } from "../membership/member.ts";
+import { type GroupRefusal, type HeartbeatReply, invalidRequest, unknownMember } from "../membership/replies.ts";
+import { intersection, samePartitions, type TopicPartitions, union, without } from "../membership/topic_partitions.ts";
+import { fingerprintOf } from "../membership/topic_view.ts";
+import { assignTasks } from "./sticky_assignor.ts";
+import { type StreamsHeartbeat, type StreamsMetadata, streamsMetadataAfter } from "./streams_heartbeat.ts";
+import { asStandby, listTasks, parseTaskKey, taskKey, type TaskOffsets, TaskRole } from "./tasks.ts";
 import {
   type ConfiguredTopology,
   configureTopology,
@@ -22,15 +31,6 @@ import {
   topicsOfTopology,
   type Topology,
 } from "./topology.ts";
-import { streamsGroupTopologyDescriptionUpdateRequest } from "../../../protocol/messages/streams_group_topology_description_update.ts";
-import { type Current, JOINING_EPOCH, Member, memoryOfTexts, NOTHING_YET } from "../membership/member.ts";
-import { type StreamsHeartbeat, type StreamsMetadata, streamsMetadataAfter } from "./streams_heartbeat.ts";
-import { asStandby, listTasks, parseTaskKey, taskKey, type TaskOffsets, TaskRole } from "./tasks.ts";
-import { handleHeartbeat, type HeartbeatContext } from "../membership/heartbeat.ts";
-import { ErrorCode } from "../../../base/errors.ts";
-import { intersection, samePartitions, type TopicPartitions, union, without } from "../membership/topic_partitions.ts";
-import { assignTasks } from "./sticky_assignor.ts";
-import { fingerprintOf } from "../membership/topic_view.ts";
 
 export interface StreamsSettings extends MembershipSettings {
   /** Whether the streams protocol is enabled. */
@@ -118,7 +118,8 @@ export class StreamsGroup extends GroupMembership<StreamsMetadata> {
         this.#setProgress(heartbeat.memberId, this.#progressAfter(heartbeat));
       },
     }, context);
-    const [isRefused, leaves] = [reply.errorCode !== ErrorCode.NONE, heartbeat.memberEpoch < 0];
+    const isRefused = reply.errorCode !== ErrorCode.NONE;
+    const leaves = heartbeat.memberEpoch < 0;
     // A member that leaves after a fatal error may have been removed already.
     if (heartbeat.shutdownApplication && (leaves || !isRefused) && !this.isIdle) {
       this.#shutdownBy ??= heartbeat.memberId;

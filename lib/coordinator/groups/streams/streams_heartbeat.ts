@@ -1,12 +1,12 @@
 /** The heartbeat of a streams group (KIP-1071): its validation, and what it says about its member. */
 
-import type { ValueOf } from "../../../protocol/schema.ts";
+import { ErrorCode } from "../../../base/errors.ts";
 import { streamsGroupHeartbeatRequest } from "../../../protocol/messages/streams_group_heartbeat.ts";
+import type { ValueOf } from "../../../protocol/schema.ts";
 import { clientAfter, commonProblem, type MemberHeartbeat } from "../membership/heartbeat.ts";
 import { type ClientMetadata, JOINING_EPOCH } from "../membership/member.ts";
 import { type GroupRefusal, invalidRequest, refusal } from "../membership/replies.ts";
 import { MAX_ID_LENGTH, topologyProblem } from "./topology.ts";
-import { ErrorCode } from "../../../base/errors.ts";
 
 type Request = ValueOf<typeof streamsGroupHeartbeatRequest>;
 

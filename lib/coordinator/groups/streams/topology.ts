@@ -40,7 +40,8 @@ export interface ConfiguredTopology {
 }
 
 /** These bound the work for a topology, which can grow with their product. */
-const [MAX_SUBTOPOLOGIES, MAX_TOPICS] = [1000, 10_000];
+const MAX_SUBTOPOLOGIES = 1000;
+const MAX_TOPICS = 10_000;
 /** Limit for the ids of subtopologies and processes, which the claims of each member repeat. */
 export const MAX_ID_LENGTH = 255;
 const MAX_DETAIL_LENGTH = 2000;
@@ -183,7 +184,8 @@ function sizesOf({ subtopologies }: Topology, sourceSize: (name: string) => numb
 function copartition({ subtopologies }: Topology, sizes: Map<string, number>): string[] | null {
   for (const { copartitionGroups, sourceTopics, repartitionSourceTopics } of subtopologies) {
     for (const group of copartitionGroups) {
-      const [fixed, flexible] = [group.sourceTopics.map((index) => sourceTopics[index]), [] as string[]];
+      const fixed = group.sourceTopics.map((index) => sourceTopics[index]);
+      const flexible = [] as string[];
       for (const index of group.repartitionSourceTopics) {
         const { name, partitions } = repartitionSourceTopics[index];
         (partitions === 0 ? flexible : fixed).push(name);

@@ -62,7 +62,10 @@ export class ClusterResources {
   ) {
     const { api, clock, random, logger, cluster } = context;
     this.watch = new ResourceWatch({
-      ...{ api, kind, clock, random },
+      api,
+      kind,
+      clock,
+      random,
       onChange: (name) => {
         if (this.watch.get(name) !== undefined) this.#wasSuspended.delete(name);
         this.#listener?.(name);
@@ -71,7 +74,8 @@ export class ClusterResources {
         if (this.#listener === null) this.#expire();
         this.#noteSeen(resource);
         if (clusterOf(resource) !== cluster) return;
-        const [isSuspended, atMs] = [suspensionOf(resource) !== null, clock.monotonicMs()];
+        const isSuspended = suspensionOf(resource) !== null;
+        const atMs = clock.monotonicMs();
         if (!isSuspended) this.#deleted.set(resource, atMs);
         for (const [name, one] of this.#wasSuspended) {
           if (atMs - one.atMs < REMEMBER_MS) break;

@@ -14,7 +14,8 @@ import { KubeError, type KubeObject } from "../../api.ts";
 import { CLUSTER_LABEL, secrets } from "./kinds.ts";
 import type { OperatorContext } from "./operator_context.ts";
 
-const [AUTHORITY_DAYS, CERTIFICATE_DAYS] = [3650, 365];
+const AUTHORITY_DAYS = 3650;
+const CERTIFICATE_DAYS = 365;
 const RENEWAL_MS = 30 * 86_400_000;
 /** A hash of the issuer and names of a Secret's certificate. */
 const ISSUED_FOR = "kaas.dev/issued-for";

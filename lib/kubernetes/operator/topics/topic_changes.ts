@@ -146,7 +146,8 @@ function ownerOf({ resource, rivals }: TopicPlanInput, topicName: string): KubeO
 }
 
 function isOlder(a: KubeObject, b: KubeObject): boolean {
-  const [atA, atB] = [a.metadata.creationTimestamp ?? "", b.metadata.creationTimestamp ?? ""];
+  const atA = a.metadata.creationTimestamp ?? "";
+  const atB = b.metadata.creationTimestamp ?? "";
   return atA < atB || (atA === atB && a.metadata.name < b.metadata.name);
 }
 
@@ -204,7 +205,8 @@ export function resourceNameFor(topicName: string): string {
 
 /** Returns twelve hex digits from two FNV-1a style hashes, to distinguish topics with the same sanitized name. */
 function hashOf(text: string): string {
-  let [a, b] = [0x811c9dc5, 0x01000193];
+  let a = 0x811c9dc5;
+  let b = 0x01000193;
   for (const byte of new TextEncoder().encode(text)) {
     a = Math.imul(a ^ byte, 0x01000193);
     b = Math.imul(b ^ byte, 0x85ebca6b);

@@ -5,6 +5,7 @@
  * the controller. The folder also names the one resource whose deletion counts.
  */
 import { KubeError, type KubeObject } from "../../api.ts";
+import { suspensionOf } from "../shared/cluster_resources.ts";
 import { notReady, statusOf } from "../shared/conditions.ts";
 import {
   CLUSTER_LABEL,
@@ -18,7 +19,6 @@ import type { OperatorContext } from "../shared/operator_context.ts";
 import { emitEvent } from "../shared/reporting.ts";
 import type { ManagedTopic, TopicAdmin, TopicIdentity } from "./topic_admin.ts";
 import { resourceForTopic, topicNameOf } from "./topic_changes.ts";
-import { suspensionOf } from "../shared/cluster_resources.ts";
 
 /** Returns Delete if at least one source says so, and none says anything else. */
 function safest(...sources: unknown[]): DeletionPolicy {
@@ -72,7 +72,8 @@ export class TopicDeletion {
     }
     if (orphans.length === 0) return;
     const { items } = await api.list(kafkaTopics);
-    const [uids, named] = [new Set(items.map(({ metadata }) => metadata.uid)), new Set(items.map(topicNameOf))];
+    const uids = new Set(items.map(({ metadata }) => metadata.uid));
+    const named = new Set(items.map(topicNameOf));
     const hasSurvivor = await this.#ownsAny(items);
     for (const { topic, uid, deletionPolicy, isExplicit } of orphans) {
       const reason = uids.has(uid) || named.has(topic.name)

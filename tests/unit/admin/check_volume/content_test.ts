@@ -3,7 +3,8 @@ import { contentOf, versionOf } from "../../../../lib/admin/check_volume/content
 
 Deno.test("A content knows its version, and any part or mixture of two is none", () => {
   for (const version of [0, 1, 6, 7, 4_000_000_000]) assert.equal(versionOf(contentOf(version)), version);
-  const [a, b] = [contentOf(3), contentOf(4)];
+  const a = contentOf(3);
+  const b = contentOf(4);
   const mixed = b.slice();
   mixed.set(a.subarray(0, 2000));
   const tail = b.slice();

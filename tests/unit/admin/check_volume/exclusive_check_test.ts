@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
+import { exclusiveCheck } from "../../../../lib/admin/check_volume/exclusive_check.ts";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
-import { exclusiveCheck } from "../../../../lib/admin/check_volume/exclusive_check.ts";
 import { faultyDisk, folderTest, runOne } from "./support.ts";
 
 folderTest("On a real folder each name has exactly one winner", async (folder) => {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
+import { appendCheck, namesCheck, syncCheck } from "../../../../lib/admin/check_volume/file_checks.ts";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
-import { appendCheck, namesCheck, syncCheck } from "../../../../lib/admin/check_volume/file_checks.ts";
 import { diskWithHandles, faultyDisk, folderTest, runOne } from "./support.ts";
 
 folderTest("On a real folder syncs report, appends are where they belong, and names are kept", async (folder) => {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
+import { measure, measurements, percentile } from "../../../../lib/admin/check_volume/latency.ts";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
-import { measure, measurements, percentile } from "../../../../lib/admin/check_volume/latency.ts";
 import { diskWithHandles, faultyDisk, folderTest, HastyClock } from "./support.ts";
 
 function trialOn(folder: string, disk = realDisk, clock = new HastyClock()) {

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
-import { DiskError } from "../../../../lib/volume/disk/disk.ts";
-import { probeLocks } from "../../../../lib/volume/disk/machine.ts";
-import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import {
   deletionCheck,
   lockCheck,
   replacementCheck,
   roomCheck,
 } from "../../../../lib/admin/check_volume/machine_checks.ts";
+import { DiskError } from "../../../../lib/volume/disk/disk.ts";
+import { probeLocks } from "../../../../lib/volume/disk/machine.ts";
+import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import { faultyDisk, folderTest, runOne } from "./support.ts";
 
 folderTest("On a real folder a removed file leaves nothing, and locks keep others out", async (folder) => {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
+import { renameCheck } from "../../../../lib/admin/check_volume/rename_check.ts";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
-import { renameCheck } from "../../../../lib/admin/check_volume/rename_check.ts";
 import { diskWithHandles, faultyDisk, folderTest, runOne } from "./support.ts";
 
 folderTest("On a real folder every read during renames finds a whole file", async (folder) => {

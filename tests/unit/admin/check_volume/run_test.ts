@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
+import { OtherVolumeError } from "../../../../lib/admin/check_volume/run.ts";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
-import { OtherVolumeError } from "../../../../lib/admin/check_volume/run.ts";
 import { checkAll, diskWithHandles, faultyDisk, folderTest, HastyClock } from "./support.ts";
 
 const namesIn = (folder: string) => [...Deno.readDirSync(folder)].map((entry) => entry.name);

@@ -4,12 +4,12 @@
  */
 
 import assert from "node:assert/strict";
+import { type Check, type CheckContext, type CheckResult, runCheck } from "../../../../lib/admin/check_volume/check.ts";
+import { checkVolume, type VolumeCheckOptions } from "../../../../lib/admin/check_volume/run.ts";
 import type { Clock } from "../../../../lib/base/clock.ts";
 import type { Disk, FileHandle } from "../../../../lib/volume/disk/disk.ts";
 import { probeLocks } from "../../../../lib/volume/disk/machine.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
-import { type Check, type CheckContext, type CheckResult, runCheck } from "../../../../lib/admin/check_volume/check.ts";
-import { checkVolume, type VolumeCheckOptions } from "../../../../lib/admin/check_volume/run.ts";
 import { openBelow } from "../../../support/processes/open_descriptors.ts";
 
 /** Time that passes by itself only where somebody waits for it, and then at once. */

@@ -1,6 +1,4 @@
 import assert from "node:assert/strict";
-import { type Disk, DiskError, type Entry } from "../../../../lib/volume/disk/disk.ts";
-import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import {
   closeToOpenCheck,
   listingCheck,
@@ -8,6 +6,8 @@ import {
   renamedCheck,
   renamedFolderCheck,
 } from "../../../../lib/admin/check_volume/visibility_checks.ts";
+import { type Disk, DiskError, type Entry } from "../../../../lib/volume/disk/disk.ts";
+import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import { faultyDisk, folderTest, runOne } from "./support.ts";
 
 const checks = [closeToOpenCheck, renamedCheck, listingCheck, renamedFolderCheck, removedFolderCheck];

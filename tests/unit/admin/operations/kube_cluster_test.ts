@@ -5,9 +5,9 @@ import {
   type KubeCluster,
   reachableAddress,
 } from "../../../../lib/admin/operations/kube_cluster.ts";
+import { CommandFailure, UsageError } from "../../../../lib/base/command_errors.ts";
 import { type KubeApi, KubeError, type KubeObject, type ResourceKind } from "../../../../lib/kubernetes/api.ts";
 import { run } from "../../cli/support.ts";
-import { CommandFailure, UsageError } from "../../../../lib/base/command_errors.ts";
 
 /** An API server that only lists: objects by the plural of their kind, or an error. */
 function listing(objects: Record<string, readonly KubeObject[] | KubeError>): KubeApi {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { nextTurn } from "../../../../lib/base/clock.ts";
 import { Barrier } from "../../../../lib/base/async/barrier.ts";
+import { nextTurn } from "../../../../lib/base/clock.ts";
 import { ManualClock } from "../../storage/support.ts";
 
 function tasks() {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { Coalesced } from "../../../../lib/base/async/coalesced.ts";
+import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 
 /** A folder whose syncs end when the test says so. */
 function slowFolder() {

@@ -21,7 +21,8 @@ Deno.test("Operations run one at a time, also after a failure and when an operat
 Deno.test("A key waits only for its own operations, and is busy until the last has ended", async () => {
   const mutex = new KeyedMutex();
   const gate = Promise.withResolvers<void>();
-  const [first, second] = [mutex.run("a", () => gate.promise), mutex.run("a", nextTurn)];
+  const first = mutex.run("a", () => gate.promise);
+  const second = mutex.run("a", nextTurn);
   await mutex.run("b", nextTurn);
   gate.resolve();
   await first;

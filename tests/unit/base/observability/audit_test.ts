@@ -7,7 +7,8 @@ import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
 import { loggedLines } from "../../network/server/toy_broker.ts";
 
 function trail(level: string) {
-  const [clock, { logged, logger }] = [new SimulatedClock(), loggedLines()];
+  const clock = new SimulatedClock();
+  const { logged, logger } = loggedLines();
   logger.setLevel("error");
   return { clock, logged, audit: new Audit(clock, logger, level) };
 }

@@ -31,7 +31,9 @@ async function withServer(
 
 Deno.test("Each question has a status for machines and reasons for people", async () => {
   await withServer({ ready: ["no session", "another thing"], healthy: ["slow"] }, async (ask) => {
-    const [live, ready, healthy] = [await ask("/livez"), await ask("/readyz"), await ask("/healthz")];
+    const live = await ask("/livez");
+    const ready = await ask("/readyz");
+    const healthy = await ask("/healthz");
     assert.deepEqual([live.status, live.text], [200, "ok\n"]);
     assert.deepEqual([ready.status, ready.text], [503, "no session\nanother thing\n"]);
     assert.equal(healthy.status, 503);

@@ -3,7 +3,8 @@ import { otlpSettingsOf } from "../../../../lib/base/observability/otlp/otlp_set
 
 Deno.test("OTEL variables choose the URLs and the sample ratio, and invalid ones are named", () => {
   const base = { EXPORTER_OTLP_ENDPOINT: "http://c/x/" };
-  const [metrics, traces] = ["http://c/x/v1/metrics", "http://c/x/v1/traces"];
+  const metrics = "http://c/x/v1/metrics";
+  const traces = "http://c/x/v1/traces";
   const cases: [Record<string, string>, unknown[] | null, string?][] = [
     [{ SERVICE_NAME: "x", EXPORTER_OTLP_ENDPOINT: "" }, null],
     [{ ...base, SDK_DISABLED: "TRUE" }, null],

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
-import type { RequestContext } from "../../../../lib/network/server/handler.ts";
-import { apiVersionsHandler } from "../../../../lib/broker/handlers/api_versions.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
+import { apiVersionsHandler } from "../../../../lib/broker/handlers/api_versions.ts";
+import type { RequestContext } from "../../../../lib/network/server/handler.ts";
+import { decode, encode } from "../../../../lib/protocol/codec.ts";
 import { apiVersionsRequest, apiVersionsResponse } from "../../../../lib/protocol/messages/api_versions.ts";
 import { brokerHeartbeatRequest } from "../../../../lib/protocol/messages/broker_heartbeat.ts";
 import { fetchRequest } from "../../../../lib/protocol/messages/fetch.ts";
 import { produceRequest } from "../../../../lib/protocol/messages/produce.ts";
-import { decode, encode } from "../../../../lib/protocol/codec.ts";
 import { Writer } from "../../../../lib/protocol/writer.ts";
 import { joined } from "../../../support/clients/raw_client.ts";
 

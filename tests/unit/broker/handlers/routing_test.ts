@@ -31,7 +31,8 @@ for (const { who, hasSession, nodeIds, closes } of cases) {
   });
 
   Deno.test(`${who}, once its volume hangs`, async () => {
-    const [broker, disk] = [brokerOf(hasSession, nodeIds), { hang: null as string | null }];
+    const broker = brokerOf(hasSession, nodeIds);
+    const disk = { hang: null as string | null };
     let isClosed = false;
     const closing = closeIfVolumeHangs(broker as never, disk as never, { finish: () => isClosed = true } as never);
     await nextTurn();

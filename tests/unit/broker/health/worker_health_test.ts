@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { HANDED_OVER } from "../../../../lib/base/observability/health.ts";
-import type { OtherWorkers } from "../../../../lib/broker/workers/other_workers.ts";
 import type { BrokerHealth } from "../../../../lib/broker/health/broker_health.ts";
 import { healthOfAll } from "../../../../lib/broker/health/worker_health.ts";
+import type { OtherWorkers } from "../../../../lib/broker/workers/other_workers.ts";
 
 Deno.test("A stopping broker is ready until its last worker has handed over", async () => {
   const readyz = async (own: readonly string[], reasons: readonly string[]) => {

@@ -1,15 +1,15 @@
 /** Work on the records of batches: here where it is short, else on a real thread. */
 
 import assert from "node:assert/strict";
-import { BatchThread } from "../../../../lib/broker/partitions/batch_thread.ts";
-import type { Preparation } from "../../../../lib/protocol/records/prepare_batch.ts";
 import { systemClock } from "../../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
+import { MemoryPool } from "../../../../lib/base/memory_budget.ts";
+import { BatchThread } from "../../../../lib/broker/partitions/batch_thread.ts";
 import { Compression, compressionOf } from "../../../../lib/protocol/records/batch.ts";
 import { RecordsFault } from "../../../../lib/protocol/records/fault.ts";
+import type { Preparation } from "../../../../lib/protocol/records/prepare_batch.ts";
 import { buildBatch, recordsOf } from "../../../../lib/protocol/records/record.ts";
 import { produceRules } from "../../protocol/records/golden.ts";
-import { MemoryPool } from "../../../../lib/base/memory_budget.ts";
 
 const MODULE = new URL("../../../support/processes/thread.ts", import.meta.url).href;
 const { nowMs } = produceRules;

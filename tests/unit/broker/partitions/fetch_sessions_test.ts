@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
+import { actingFor } from "../../../../lib/base/client.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
+import { MemoryPool } from "../../../../lib/base/memory_budget.ts";
 import {
   type FetchPartition,
   FetchSessionCache,
   sessionKey,
 } from "../../../../lib/broker/partitions/fetch_sessions.ts";
-import { actingFor } from "../../../../lib/base/client.ts";
-import { MemoryPool } from "../../../../lib/base/memory_budget.ts";
 
 function wanted(partition: number, fetchOffset = 0): FetchPartition {
   return {

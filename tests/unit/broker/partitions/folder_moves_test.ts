@@ -1,24 +1,24 @@
 import assert from "node:assert/strict";
-import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
-import { FolderMoves } from "../../../../lib/broker/partitions/folder_moves.ts";
-import { type Partition, Partitions } from "../../../../lib/broker/partitions/partitions.ts";
-import { type Disk, DiskError } from "../../../../lib/volume/disk/disk.ts";
-import { exists } from "../../../../lib/volume/disk/exists.ts";
-import { segmentStem } from "../../../../lib/partition_state.ts";
-import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
+import { findDamage } from "../../../../lib/admin/repair.ts";
+import { systemRandom } from "../../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { silentLogger } from "../../../../lib/base/observability/logger.ts";
-import { buildBatch } from "../../../../lib/protocol/records/record.ts";
+import { FolderMoves } from "../../../../lib/broker/partitions/folder_moves.ts";
+import { type Partition, Partitions } from "../../../../lib/broker/partitions/partitions.ts";
 import { DataFolders, LOCATION } from "../../../../lib/cluster/topics/data_folders.ts";
+import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
+import { segmentStem } from "../../../../lib/partition_state.ts";
+import { buildBatch } from "../../../../lib/protocol/records/record.ts";
 import { defaultLogConfig } from "../../../../lib/storage/log/log_config.ts";
 import type { PartitionLog } from "../../../../lib/storage/partition_log.ts";
 import { closedSize } from "../../../../lib/storage/unopened_log.ts";
+import { type Disk, DiskError } from "../../../../lib/volume/disk/disk.ts";
+import { exists } from "../../../../lib/volume/disk/exists.ts";
+import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import { CachingDisk } from "../../../simulation/machine/caching_disk.ts";
-import { batchOfBytes, failing, HookedDisk, produce } from "../../storage/support.ts";
-import { until } from "../../../support/processes/broker_process.ts";
 import { steadyClock } from "../../../support/brokers/steady_clock.ts";
-import { findDamage } from "../../../../lib/admin/repair.ts";
-import { systemRandom } from "../../../../lib/base/clock.ts";
+import { until } from "../../../support/processes/broker_process.ts";
+import { batchOfBytes, failing, HookedDisk, produce } from "../../storage/support.ts";
 
 const ID = "00000000-0000-4000-8000-000000000001";
 
@@ -47,12 +47,24 @@ async function brokerOn(root: string, volume: Disk, names = ["base", "other"]) {
   const moves = new FolderMoves({
     ...base,
     guard,
-    ...{ config, folders, partitions, session },
+    config,
+    folders,
+    partitions,
+    session,
     isPresent: () => Promise.resolve(true),
     onResumed: (topic, index) => void resumed.push(`${topic}/${index}`),
   });
   return {
-    ...{ root, disk, partitions, moves, resumed, folders, config, doubt, space, hung },
+    root,
+    disk,
+    partitions,
+    moves,
+    resumed,
+    folders,
+    config,
+    doubt,
+    space,
+    hung,
     leadershipOf: async (index: number) => (await folders.locate(`${root}/base/t/${index}`, ID)).directory,
     /** Leads partition 0. */
     lead: (epoch: number) => partitions.lead("t", 0, `${root}/base/t/0`, epoch, ID),
@@ -376,7 +388,8 @@ for (
     await world(async ({ root, disk, hung, lead, moveTo, leadershipOf, partitions }) => {
       await appendTo(lead(1));
       if (target === "base") await logOf(await moveTo("other"));
-      const [sick, wakes] = [`${root}/other/${ID}/0`, Promise.withResolvers<void>()];
+      const sick = `${root}/other/${ID}/0`;
+      const wakes = Promise.withResolvers<void>();
       disk.hook = (name, path) =>
         name === operation && path.startsWith(sick) && partitions.get("t", 0)?.state === "closed"
           ? (hung.add(sick), wakes.promise)
@@ -400,8 +413,10 @@ for (const flaw of ["an empty listing", "coarse times"]) {
       for (let count = 0; count < 3; count++) await appendTo(before);
       await (await logOf(before)).deleteRecords(1);
       if (flaw === "an empty listing") await partitions.relinquishAll().then(() => lead(2));
-      const [list, stat] = [disk.list.bind(disk), disk.stat.bind(disk)];
-      let [isCopied, wasEmpty] = [false, flaw === "coarse times"];
+      const list = disk.list.bind(disk);
+      const stat = disk.stat.bind(disk);
+      let isCopied = false;
+      let wasEmpty = flaw === "coarse times";
       disk.stat = async (path) => ({ ...await stat(path), modifiedMs: 0 });
       disk.list = (path) =>
         partitions.get("t", 0)?.state === "closed" && !wasEmpty && path === `${root}/base/t/0`

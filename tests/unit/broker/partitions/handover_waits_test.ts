@@ -4,7 +4,9 @@ import { HandoverWaits } from "../../../../lib/broker/partitions/handover_waits.
 import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
 
 const place = (nodeId: number, leaderEpoch: number, movesTo: number | null = null): PartitionLeadership => ({
-  ...{ nodeId, leaderEpoch, movesTo },
+  nodeId,
+  leaderEpoch,
+  movesTo,
   chosen: null,
 });
 

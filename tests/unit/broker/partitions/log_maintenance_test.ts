@@ -1,17 +1,17 @@
 import assert from "node:assert/strict";
 import { systemRandom, yieldToEventLoop } from "../../../../lib/base/clock.ts";
-import type { BrokerSettingName } from "../../../../lib/config/settings.ts";
-import { CleanerPace } from "../../../../lib/storage/compaction/cleaner_thread_pace.ts";
-import { LogMaintenance } from "../../../../lib/broker/partitions/log_maintenance.ts";
-import { inlineCleaner } from "../../../../lib/storage/compaction/cleaning_task.ts";
-import { createTopic } from "../../../../lib/broker/handlers/shared/topic_creation.ts";
-import { logConfigOf } from "../../../../lib/storage/log_config_of_topic.ts";
 import type { LogFields, Logger } from "../../../../lib/base/observability/logger.ts";
+import { createTopic } from "../../../../lib/broker/handlers/shared/topic_creation.ts";
+import { LogMaintenance } from "../../../../lib/broker/partitions/log_maintenance.ts";
+import type { BrokerSettingName } from "../../../../lib/config/settings.ts";
+import { segmentStem } from "../../../../lib/partition_state.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
+import { CleanerPace } from "../../../../lib/storage/compaction/cleaner_thread_pace.ts";
+import { inlineCleaner } from "../../../../lib/storage/compaction/cleaning_task.ts";
+import { logConfigOf } from "../../../../lib/storage/log_config_of_topic.ts";
 import { type AdminBroker, withAdminBroker } from "../../../support/brokers/admin_broker.ts";
 import { until } from "../../../support/processes/broker_process.ts";
 import { damage, failing, HookedDisk, ManualClock } from "../../storage/support.ts";
-import { segmentStem } from "../../../../lib/partition_state.ts";
 
 const DAY = 86_400_000;
 
@@ -36,7 +36,10 @@ async function withMaintenance(
   await withAdminBroker(
     async (broker, restart) => {
       const given = (broker: AdminBroker): Given => ({
-        ...{ broker, clock, disk, lines },
+        broker,
+        clock,
+        disk,
+        lines,
         maintenance: new LogMaintenance({
           ...broker,
           logger: loggerInto(lines),
@@ -321,7 +324,8 @@ Deno.test("Retention goes on past a partition whose hang no guard sees", async (
       await topic(given, name, { "retention.ms": `${DAY}` });
       await put(given, name, ["a"], clock.nowMs - 2 * DAY);
     }
-    const [hangs, wakes] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const hangs = Promise.withResolvers<void>();
+    const wakes = Promise.withResolvers<void>();
     disk.hook = (operation, path) =>
       operation === "remove" && /sick.*log$/.test(path) ? (hangs.resolve(), wakes.promise) : undefined;
     void maintenance.enforceRetention();

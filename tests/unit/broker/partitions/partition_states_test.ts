@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { Partitions } from "../../../../lib/broker/partitions/partitions.ts";
 import { PartitionStates } from "../../../../lib/broker/partitions/partition_states.ts";
-import { defaultLogConfig } from "../../../../lib/storage/log/log_config.ts";
+import { Partitions } from "../../../../lib/broker/partitions/partitions.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
+import { defaultLogConfig } from "../../../../lib/storage/log/log_config.ts";
 import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
 import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
 import { SimulatedDisk } from "../../../simulation/machine/simulated_disk.ts";

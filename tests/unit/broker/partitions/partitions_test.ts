@@ -1,17 +1,17 @@
 import assert from "node:assert/strict";
+import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { type Partition, Partitions, type PartitionsOptions } from "../../../../lib/broker/partitions/partitions.ts";
 import { StallBackoff } from "../../../../lib/broker/partitions/stall_backoff.ts";
-import { type Disk, DiskError, ignoreDiskError } from "../../../../lib/volume/disk/disk.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
-import { HandleRegistry } from "../../../support/volumes/handle_registry.ts";
-import { ErrorCode } from "../../../../lib/base/errors.ts";
-import { PartitionLog } from "../../../../lib/storage/partition_log.ts";
 import { defaultLogConfig } from "../../../../lib/storage/log/log_config.ts";
+import { PartitionLog } from "../../../../lib/storage/partition_log.ts";
+import { type Disk, DiskError, ignoreDiskError } from "../../../../lib/volume/disk/disk.ts";
 import { until } from "../../../support/processes/broker_process.ts";
 import { Unhandled } from "../../../support/processes/unhandled.ts";
-import { append, batchOf, failing, HookedDisk, ManualClock, offsetsOf, produce } from "../../storage/support.ts";
-import { loggedLines } from "../../network/server/toy_broker.ts";
+import { HandleRegistry } from "../../../support/volumes/handle_registry.ts";
 import { parseUnchecked } from "../../../support/volumes/json_files.ts";
+import { loggedLines } from "../../network/server/toy_broker.ts";
+import { append, batchOf, failing, HookedDisk, ManualClock, offsetsOf, produce } from "../../storage/support.ts";
 
 /** Partitions on a folder of their own, whose disk can be made to fail or to wait. */
 class World {
@@ -303,7 +303,8 @@ Deno.test("The last write of a handover that hangs is not acknowledged after the
   await withPartitions(async (world) => {
     const partition = world.lead(0);
     const log = await opened(partition);
-    const [hangs, letGo] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const hangs = Promise.withResolvers<void>();
+    const letGo = Promise.withResolvers<void>();
     world.hooked.hook = (operation) => {
       if (operation !== "sync") return;
       hangs.resolve();
@@ -322,7 +323,8 @@ Deno.test("The last write of a handover that hangs is not acknowledged after the
 
 Deno.test("A new partition is waited for longer, but the waits for several hung ones do not add up", async () => {
   await withPartitions(async (world) => {
-    const [slow, hung] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const slow = Promise.withResolvers<void>();
+    const hung = Promise.withResolvers<void>();
     world.hooked.hook = (_, path) => path.startsWith(`${world.folder}/0`) ? slow.promise : hung.promise;
     const [first, second] = [0, 1].map((index) => world.lead(index, 0).log());
     world.clock.advance(4999);
@@ -380,8 +382,10 @@ async function lifeOf(partition: Partition): Promise<void> {
 
 /** Hangs the leader at one operation, and creates the topic again meanwhile. Returns false if it makes fewer. */
 async function hangsHarmlessly(epoch: number, hungAt: number, isIdLost: boolean): Promise<boolean> {
-  const [hung, resumed] = [Promise.withResolvers<string>(), Promise.withResolvers<void>()];
-  let [topicId, count] = ["old", 0];
+  const hung = Promise.withResolvers<string>();
+  const resumed = Promise.withResolvers<void>();
+  let topicId = "old";
+  let count = 0;
   const isPresent = async (_: string, id: string) => {
     if (!isIdLost) await pass("read the topic id");
     if (isIdLost && topicId === "new") throw new DiskError("io", "read", "the topic id");

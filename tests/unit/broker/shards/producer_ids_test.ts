@@ -4,8 +4,8 @@ import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
 import { SimulatedDisk } from "../../../simulation/machine/simulated_disk.ts";
-import { HookedDisk } from "../../storage/support.ts";
 import { replaceJson } from "../../../support/volumes/json_files.ts";
+import { HookedDisk } from "../../storage/support.ts";
 
 const FOLDER = "data/__cluster/producer_ids";
 
@@ -19,7 +19,8 @@ async function newDisk(seed: number): Promise<SimulatedDisk> {
 
 Deno.test("Producer ids rise, and those of two brokers never meet", async () => {
   const disk = await newDisk(1);
-  const [first, second] = [new ProducerIds(disk, FOLDER, 0), new ProducerIds(disk, FOLDER, 1)];
+  const first = new ProducerIds(disk, FOLDER, 0);
+  const second = new ProducerIds(disk, FOLDER, 1);
   const seen = new Set<number>();
   let last = -1;
   for (let i = 0; i < 2_500; i++) {
@@ -125,7 +126,8 @@ for (const nodeId of [0, 10_001]) {
     for (let call = 0, isPaused = true; isPaused; call++) {
       const disk = await newDisk(1);
       const ids = [await new ProducerIds(disk, FOLDER, nodeId).next()];
-      const [paused, resumed] = [Promise.withResolvers<boolean>(), Promise.withResolvers<void>()];
+      const paused = Promise.withResolvers<boolean>();
+      const resumed = Promise.withResolvers<void>();
       const slow = new HookedDisk(disk);
       slow.hook = () => {
         if (slow.operations.length !== call + 1) return;

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import type { Broker } from "../../../../lib/broker/handlers/shared/served_broker.ts";
-import { groupParticipant } from "../../../../lib/cluster/membership/shard_layout.ts";
-import { participate } from "../../../../lib/broker/shards/transaction_participation.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
+import type { Broker } from "../../../../lib/broker/handlers/shared/served_broker.ts";
+import { participate } from "../../../../lib/broker/shards/transaction_participation.ts";
+import { groupParticipant } from "../../../../lib/cluster/membership/shard_layout.ts";
 import { type SimulatedBroker, withSimulatedBroker } from "../../../support/brokers/simulated_broker.ts";
 import { TransactionalClient } from "../../../support/clients/transactional_client.ts";
 

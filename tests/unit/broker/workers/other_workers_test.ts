@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
-import { startBroker } from "../../../../lib/broker/start_broker.ts";
 import { keepAlive, systemClock, systemRandom } from "../../../../lib/base/clock.ts";
-import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
 import { silentLogger } from "../../../../lib/base/observability/logger.ts";
-import { OtherWorkers } from "../../../../lib/broker/workers/other_workers.ts";
-import type { WorkerSetup } from "../../../../lib/broker/workers/worker_calls.ts";
 import type { BrokerHealth } from "../../../../lib/broker/health/broker_health.ts";
 import { healthOfAll } from "../../../../lib/broker/health/worker_health.ts";
+import { startBroker } from "../../../../lib/broker/start_broker.ts";
+import { OtherWorkers } from "../../../../lib/broker/workers/other_workers.ts";
+import type { WorkerSetup } from "../../../../lib/broker/workers/worker_calls.ts";
+import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
 
 function setupOf(code: string): WorkerSetup {
   const module = `data:text/javascript,${encodeURIComponent(code)}`;

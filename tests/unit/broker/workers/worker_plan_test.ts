@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { checkSettings } from "../../../../cli/broker_settings.ts";
+import { withWorkerCount, workerConfig, workerProblems } from "../../../../lib/broker/workers/worker_plan.ts";
 import { brokerIdOf, MAX_WORKERS, workerId, workerOf } from "../../../../lib/cluster/membership/worker_ids.ts";
 import { BrokerConfig, type StaticSettings } from "../../../../lib/config/broker_config.ts";
-import { withWorkerCount, workerConfig, workerProblems } from "../../../../lib/broker/workers/worker_plan.ts";
 
 Deno.test("auto is one worker unless clients are known to reach the others", () => {
   const auto = (settings: StaticSettings, cores = 8) =>

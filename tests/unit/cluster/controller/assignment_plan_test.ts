@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import type { Assignment } from "../../../../lib/cluster/membership/assignment.ts";
 import {
   planAssignment,
   type PlanInput,
   type PlannedBroker,
 } from "../../../../lib/cluster/controller/assignment_plan.ts";
+import type { Assignment } from "../../../../lib/cluster/membership/assignment.ts";
 import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
 
 function broker(id: string, facts: Partial<PlannedBroker> = {}): PlannedBroker {
@@ -90,7 +90,8 @@ Deno.test("A broker with a new session keeps its partitions under the next epoch
 
 Deno.test("A broker that drains is relieved of one partition after the other, each after it was closed", () => {
   const topics = [topic("a", 2)];
-  const [draining, other] = [broker("x", { draining: true }), broker("y")];
+  const draining = broker("x", { draining: true });
+  const other = broker("y");
   let assignment = planned(null, { topics, brokers: [broker("x")] });
   assert.equal(shown(assignment), "a/0=x@0 a/1=x@0");
   assignment = planned(assignment, { topics, brokers: [draining, other] });
@@ -154,7 +155,8 @@ Deno.test("A partition avoids the brokers on which it has stalled, for five minu
 
 /** Plans for 100 rounds in which everything stalls on `x`. Returns the last assignment and the number of stalls. */
 function withSickBroker(first: Assignment, facts: Pick<PlanInput, "topics" | "brokers">) {
-  let [assignment, stalls] = [first, 0];
+  let assignment = first;
+  let stalls = 0;
   for (let round = 0; round < 100; round++) {
     const brokers = facts.brokers.map((one): PlannedBroker => ({
       ...one,
@@ -303,7 +305,8 @@ Deno.test("A move that is stuck holds up no other", () => {
 
 Deno.test("By load, the heaviest partitions that help are moved, and hardly uneven brokers are left alone", () => {
   const topics = [topic("a", 6)];
-  const [x, y] = [broker("x"), broker("y")];
+  const x = broker("x");
+  const y = broker("y");
   const start = planned(null, { topics, brokers: [x] });
   const load = { by: "load", releases: 0 } as const;
   const costs = [100, 40, 5, 5, 1, 1];

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import { type Assignment, parseAssignment } from "../../../../lib/cluster/membership/assignment.ts";
 import type { PlannedTopic } from "../../../../lib/cluster/controller/assignment_plan.ts";
-import { type BrokerRecord, parseBrokerRecord } from "../../../../lib/cluster/membership/broker_record.ts";
 import { Controller, type ControllerOptions } from "../../../../lib/cluster/controller/controller.ts";
 import { HeldLease, parseLease } from "../../../../lib/cluster/lease/lease.ts";
 import { LeaseWatch } from "../../../../lib/cluster/lease/lease_watch.ts";
+import { type Assignment, parseAssignment } from "../../../../lib/cluster/membership/assignment.ts";
+import { type BrokerRecord, parseBrokerRecord } from "../../../../lib/cluster/membership/broker_record.ts";
 import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { ProcessGate } from "../../../simulation/machine/process_gate.ts";
@@ -12,8 +12,8 @@ import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
 import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
 import { SimulatedDisk } from "../../../simulation/machine/simulated_disk.ts";
 import { Unhandled } from "../../../support/processes/unhandled.ts";
-import { HookedDisk } from "../../storage/support.ts";
 import { readJson, replaceJson } from "../../../support/volumes/json_files.ts";
+import { HookedDisk } from "../../storage/support.ts";
 
 const FOLDER = "/data/__cluster";
 const PATH = `${FOLDER}/assignment.json`;
@@ -56,22 +56,25 @@ class World {
   ): Controller {
     let incarnations = 0;
     return new Controller({
-      ...{
-        disk: at.disk,
-        clock: at.clock,
-        folder: FOLDER,
-        coordinators: [],
-        ...at.operatorRequests && { operatorRequests: at.operatorRequests },
-        ...at.shouldYield && { shouldYield: at.shouldYield, shouldCampaign: () => true },
-      },
+      disk: at.disk,
+      clock: at.clock,
+      folder: FOLDER,
+      coordinators: [],
+      ...at.operatorRequests && { operatorRequests: at.operatorRequests },
+      ...at.shouldYield && { shouldYield: at.shouldYield, shouldCampaign: () => true },
       lease: {
-        ...{ holder: name, durationMs: DURATION_MS, holderIsGone: () => false },
+        holder: name,
+        durationMs: DURATION_MS,
+        holderIsGone: () => false,
         process: { host: name, bootMs: 0, address: "" },
       },
       newIncarnation: () => `${name} ${incarnations++}`,
       brokers: new LeaseWatch<BrokerRecord>({
         durationMs: DURATION_MS,
-        ...{ disk: at.disk, clock: at.clock, folder: `${FOLDER}/brokers`, parse: parseBrokerRecord },
+        disk: at.disk,
+        clock: at.clock,
+        folder: `${FOLDER}/brokers`,
+        parse: parseBrokerRecord,
       }),
       topics: {
         refresh: (names) => Promise.resolve(names === "all" ? undefined : this.#reread(names)),
@@ -115,15 +118,21 @@ class World {
     for (const nodeId of this.alive) {
       const latest = this.reports.get(nodeId) ?? [];
       await replaceJson(this.disk, `${FOLDER}/brokers/${nodeId}.json`, {
-        ...{ holder: `kaas-${nodeId}`, incarnation: "i", epoch: 1, durationMs: DURATION_MS, renewals: this.#renewals },
-        ...{ released: false, process: { host: "h", bootMs: 0, address: "" }, nodeId, rack: null, listeners: [] },
-        ...{
-          draining: false,
-          assignmentVersion: this.#version,
-          given: this.given,
-          leaderChoices: [],
-          changes: { count: latest.length, latest },
-        },
+        holder: `kaas-${nodeId}`,
+        incarnation: "i",
+        epoch: 1,
+        durationMs: DURATION_MS,
+        renewals: this.#renewals,
+        released: false,
+        process: { host: "h", bootMs: 0, address: "" },
+        nodeId,
+        rack: null,
+        listeners: [],
+        draining: false,
+        assignmentVersion: this.#version,
+        given: this.given,
+        leaderChoices: [],
+        changes: { count: latest.length, latest },
       });
     }
   }
@@ -188,7 +197,8 @@ for (const step of ["open-create", "rename"]) {
     const world = await World.make([0, 1]);
     const gate = new ProcessGate(world.clock, world.disk, 500_000);
     const hooked = new HookedDisk(gate.disk);
-    const [first, second] = [world.controller("a", { disk: hooked, clock: gate.clock }), world.controller("b")];
+    const first = world.controller("a", { disk: hooked, clock: gate.clock });
+    const second = world.controller("b");
     first.start();
     await world.pass(1200); // between two renewals of its lease
     const { controllerEpoch, assignmentVersion } = await world.assignment();
@@ -396,7 +406,10 @@ Deno.test("A controller whose lease was taken before its time writes no assignme
   const before = await world.assignment();
   const lease = (await readJson(world.disk, `${FOLDER}/controller.lease`, parseLease))!;
   await HeldLease.acquire({
-    ...{ ...lease, incarnation: "b", disk: world.disk, clock: world.clock },
+    ...lease,
+    incarnation: "b",
+    disk: world.disk,
+    clock: world.clock,
     path: `${FOLDER}/controller.lease`,
     holderIsGone: () => true,
   });

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { yieldToEventLoop } from "../../../../lib/base/clock.ts";
+import type { Controller } from "../../../../lib/cluster/controller/controller.ts";
 import {
   ControllerTopics,
   type ControllerTopicsOptions,
 } from "../../../../lib/cluster/controller/controller_topics.ts";
-import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
-import type { Controller } from "../../../../lib/cluster/controller/controller.ts";
 import type { Topic, Topics } from "../../../../lib/cluster/topics/topic_registry.ts";
+import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
 
 Deno.test("A new topic waits for its leaders only while a broker is alive", async () => {
   const clock = new SimulatedClock();

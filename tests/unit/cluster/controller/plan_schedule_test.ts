@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import type { Assignment } from "../../../../lib/cluster/membership/assignment.ts";
 import { type PlanBasis, PlanSchedule } from "../../../../lib/cluster/controller/plan_schedule.ts";
+import type { Assignment } from "../../../../lib/cluster/membership/assignment.ts";
 
 const [first, second] = [1, 2].map((assignmentVersion) => ({ assignmentVersion }) as Assignment);
 const basis: PlanBasis = { state: "", requests: new Set(["a"]), previous: first, isBehind: true, atMs: 0 };

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
+import { cancelDrain, readDrainRequests, requestDrain } from "../../../../lib/cluster/controller/drain_requests.ts";
+import { PlanningInputs } from "../../../../lib/cluster/controller/planning_inputs.ts";
 import type { Assignment } from "../../../../lib/cluster/membership/assignment.ts";
 import { readBalancePolicy, writeBalancePolicy } from "../../../../lib/cluster/membership/balance_policy.ts";
 import { readLoads, writeLoads } from "../../../../lib/cluster/membership/broker_load.ts";
-import { cancelDrain, readDrainRequests, requestDrain } from "../../../../lib/cluster/controller/drain_requests.ts";
-import { PlanningInputs } from "../../../../lib/cluster/controller/planning_inputs.ts";
+import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
 import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
 import { SimulatedDisk } from "../../../simulation/machine/simulated_disk.ts";
-import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { replaceJson } from "../../../support/volumes/json_files.ts";
 
 async function world() {
@@ -78,7 +78,8 @@ Deno.test("A move is stuck after the time that the order to drain its broker say
   const { clock, disk, inputs } = await world();
   await requestDrain(disk, "/data", 2, { partitionTimeoutMs: 5_000 });
   await inputs.refresh();
-  const [ordered, other] = [moving("kaas-2"), moving("kaas-1")];
+  const ordered = moving("kaas-2");
+  const other = moving("kaas-1");
   inputs.observe(ordered);
   const fingerprint = inputs.fingerprint;
   await clock.advance(4_999);

@@ -6,15 +6,15 @@ import {
   type LeaseOptions,
   parseLease,
 } from "../../../../lib/cluster/lease/lease.ts";
+import { LeaseWatch } from "../../../../lib/cluster/lease/lease_watch.ts";
 import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
 import type { Disk } from "../../../../lib/volume/disk/disk.ts";
 import { createMarker } from "../../../../lib/volume/disk/marker_file.ts";
 import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
 import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
 import { SimulatedDisk } from "../../../simulation/machine/simulated_disk.ts";
-import { HookedDisk } from "../../storage/support.ts";
 import { parseUnchecked, replaceJson } from "../../../support/volumes/json_files.ts";
-import { LeaseWatch } from "../../../../lib/cluster/lease/lease_watch.ts";
+import { HookedDisk } from "../../storage/support.ts";
 
 const DURATION_MS = 8_000;
 const PATH = "/data/controller.lease";
@@ -109,7 +109,12 @@ Deno.test("A lease that was released is followed at once, by a higher epoch, and
 Deno.test("Another machine's lease is waited out for as long as its own duration says, not shorter", async () => {
   const world = await World.make();
   await replaceJson(world.simulated, PATH, {
-    ...{ holder: "dead", incarnation: "dead's", epoch: 7, durationMs: 5_000, renewals: 3, released: false },
+    holder: "dead",
+    incarnation: "dead's",
+    epoch: 7,
+    durationMs: 5_000,
+    renewals: 3,
+    released: false,
     process: { host: "elsewhere", bootMs: 0, address: "elsewhere:9092" },
   });
   const acquiring = world.acquire("b");

@@ -33,7 +33,12 @@ class World {
 
   async renew(holder: string, renewals: number, more: Partial<LeaseRecord> = {}): Promise<void> {
     await replaceJson(this.disk, `/data/brokers/${holder}.json`, {
-      ...{ holder, incarnation: holder, epoch: 1, durationMs: DURATION_MS, renewals, released: false },
+      holder,
+      incarnation: holder,
+      epoch: 1,
+      durationMs: DURATION_MS,
+      renewals,
+      released: false,
       process: { host: holder, bootMs: 0, address: "" },
       ...more,
     });
@@ -134,7 +139,8 @@ Deno.test("A slow poll does not bring back the end of a session that has a succe
   const world = await World.make();
   await world.renew("a", 9, { released: true });
   await world.renew("b", 1);
-  const [readFile, slowRead] = [world.disk.readFile.bind(world.disk), Promise.withResolvers<void>()];
+  const readFile = world.disk.readFile.bind(world.disk);
+  const slowRead = Promise.withResolvers<void>();
   world.disk.readFile = (path) =>
     path.endsWith("b.json") ? slowRead.promise.then(() => readFile(path)) : readFile(path);
   const slow = world.watch.observe();

@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import type { Assignment, PartitionAssignment } from "../../../../lib/cluster/membership/assignment.ts";
 import { AssignmentFile } from "../../../../lib/cluster/membership/assignment_file.ts";
 import { indexOf } from "../../../../lib/cluster/membership/partition_index.ts";
+import { DamagedFileError, unfenced } from "../../../../lib/volume/disk/json_file.ts";
 import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
 import { numbers, storageTest } from "../../storage/support.ts";
-import { DamagedFileError, unfenced } from "../../../../lib/volume/disk/json_file.ts";
 
 const NAME = "assignment.json";
 

@@ -33,14 +33,24 @@ class World {
 
   async elect(epoch: number): Promise<void> {
     await replaceJson(this.disk, `${FOLDER}/controller.lease`, {
-      ...{ holder: "c", incarnation: "i", epoch, durationMs: 1000, renewals: 0, released: false },
+      holder: "c",
+      incarnation: "i",
+      epoch,
+      durationMs: 1000,
+      renewals: 0,
+      released: false,
       process: { host: "h", bootMs: 0, address: "" },
     });
   }
 
   async assign(controllerEpoch: number, assignmentVersion: number): Promise<void> {
     const assignment: Assignment = {
-      ...{ controllerEpoch, assignmentVersion, generatedAt: "", controller: "c", brokers: [], partitions: [] },
+      controllerEpoch,
+      assignmentVersion,
+      generatedAt: "",
+      controller: "c",
+      brokers: [],
+      partitions: [],
     };
     await replaceJson(this.disk, `${FOLDER}/assignment.json`, assignment);
   }

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
+import type { LeaseLoss } from "../../../../lib/cluster/lease/lease.ts";
+import { LeaseMarks } from "../../../../lib/cluster/lease/lease_marks.ts";
 import {
   brokersFolder,
   Membership,
   type MembershipOptions,
   NodeIdInUseError,
 } from "../../../../lib/cluster/membership/membership.ts";
-import { LeaseMarks } from "../../../../lib/cluster/lease/lease_marks.ts";
-import type { LeaseLoss } from "../../../../lib/cluster/lease/lease.ts";
 import type { MachineLocks } from "../../../../lib/volume/disk/machine.ts";
 import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
 import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
+import { ErrorCode } from "../../../../lib/base/errors.ts";
+import { preparationFor, storedCodec } from "../../../../lib/cluster/topics/batch_rules.ts";
+import type { Topic } from "../../../../lib/cluster/topics/topic_registry.ts";
 import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
 import { effectiveSettings, type TopicOverrides } from "../../../../lib/config/topic_config.ts";
-import { preparationFor, storedCodec } from "../../../../lib/cluster/topics/batch_rules.ts";
-import { prepareBatch } from "../../../../lib/protocol/records/prepare_batch.ts";
-import type { Topic } from "../../../../lib/cluster/topics/topic_registry.ts";
-import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { Compression, compressionOf } from "../../../../lib/protocol/records/batch.ts";
+import { prepareBatch } from "../../../../lib/protocol/records/prepare_batch.ts";
 import { type BatchInput, buildBatch, recordsOf } from "../../../../lib/protocol/records/record.ts";
 import { javaBatch } from "../../protocol/records/golden.ts";
 

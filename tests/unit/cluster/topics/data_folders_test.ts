@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import { segmentStem } from "../../../../lib/partition_state.ts";
-import { DataFolders, ForeignFolderError, LOCATION } from "../../../../lib/cluster/topics/data_folders.ts";
-import { DiskError } from "../../../../lib/volume/disk/disk.ts";
-import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import { systemClock } from "../../../../lib/base/clock.ts";
 import { silentLogger } from "../../../../lib/base/observability/logger.ts";
+import { DataFolders, ForeignFolderError, LOCATION } from "../../../../lib/cluster/topics/data_folders.ts";
+import { segmentStem } from "../../../../lib/partition_state.ts";
+import { DiskError } from "../../../../lib/volume/disk/disk.ts";
+import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import { LockingTopicStore } from "../../../support/brokers/cluster_state.ts";
 
 const ID = "00000000-0000-4000-8000-000000000001";
@@ -72,9 +72,13 @@ Deno.test("New partitions are spread over folders with equal free space, and any
 
 Deno.test("A full folder is chosen before a cordoned one", async () => {
   await world(async ({ root }) => {
-    const [base, other] = [`${root}/base`, `${root}/other`];
+    const base = `${root}/base`;
+    const other = `${root}/other`;
     const folders = await DataFolders.open({
-      ...{ disk: realDisk, logger: silentLogger, paths: [base, other], clusterId: "c1" },
+      disk: realDisk,
+      logger: silentLogger,
+      paths: [base, other],
+      clusterId: "c1",
       isCordoned: (path) => path === other,
       isFull: (path) => path === base,
     });
@@ -202,7 +206,8 @@ Deno.test("With an emptied location record, a partition is where its only segmen
   await world(async ({ root, open, store }) => {
     const folders = await open(["base", "x"]);
     await store(folders).createTopic({ name: "t", topicId: ID, config: {}, partitions: [0, 1] });
-    const [home, segment] = [`${root}/base/t/1`, `${segmentStem(0, 0)}.log`];
+    const home = `${root}/base/t/1`;
+    const segment = `${segmentStem(0, 0)}.log`;
     const location = await folders.locate(home, ID);
     await Deno.writeTextFile(`${location.directory}/${segment}`, "");
     await Deno.truncate(`${home}/.location.json`);

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
-import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
+import { ErrorCode } from "../../../../lib/base/errors.ts";
 import {
   type PlanContext,
   planPartitions,
   planTopic,
   type TopicSpec,
 } from "../../../../lib/cluster/topics/topic_plan.ts";
-import { ErrorCode } from "../../../../lib/base/errors.ts";
+import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
 
 function cluster(names: string[] = [], config: BrokerConfig = BrokerConfig.of({ "num.partitions": 3 })): PlanContext {
   return {

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
+import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { createTopic, getOrCreateTopic } from "../../../../lib/broker/handlers/shared/topic_creation.ts";
 import type { Topic } from "../../../../lib/cluster/topics/topic_registry.ts";
 import { type Disk, DiskError } from "../../../../lib/volume/disk/disk.ts";
-import { HandleRegistry } from "../../../support/volumes/handle_registry.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
-import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { type AdminBroker, appendRecords, withAdminBroker } from "../../../support/brokers/admin_broker.ts";
-import { HookedDisk, ManualClock } from "../../storage/support.ts";
+import { HandleRegistry } from "../../../support/volumes/handle_registry.ts";
 import { readJson, replaceJson } from "../../../support/volumes/json_files.ts";
+import { HookedDisk, ManualClock } from "../../storage/support.ts";
 
 async function created(broker: AdminBroker, name: string, numPartitions = 1): Promise<Topic> {
   const wish = { name, numPartitions, replicationFactor: 1, assignments: [], configs: [] };

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { silentLogger } from "../../../../lib/base/observability/logger.ts";
 import type { StoredTopic } from "../../../../lib/cluster/topics/topic_store.ts";
+import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { LockingTopicStore } from "../../../support/brokers/cluster_state.ts";
 import { batchOf, Bench, failing, produce, storageTest } from "../../storage/support.ts";
 

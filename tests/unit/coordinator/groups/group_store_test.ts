@@ -12,9 +12,9 @@ import {
   readEntry,
 } from "../../../../lib/coordinator/groups/group_store.ts";
 import type { CommittedOffset } from "../../../../lib/coordinator/groups/offsets.ts";
-import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
-import { MalformedFrame } from "../../../../lib/protocol/malformed_frame.ts";
 import { MAX_REQUEST_ELEMENTS } from "../../../../lib/protocol/compile_decoder.ts";
+import { MalformedFrame } from "../../../../lib/protocol/malformed_frame.ts";
+import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
 
 const effects = {
   save() {},

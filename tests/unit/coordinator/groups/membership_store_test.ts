@@ -2,21 +2,21 @@
 
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
-import { changeEntries, membershipRemovals } from "../../../../lib/coordinator/groups/membership_store.ts";
+import { ConsumerGroup } from "../../../../lib/coordinator/groups/consumer/consumer_group.ts";
 import type { ConsumerMember, ConsumerMetadata } from "../../../../lib/coordinator/groups/consumer/consumer_member.ts";
 import { readEntry, type StoredEntry } from "../../../../lib/coordinator/groups/group_store.ts";
+import { Member, NOTHING_YET } from "../../../../lib/coordinator/groups/membership/member.ts";
 import {
   PartitionsBuilder,
   type TopicPartitions,
   union,
   withEpochs,
 } from "../../../../lib/coordinator/groups/membership/topic_partitions.ts";
+import { changeEntries, membershipRemovals } from "../../../../lib/coordinator/groups/membership_store.ts";
+import { MalformedFrame } from "../../../../lib/protocol/malformed_frame.ts";
 import { Journal, type JournalEntry } from "../../../../lib/storage/journal/journal.ts";
 import { described, join } from "../../../support/groups/consumer_group_world.ts";
 import { type GroupWorld, ToyTopics, withGroups } from "../../../support/groups/group_world.ts";
-import { MalformedFrame } from "../../../../lib/protocol/malformed_frame.ts";
-import { ConsumerGroup } from "../../../../lib/coordinator/groups/consumer/consumer_group.ts";
-import { Member, NOTHING_YET } from "../../../../lib/coordinator/groups/membership/member.ts";
 
 const TOPIC = "0f1e2d3c-4b5a-4978-8695-a4b3c2d1e0ff";
 const metadata: ConsumerMetadata = {

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
-import type { EndTransactionMarker } from "../../../../lib/protocol/records/control.ts";
 import type { ProducerIdentity, TransactionProtocol } from "../../../../lib/coordinator/transactions/transaction.ts";
 import {
   TransactionCoordinator,
   type TransactionSettings,
 } from "../../../../lib/coordinator/transactions/transaction_coordinator.ts";
+import type { EndTransactionMarker } from "../../../../lib/protocol/records/control.ts";
 import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
 import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
 import { SimulatedDisk } from "../../../simulation/machine/simulated_disk.ts";

@@ -10,9 +10,17 @@ import { MalformedFrame } from "../../../../lib/protocol/malformed_frame.ts";
 function example(): Transaction {
   const transaction = new Transaction("id with ünïcode");
   Object.assign(transaction, {
-    ...{ state: "PrepareCommit", producerId: 2 ** 40 + 5, producerEpoch: 32767, previousProducerId: 2 ** 41 },
-    ...{ nextProducerId: 2 ** 42, lastProducerEpoch: 32766, timeoutMs: 900_000, startedAtMs: 1e12, updatedAtMs: 2e12 },
-    ...{ endBumpedEpoch: true, markerRetries: 3 },
+    state: "PrepareCommit",
+    producerId: 2 ** 40 + 5,
+    producerEpoch: 32767,
+    previousProducerId: 2 ** 41,
+    nextProducerId: 2 ** 42,
+    lastProducerEpoch: 32766,
+    timeoutMs: 900_000,
+    startedAtMs: 1e12,
+    updatedAtMs: 2e12,
+    endBumpedEpoch: true,
+    markerRetries: 3,
   });
   transaction.partitions.set("a", new Set([0, 7]));
   transaction.partitions.set("b", new Set([2 ** 31 - 1]));

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
+import { nextTurn } from "../../../../lib/base/clock.ts";
 import { Connection, ConnectionFailure, type Transport } from "../../../../lib/network/client/connection.ts";
 import { connectTcp } from "../../../../lib/network/client/transport.ts";
 import { heartbeatRequest, heartbeatResponse } from "../../../../lib/protocol/messages/heartbeat.ts";
 import { beat, heartbeat, type ToyBroker, toyBroker } from "../server/toy_broker.ts";
-import { nextTurn } from "../../../../lib/base/clock.ts";
 
 function connectTo({ port, clock }: ToyBroker, logIn?: Transport["logIn"]) {
   const connection = new Connection({ host: "127.0.0.1", port }, {
@@ -20,7 +20,8 @@ function connectTo({ port, clock }: ToyBroker, logIn?: Transport["logIn"]) {
 }
 
 Deno.test("A session is renewed once, after the requests in flight and before later requests", async () => {
-  const [arrived, gate] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const arrived = Promise.withResolvers<void>();
+  const gate = Promise.withResolvers<void>();
   const events: string[] = [];
   await using toy = toyBroker({
     async heartbeat(request) {

@@ -1,10 +1,10 @@
 /** The record reader and writer, when responses are lost or the log changes under them. */
 
 import assert from "node:assert/strict";
+import { systemClock, systemRandom } from "../../../../lib/base/clock.ts";
 import { type Brokers, Leaders } from "../../../../lib/network/client/leaders.ts";
 import { RecordReader } from "../../../../lib/network/client/record_reader.ts";
 import { RecordWriter } from "../../../../lib/network/client/record_writer.ts";
-import { systemClock, systemRandom } from "../../../../lib/base/clock.ts";
 import {
   createPartitionsRequest,
   createPartitionsResponse,
@@ -75,6 +75,7 @@ Deno.test("Partitions take turns if only the first record of each poll is taken"
   await new RecordWriter(leaders, systemRandom, "t").write([0, 0, 1, 1].map((partition) => ({ partition })));
   const reader = new RecordReader(leaders, "read_committed");
   await reader.assign(await leaders.partitionsOf("t"), "start", null);
-  const [[first], [second]] = [await reader.poll().then(([one]) => [one]), await reader.poll()];
+  const [first] = await reader.poll().then(([one]) => [one]);
+  const [second] = await reader.poll();
   assert.deepEqual([first.partition, second.partition], [0, 1]);
 });

@@ -1,14 +1,14 @@
 /** Connections and the memory budget. */
 
 import assert from "node:assert/strict";
-import { until } from "../../../support/processes/broker_process.ts";
-import { fetched, fetchOf, heartbeat, produceOf, toyBroker } from "./toy_broker.ts";
 import { memoryBudget } from "../../../../lib/base/memory_budget.ts";
 import { CONTENDED_TIMEOUT_MS, FRAME_TIMEOUT_MS } from "../../../../lib/network/server/connection_memory.ts";
-import { produceRequest } from "../../../../lib/protocol/messages/produce.ts";
 import { fetchRequest, fetchResponse } from "../../../../lib/protocol/messages/fetch.ts";
 import { heartbeatRequest, heartbeatResponse } from "../../../../lib/protocol/messages/heartbeat.ts";
+import { produceRequest } from "../../../../lib/protocol/messages/produce.ts";
 import { requestFrame } from "../../../support/clients/raw_client.ts";
+import { until } from "../../../support/processes/broker_process.ts";
+import { fetched, fetchOf, heartbeat, produceOf, toyBroker } from "./toy_broker.ts";
 
 const MIB = 1 << 20;
 const frame = requestFrame(produceRequest, 9, produceOf(0, 200_000), { correlationId: 1 });
@@ -35,7 +35,9 @@ Deno.test("An unfinished request has a deadline, which is short if another reque
 Deno.test("Unread responses hold up the further fetches of their client for a while, and not its heartbeats", async () => {
   const memory = memoryBudget(32 * MIB);
   await using broker = toyBroker({ fetch: ({ maxBytes }) => fetched(maxBytes) }, { memory });
-  const [deaf, waiting, beating] = [await broker.connect(), await broker.connect(), await broker.connect()];
+  const deaf = await broker.connect();
+  const waiting = await broker.connect();
+  const beating = await broker.connect();
   await deaf.send(fetchRequest, 12, fetchOf(48 * MIB));
   await until(() => memory.responses.usedBytes > 0, "the response");
   const fetching = waiting.call(fetchRequest, fetchResponse, 12, fetchOf(1));

@@ -6,8 +6,8 @@ import { heartbeatRequest, heartbeatResponse } from "../../../../lib/protocol/me
 import { ClientQuotas } from "../../../../lib/security/quotas/client_quotas.ts";
 import { QuotaTable } from "../../../../lib/security/quotas/quota_table.ts";
 import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
-import { until } from "../../../support/processes/broker_process.ts";
 import type { RawClient } from "../../../support/clients/raw_client.ts";
+import { until } from "../../../support/processes/broker_process.ts";
 import { beat, heartbeat, type HeartbeatResponse, type ToyBroker, toyBroker } from "./toy_broker.ts";
 
 async function isServed(client: RawClient): Promise<boolean> {
@@ -21,7 +21,8 @@ async function left(broker: ToyBroker, connections: number): Promise<void> {
 
 Deno.test("A connection beyond max.connections is closed as it arrives, until another one ends", async () => {
   await using broker = toyBroker({}, { limits: { maxConnections: () => 2 } });
-  const [first, second] = [await broker.connect(), await broker.connect()];
+  const first = await broker.connect();
+  const second = await broker.connect();
   for (let count = 0; count < 3; count++) assert.equal(await (await broker.connect()).receiveFrame(), null);
   assert.ok(await isServed(first));
   assert.ok(await isServed(second));
@@ -63,7 +64,8 @@ Deno.test("Limits come from the settings, an address's own count before the gene
 
 Deno.test("An idle connection is closed after its time, one that sends meanwhile is not", async () => {
   await using broker = toyBroker({}, { limits: { maxIdleMs: () => 600_000 } });
-  const [idle, busy] = [await broker.connect(), await broker.connect()];
+  const idle = await broker.connect();
+  const busy = await broker.connect();
   broker.clock.advance(599_000);
   assert.ok(await isServed(busy));
   broker.clock.advance(11_000);
@@ -96,7 +98,8 @@ Deno.test("Without an idle limit no connection is closed for being idle", async 
 
 Deno.test("Finishing closes connections that owe nothing at once, the others when their time is over", async () => {
   await using broker = toyBroker({ heartbeat: () => later(new Promise(() => {})) });
-  const [idle, waiting] = [await broker.connect(), await broker.connect()];
+  const idle = await broker.connect();
+  const waiting = await broker.connect();
   await waiting.send(heartbeatRequest, 4, heartbeat("1"));
   await until(() => broker.handled.length === 1, "the request");
   const finished = broker.registry.finish(3000);

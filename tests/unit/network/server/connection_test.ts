@@ -6,15 +6,15 @@ import {
   MAX_PENDING_BYTES,
   MAX_UNANSWERED,
 } from "../../../../lib/network/server/connection.ts";
-import { MAX_UNWRITTEN_BYTES } from "../../../../lib/network/server/reply_queue.ts";
 import { CloseConnection, later, withRelease } from "../../../../lib/network/server/handler.ts";
+import { MAX_UNWRITTEN_BYTES } from "../../../../lib/network/server/reply_queue.ts";
 import { apiVersionsRequest, apiVersionsResponse } from "../../../../lib/protocol/messages/api_versions.ts";
 import { fetchRequest, fetchResponse } from "../../../../lib/protocol/messages/fetch.ts";
 import { heartbeatRequest, heartbeatResponse } from "../../../../lib/protocol/messages/heartbeat.ts";
 import { produceRequest, produceResponse } from "../../../../lib/protocol/messages/produce.ts";
 import { ZERO_UUID } from "../../../../lib/protocol/schema.ts";
-import { until } from "../../../support/processes/broker_process.ts";
 import { joined, type RawClient, requestFrame } from "../../../support/clients/raw_client.ts";
+import { until } from "../../../support/processes/broker_process.ts";
 import {
   beat,
   fetched,
@@ -373,7 +373,8 @@ Deno.test("A length beyond the limit closes the connection at once, without a re
 
 Deno.test("The limit of a length is the setting's", async () => {
   await using broker = toyBroker({}, { maxRequestBytes: 1000 });
-  const [most, more] = [await broker.connect(), await broker.connect()];
+  const most = await broker.connect();
+  const more = await broker.connect();
   const request = (bytes: number) => {
     const empty = requestFrame(heartbeatRequest, 0, heartbeat(""), { correlationId: 0 });
     return requestFrame(heartbeatRequest, 0, heartbeat("0".repeat(bytes + 4 - empty.length)), { correlationId: 0 });

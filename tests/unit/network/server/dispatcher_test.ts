@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
-import { Dispatcher, type Exchange, type ExchangeOwner } from "../../../../lib/network/server/dispatcher.ts";
-import { CloseConnection, later, withRelease } from "../../../../lib/network/server/handler.ts";
 import { ErrorCode, KafkaError } from "../../../../lib/base/errors.ts";
 import { ANONYMOUS_PRINCIPAL } from "../../../../lib/base/principal.ts";
+import { ConnectionWaits } from "../../../../lib/network/server/connection_waits.ts";
+import { Dispatcher, type Exchange, type ExchangeOwner } from "../../../../lib/network/server/dispatcher.ts";
+import { CloseConnection, later, withRelease } from "../../../../lib/network/server/handler.ts";
 import { decode } from "../../../../lib/protocol/codec.ts";
 import { apiVersionsRequest, apiVersionsResponse } from "../../../../lib/protocol/messages/api_versions.ts";
 import { heartbeatRequest, heartbeatResponse } from "../../../../lib/protocol/messages/heartbeat.ts";
@@ -11,7 +12,6 @@ import type { Message } from "../../../../lib/protocol/schema.ts";
 import { Writer } from "../../../../lib/protocol/writer.ts";
 import { joined, requestFrame } from "../../../support/clients/raw_client.ts";
 import { beat, heartbeat, loggedLines, produceOf, toyHandlers, type Toys } from "./toy_broker.ts";
-import { ConnectionWaits } from "../../../../lib/network/server/connection_waits.ts";
 
 /** Where exchanges belong in these tests, and the ones that moved later. */
 function owner() {

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { FrameBuffers } from "../../../../lib/network/server/frame_buffers.ts";
 import { FrameReader, SMALL_BUFFER_BYTES } from "../../../../lib/network/server/frame_reader.ts";
-import { joined } from "../../../support/clients/raw_client.ts";
 import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
+import { joined } from "../../../support/clients/raw_client.ts";
 
 const MAX_BYTES = 104_857_600;
 

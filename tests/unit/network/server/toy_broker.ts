@@ -3,9 +3,9 @@
  * the requests mean does not matter. Time is simulated; what is logged is kept.
  */
 
-import { until } from "../../../support/processes/broker_process.ts";
-import { RawClient } from "../../../support/clients/raw_client.ts";
-import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
+import type { MemoryBudget } from "../../../../lib/base/memory_budget.ts";
+import { createLogger } from "../../../../lib/base/observability/logger.ts";
+import { apiVersionsHandler } from "../../../../lib/broker/handlers/api_versions.ts";
 import {
   type Connection,
   type ConnectionServices,
@@ -14,14 +14,14 @@ import {
 import { type ConnectionLimits, ConnectionRegistry } from "../../../../lib/network/server/connection_registry.ts";
 import { Dispatcher } from "../../../../lib/network/server/dispatcher.ts";
 import type { AnyHandler, Handler, RequestContext } from "../../../../lib/network/server/handler.ts";
-import { apiVersionsHandler } from "../../../../lib/broker/handlers/api_versions.ts";
 import { BrokerListener } from "../../../../lib/network/server/listener.ts";
-import { createLogger } from "../../../../lib/base/observability/logger.ts";
 import { fetchRequest, fetchResponse } from "../../../../lib/protocol/messages/fetch.ts";
 import { heartbeatRequest, heartbeatResponse } from "../../../../lib/protocol/messages/heartbeat.ts";
 import { produceRequest, produceResponse } from "../../../../lib/protocol/messages/produce.ts";
 import { type InputOf, type ValueOf, ZERO_UUID } from "../../../../lib/protocol/schema.ts";
-import type { MemoryBudget } from "../../../../lib/base/memory_budget.ts";
+import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
+import { RawClient } from "../../../support/clients/raw_client.ts";
+import { until } from "../../../support/processes/broker_process.ts";
 
 export type HeartbeatRequest = ValueOf<typeof heartbeatRequest>;
 export type HeartbeatResponse = InputOf<typeof heartbeatResponse>;

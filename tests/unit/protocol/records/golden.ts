@@ -5,9 +5,9 @@
  * MemoryRecordsBuilder; `compressed_text.json` frames of liblz4 and zstd (Python's lz4 and zstandard) and of Python's
  * gzip, in the forms that clients in other languages send.
  */
-import javaBatches from "../../../golden/records/java_batches.json" with { type: "json" };
-import compressedText from "../../../golden/records/compressed_text.json" with { type: "json" };
 import type { ProduceRules } from "../../../../lib/protocol/records/validate.ts";
+import compressedText from "../../../golden/records/compressed_text.json" with { type: "json" };
+import javaBatches from "../../../golden/records/java_batches.json" with { type: "json" };
 
 /** What a topic with Kafka's defaults asks of a batch in 2023. */
 export const produceRules: ProduceRules = {

@@ -1,11 +1,11 @@
 /** Decisions, and the warnings at the start. */
 
 import assert from "node:assert/strict";
+import { BROKER_PRINCIPAL, userPrincipal } from "../../../../lib/base/principal.ts";
+import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
 import { type Acl, aclProblem } from "../../../../lib/security/authorization/acl.ts";
 import { Authorizer } from "../../../../lib/security/authorization/authorizer.ts";
 import { authorizationWarnings } from "../../../../lib/security/authorization/start_warnings.ts";
-import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
-import { BROKER_PRINCIPAL, userPrincipal } from "../../../../lib/base/principal.ts";
 import { noAuthorizer } from "../../../support/brokers/no_authorizer.ts";
 import { aclOf } from "../../../support/clients/loose_client.ts";
 

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
+import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { BROKER_PRINCIPAL, type Principal, userPrincipal } from "../../../../lib/base/principal.ts";
+import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
 import { ClientQuotas } from "../../../../lib/security/quotas/client_quotas.ts";
 import { type QuotaEntity, type QuotaKind, QuotaTable } from "../../../../lib/security/quotas/quota_table.ts";
-import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
 
 const settings = {

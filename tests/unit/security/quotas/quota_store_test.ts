@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { QuotaTable } from "../../../../lib/security/quotas/quota_table.ts";
-import { QuotaStore } from "../../../../lib/security/quotas/quota_store.ts";
-import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
+import { QuotaStore } from "../../../../lib/security/quotas/quota_store.ts";
+import { QuotaTable } from "../../../../lib/security/quotas/quota_table.ts";
+import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
 import { stateOptions } from "../../../support/brokers/cluster_state.ts";
 import { until } from "../../../support/processes/broker_process.ts";
@@ -49,7 +49,8 @@ Deno.test("What alter() answers null to is in effect, and still is after a resta
 
 Deno.test("Alterations of two brokers, one after the other, both hold", async () => {
   await withFolder(async (open) => {
-    const [here, there] = [await open(), await open()];
+    const here = await open();
+    const there = await open();
     await here.alter(set("u", 1));
     await there.alter(set("v", 2));
     assert.deepEqual([rateOf(there, "u"), rateOf(there, "v")], [1, 2]);
@@ -58,7 +59,8 @@ Deno.test("Alterations of two brokers, one after the other, both hold", async ()
 
 Deno.test("A broker that follows learns of another one's alterations", async () => {
   await withFolder(async (open) => {
-    const [here, there] = [await open(), await open()];
+    const here = await open();
+    const there = await open();
     there.start();
     await here.alter(set("u", 1));
     await until(() => {

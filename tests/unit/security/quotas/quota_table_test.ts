@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { ErrorCode, isRefusal } from "../../../../lib/base/errors.ts";
 import {
   entityOf,
   partsOf,
@@ -6,7 +7,6 @@ import {
   QuotaTable,
   valueProblem,
 } from "../../../../lib/security/quotas/quota_table.ts";
-import { ErrorCode, isRefusal } from "../../../../lib/base/errors.ts";
 
 function table(...quotas: [QuotaEntity, number][]): QuotaTable {
   return QuotaTable.of(

@@ -1,12 +1,12 @@
 /** Compaction on its own thread: a real one, over real files. What passes do is tested where they are. */
 
 import assert from "node:assert/strict";
-import { CleanerThread } from "../../../../lib/storage/compaction/cleaner_thread.ts";
 import { systemClock } from "../../../../lib/base/clock.ts";
 import { Compression } from "../../../../lib/protocol/records/batch.ts";
 import { buildEndTransactionMarker } from "../../../../lib/protocol/records/control.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
 import type { CleaningOutcome } from "../../../../lib/storage/compaction/cleaner.ts";
+import { CleanerThread } from "../../../../lib/storage/compaction/cleaner_thread.ts";
 import type { PartitionLog } from "../../../../lib/storage/partition_log.ts";
 import { Bench, offsetsOf, produce, storageTest } from "../support.ts";
 
@@ -155,13 +155,12 @@ storageTest("A thread that breaks fails the pass, not the process", async (bench
 storageTest("A pass that wakes up from a hang does not compact with the keys of a later one", async (bench) => {
   Deno.mkdirSync(bench.path("other"));
   await withThread(async (clean) => {
-    const [log, other] = [
-      await bench.takeOver(1, compacting),
-      await new Bench(bench.path("other")).takeOver(1, compacting),
-    ];
+    const log = await bench.takeOver(1, compacting);
+    const other = await new Bench(bench.path("other")).takeOver(1, compacting);
     await put(log, "aabcdefghijk");
     await put(other, "zzzzzzzzzzzz");
-    const [hangs, wakes] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const hangs = Promise.withResolvers<void>();
+    const wakes = Promise.withResolvers<void>();
     bench.hooked.hook = (operation, path) =>
       operation === "rename" && path.endsWith(".log") ? (hangs.resolve(), wakes.promise) : undefined;
     const outcome = clean(log);

@@ -4,11 +4,11 @@ import { segmentStem } from "../../../../lib/partition_state.ts";
 import { buildEndTransactionMarker } from "../../../../lib/protocol/records/control.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
 import type { PartitionLog } from "../../../../lib/storage/partition_log.ts";
+import { LEADER_ROLE } from "../../../../lib/storage/takeover/takeover.ts";
+import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
+import { Fence } from "../../../../lib/volume/fence.ts";
 import { Bench, failing, offsetsOf, produce, rangesOf, read, storageTest } from "../support.ts";
 import { batchOf, clean, compacting, options, put, value } from "./support.ts";
-import { Fence } from "../../../../lib/volume/fence.ts";
-import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
-import { LEADER_ROLE } from "../../../../lib/storage/takeover/takeover.ts";
 
 storageTest("After a swap with an unknown outcome, a consumer skips nothing", async (bench) => {
   const log = await bench.takeOver(1, { ...compacting, segmentBytes: 2000 });
@@ -49,7 +49,8 @@ storageTest(
         );
         if (key !== "c") await deposed.roll();
       }
-      const [paused, resumed] = [Promise.withResolvers<boolean>(), Promise.withResolvers<void>()];
+      const paused = Promise.withResolvers<boolean>();
+      const resumed = Promise.withResolvers<void>();
       let calls = 0;
       bench.hooked.hook = (operation) => {
         if (!/^(rename|remove|makeFolder|open-create)$/.test(operation) || calls++ !== call) return;
@@ -130,7 +131,8 @@ storageTest("A late swap cannot make a segment longer while a takeover reads it"
   await first.relinquish();
   const elsewhere = new Bench(bench.folder);
   const deposed = await elsewhere.takeOver(2, config);
-  const [isSwapping, maySwap] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const isSwapping = Promise.withResolvers<void>();
+  const maySwap = Promise.withResolvers<void>();
   elsewhere.hooked.hook = (operation, path) => {
     if (operation !== "rename" || !path.endsWith(".log")) return;
     isSwapping.resolve();

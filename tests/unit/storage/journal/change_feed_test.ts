@@ -37,7 +37,8 @@ Deno.test("Old and new readers arrive at the live entries, through snapshots and
   const random = new SeededRandom(1);
   const reopen = await opener(random);
   let journal = await reopen();
-  const [expected, seen] = [new Map<number, number>(), new Map<number, number>()];
+  const expected = new Map<number, number>();
+  const seen = new Map<number, number>();
   let position = 0;
   for (let step = 0; step < 400; step++) {
     await journal.append(Array.from({ length: random.between(1, 4) }, () => {

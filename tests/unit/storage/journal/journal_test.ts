@@ -1,16 +1,16 @@
 import assert from "node:assert/strict";
-import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
-import { createMarker } from "../../../../lib/volume/disk/marker_file.ts";
-import { ErrorCode, KafkaError } from "../../../../lib/base/errors.ts";
-import { Journal, type JournalEntry } from "../../../../lib/storage/journal/journal.ts";
-import type { Disk } from "../../../../lib/volume/disk/disk.ts";
-import { buildBatch } from "../../../../lib/protocol/records/record.ts";
-import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
-import { SimulatedDisk } from "../../../simulation/machine/simulated_disk.ts";
 import { dirname } from "node:path";
 import { findDamage } from "../../../../lib/admin/repair.ts";
+import { ErrorCode, KafkaError } from "../../../../lib/base/errors.ts";
+import { buildBatch } from "../../../../lib/protocol/records/record.ts";
+import { Journal, type JournalEntry } from "../../../../lib/storage/journal/journal.ts";
+import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
+import type { Disk } from "../../../../lib/volume/disk/disk.ts";
+import { createMarker } from "../../../../lib/volume/disk/marker_file.ts";
 import { Witness } from "../../../../lib/volume/state/witness.ts";
+import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
 import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
+import { SimulatedDisk } from "../../../simulation/machine/simulated_disk.ts";
 
 const folder = "data/journal";
 const utf8 = new TextEncoder();
@@ -260,7 +260,9 @@ const losses: Record<string, [lose: (disk: SimulatedDisk, stem: string) => Promi
 };
 for (const [what, [lose, rest]] of Object.entries(losses)) {
   Deno.test(`A journal that loses ${what} after its owner has died is loaded only after a repair`, async () => {
-    const [disk, clock, folder] = [await newDisk(), new SimulatedClock(), "/data/__cluster/groups/0"];
+    const disk = await newDisk();
+    const clock = new SimulatedClock();
+    const folder = "/data/__cluster/groups/0";
     const open = (epoch: number) =>
       Journal.open({ disk, clock, folder, epoch, witness: new Witness(disk, "/data", "groups/0") });
     const journal = await open(1);

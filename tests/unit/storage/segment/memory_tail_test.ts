@@ -62,7 +62,8 @@ Deno.test("MemoryTail keeps what a failed write did not take", async () => {
 
 Deno.test("TailMemory drops the oldest bytes that are written, and none that are not", async () => {
   const memory = new TailMemory(8_192, 1 << 20);
-  const [written, waiting] = [new MemoryTail(memory, 0), new MemoryTail(memory, 0)];
+  const written = new MemoryTail(memory, 0);
+  const waiting = new MemoryTail(memory, 0);
   for (let i = 0; i < 8; i++) {
     waiting.append(bytesFrom(i * 1_000, 1_000));
     written.append(bytesFrom(i * 1_000, 1_000));

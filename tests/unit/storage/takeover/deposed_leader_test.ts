@@ -19,7 +19,8 @@ storageTest("A takeover that is paused at any call hides no record that its succ
     const written = Deno.readFileSync(segment);
     Deno.truncateSync(segment, written.length / 2);
     const slow = new Bench(bench.folder);
-    const [paused, resumed] = [Promise.withResolvers<boolean>(), Promise.withResolvers<void>()];
+    const paused = Promise.withResolvers<boolean>();
+    const resumed = Promise.withResolvers<void>();
     slow.hooked.hook = () => {
       if (slow.hooked.operations.length !== call + 1) return;
       paused.resolve(true);
@@ -83,7 +84,8 @@ storageTest("The list of aborts that a deposed leader writes late does not repla
   const deposed = await slow.takeOver(1);
   await abort(deposed, 7);
   await produce(deposed, batchOfBytes(SHORT_SCAN_BYTES));
-  const [paused, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const paused = Promise.withResolvers<void>();
+  const resumed = Promise.withResolvers<void>();
   slow.hooked.hook = (operation, path) =>
     operation === "open-create" && path.includes(".txnindex.") ? (paused.resolve(), resumed.promise) : undefined;
   const checkpoint = deposed.prepareHandover();
@@ -121,7 +123,8 @@ for (const [what, write] of Object.entries(manifestWriters)) {
       await produce(first, batchOf(5));
       await first.relinquish();
       const slow = new Bench(bench.folder);
-      const [paused, resumed] = [Promise.withResolvers<boolean>(), Promise.withResolvers<void>()];
+      const paused = Promise.withResolvers<boolean>();
+      const resumed = Promise.withResolvers<void>();
       let calls = 0;
       const pause = () => calls++ >= call ? (paused.resolve(true), resumed.promise) : undefined;
       const deposed = write(slow, () => slow.hooked.hook = pause).catch(() => {});

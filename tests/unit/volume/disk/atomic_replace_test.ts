@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { isTemporaryName } from "../../../../lib/partition_state.ts";
 import {
   MAX_NAME_BYTES,
   replaceFile,
@@ -6,11 +7,10 @@ import {
   temporaryName,
 } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { type Disk, DiskError } from "../../../../lib/volume/disk/disk.ts";
-import { isTemporaryName } from "../../../../lib/partition_state.ts";
+import { DamagedFileError, JsonFile } from "../../../../lib/volume/disk/json_file.ts";
 import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
 import { SimulatedDisk } from "../../../simulation/machine/simulated_disk.ts";
 import { NO_FAULTS } from "../../../simulation/machine/simulated_handle.ts";
-import { DamagedFileError, JsonFile } from "../../../../lib/volume/disk/json_file.ts";
 import { readJson, replaceJson } from "../../../support/volumes/json_files.ts";
 
 const encoder = new TextEncoder();

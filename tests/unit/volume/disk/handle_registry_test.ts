@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { HandleRegistry, type OpenAtUnlink } from "../../../support/volumes/handle_registry.ts";
 import { AssertionError } from "../../../../lib/base/errors.ts";
 import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
 import { SimulatedDisk } from "../../../simulation/machine/simulated_disk.ts";
+import { HandleRegistry, type OpenAtUnlink } from "../../../support/volumes/handle_registry.ts";
 
 async function registry(onOpenAtUnlink?: (found: OpenAtUnlink) => void): Promise<HandleRegistry> {
   const registry = new HandleRegistry(new SimulatedDisk({ random: new SeededRandom(1) }), onOpenAtUnlink);

@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
+import { silentLogger } from "../../../../lib/base/observability/logger.ts";
 import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
 import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
-import { silentLogger } from "../../../../lib/base/observability/logger.ts";
 import { GuardedDisk } from "../../../../lib/volume/isolation/guarded_disk.ts";
 import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
 import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
 import { SimulatedDisk } from "../../../simulation/machine/simulated_disk.ts";
-import { HookedDisk } from "../../storage/support.ts";
 import { replaceJson } from "../../../support/volumes/json_files.ts";
+import { HookedDisk } from "../../storage/support.ts";
 
 /** A guarded disk on `/data` whose pools call `hook`. */
 async function world(settings: Parameters<typeof BrokerConfig.of>[0] = {}) {
@@ -107,7 +107,8 @@ Deno.test("Of operations that find no space, a sync or a write after unsynced on
 Deno.test("An open outlasts a first estimate of the descriptor limit that was too high", async () => {
   const state = await world();
   const { descriptors } = state.disk;
-  let [clients, isExhausted] = [1000, true];
+  let clients = 1000;
+  let isExhausted = true;
   descriptors.clients = {
     total: () => clients,
     // Only the second estimate frees descriptors.

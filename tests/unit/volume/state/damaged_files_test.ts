@@ -1,24 +1,25 @@
 /** The ways back from emptied files of topics, broker settings and quotas. */
 
 import assert from "node:assert/strict";
+import { findDamage } from "../../../../lib/admin/repair.ts";
+import { silentLogger } from "../../../../lib/base/observability/logger.ts";
+import type { Topic } from "../../../../lib/cluster/topics/topic_registry.ts";
+import { segmentStem } from "../../../../lib/partition_state.ts";
 import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
-import { silentLogger } from "../../../../lib/base/observability/logger.ts";
-import { segmentStem } from "../../../../lib/partition_state.ts";
-import type { Topic } from "../../../../lib/cluster/topics/topic_registry.ts";
 import { SeededRandom } from "../../../simulation/machine/seeded_random.ts";
 import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
 import { SimulatedDisk } from "../../../simulation/machine/simulated_disk.ts";
 import { type ClusterState, loadState } from "../../../support/brokers/cluster_state.ts";
 import { replaceJson } from "../../../support/volumes/json_files.ts";
-import { findDamage } from "../../../../lib/admin/repair.ts";
 
 const FILES = ["t/.config.json", "__cluster/configs/brokers.json", "__cluster/configs/quotas.json"];
 const withCopies = (files: readonly string[]) => files.flatMap((file) => [file, `${file}.copy`]);
 
 /** Returns a volume with the topics `t` and `plain`, a broker setting and a quota. */
 async function volume() {
-  const [clock, random] = [new SimulatedClock(), new SeededRandom(1)];
+  const clock = new SimulatedClock();
+  const random = new SeededRandom(1);
   const disk = new SimulatedDisk({ random });
   const errors: string[] = [];
   const logger = { ...silentLogger, error: (message: string) => void errors.push(message) };
@@ -40,7 +41,10 @@ async function volume() {
   running.configStore.start();
   running.quotaStore.start();
   return {
-    ...{ disk, errors, start, running },
+    disk,
+    errors,
+    start,
+    running,
     async write(files: readonly string[], text = "") {
       for (const file of files) await replaceFile(disk, `data/${file}`, new TextEncoder().encode(text));
     },

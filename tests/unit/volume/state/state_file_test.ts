@@ -8,7 +8,8 @@ import { loggedLines } from "../../network/server/toy_broker.ts";
 import { HookedDisk } from "../../storage/support.ts";
 
 Deno.test("Missing state files cost one listing for each poll, and a new or changed one is in effect after a second", async () => {
-  const [clock, random] = [new SimulatedClock(), new SeededRandom(1)];
+  const clock = new SimulatedClock();
+  const random = new SeededRandom(1);
   const volume = new SimulatedDisk({ random });
   await volume.makeFolder("data/__cluster");
   const disk = new HookedDisk(volume);
@@ -37,7 +38,8 @@ Deno.test("Missing state files cost one listing for each poll, and a new or chan
 });
 
 Deno.test("A change keeps another broker's first one, though its machine remembers that the file was missing", async () => {
-  const [clock, random] = [new SimulatedClock(), new SeededRandom(1)];
+  const clock = new SimulatedClock();
+  const random = new SeededRandom(1);
   const volume = new SimulatedDisk({ random });
   await volume.makeFolder("data/__cluster/configs");
   const disks = [volume, new CachingDisk(volume, clock, Infinity, "all")];
@@ -53,7 +55,8 @@ Deno.test("A change keeps another broker's first one, though its machine remembe
 });
 
 Deno.test("The loss of a state file and its copy is logged once, and the next change brings them back", async () => {
-  const [clock, random] = [new SimulatedClock(), new SeededRandom(1)];
+  const clock = new SimulatedClock();
+  const random = new SeededRandom(1);
   const disk = new SimulatedDisk({ random });
   await disk.makeFolder("data/__cluster");
   const { logged, logger } = loggedLines();

@@ -86,7 +86,8 @@ function compile(node: Node): Term {
     return ({ headers }) => Object.fromEntries(headers.map(([name, value]) => [name, value && value.text]));
   }
   if (node.type === "MemberExpression") {
-    const [owner, name] = [compile(node.object), node.computed ? compile(node.property) : () => node.property.name];
+    const owner = compile(node.object);
+    const name = node.computed ? compile(node.property) : () => node.property.name;
     return (record) => member(owner(record), textOf(name(record)));
   }
   if (node.type === "UnaryExpression" && ["!", "-"].includes(node.operator)) {
@@ -94,7 +95,8 @@ function compile(node: Node): Term {
     return node.operator === "!" ? (record) => !argument(record) : (record) => -numberOf(textOf(argument(record)));
   }
   if (node.type === "BinaryExpression" && node.operator in operators) {
-    const [left, right] = [compile(node.left), compile(node.right)];
+    const left = compile(node.left);
+    const right = compile(node.right);
     return (record) => operators[node.operator](left(record), right(record));
   }
   throw new Error(`the operators are ! ${Object.keys(operators).join(" ")}`);

@@ -67,7 +67,9 @@ async function contentOf(bytes: Uint8Array, registry: SchemaRegistry | null): Pr
 export async function decodeRecord(record: ReadRecord, registry: SchemaRegistry | null): Promise<DecodedRecord> {
   const { partition, offset, timestamp, key, value, headers } = record;
   return {
-    ...{ partition, offset, timestamp: Number(timestamp) },
+    partition,
+    offset,
+    timestamp: Number(timestamp),
     key: key && await contentOf(key, registry),
     value: value && await contentOf(value, registry),
     headers: headers.map(({ key, value }) => [key, value && new Content(value)]),

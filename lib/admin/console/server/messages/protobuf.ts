@@ -42,7 +42,10 @@ export function protobufDecoder(files: readonly string[]): (data: Uint8Array) =>
     const reader = protobuf.Reader.create(data);
     let type = indexedType(top, reader);
     // The serializer of KafkaJS writes no position. Its data starts with a field's tag, which is at least 8.
-    if (!type && !(data[0] < 8)) [type, reader.pos] = [typesIn(top)[0], 0];
+    if (!type && !(data[0] < 8)) {
+      type = typesIn(top)[0];
+      reader.pos = 0;
+    }
     if (!type) throw new Error("the schema has no such message type");
     const resolved = root.lookupType(type.fullName);
     const options = { longs: String, enums: String, bytes: String, defaults: true, json: true };

@@ -108,7 +108,11 @@ async function* findPage(source: Source, search: Search): AsyncGenerator<SearchE
   const ranges = search.rest ?? (yield* rangesFrom(source, search, position, { messages: [], scanned: 0 }));
   const scans = ranges.map((range): Scan => ({ ...range, matches: [] }));
   const startMs = clock.monotonicMs();
-  let [scanned, bytes, matches, size, reportedMs] = [0, 0, 0, PAGE, startMs];
+  let scanned = 0;
+  let bytes = 0;
+  let matches = 0;
+  let size = PAGE;
+  let reportedMs = startMs;
   while (matches < PAGE && bytes < BUDGET.bytes && clock.monotonicMs() - startMs < BUDGET.ms) {
     const open = scans.filter(({ start, end }) => start < end);
     if (open.length === 0) break;
@@ -162,7 +166,8 @@ function takePage(scans: readonly Scan[], isBackward: boolean): Message[] {
 async function* follow(source: Source, search: Search): AsyncGenerator<SearchEvent> {
   const { clock } = source.leaders;
   const isMatch = recordFilter(search);
-  let [scanned, skipped] = [0, 0];
+  let scanned = 0;
+  let skipped = 0;
   async function* fromEnd() {
     const ranges = yield* rangesFrom(source, search, "end", { messages: [], scanned, skipped });
     return readerOf(source, search.topic, ranges.map((one) => ({ ...one, end: Infinity })));

@@ -12,9 +12,9 @@ import {
 } from "../../../../security/authorization/acl.ts";
 import { AclTable } from "../../../../security/authorization/acl_table.ts";
 import { servedAcls } from "../../../operations/acls.ts";
+import { alterQuotas, describeQuotas } from "../../../operations/configs.ts";
 import { servedUsers, storePassword } from "../../../operations/users.ts";
 import { byName, change, list, query, text } from "./operation.ts";
-import { alterQuotas, describeQuotas } from "../../../operations/configs.ts";
 
 function nameIn<Name extends string>(codes: Record<Name, number>) {
   return z.literal(Object.keys(codes) as Name[]);
@@ -64,7 +64,8 @@ export const access = {
   createAcls: change({ acls: list(z.object(acl)) }, ({ acls }, client) => servedAcls(client).create(acls)),
   deleteAcl: change(acl, (one, client) => servedAcls(client).remove([one])),
   checkAccess: query(question, async ({ operation, type, name, ...subject }, client) => {
-    const [acls, policy] = [await servedAcls(client).list(), await servedAcls(client).policy()];
+    const acls = await servedAcls(client).list();
+    const policy = await servedAcls(client).policy();
     const table = new AclTable(acls, policy ?? { superUsers: [], allowsWithoutAcl: false });
     const { isAllowed, rule } = table.explain(subject, operation, type, name);
     const note = policy === null

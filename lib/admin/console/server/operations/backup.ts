@@ -1,9 +1,9 @@
 /** Backups. */
 
-import { change, query, text, textsByName } from "./operation.ts";
 import { CommandFailure } from "../../../../base/command_errors.ts";
-import { backupHealth } from "../../../operations/health.ts";
 import { restoreBackedUpTopic, runBackup, unreadableRecords, verifyServedBackup } from "../../../operations/backup.ts";
+import { backupHealth } from "../../../operations/health.ts";
+import { change, query, text, textsByName } from "./operation.ts";
 import { configsOf } from "./topics.ts";
 
 export const backup = {

@@ -1,19 +1,19 @@
 /** Brokers, moves and the volume. */
 
 import * as z from "zod";
+import type { HostAndPort } from "../../../../base/ip_address.ts";
+import { stateOfFolder } from "../../../../base/observability/health.ts";
 import { version } from "../../../../base/version.ts";
 import { nodeIdOf } from "../../../../cluster/membership/broker_record.ts";
+import { type BrokerRow, brokerRows, stateOfBroker } from "../../../../cluster/membership/cluster_report.ts";
 import { brokerIdOf } from "../../../../cluster/membership/worker_ids.ts";
 import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
+import { clusterHealth } from "../../../operations/health.ts";
 import { forgetBroker, servedBrokers, servedPlacement } from "../../../operations/served_cluster.ts";
 import type { Cluster, Volume } from "../../api.ts";
 import { known, totalRates } from "../measurements.ts";
 import type { Visitor } from "../visitor.ts";
 import { byName, change, describeCluster, index, query } from "./operation.ts";
-import { type BrokerRow, brokerRows, stateOfBroker } from "../../../../cluster/membership/cluster_report.ts";
-import type { HostAndPort } from "../../../../base/ip_address.ts";
-import { stateOfFolder } from "../../../../base/observability/health.ts";
-import { clusterHealth } from "../../../operations/health.ts";
 
 const order = { by: z.enum(["count", "load"]).optional(), release: z.boolean() };
 

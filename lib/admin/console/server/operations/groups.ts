@@ -49,7 +49,11 @@ export const groups = {
   group: query({ group: text }, async ({ group: name }, client) => {
     const { type, state, members, offsets } = await groupReport(client, name);
     return {
-      ...{ name, type, state, members, topics: topicsOf(offsets) },
+      name,
+      type,
+      state,
+      members,
+      topics: topicsOf(offsets),
       // A null lag means a deleted partition or no commit: a missing leader would have failed the report.
       ...totals(offsets.filter(({ lag }) => lag !== null)),
       offsets: offsets.map(({ currentOffset, logEndOffset: end, ...rest }) => ({

@@ -1,6 +1,9 @@
 /** Topics and settings. Nothing is asked that the user may not know, since each refusal goes to the audit trail. */
 
 import * as z from "zod";
+import { withoutUnit } from "../../../../base/units.ts";
+import { brokerSetting } from "../../../../config/settings.ts";
+import { topicSetting } from "../../../../config/topic_settings.ts";
 import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
 import { EARLIEST, LATEST, offsetsAt } from "../../../../network/client/offsets.ts";
 import { Refused } from "../../../../network/client/refused.ts";
@@ -11,14 +14,11 @@ import { describeConfigsRequest, describeConfigsResponse } from "../../../../pro
 import { metadataRequest, metadataResponse } from "../../../../protocol/messages/metadata.ts";
 import { ZERO_UUID } from "../../../../protocol/schema.ts";
 import { alterConfigs, describeConfigs, ResourceType } from "../../../operations/configs.ts";
+import { cutPartitions, existingTopics, partitionsOf } from "../../../operations/partitions.ts";
 import type { Retention, Topic } from "../../api.ts";
 import { known, totalRates } from "../measurements.ts";
 import type { Visitor } from "../visitor.ts";
 import { byName, change, index, list, offset, query, rightsOf, text, textsByName } from "./operation.ts";
-import { cutPartitions, existingTopics, partitionsOf } from "../../../operations/partitions.ts";
-import { withoutUnit } from "../../../../base/units.ts";
-import { topicSetting } from "../../../../config/topic_settings.ts";
-import { brokerSetting } from "../../../../config/settings.ts";
 
 const owner = { kind: z.enum(["topic", "broker"]), name: text };
 
@@ -72,7 +72,11 @@ async function describe(name: string | null, client: ClusterClient, visitor: Vis
     const total = (unit: "bytes" | "offsets") =>
       known(partitions.reduce((sum, { partition }) => sum + (sizeOf(partition, unit) ?? -Infinity), 0));
     return {
-      ...{ name, isInternal, rights, partitions, partitionCount: partitions.length },
+      name,
+      isInternal,
+      rights,
+      partitions,
+      partitionCount: partitions.length,
       bytes: total("bytes"),
       messages: total("offsets"),
       rates: statuses.size === 0 ? null : totalRates(traffic.get(name) ?? []),
@@ -93,7 +97,8 @@ export const topics = {
     async ({ topic, partitions }, client) => {
       const keys = partitions.map((partition) => ({ topic, partition }));
       const at = (timestamp: number) => offsetsAt(client.leaders(), keys, timestamp);
-      const [starts, ends] = [await at(EARLIEST), await at(LATEST)];
+      const starts = await at(EARLIEST);
+      const ends = await at(LATEST);
       return partitions.map((partition, at) => ({ partition, start: starts[at], end: ends[at] }));
     },
   ),

@@ -1,12 +1,12 @@
 /** Open and hanging transactions. */
 
+import { ClusterClient } from "../../../../network/client/cluster_client.ts";
 import { abortHanging, hangingIn } from "../../../operations/hanging_transactions.ts";
+import { unlessAway } from "../../../operations/health.ts";
 import { partitionsOf } from "../../../operations/partitions.ts";
 import { describeTransaction, fenceProducer, listTransactions } from "../../../operations/transactions.ts";
 import type { Transaction } from "../../api.ts";
 import { change, offset, query, text, topicPartition } from "./operation.ts";
-import { unlessAway } from "../../../operations/health.ts";
-import { ClusterClient } from "../../../../network/client/cluster_client.ts";
 
 async function transactionsOf(client: ClusterClient, nodeId: number): Promise<Transaction[]> {
   const isOpen = ({ state }: { state: string }) => /^(Ongoing|Prepare)/.test(state);

@@ -6,9 +6,9 @@ import type { AccessQuestion, Output, User } from "../../api.ts";
 import { useAccount } from "../navigation.ts";
 import { Action, Choice, Field, Form } from "../parts/forms.tsx";
 import { Badge, Loaded, Page, Section } from "../parts/layout.tsx";
+import { Quotas } from "../parts/quotas.tsx";
 import { Table } from "../parts/table.tsx";
 import { change, query, useQuery } from "../server.ts";
-import { Quotas } from "../parts/quotas.tsx";
 
 const operations = [
   "Read",

@@ -5,13 +5,13 @@ import type { Cluster, Move, Rates } from "../../api.ts";
 import { link, useAccount } from "../navigation.ts";
 import { Chart } from "../parts/chart.tsx";
 import { Check, Choice, Form, Opener } from "../parts/forms.tsx";
+import { ClusterVerdict, Verdict } from "../parts/health.tsx";
 import { Badge, Bar, Figures, Loaded, Page, Section, State } from "../parts/layout.tsx";
 import { Picture } from "../parts/picture.tsx";
 import { Settings } from "../parts/settings.tsx";
 import { Table } from "../parts/table.tsx";
 import { change, useQuery } from "../server.ts";
 import { byteRate, count, counted, duration, perSecond, sum, timeOfDay } from "../words.ts";
-import { ClusterVerdict, Verdict } from "../parts/health.tsx";
 
 export function ClusterPage() {
   const answer = useQuery("cluster", {}, 500);

@@ -4,10 +4,10 @@ import type { DeletedTopic, Snapshot } from "../../api.ts";
 import { useAccount } from "../navigation.ts";
 import { Action, Choice, Field } from "../parts/forms.tsx";
 import { Loaded, Page, Section } from "../parts/layout.tsx";
+import { RestoredSettings, settingsOf } from "../parts/restored_settings.tsx";
 import { Table } from "../parts/table.tsx";
 import { change, useQuery } from "../server.ts";
 import { bytes, count, counted, dateTime } from "../words.ts";
-import { RestoredSettings, settingsOf } from "../parts/restored_settings.tsx";
 
 const REFRESH_MS = 5000;
 const toTheSecond = (ms: number) => dateTime(ms, 0, 19);

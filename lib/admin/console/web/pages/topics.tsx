@@ -9,9 +9,9 @@ import { Settings } from "../parts/settings.tsx";
 import { Table } from "../parts/table.tsx";
 import { change, useQuery } from "../server.ts";
 import { byteRate, bytes, count, perSecond, retention } from "../words.ts";
+import { Acls } from "./access.tsx";
 import { GroupList } from "./groups.tsx";
 import { Messages } from "./messages.tsx";
-import { Acls } from "./access.tsx";
 
 const retentions: Record<string, Record<string, string>> = {
   "The brokers' default": {},

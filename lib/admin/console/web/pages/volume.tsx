@@ -2,14 +2,14 @@
 
 import type { Folder } from "../../api.ts";
 import { msUntilFull } from "../forecast.ts";
+import { useAccount } from "../navigation.ts";
+import { BackupSection } from "../parts/backup.tsx";
 import { Chart } from "../parts/chart.tsx";
+import { ClusterVerdict } from "../parts/health.tsx";
 import { Bar, Figures, Loaded, Page, Section, State } from "../parts/layout.tsx";
 import { Table } from "../parts/table.tsx";
 import { useQuery } from "../server.ts";
 import { bytes, duration } from "../words.ts";
-import { useAccount } from "../navigation.ts";
-import { BackupSection } from "../parts/backup.tsx";
-import { ClusterVerdict } from "../parts/health.tsx";
 
 const DECADE_MS = 3650 * 864e5;
 

@@ -1,13 +1,13 @@
 /** The copy of the volume in an object store. */
 
 import type { BackupStatus } from "../../api.ts";
+import { useAccount } from "../navigation.ts";
 import { change, useQuery } from "../server.ts";
 import { bytes, dateTime, duration } from "../words.ts";
 import { Action, Field } from "./forms.tsx";
 import { Figures, Loaded, Problem, Section } from "./layout.tsx";
-import { Table } from "./table.tsx";
-import { useAccount } from "../navigation.ts";
 import { RestoredSettings, settingsOf } from "./restored_settings.tsx";
+import { Table } from "./table.tsx";
 
 function actionsOf({ id: backup }: { id: string }) {
   const restore = ({ topic, newName, settings }: Record<string, string>) =>

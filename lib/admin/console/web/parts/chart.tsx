@@ -80,7 +80,10 @@ export function Chart({ title, subject, sample, values, earlier, format }: {
         series: [
           { label: "Time", value: (_, s) => s === null ? "now" : timeOfDay(s * 1000) },
           ...labels.map((label, index): uPlot.Series => ({
-            ...{ label, stroke: colorOf(index), fill: `${colorOf(index)}18`, width: 2 },
+            label,
+            stroke: colorOf(index),
+            fill: `${colorOf(index)}18`,
+            width: 2,
             // A dot marks the present value, which has no line yet when the page opens.
             points: { show: true, size: 6, fill: colorOf(index), filter: ({ data }) => [data[0].length - 1] },
             value: ({ data }, value, series, at) => format(at === null ? data[series]?.at(-1) ?? null : value),

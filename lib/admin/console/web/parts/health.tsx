@@ -1,11 +1,11 @@
 /** The verdict of `kaas health`, and the brokers' recent warnings. */
 
 import type { Health } from "../../api.ts";
+import { useAccount } from "../navigation.ts";
 import { useQuery } from "../server.ts";
 import { count, dateTime } from "../words.ts";
 import { Problem, State } from "./layout.tsx";
 import { Table } from "./table.tsx";
-import { useAccount } from "../navigation.ts";
 
 /** Shows nothing to a user who may not ask. */
 export function ClusterVerdict() {

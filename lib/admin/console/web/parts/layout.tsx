@@ -70,8 +70,14 @@ export function Badge({ tone = "plain", children }: { tone?: Tone; children: Com
 }
 
 const tones: Record<string, Tone> = {
-  ...{ up: "good", healthy: "good", stopped: "plain" },
-  ...{ down: "bad", unavailable: "bad", full: "bad", hung: "bad", error: "bad" },
+  up: "good",
+  healthy: "good",
+  stopped: "plain",
+  down: "bad",
+  unavailable: "bad",
+  full: "bad",
+  hung: "bad",
+  error: "bad",
 };
 
 /** The state of the cluster, a broker or a data folder, or the level of a log line. */

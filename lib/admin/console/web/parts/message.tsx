@@ -2,6 +2,7 @@
 
 import { useEffect, useMemo, useState } from "preact/hooks";
 import type { Message, Payload } from "../../api.ts";
+import { save, saveCsv } from "../download.ts";
 import { consumeLine, produceLine } from "../kcat.ts";
 import { useAccount } from "../navigation.ts";
 import { type Answer, query } from "../server.ts";
@@ -9,7 +10,6 @@ import { bytes, dateTime } from "../words.ts";
 import { Dialog } from "./forms.tsx";
 import { Badge, Loaded } from "./layout.tsx";
 import { Table } from "./table.tsx";
-import { save, saveCsv } from "../download.ts";
 
 const MAX_SHOWN = 32 * 1024;
 const MAX_INDENT = 40;

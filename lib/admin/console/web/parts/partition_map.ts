@@ -48,7 +48,8 @@ export class PartitionMap {
       );
     for (this.#pitch = MAX_PITCH; this.#pitch > 1 && !fits(this.#pitch);) this.#pitch--;
     const isStill = matchMedia("(prefers-reduced-motion: reduce)").matches;
-    const [before, nowMs] = [this.#squares, performance.now()];
+    const before = this.#squares;
+    const nowMs = performance.now();
     this.#squares = new Map();
     for (const [leader, box] of boxes) {
       const columns = Math.floor(box.width / this.#pitch);

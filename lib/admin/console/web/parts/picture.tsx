@@ -59,7 +59,8 @@ export function Picture({ cluster: { brokers, topics } }: { cluster: Cluster }) 
       <div class="row legend">
         <strong>Shared volume</strong>
         {topics.slice(0, LEGEND_TOPICS).map(({ name }, index) => {
-          const [on, off] = [() => map.current!.highlight(name), () => map.current!.highlight(null)];
+          const on = () => map.current!.highlight(name);
+          const off = () => map.current!.highlight(null);
           return (
             <a key={name} href={link("topics", name)} onMouseEnter={on} onFocus={on} onMouseLeave={off} onBlur={off}>
               <i style={{ background: colorOf(index) }} />

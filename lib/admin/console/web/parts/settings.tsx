@@ -1,12 +1,12 @@
 /** The settings of a topic or a broker, with their documentation and source. Changed settings come first. */
 
+import { useState } from "preact/hooks";
 import type { Right, Setting, SettingsOwner } from "../../api.ts";
 import { change, useQuery } from "../server.ts";
 import { bytes, duration } from "../words.ts";
 import { Action, Check, Field } from "./forms.tsx";
 import { Badge, Loaded } from "./layout.tsx";
 import { Table } from "./table.tsx";
-import { useState } from "preact/hooks";
 
 function inWords({ name, value }: Setting): string | null {
   const format = name.endsWith(".ms") ? duration : name.endsWith(".bytes") ? bytes : null;

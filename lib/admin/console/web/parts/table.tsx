@@ -2,8 +2,8 @@
 
 import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { count } from "../words.ts";
 import { saveCsv } from "../download.ts";
+import { count } from "../words.ts";
 
 type Value = string | number | null | undefined;
 

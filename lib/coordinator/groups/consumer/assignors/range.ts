@@ -4,8 +4,8 @@
  * co-partitioned, and a static member keeps its range under a new member id.
  */
 
-import { PartitionsBuilder } from "../../membership/topic_partitions.ts";
 import { type Assignor, type AssignorMember, consumersByTopic } from "../../membership/assignor.ts";
+import { PartitionsBuilder } from "../../membership/topic_partitions.ts";
 
 /** Assigns each consumer one range of every topic that it subscribes to. */
 export const assignByRange: Assignor = (members, partitionCounts) => {

@@ -10,8 +10,8 @@
  * The loads of members with equal subscriptions differ by at most one.
  */
 
-import { PartitionsBuilder } from "../../membership/topic_partitions.ts";
 import { type Assignor, type AssignorMember, consumersByTopic } from "../../membership/assignor.ts";
+import { PartitionsBuilder } from "../../membership/topic_partitions.ts";
 
 interface Consumer extends AssignorMember {
   /** The partitions assigned so far, by topic. The last one is taken away first. */
@@ -60,7 +60,8 @@ function moveAll(byTopic: ReadonlyMap<string, readonly Consumer[]>): boolean {
 
 /** Balances a topic's consumers by moving partitions of that topic. Returns whether any moved. */
 function balance(topicId: string, candidates: readonly Consumer[]): boolean {
-  let [most, least] = [0, Infinity];
+  let most = 0;
+  let least = Infinity;
   for (const { load } of candidates) {
     most = Math.max(most, load);
     least = Math.min(least, load);
@@ -150,7 +151,8 @@ class LoadQueue {
   }
 
   #isBefore(a: number, b: number): boolean {
-    const [one, other] = [this.#heap[a], this.#heap[b]];
+    const one = this.#heap[a];
+    const other = this.#heap[b];
     const difference = (one.load - other.load) * this.#sign;
     return difference < 0 || (difference === 0 && one.order < other.order);
   }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { describeClusterHandler } from "../../../../../lib/broker/handlers/cluster/describe_cluster.ts";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
+import { describeClusterHandler } from "../../../../../lib/broker/handlers/cluster/describe_cluster.ts";
 import {
   describeClusterRequest,
   describeClusterResponse,

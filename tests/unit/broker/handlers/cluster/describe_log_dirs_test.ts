@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
+import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { describeLogDirsHandler } from "../../../../../lib/broker/handlers/cluster/describe_log_dirs.ts";
 import { createTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
-import { ErrorCode } from "../../../../../lib/base/errors.ts";
-import type { InputOf } from "../../../../../lib/protocol/schema.ts";
 import {
   describeLogDirsRequest,
   describeLogDirsResponse,
 } from "../../../../../lib/protocol/messages/describe_log_dirs.ts";
+import type { InputOf } from "../../../../../lib/protocol/schema.ts";
 import { type AdminBroker, appendRecords, ask, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
 
 const messages = { request: describeLogDirsRequest, response: describeLogDirsResponse };

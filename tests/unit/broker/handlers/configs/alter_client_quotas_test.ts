@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
+import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { alterClientQuotasHandler } from "../../../../../lib/broker/handlers/configs/alter_client_quotas.ts";
 import { describeClientQuotasHandler } from "../../../../../lib/broker/handlers/configs/describe_client_quotas.ts";
-import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import {
   alterClientQuotasRequest,
   alterClientQuotasResponse,

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
+import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { alterConfigsHandler } from "../../../../../lib/broker/handlers/configs/alter_configs.ts";
 import { createTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
-import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { alterConfigsRequest, alterConfigsResponse } from "../../../../../lib/protocol/messages/alter_configs.ts";
 import { type AdminBroker, ask, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
 

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
+import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { describeConfigsHandler } from "../../../../../lib/broker/handlers/configs/describe_configs.ts";
 import { createTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { topicSettings } from "../../../../../lib/config/topic_settings.ts";
-import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import {
   describeConfigsRequest,
   describeConfigsResponse,
@@ -10,7 +10,8 @@ import {
 import { type AdminBroker, ask, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
 
 const messages = { request: describeConfigsRequest, response: describeConfigsResponse };
-const [TOPIC, BROKER] = [2, 4];
+const TOPIC = 2;
+const BROKER = 4;
 
 interface Wish {
   readonly type: number;

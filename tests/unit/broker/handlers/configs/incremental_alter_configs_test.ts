@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
+import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { incrementalAlterConfigsHandler } from "../../../../../lib/broker/handlers/configs/incremental_alter_configs.ts";
 import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
-import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import {
   incrementalAlterConfigsRequest,
   incrementalAlterConfigsResponse,
@@ -9,8 +9,12 @@ import {
 import { type AdminBroker, ask, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
 
 const messages = { request: incrementalAlterConfigsRequest, response: incrementalAlterConfigsResponse };
-const [TOPIC, BROKER] = [2, 4];
-const [SET, DELETE, APPEND, SUBTRACT] = [0, 1, 2, 3];
+const TOPIC = 2;
+const BROKER = 4;
+const SET = 0;
+const DELETE = 1;
+const APPEND = 2;
+const SUBTRACT = 3;
 
 type Change = readonly [name: string, operation: number, value: string | null];
 

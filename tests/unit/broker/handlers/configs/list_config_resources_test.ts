@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
+import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { listConfigResourcesHandler } from "../../../../../lib/broker/handlers/configs/list_config_resources.ts";
 import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
-import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import {
   listConfigResourcesRequest,
   listConfigResourcesResponse,

@@ -25,7 +25,8 @@ import { type AdminBroker, ask, withAdminBroker } from "../../../../support/brok
 import { withGroupBroker } from "../../../../support/groups/group_broker.ts";
 
 const { GROUP, BROKER } = ResourceType;
-const [SESSION, HEARTBEAT] = ["consumer.session.timeout.ms", "consumer.heartbeat.interval.ms"];
+const SESSION = "consumer.session.timeout.ms";
+const HEARTBEAT = "consumer.heartbeat.interval.ms";
 
 async function replace(
   broker: AdminBroker,

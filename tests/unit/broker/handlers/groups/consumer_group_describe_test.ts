@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import { NOT_ASKED } from "../../../../../lib/broker/handlers/shared/authorized_operations.ts";
+import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { consumerGroupDescribeHandler } from "../../../../../lib/broker/handlers/groups/consumer_group_describe.ts";
 import { consumerGroupHeartbeatHandler } from "../../../../../lib/broker/handlers/groups/consumer_group_heartbeat.ts";
 import { describeGroupsHandler } from "../../../../../lib/broker/handlers/groups/describe_groups.ts";
 import { listGroupsHandler } from "../../../../../lib/broker/handlers/groups/list_groups.ts";
-import { ErrorCode } from "../../../../../lib/base/errors.ts";
+import { NOT_ASKED } from "../../../../../lib/broker/handlers/shared/authorized_operations.ts";
 import {
   consumerGroupDescribeRequest,
   consumerGroupDescribeResponse,

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
+import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { consumerGroupHeartbeatHandler } from "../../../../../lib/broker/handlers/groups/consumer_group_heartbeat.ts";
 import { offsetCommitHandler } from "../../../../../lib/broker/handlers/groups/offset_commit.ts";
 import { offsetFetchHandler } from "../../../../../lib/broker/handlers/groups/offset_fetch.ts";
-import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import {
   consumerGroupHeartbeatRequest,
   consumerGroupHeartbeatResponse,

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { findCoordinatorHandler } from "../../../../../lib/broker/handlers/groups/find_coordinator.ts";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
+import { findCoordinatorHandler } from "../../../../../lib/broker/handlers/groups/find_coordinator.ts";
 import {
   findCoordinatorRequest,
   findCoordinatorResponse,

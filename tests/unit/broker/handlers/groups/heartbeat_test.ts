@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { groupShardOf } from "../../../../../lib/cluster/membership/shard_layout.ts";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { heartbeatHandler } from "../../../../../lib/broker/handlers/groups/heartbeat.ts";
+import { groupShardOf } from "../../../../../lib/cluster/membership/shard_layout.ts";
 import { heartbeatRequest, heartbeatResponse } from "../../../../../lib/protocol/messages/heartbeat.ts";
 import { SimulatedClock } from "../../../../simulation/machine/simulated_clock.ts";
 import { ask } from "../../../../support/brokers/admin_broker.ts";

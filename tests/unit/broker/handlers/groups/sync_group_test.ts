@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { groupShardOf } from "../../../../../lib/cluster/membership/shard_layout.ts";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { syncGroupHandler } from "../../../../../lib/broker/handlers/groups/sync_group.ts";
+import { groupShardOf } from "../../../../../lib/cluster/membership/shard_layout.ts";
 import { syncGroupRequest, syncGroupResponse } from "../../../../../lib/protocol/messages/sync_group.ts";
 import { ask } from "../../../../support/brokers/admin_broker.ts";
 import { withGroupBroker } from "../../../../support/groups/group_broker.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
+import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { deleteRecordsHandler } from "../../../../../lib/broker/handlers/partitions/delete_records.ts";
 import { createTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
-import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { deleteRecordsRequest, deleteRecordsResponse } from "../../../../../lib/protocol/messages/delete_records.ts";
 import { type AdminBroker, appendRecords, ask, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
 

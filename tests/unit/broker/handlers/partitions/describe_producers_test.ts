@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
+import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { describeProducersHandler } from "../../../../../lib/broker/handlers/partitions/describe_producers.ts";
 import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
 import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
-import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import {
   describeProducersRequest,
   describeProducersResponse,

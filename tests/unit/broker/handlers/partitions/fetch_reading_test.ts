@@ -1,15 +1,15 @@
 import assert from "node:assert/strict";
-import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
+import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import {
   type FetchReading,
   type FetchTerms,
   readPartitions,
 } from "../../../../../lib/broker/handlers/partitions/fetch_reading.ts";
-import type { FetchPartition } from "../../../../../lib/broker/partitions/fetch_sessions.ts";
+import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
 import { createTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
-import { ErrorCode } from "../../../../../lib/base/errors.ts";
-import { ZERO_UUID } from "../../../../../lib/protocol/schema.ts";
+import type { FetchPartition } from "../../../../../lib/broker/partitions/fetch_sessions.ts";
 import { Compression } from "../../../../../lib/protocol/records/batch.ts";
+import { ZERO_UUID } from "../../../../../lib/protocol/schema.ts";
 import { type AdminBroker, appendRecords, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
 import { failing, HookedDisk } from "../../../storage/support.ts";
 
@@ -24,8 +24,15 @@ const terms: FetchTerms = {
 
 function wanted(topic: string, overrides: Partial<FetchPartition> = {}): FetchPartition {
   return {
-    ...{ topic, topicId: ZERO_UUID, partition: 0, fetchOffset: 0, maxBytes: 1 << 20 },
-    ...{ currentLeaderEpoch: -1, lastFetchedEpoch: -1, logStartOffset: -1, sentHighWatermark: -1 },
+    topic,
+    topicId: ZERO_UUID,
+    partition: 0,
+    fetchOffset: 0,
+    maxBytes: 1 << 20,
+    currentLeaderEpoch: -1,
+    lastFetchedEpoch: -1,
+    logStartOffset: -1,
+    sentHighWatermark: -1,
     sentLogStartOffset: -1,
     ...overrides,
   };
@@ -34,7 +41,10 @@ function wanted(topic: string, overrides: Partial<FetchPartition> = {}): FetchPa
 async function topicsWith(broker: AdminBroker, names: readonly string[], configs = {}): Promise<void> {
   for (const name of names) {
     const topic = await createTopic(broker, {
-      ...{ name, numPartitions: 1, replicationFactor: 1, assignments: [] },
+      name,
+      numPartitions: 1,
+      replicationFactor: 1,
+      assignments: [],
       configs: Object.entries(configs).map(([name, value]) => ({ name, value: String(value) })),
     });
     assert.ok("topicId" in topic);
@@ -116,7 +126,8 @@ Deno.test("Each refusal names its partition alone, and is urgent unless the part
       ErrorCode.OFFSET_OUT_OF_RANGE,
       ErrorCode.OFFSET_OUT_OF_RANGE,
     ]);
-    const [behind, ahead] = [epoch - 1, epoch + 1];
+    const behind = epoch - 1;
+    const ahead = epoch + 1;
     assert.deepEqual(await codes(wanted("t", { currentLeaderEpoch: ahead })), [ErrorCode.UNKNOWN_LEADER_EPOCH]);
     if (behind >= 0) {
       assert.deepEqual(await codes(wanted("t", { currentLeaderEpoch: behind })), [ErrorCode.FENCED_LEADER_EPOCH]);

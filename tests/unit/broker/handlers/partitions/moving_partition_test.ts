@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
+import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
 import { fetchRequest, fetchResponse } from "../../../../../lib/protocol/messages/fetch.ts";
 import { produceRequest, produceResponse } from "../../../../../lib/protocol/messages/produce.ts";
 import { ZERO_UUID } from "../../../../../lib/protocol/schema.ts";

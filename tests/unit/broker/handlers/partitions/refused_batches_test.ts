@@ -3,11 +3,11 @@
  * not taken in its place, though a log takes whatever a producer that it does not know begins with.
  */
 import assert from "node:assert/strict";
-import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
+import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { produceRequest, produceResponse } from "../../../../../lib/protocol/messages/produce.ts";
-import { ZERO_UUID } from "../../../../../lib/protocol/schema.ts";
 import { buildBatch } from "../../../../../lib/protocol/records/record.ts";
+import { ZERO_UUID } from "../../../../../lib/protocol/schema.ts";
 import { NO_FAULTS } from "../../../../simulation/machine/simulated_handle.ts";
 import { type SimulatedBroker, withSimulatedBroker } from "../../../../support/brokers/simulated_broker.ts";
 

@@ -1,17 +1,17 @@
 import assert from "node:assert/strict";
-import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
-import type { RequestContext } from "../../../../../lib/network/server/handler.ts";
+import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import {
   checkLeaderEpoch,
   currentLeader,
   nodeEndpoints,
   notLedReason,
 } from "../../../../../lib/broker/handlers/shared/leader_hint.ts";
+import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
 import type { PartitionLeadership } from "../../../../../lib/broker/partitions/assignment_view.ts";
-import type { LogPhase } from "../../../../../lib/broker/partitions/readable_partition.ts";
-import type { Partition } from "../../../../../lib/broker/partitions/partitions.ts";
 import type { BrokerAddress } from "../../../../../lib/broker/partitions/cluster_view.ts";
-import { ErrorCode } from "../../../../../lib/base/errors.ts";
+import type { Partition } from "../../../../../lib/broker/partitions/partitions.ts";
+import type { LogPhase } from "../../../../../lib/broker/partitions/readable_partition.ts";
+import type { RequestContext } from "../../../../../lib/network/server/handler.ts";
 
 const addresses: BrokerAddress[] = [
   { nodeId: 1, host: "one", port: 9092, rack: "r1" },

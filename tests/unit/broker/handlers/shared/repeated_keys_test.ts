@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
+import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { CloseConnection } from "../../../../../lib/network/server/handler.ts";
 import {
   consumerGroupDescribeRequest,
@@ -29,7 +30,6 @@ import { joinGroupRequest, joinGroupResponse } from "../../../../../lib/protocol
 import { offsetCommitRequest, offsetCommitResponse } from "../../../../../lib/protocol/messages/offset_commit.ts";
 import { offsetDeleteRequest, offsetDeleteResponse } from "../../../../../lib/protocol/messages/offset_delete.ts";
 import { offsetFetchRequest, offsetFetchResponse } from "../../../../../lib/protocol/messages/offset_fetch.ts";
-import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { type SimulatedBroker, withSimulatedBroker } from "../../../../support/brokers/simulated_broker.ts";
 import { TransactionalClient } from "../../../../support/clients/transactional_client.ts";
 import { commitOf, joinOf } from "../../../../support/groups/group_requests.ts";
@@ -96,7 +96,11 @@ const scenarios: Record<string, Scenario> = {
   },
   async ConsumerGroupDescribe(broker) {
     await broker.call(consumerGroupHeartbeatRequest, consumerGroupHeartbeatResponse, 1, {
-      ...{ groupId: "g", memberId: "m", memberEpoch: 0, rebalanceTimeoutMs: 1000, topicPartitions: [] },
+      groupId: "g",
+      memberId: "m",
+      memberEpoch: 0,
+      rebalanceTimeoutMs: 1000,
+      topicPartitions: [],
       subscribedTopicNames: numbers(0, 10).map((at) => String(at).repeat(200)),
     });
     return async (count) =>

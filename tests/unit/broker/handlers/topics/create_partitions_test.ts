@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { createPartitionsHandler } from "../../../../../lib/broker/handlers/topics/create_partitions.ts";
-import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
+import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
+import { createPartitionsHandler } from "../../../../../lib/broker/handlers/topics/create_partitions.ts";
 import {
   createPartitionsRequest,
   createPartitionsResponse,

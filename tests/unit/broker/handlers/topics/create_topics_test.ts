@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { createTopicsHandler } from "../../../../../lib/broker/handlers/topics/create_topics.ts";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
+import { createTopicsHandler } from "../../../../../lib/broker/handlers/topics/create_topics.ts";
 import { createTopicsRequest, createTopicsResponse } from "../../../../../lib/protocol/messages/create_topics.ts";
 import type { InputOf } from "../../../../../lib/protocol/schema.ts";
 import { ZERO_UUID } from "../../../../../lib/protocol/schema.ts";

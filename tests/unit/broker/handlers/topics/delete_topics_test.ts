@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
+import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { createTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { deleteTopicsHandler } from "../../../../../lib/broker/handlers/topics/delete_topics.ts";
-import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { deleteTopicsRequest, deleteTopicsResponse } from "../../../../../lib/protocol/messages/delete_topics.ts";
 import { ZERO_UUID } from "../../../../../lib/protocol/schema.ts";
 import { type AdminBroker, ask, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";

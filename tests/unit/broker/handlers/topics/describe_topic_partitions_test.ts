@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { describeTopicPartitionsHandler } from "../../../../../lib/broker/handlers/topics/describe_topic_partitions.ts";
-import { createTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
+import { createTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
+import { describeTopicPartitionsHandler } from "../../../../../lib/broker/handlers/topics/describe_topic_partitions.ts";
 import {
   describeTopicPartitionsRequest,
   describeTopicPartitionsResponse,

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { metadataHandler } from "../../../../../lib/broker/handlers/topics/metadata.ts";
-import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
+import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
+import { metadataHandler } from "../../../../../lib/broker/handlers/topics/metadata.ts";
 import { metadataRequest, metadataResponse } from "../../../../../lib/protocol/messages/metadata.ts";
 import type { InputOf } from "../../../../../lib/protocol/schema.ts";
 import { ZERO_UUID } from "../../../../../lib/protocol/schema.ts";

@@ -1,13 +1,12 @@
 /** controller_mutation_rate (KIP-599): what becomes of requests that change topics, in old and new versions. */
 
 import assert from "node:assert/strict";
+import { ErrorCode } from "../../../../../lib/base/errors.ts";
+import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { createPartitionsHandler } from "../../../../../lib/broker/handlers/topics/create_partitions.ts";
 import { createTopicsHandler } from "../../../../../lib/broker/handlers/topics/create_topics.ts";
 import { deleteTopicsHandler } from "../../../../../lib/broker/handlers/topics/delete_topics.ts";
 import { metadataHandler } from "../../../../../lib/broker/handlers/topics/metadata.ts";
-import { QuotaTable } from "../../../../../lib/security/quotas/quota_table.ts";
-import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
-import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import {
   createPartitionsRequest,
   createPartitionsResponse,
@@ -16,6 +15,7 @@ import { createTopicsRequest, createTopicsResponse } from "../../../../../lib/pr
 import { deleteTopicsRequest, deleteTopicsResponse } from "../../../../../lib/protocol/messages/delete_topics.ts";
 import { metadataRequest, metadataResponse } from "../../../../../lib/protocol/messages/metadata.ts";
 import { ZERO_UUID } from "../../../../../lib/protocol/schema.ts";
+import { QuotaTable } from "../../../../../lib/security/quotas/quota_table.ts";
 import { SimulatedClock } from "../../../../simulation/machine/simulated_clock.ts";
 import { type AdminBroker, ask, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
 

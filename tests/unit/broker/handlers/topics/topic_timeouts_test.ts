@@ -1,11 +1,11 @@
 /** Requests that change topics and want to wait less than that takes: they are told so, and the change is made. */
 
 import assert from "node:assert/strict";
+import { ErrorCode } from "../../../../../lib/base/errors.ts";
+import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { createPartitionsHandler } from "../../../../../lib/broker/handlers/topics/create_partitions.ts";
 import { createTopicsHandler } from "../../../../../lib/broker/handlers/topics/create_topics.ts";
 import { deleteTopicsHandler } from "../../../../../lib/broker/handlers/topics/delete_topics.ts";
-import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
-import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import {
   createPartitionsRequest,
   createPartitionsResponse,

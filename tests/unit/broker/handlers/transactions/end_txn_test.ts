@@ -6,8 +6,8 @@ import {
 } from "../../../../../lib/protocol/messages/describe_producers.ts";
 import { fetchRequest, fetchResponse } from "../../../../../lib/protocol/messages/fetch.ts";
 import { listOffsetsRequest, listOffsetsResponse } from "../../../../../lib/protocol/messages/list_offsets.ts";
-import { RecordsFault } from "../../../../../lib/protocol/records/fault.ts";
 import { isControl, sizeInBytes } from "../../../../../lib/protocol/records/batch.ts";
+import { RecordsFault } from "../../../../../lib/protocol/records/fault.ts";
 import { recordsOf } from "../../../../../lib/protocol/records/record.ts";
 import { type SimulatedBroker, withSimulatedBroker } from "../../../../support/brokers/simulated_broker.ts";
 import { TransactionalClient } from "../../../../support/clients/transactional_client.ts";
@@ -18,8 +18,15 @@ const READ_COMMITTED = 1;
 async function fetch(broker: SimulatedBroker, fetchOffset = 0) {
   const { topicId } = broker.broker.topics.get("t")!;
   const reply = await broker.call(fetchRequest, fetchResponse, 12, {
-    ...{ replicaId: -1, maxWaitMs: 0, minBytes: 0, maxBytes: 1e6, isolationLevel: READ_COMMITTED },
-    ...{ sessionId: 0, sessionEpoch: -1, forgottenTopicsData: [], rackId: "" },
+    replicaId: -1,
+    maxWaitMs: 0,
+    minBytes: 0,
+    maxBytes: 1e6,
+    isolationLevel: READ_COMMITTED,
+    sessionId: 0,
+    sessionEpoch: -1,
+    forgottenTopicsData: [],
+    rackId: "",
     topics: [{
       topic: "t",
       topicId,

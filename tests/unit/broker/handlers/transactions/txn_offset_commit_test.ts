@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { groupShardOf } from "../../../../../lib/cluster/membership/shard_layout.ts";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
+import { groupShardOf } from "../../../../../lib/cluster/membership/shard_layout.ts";
 import { offsetFetchRequest, offsetFetchResponse } from "../../../../../lib/protocol/messages/offset_fetch.ts";
 import { type SimulatedBroker, withSimulatedBroker } from "../../../../support/brokers/simulated_broker.ts";
 import { TransactionalClient } from "../../../../support/clients/transactional_client.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { groupParticipant } from "../../../../../lib/cluster/membership/shard_layout.ts";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
+import { groupParticipant } from "../../../../../lib/cluster/membership/shard_layout.ts";
 import { apiVersionsRequest, apiVersionsResponse } from "../../../../../lib/protocol/messages/api_versions.ts";
 import {
   writeTxnMarkersRequest,

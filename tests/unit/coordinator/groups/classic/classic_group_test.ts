@@ -281,7 +281,8 @@ Deno.test("A leader that beats but never assigns is dropped when the rebalance t
     const joins = [await world.join("g", { rebalanceMs: 20_000 })];
     const two = await world.join("g", { rebalanceMs: 20_000 });
     joins[0] = await world.join("g", { id: joins[0].reply.memberId, rebalanceMs: 20_000 });
-    const [leader, follower] = [membershipOf(joins[0].reply), membershipOf(two.reply)];
+    const leader = membershipOf(joins[0].reply);
+    const follower = membershipOf(two.reply);
     const waiting = await world.sync("g", follower);
     for (let passed = 0; passed < 20_000; passed += 5_000) {
       assert.equal(world.beat("g", leader), NONE, "while it should assign, beating is fine");
@@ -297,7 +298,8 @@ Deno.test("A follower that beats but never asks for its part is dropped when the
     const one = await world.join("g", { rebalanceMs: 20_000 });
     const two = await world.join("g", { rebalanceMs: 20_000 });
     const again = await world.join("g", { id: one.reply.memberId, rebalanceMs: 20_000 });
-    const [leader, follower] = [membershipOf(again.reply), membershipOf(two.reply)];
+    const leader = membershipOf(again.reply);
+    const follower = membershipOf(two.reply);
     const sync = await world.sync("g", leader, { [leader.id]: "0", [follower.id]: "1" });
     assert.equal(assignmentIn(sync.reply), "0");
     for (let passed = 0; passed < 20_000; passed += 5_000) {
@@ -322,7 +324,8 @@ Deno.test("A member that has not had its first answer may stay silent for five m
 Deno.test("Followers get their part whether they ask before the leader or after, and nobody gets another's", () =>
   withGroups(async (world) => {
     const one = await world.join("g");
-    const [two, three] = [await world.join("g"), await world.join("g")];
+    const two = await world.join("g");
+    const three = await world.join("g");
     const again = await world.join("g", { id: one.reply.memberId });
     const [leader, early, late] = [again, two, three].map(({ reply }) => membershipOf(reply));
     const waiting = await world.sync("g", early, { [early.id]: "a follower's word counts for nothing" });

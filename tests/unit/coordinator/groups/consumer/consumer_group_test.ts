@@ -253,7 +253,12 @@ test("A commit with an earlier epoch is refused as a whole if one of its partiti
   await twoMembers(world);
   const committing = (memberId: string, generationId: number, producerId?: number, knowsEpochs = true) =>
     world.groups.commit({
-      ...{ groupId: "g", memberId, instanceId: null, generationId, knowsEpochs, retentionMs: -1 },
+      groupId: "g",
+      memberId,
+      instanceId: null,
+      generationId,
+      knowsEpochs,
+      retentionMs: -1,
       ...producerId === undefined ? {} : { producerId },
       offsets: [0, 1, 2, 3].map((partition) => ({ topic: "t", partition, offset: 5, leaderEpoch: -1, metadata: "" })),
     });

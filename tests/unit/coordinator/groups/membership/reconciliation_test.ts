@@ -1,12 +1,12 @@
 /** One step of a member towards its target. */
 
 import assert from "node:assert/strict";
+import { type Current, NOTHING_YET } from "../../../../../lib/coordinator/groups/membership/member.ts";
 import { reconcile } from "../../../../../lib/coordinator/groups/membership/reconciliation.ts";
 import {
   PartitionsBuilder,
   type TopicPartitions,
 } from "../../../../../lib/coordinator/groups/membership/topic_partitions.ts";
-import { type Current, NOTHING_YET } from "../../../../../lib/coordinator/groups/membership/member.ts";
 
 function of(...indexes: number[]): TopicPartitions {
   const builder = new PartitionsBuilder();

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { join, SILENT, told } from "../../../../support/groups/consumer_group_world.ts";
-import { type GroupWorld, offsetOf, withGroups } from "../../../../support/groups/group_world.ts";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { SHARE_DEFAULTS } from "../../../../../lib/coordinator/groups/share/share_group.ts";
+import { join, SILENT, told } from "../../../../support/groups/consumer_group_world.ts";
+import { type GroupWorld, offsetOf, withGroups } from "../../../../support/groups/group_world.ts";
 
 async function beat(world: GroupWorld, memberId: string, memberEpoch = 0, groupId = "g") {
   const topicNames = memberEpoch === 0 ? ["t"] : null;

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { loadOf, member, randomTopics, shown, withTargets } from "../consumer/assignors/assignors_world.ts";
-import { seeds } from "../../../../support/seeds.ts";
-import { SeededRandom } from "../../../../simulation/machine/seeded_random.ts";
 import { assignSimply } from "../../../../../lib/coordinator/groups/share/simple_assignor.ts";
+import { SeededRandom } from "../../../../simulation/machine/seeded_random.ts";
+import { seeds } from "../../../../support/seeds.ts";
+import { loadOf, member, randomTopics, shown, withTargets } from "../consumer/assignors/assignors_world.ts";
 
 Deno.test("Partitions have equally many members, loads differ by one at most, and a balanced group stays as it is", () => {
   for (const seed of seeds(100)) {

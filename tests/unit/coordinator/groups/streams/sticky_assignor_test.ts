@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { assignTasks, type StreamThread } from "../../../../../lib/coordinator/groups/streams/sticky_assignor.ts";
 import { NO_PARTITIONS } from "../../../../../lib/coordinator/groups/membership/topic_partitions.ts";
+import { assignTasks, type StreamThread } from "../../../../../lib/coordinator/groups/streams/sticky_assignor.ts";
 import { taskNames } from "../../../../support/groups/streams_group_world.ts";
 
 function thread(memberId: string, more: Partial<StreamThread> = {}): StreamThread {

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { GroupWorld, markerOf, NO_DELAY, offsetOf, withGroups } from "../../../../support/groups/group_world.ts";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
-import { JOINING_THREAD, topologyOf, ToyThread } from "../../../../support/groups/streams_group_world.ts";
 import { NO_PARTITIONS } from "../../../../../lib/coordinator/groups/membership/topic_partitions.ts";
 import { StreamsStatusCode } from "../../../../../lib/coordinator/groups/streams/topology.ts";
+import { GroupWorld, markerOf, NO_DELAY, offsetOf, withGroups } from "../../../../support/groups/group_world.ts";
+import { JOINING_THREAD, topologyOf, ToyThread } from "../../../../support/groups/streams_group_world.ts";
 
 const { NONE, STALE_MEMBER_EPOCH, INVALID_REQUEST } = ErrorCode;
 
@@ -34,14 +34,12 @@ test(
   async (world, a, b) => {
     const commit = ({ memberId: id }: ToyThread, generation: number, partition: number) =>
       world.groups.commit({
-        ...{
-          groupId: "g",
-          memberId: id,
-          instanceId: null,
-          generationId: generation,
-          knowsEpochs: true,
-          retentionMs: -1,
-        },
+        groupId: "g",
+        memberId: id,
+        instanceId: null,
+        generationId: generation,
+        knowsEpochs: true,
+        retentionMs: -1,
         offsets: [offsetOf(partition, 1)],
       });
     const first = a.epoch;

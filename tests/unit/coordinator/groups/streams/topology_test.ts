@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
-import { internalTopic, topologyOf } from "../../../../support/groups/streams_group_world.ts";
-import { ToyTopics } from "../../../../support/groups/group_world.ts";
 import {
   configureTopology,
   StreamsStatusCode,
   type Subtopology,
   topologyProblem,
 } from "../../../../../lib/coordinator/groups/streams/topology.ts";
+import { ToyTopics } from "../../../../support/groups/group_world.ts";
+import { internalTopic, topologyOf } from "../../../../support/groups/streams_group_world.ts";
 
 const writing = { sourceTopics: ["t"], repartitionSinkTopics: ["re"] };
 const reading = { repartitionSourceTopics: [internalTopic("re")], stateChangelogTopics: [internalTopic("log")] };

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { KubeError, type KubeObject } from "../../../../../lib/kubernetes/api.ts";
 import { ClusterOperator } from "../../../../../lib/kubernetes/operator/cluster/cluster_operator.ts";
+import type { BrokerView } from "../../../../../lib/kubernetes/operator/cluster/rollout.ts";
 import type { Status } from "../../../../../lib/kubernetes/operator/shared/conditions.ts";
 import {
   CLUSTER_LABEL,
@@ -10,7 +11,6 @@ import {
   services,
   statefulSets,
 } from "../../../../../lib/kubernetes/operator/shared/kinds.ts";
-import type { BrokerView } from "../../../../../lib/kubernetes/operator/cluster/rollout.ts";
 import { SimulatedClock } from "../../../../simulation/machine/simulated_clock.ts";
 import { fakeContext } from "../../../../support/kubernetes/fake_context.ts";
 import { FakeKube, settled } from "../../../../support/kubernetes/fake_kube.ts";

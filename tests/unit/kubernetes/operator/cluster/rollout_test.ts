@@ -9,14 +9,21 @@ function broker(nodeId: number, facts: Partial<BrokerView> = {}): BrokerView {
 function setOf(status: Record<string, unknown>, generation = 1): KubeObject {
   const settled = { readyReplicas: 2, updatedReplicas: 2, currentRevision: "r1", updateRevision: "r1" };
   return {
-    ...{ apiVersion: "apps/v1", kind: "StatefulSet", metadata: { name: "kaas-broker", generation } },
+    apiVersion: "apps/v1",
+    kind: "StatefulSet",
+    metadata: { name: "kaas-broker", generation },
     status: { observedGeneration: generation, ...settled, ...status },
   };
 }
 
 function look(rollout: Rollout, view: Partial<RolloutView>): Record<string, string> {
   const verdicts = rollout.verdicts({
-    ...{ nowMs: 0, replicas: 2, brokers: [broker(0), broker(1)], set: setOf({}), generation: 1, ...view },
+    nowMs: 0,
+    replicas: 2,
+    brokers: [broker(0), broker(1)],
+    set: setOf({}),
+    generation: 1,
+    ...view,
   });
   return Object.fromEntries(verdicts.map(({ type, status, reason }) => [type, `${status} ${reason}`]));
 }
@@ -51,7 +58,10 @@ Deno.test("A broker that drains and gets nowhere blocks; one that gets on does n
   assert.equal(draining(1, 209_999), "False NotBlocked");
   assert.equal(draining(1, 210_000), "True BrokerNotDrained");
   const [, , { message }] = rollout.verdicts({
-    ...{ nowMs: 211_000, replicas: 2, set: setOf({}), generation: 1 },
+    nowMs: 211_000,
+    replicas: 2,
+    set: setOf({}),
+    generation: 1,
     brokers: [broker(1, { draining: true, duties: 1, someDuties: ["orders-7"] })],
   });
   assert.match(message, /^broker 1 still leads 1 partitions \(orders-7\)/);

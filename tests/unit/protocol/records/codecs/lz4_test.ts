@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { RecordsFault } from "../../../../../lib/protocol/records/fault.ts";
 import { lz4Compress, lz4Decompress } from "../../../../../lib/protocol/records/codecs/lz4.ts";
+import { RecordsFault } from "../../../../../lib/protocol/records/fault.ts";
 import { compressible, damaged, framesOf, seeded, text } from "../golden.ts";
 
 const limit = 10_000_000;

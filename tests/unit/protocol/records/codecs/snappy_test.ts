@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { compress as rawCompress } from "snappyjs";
-import { RecordsFault } from "../../../../../lib/protocol/records/fault.ts";
 import { snappyCompress, snappyDecompress } from "../../../../../lib/protocol/records/codecs/snappy.ts";
+import { RecordsFault } from "../../../../../lib/protocol/records/fault.ts";
 import { compressible, damaged, seeded, text } from "../golden.ts";
 
 const limit = 10_000_000;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { zstdCompressSync } from "node:zlib";
-import { RecordsFault } from "../../../../../lib/protocol/records/fault.ts";
 import { zstdFrames } from "../../../../../lib/protocol/records/codecs/zstd_frames.ts";
+import { RecordsFault } from "../../../../../lib/protocol/records/fault.ts";
 import { compressible, damaged, framesOf, seeded, text } from "../golden.ts";
 
 const frame = (name: string) => framesOf("zstd").find(([found]) => found === name)![1];

@@ -1,8 +1,8 @@
 /** The assignor `uniform`: complete, balanced, and sticky. */
 
 import assert from "node:assert/strict";
-import type { AssignorMember } from "../../../../../../lib/coordinator/groups/membership/assignor.ts";
 import { assignUniformly } from "../../../../../../lib/coordinator/groups/consumer/assignors/uniform.ts";
+import type { AssignorMember } from "../../../../../../lib/coordinator/groups/membership/assignor.ts";
 import type { TopicPartitions } from "../../../../../../lib/coordinator/groups/membership/topic_partitions.ts";
 import { SeededRandom } from "../../../../../simulation/machine/seeded_random.ts";
 import { assertComplete, loadOf, member, randomTopics, shown, withTargets } from "./assignors_world.ts";
