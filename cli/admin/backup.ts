@@ -19,6 +19,10 @@ export function backupCommand(context: CommandContext) {
     .addCommand(
       connected(new Command("run").description("Back up all that the cluster has acknowledged, and wait for that."))
         .option("--accept-losses", "give up the records and topics that the volume has lost and cannot be healed")
+        .addHelpText(
+          "after",
+          "\nExits with 1 if some records cannot be read back. The others are backed up all the same.",
+        )
         .action(async (options) => await (await actions()).run(context, options)),
     )
     .addCommand(

@@ -40,7 +40,8 @@ interface Search {
   readonly clusterId?: string;
 }
 
-const STARTS_EMPTY = "The partition starts empty, and may use offsets again: reset the offsets of its groups.";
+const STARTS_EMPTY =
+  "The partition starts empty, or with what the latest backup has, and may use offsets again: reset the offsets of its groups.";
 
 const SHARE_LOSS = "Share groups may get records again, or go to share.auto.offset.reset.";
 const JOURNAL_LOSSES = {

@@ -16,7 +16,8 @@ import { Mutex } from "../base/async/mutex.ts";
 import type { Clock, Random } from "../base/clock.ts";
 import type { Logger } from "../base/observability/logger.ts";
 import { backedUpOffsetsFile } from "../cluster/topics/backed_up_offsets.ts";
-import type { FolderTopicStore } from "../cluster/topics/topic_store.ts";
+import type { DataFolders } from "../cluster/topics/data_folders.ts";
+import type { FolderTopicStore, TopicIdentity } from "../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
 import { ignoreLost, StoreError } from "../storage/remote/object_store.ts";
 import { type Disk, DiskError, ignoreDiskError } from "../volume/disk/disk.ts";
@@ -27,6 +28,7 @@ import { FORMAT_VERSION } from "../volume/state/format_version.ts";
 import {
   type BackupState,
   backupStateFile,
+  earlierKeys,
   type HeldState,
   latestBackup,
   type ListedBackup,
@@ -60,6 +62,8 @@ export interface BackupKeeperOptions {
   readonly clusterId: string;
   /** The home folder first. */
   readonly dataFolders: readonly string[];
+  /** Set if there may be several data folders. */
+  readonly folders?: Pick<DataFolders, "isUsable"> | undefined;
   readonly topicStore: Pick<FolderTopicStore, "deleted" | "deletedIds">;
   /** Whether this process is the one that should make backups. */
   isKeeper(): boolean;
@@ -67,7 +71,7 @@ export interface BackupKeeperOptions {
     readonly store: SnapshotStore;
     take(order: { kind: "backup"; topics: null; unlessDigest: string | undefined }): Promise<Snapshot | null>;
     /** Resolves when the leaders have tried to heal these partitions. */
-    heal(suspects: readonly Suspect[]): Promise<void>;
+    heal(suspects: readonly Suspect[], acceptsLosses?: boolean): Promise<void>;
   };
 }
 
@@ -114,32 +118,46 @@ export class BackupKeeper {
    * Resolves to a backup that holds all that was acknowledged before the call, except for the state's `gaps`. If nothing
    * has changed, that is the latest backup.
    */
-  backUp(progress: SharedProgress, order: BackupOrder = {}): Promise<BackupSummary> {
+  backUp(progress: SharedProgress, { checksObjects, acceptsLosses }: BackupOrder = {}): Promise<BackupSummary> {
     const { stores, config, snapshots } = this.options;
     return this.#fenced(async (held) => {
       // Comes first, so that a store that is away costs the cluster no snapshot.
       await this.#requireMounted(held.state);
       await this.#ownership.checkRepository(held);
       const url = repositoryUrl(config, held.state)!;
-      let suspects = await this.#backUpOnce(held, url, order, progress);
+      let suspects = await this.#backUpOnce(held, url, { checksObjects }, progress);
       for (let round = 0; round < HEALING_ROUNDS && suspects.length > 0; round++) {
         await snapshots.heal(suspects);
         suspects = await this.#backUpOnce(held, url, {}, progress);
       }
+      if (acceptsLosses && held.state.gaps.length > 0) {
+        const damaged = held.state.gaps.filter(({ cause }) => cause === "damaged");
+        await snapshots.heal(
+          damaged.map(({ topic, partition, firstOffset }) => ({ topic, partition, offset: firstOffset })),
+          true,
+        );
+        await this.#backUpOnce(held, url, { acceptsLosses }, progress);
+      }
       const needsOthers = neededRepositories(held.state, url).length > 0;
       if (needsOthers) await stores.moveStubs(url, await this.#unservedFolders(), progress);
-      if (needsOthers || held.state.stubs.unreadable.length > 0) await this.#auditStubs(held);
-      // The next sweep reports a failure.
+      // The next sweep reports a failure of these two.
+      if (needsOthers || held.state.stubs.unreadable.length > 0) await this.#auditStubs(held).catch(ignoreDiskError);
       await this.#expire(held, url).catch(ignoreDiskError);
       return summarySchema.parse(held.state.backups.at(-1));
     });
   }
 
-  /** Reads the tiered records of snapshots and deleted topics, which no backup has. Resolves to the unreadable stubs. */
-  async verifyStubs(): Promise<string[]> {
+  /**
+   * Reads the remote records that no backup has: those of snapshots, of deleted topics, and of `newTopics`. Resolves to
+   * the unreadable stubs.
+   */
+  async verifyStubs(newTopics: readonly TopicIdentity[]): Promise<string[]> {
     const { stores, dataFolders } = this.options;
-    const readPaths = [...await this.#unservedFolders(), ...this.state?.stubs.unreadable ?? []];
-    const { urls, unreadable } = await stores.auditStubs({ dataFolders, readPaths });
+    const topicFolders = newTopics.flatMap((
+      { name, topicId },
+    ) => [`${dataFolders[0]}/${name}`, ...this.#otherFoldersOf(topicId)]);
+    const readPaths = [...await this.#unservedFolders(), ...topicFolders, ...this.state?.stubs.unreadable ?? []];
+    const { urls, unreadable } = await this.#withAllFolders(() => stores.auditStubs({ dataFolders, readPaths }));
     await this.update(() => ({ stubs: { urls, unreadable } }));
     return unreadable;
   }
@@ -175,7 +193,9 @@ export class BackupKeeper {
     const file = findingsFile(disk, dataFolders[0]);
     const before = (await file.read()).value;
     const ids = held.state.backups.map(({ id }) => id);
-    const plan = url === null ? emptyPlan() : await stores.planSweep(url, { ids, dataFolders, before }, progress);
+    const plan = url === null
+      ? emptyPlan()
+      : await this.#withAllFolders(() => stores.planSweep(url, { ids, dataFolders, before }, progress));
     await noteLost(held, plan.lost);
     await held.save({ foreignPins: plan.pins });
     if (plan.unreadable) throw new StoreError("damaged", plan.unreadable, "nothing is deleted while it is in use");
@@ -202,7 +222,8 @@ export class BackupKeeper {
     const isLatest = previous?.url === url && url === held.state.url && previous.id === held.state.backups.at(-1)?.id;
     if (order.checksObjects || !isLatest) {
       if (previous?.url === url) await noteLost(held, await stores.lostObjects(url, previous.id, progress));
-      const missing = (await this.#auditStubs(held)).filter((object) => object.startsWith(`${url}/`));
+      const missingAnywhere = await this.#auditStubs(held).catch(ignoreDiskError) ?? [];
+      const missing = missingAnywhere.filter((object) => object.startsWith(`${url}/`));
       await noteLost(held, missing.map((object) => object.slice(url.length + 1)));
     }
     const { lost, gaps, digest } = held.state;
@@ -223,7 +244,7 @@ export class BackupKeeper {
   }
 
   async #upload(
-    { state: { lost, sweptMs }, fence }: HeldState,
+    { state: { backups, lost, sweptMs }, fence }: HeldState,
     url: string,
     { snapshot, previous, order }: { snapshot: Snapshot; previous: FoundBackup | undefined; order: BackupOrder },
     progress: SharedProgress,
@@ -239,10 +260,19 @@ export class BackupKeeper {
       topics: snapshot.topics,
       partitions: await store.partitionsOf(snapshot),
       clusterFolder: `${store.folderOf(snapshot.id)}/__cluster`,
-      deletedIds: await topicStore.deletedIds(),
+      // Version 0.1.0 kept tombstones for only an hour, and deleted topics for a day.
+      deletedIds: [
+        ...await topicStore.deletedIds(),
+        ...(await topicStore.deleted.list()).map(({ topicId }) => topicId),
+      ],
       acceptsLosses: order.acceptsLosses ?? false,
     };
-    const upload = await stores.upload(url, source, { previous, lost, sweptMs }, progress);
+    const upload = await stores.upload(
+      url,
+      source,
+      { previous, earlierKeys: earlierKeys(backups), lost, sweptMs },
+      progress,
+    );
     // A listing of a snapshot that is being removed lacks files.
     if (!await store.has(snapshot.id)) throw new DiskError("not-found", "upload", store.folderOf(snapshot.id));
     return upload;
@@ -268,6 +298,7 @@ export class BackupKeeper {
     await held.save({ sequence, discarded: [...before.discarded, summary.id].slice(-MAX_DISCARDED) });
     const backup = { formatVersion: FORMAT_VERSION, ...summary, root: upload.root, ancestors };
     await stores.publish(url, backupKey(summary.id), backup);
+    if (url !== before.url || before.backups.at(-1)?.madeMs === undefined) await this.#ownership.recordRepository(url);
     const nowMs = held.state.uptimeMs;
     const unreadable = before.backups.map(({ id }) => id).filter((id) => !backups.some((one) => one.id === id));
     await held.save({
@@ -320,7 +351,9 @@ export class BackupKeeper {
   async #auditStubs(held: HeldState): Promise<string[]> {
     const { stores, dataFolders } = this.options;
     const readPaths = held.state.stubs.unreadable;
-    const { urls, unreadable, missing } = await stores.auditStubs({ dataFolders, readPaths });
+    const { urls, unreadable, missing } = await this.#withAllFolders(() =>
+      stores.auditStubs({ dataFolders, readPaths })
+    );
     await held.save({ stubs: { urls, unreadable } });
     return missing;
   }
@@ -333,9 +366,27 @@ export class BackupKeeper {
       ...snapshots.flatMap(({ id }) => dataFolders.map((folder) => store.folderOf(id, folder))),
       ...(await deleted.list()).flatMap((topic) => [
         deleted.folderOf(topic),
-        ...dataFolders.slice(1).map((folder) => `${folder}/${topic.topicId}`),
+        ...this.#otherFoldersOf(topic.topicId),
       ]),
     ];
+  }
+
+  #otherFoldersOf(topicId: string): string[] {
+    return this.options.dataFolders.slice(1).map((folder) => `${folder}/${topicId}`);
+  }
+
+  /** Runs a search for stubs. An empty mount point has none, and their objects would seem unused. */
+  async #withAllFolders<T>(search: () => Promise<T>): Promise<T> {
+    const { folders, dataFolders } = this.options;
+    const requireAll = async () => {
+      for (const path of dataFolders) {
+        if (await folders?.isUsable(path) === false) throw new DiskError("not-found", "use data folder", path);
+      }
+    };
+    await requireAll();
+    const found = await search();
+    await requireAll();
+    return found;
   }
 
   /** Objects that went into an empty mount point would be hidden by the next mount, and tiered records with them. */
@@ -384,7 +435,8 @@ export class BackupKeeper {
       });
       if (fence.hasDeposed || this.state === null) await this.#removeSnapshots(fence);
       const file = backupStateFile(disk, dataFolder);
-      this.state = (await file.read()).value ?? newBackupState(this.options, clusterId);
+      const { value: stored } = await file.read();
+      this.state = stored ?? newBackupState(this.options, clusterId);
       const held = {
         fence,
         state: this.state,
@@ -399,6 +451,7 @@ export class BackupKeeper {
           this.state = held.state = changed;
         },
       };
+      if (stored === undefined) await this.#ownership.checkLostState(held);
       await this.#ownership.checkFolder(held);
       return await run(held);
     });

@@ -93,6 +93,11 @@ export function latestBackup({ url, backups, origin }: BackupState): BackupState
   return latest && url ? { url, key: backupKey(latest.id) } : origin;
 }
 
+/** Returns the keys of all backups but the latest, newest first. They stand in for what the latest has lost. */
+export function earlierKeys(backups: readonly ListedBackup[]): string[] {
+  return backups.slice(0, -1).map(({ id }) => backupKey(id)).reverse();
+}
+
 /** Returns the repositories, besides its own at `url`, without which the cluster would lose records or its only backup. */
 export function neededRepositories(state: BackupState, url: string | null): string[] {
   const latest = latestBackup(state);

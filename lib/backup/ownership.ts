@@ -13,13 +13,17 @@
 import type { Clock, Random } from "../base/clock.ts";
 import type { Logger } from "../base/observability/logger.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
-import { ignoreDiskError } from "../volume/disk/disk.ts";
+import { readIfExists } from "../volume/disk/atomic_replace.ts";
+import { type Disk, ignoreDiskError } from "../volume/disk/disk.ts";
 import type { Fence } from "../volume/fence.ts";
+import { Witness } from "../volume/state/witness.ts";
 import { type HeldState, latestBackup, newBackupState, repositoryUrl } from "./backup_state.ts";
-import { PINS_ALL } from "./repository/repository.ts";
+import { backupKey, PINS_ALL } from "./repository/repository.ts";
 import type { Stores } from "./store_work.ts";
 
 interface OwnershipOptions {
+  readonly disk: Disk;
+  readonly dataFolders: readonly string[];
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -31,6 +35,31 @@ interface OwnershipOptions {
 /** Every method throws `DiskError`. */
 export class Ownership {
   constructor(private readonly options: OwnershipOptions) {}
+
+  /** Durably notes the repository outside the state's folder. */
+  recordRepository(url: string): Promise<void> {
+    return this.#witness.record(new TextEncoder().encode(url));
+  }
+
+  /** For a new state. A folder that has lost its state cannot prove that it owns its repository, but can heal from there. */
+  async checkLostState(held: HeldState): Promise<void> {
+    const { disk, stores, random, logger } = this.options;
+    const bytes = await readIfExists(disk, this.#witness.path);
+    if (bytes === null) return;
+    const url = new TextDecoder().decode(bytes);
+    logger.error("the backup state is lost; beginning a new repository", { former: url });
+    const id = (await stores.ids(url).catch(ignoreDiskError))?.at(-1);
+    await held.save({
+      ancestors: [url],
+      origin: id === undefined ? undefined : { url, key: backupKey(id) },
+      stubs: { urls: [url], unreadable: [] },
+      pins: [{ url, key: `pins/${random.uuid()}${PINS_ALL}` }],
+    });
+  }
+
+  get #witness(): Witness {
+    return new Witness(this.options.disk, this.options.dataFolders[0], "backup");
+  }
 
   /** Leaves the repository if the data folder is a copy of another's files. Asks the store nothing otherwise. */
   async checkFolder(held: HeldState): Promise<void> {

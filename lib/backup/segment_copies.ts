@@ -6,7 +6,7 @@ import type { SegmentCopies } from "../storage/log/tiering.ts";
 import { ignoreLost } from "../storage/remote/object_store.ts";
 import { isStubName } from "../storage/remote/stub.ts";
 import type { ReadOnlyDisk } from "../volume/disk/disk.ts";
-import { backupStateFile, latestBackup, repositoryUrl } from "./backup_state.ts";
+import { backupStateFile, earlierKeys, latestBackup, repositoryUrl } from "./backup_state.ts";
 import { partitionPath } from "./repository/layout.ts";
 import type { FoundBackup } from "./repository/repository.ts";
 import type { Stores } from "./store_work.ts";
@@ -45,33 +45,47 @@ export async function latestCopies(
   };
 }
 
-/** For healing. Also throws if the backup itself is missing: its volume may only be unmounted. */
-export async function backedUpLog(
+/** See `HealingOptions`. Also throws if the latest backup itself is missing: its volume may only be unmounted. */
+export async function* backedUpLogs(
   options: CopiesOptions,
   topicId: string,
   index: number,
-): Promise<BackedUpLog | undefined> {
+): AsyncIterable<BackedUpLog> {
   const { stores } = options;
   const place = await findLatest(options);
-  if (place === undefined) return undefined;
+  if (place === undefined) return;
   const { url } = place;
-  const log = await stores.log(await stores.backup(url, place.key), partitionPath(topicId, index)).catch(ignoreLost);
-  return log && {
-    image: log.image,
-    async stub(stem) {
-      const node = log.files.get(`${stem}.remote`);
-      return node && await stores.stub(url, node).catch(ignoreLost);
-    },
-    async file(name) {
-      const node = log.files.get(name);
-      return node && await stores.content(url, node).catch(ignoreLost);
-    },
-    extent: (extent) => stores.extent(url, extent).catch(ignoreLost),
-  };
+  for (const key of [place.key, ...place.earlierKeys]) {
+    let hasMetLoss = false;
+    const noteLoss = (error: unknown) => {
+      hasMetLoss = true;
+      return ignoreLost(error);
+    };
+    const isLatest = key === place.key;
+    const backup = await stores.backup(url, key).catch(isLatest ? undefined : noteLoss);
+    const log = backup && await stores.log(backup, partitionPath(topicId, index)).catch(noteLoss);
+    if (log) {
+      yield {
+        image: log.image,
+        isLatest,
+        async stub(stem) {
+          const node = log.files.get(`${stem}.remote`);
+          return node && await stores.stub(url, node).catch(noteLoss);
+        },
+        async file(name) {
+          const node = log.files.get(name);
+          return node && await stores.content(url, node).catch(noteLoss);
+        },
+        extent: (extent) => stores.extent(url, extent).catch(noteLoss),
+      };
+    }
+    if (!hasMetLoss) return;
+  }
 }
 
 async function findLatest({ disk, config, dataFolder }: CopiesOptions) {
   const state = (await backupStateFile(disk, dataFolder).read()).value;
   const place = state && latestBackup(state);
-  return place && { ...place, isOwn: place.url === repositoryUrl(config, state) };
+  return place &&
+    { ...place, earlierKeys: earlierKeys(state.backups), isOwn: place.url === repositoryUrl(config, state) };
 }

@@ -8,7 +8,7 @@ import { exactJson } from "../base/int64.ts";
 import { intersection } from "../base/offset_range.ts";
 import type { TopicDefinition } from "../cluster/topics/deleted_topics.ts";
 import { type BoundedSegment, boundedSegments, type LogImage, offsetsOf } from "../storage/image/log_image.ts";
-import { isLost, StoreError } from "../storage/remote/object_store.ts";
+import { ignoreLost, isLost, StoreError } from "../storage/remote/object_store.ts";
 import { isStubName, stubFile } from "../storage/remote/stub.ts";
 import { type Disk, DiskError, ignoreDiskError } from "../volume/disk/disk.ts";
 import { GoodCopy } from "./good_copy.ts";
@@ -50,7 +50,7 @@ export interface UploadedSnapshot {
   readonly clusterFolder: string;
   /** The IDs of the topics whose deletion is on record. */
   readonly deletedIds: readonly string[];
-  /** Whether a person has decided to give up what the volume has lost. */
+  /** Whether a person has decided to give up what the volume has lost, and healing has been tried. */
   readonly acceptsLosses: boolean;
 }
 
@@ -59,6 +59,8 @@ export interface PreviousBackup {
   readonly repository: Repository;
   readonly backup: Backup;
   readonly isOwn: boolean;
+  /** The backups before, newest first. */
+  readonly earlierKeys: readonly string[];
 }
 
 /** Where a leader should compare its log with the backup. */
@@ -130,7 +132,7 @@ export class SnapshotUpload {
       files.some(isLogName)
     );
     progress.expect(local.reduce((sum, { bytes }) => sum + bytes, 0));
-    const formerTopics = await this.#fromPrevious(readTopics) ?? [];
+    const formerTopics = await this.#fromHistory(readTopics) ?? [];
     const presentIds = new Set(snapshot.topics.map(({ topicId }) => topicId));
     const absent = formerTopics.filter(({ topicId }) => !presentIds.has(topicId));
     const vanished = this.#vanished(absent);
@@ -138,9 +140,9 @@ export class SnapshotUpload {
     const saved = new Map(snapshot.partitions.map((one) => [partitionPath(one.topicId, one.index), one]));
     const partitions = await mapLimited(partitionsOf(topics), PARTITIONS_AT_ONCE, async ({ topic, index }) => {
       const path = partitionPath(topic.topicId, index);
-      const former = await this.#fromPrevious((repository, backup) => readLog(repository, backup, path));
+      const former = await this.#fromHistory((repository, backup) => readLog(repository, backup, path));
       // The cache may still have a lost tree, but nobody has been able to verify what lies below that tree.
-      const isShared = upload.isIntact(former?.tree) && await this.#sharedNode(dirname(path)) !== undefined;
+      const isShared = former?.tree.hash === (await this.#sharedNode(path))?.hash;
       const place = { topic, index, path, former, shared: isShared ? former : undefined };
       const log = await this.#partition(
         place,
@@ -177,8 +179,7 @@ export class SnapshotUpload {
   /** Returns the absent topics that nobody has deleted. If a producer has created a namesake, they get another name. */
   #vanished(absent: readonly TopicDefinition[]): TopicDefinition[] {
     const { topics, deletedIds, acceptsLosses } = this.options.snapshot;
-    // Version 0.1.0 kept tombstones for only an hour.
-    if (acceptsLosses || this.#previous?.backup.ancestors === undefined) return [];
+    if (acceptsLosses) return [];
     return absent.filter(({ topicId }) => !deletedIds.includes(topicId)).map((topic) => {
       const hasNamesake = topics.some(({ name }) => name === topic.name);
       return hasNamesake ? { ...topic, name: `${topic.name.slice(0, 200)}-lost-${topic.topicId.slice(0, 8)}` } : topic;
@@ -314,6 +315,18 @@ export class SnapshotUpload {
       let node: TreeNode | undefined = root;
       for (const step of path.split("/")) node = upload.isIntact(node) ? await repository.find(node, step) : undefined;
       return upload.isIntact(node) ? node : undefined;
+    });
+  }
+
+  /** Like {@link #fromPrevious}, but what that backup has lost is taken from the newest backup that still has it. */
+  #fromHistory<T>(read: (repository: Repository, backup: Backup) => Promise<T>): Promise<T | undefined> {
+    return this.#fromPrevious(async (repository, latest) => {
+      let reading = read(repository, latest);
+      for (const key of this.options.previous!.earlierKeys) {
+        if (await reading.then(() => true, ignoreLost)) break;
+        reading = repository.backup(key).then((backup) => read(repository, backup));
+      }
+      return await reading;
     });
   }
 

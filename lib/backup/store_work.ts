@@ -47,6 +47,14 @@ interface Machine {
   readonly random: Random;
 }
 
+/** What an upload builds on; see `PreviousBackup` and `BackupState`. */
+interface UploadBasis {
+  readonly previous: FoundBackup | undefined;
+  readonly earlierKeys?: readonly string[];
+  readonly lost: readonly string[];
+  readonly sweptMs: number;
+}
+
 /** The stubs to audit: those below `dataFolders`. The records of those at or below `readPaths` are read. */
 export interface StubSelection {
   readonly dataFolders: readonly string[];
@@ -118,7 +126,7 @@ export class StoreWork {
   async upload(
     url: string,
     snapshot: UploadedSnapshot,
-    { previous, lost, sweptMs }: { previous: FoundBackup | undefined; lost: readonly string[]; sweptMs: number },
+    { previous, earlierKeys = [], lost, sweptMs }: UploadBasis,
     { cells }: SharedProgress,
   ): Promise<UploadResult> {
     const period = `${url} ${sweptMs}`;
@@ -129,7 +137,8 @@ export class StoreWork {
       upload: await this.#newUpload(url, progress, lost),
       progress,
       snapshot,
-      previous: previous && { repository: await this.#openAt(previous), backup: previous, isOwn: previous.url === url },
+      previous: previous &&
+        { repository: await this.#openAt(previous), backup: previous, isOwn: previous.url === url, earlierKeys },
     }).run();
   }
 

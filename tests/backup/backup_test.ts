@@ -14,6 +14,7 @@ import { backupTest, OBJECT, onRequest, sweeping } from "./backup_case.ts";
 import {
   admin,
   assertRefused,
+  incompleteBackup,
   pathsIn,
   temporaryFolder,
   tiered,
@@ -70,9 +71,9 @@ backupTest("A restored cluster makes backups although the old repository has los
   await admin("backup run", wire);
   const copy = await restored({ "backup.url": second.url, "backup.interval.ms": 0 });
   Deno.removeSync(pathsIn(store.path, OBJECT).find((path) => Deno.statSync(path).size === OBJECT_BYTES)!);
-  await admin("backup run", copy);
+  await incompleteBackup(copy);
   await write(copy, "t", "h");
-  assert.ok((await admin("backup run", copy)).uploadedBytes < 10_000);
+  assert.ok((await incompleteBackup(copy)).uploadedBytes < 10_000);
   await assertRefused(/missing or damaged/, "backup status", copy);
   assert.deepEqual(await valuesOf(await restored({}, `${second.url} --allow-incomplete`), "t"), [..."fgh"]);
 });

@@ -2,11 +2,21 @@
 
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../lib/base/errors.ts";
-import type { WireBroker } from "../support/brokers/wire_broker.ts";
+import { fetchedValues, type WireBroker } from "../support/brokers/wire_broker.ts";
 import { removeWhileInUse, until } from "../support/processes/broker_process.ts";
 import { damage } from "../unit/storage/support.ts";
-import { backupTest, sweeping } from "./backup_case.ts";
-import { admin, assertRefused, pathsIn, tiered, tryAdmin, untilLocalFrom, valuesOf, write } from "./support.ts";
+import { backupTest, OBJECT, sweeping } from "./backup_case.ts";
+import {
+  admin,
+  assertRefused,
+  incompleteBackup,
+  pathsIn,
+  tiered,
+  tryAdmin,
+  untilLocalFrom,
+  valuesOf,
+  write,
+} from "./support.ts";
 
 /** Two batches of 170 bytes fit into a segment. */
 const small = { "segment.bytes": "400" };
@@ -114,8 +124,9 @@ backupTest(
     await until(async () => (await wire.fetch("t", 3)).errorCode === ErrorCode.CORRUPT_MESSAGE, "an error");
     await assertRefused(gap, `restore ${store.url} --data ${store.path}/new`);
     assert.deepEqual(await valuesOf(await restored({}, `${store.url} --allow-incomplete`), "t"), [..."abce"]);
-    await wire.deleteRecords("t", 4);
-    assert.deepEqual((await admin("backup run", wire)).problems, []);
+    await admin("backup run --accept-losses", wire);
+    assert.deepEqual(await valuesOf(wire, "t"), [..."abce"]);
+    await admin("backup verify", wire);
   },
 );
 
@@ -142,7 +153,7 @@ backupTest("An offline partition keeps its last state in the backup, and is name
   await admin("groups reset-offsets g --topic t --to-offset 5 --execute", wire);
   await whileStopped(wire, () => Deno.removeSync(`${wire.folder}/t/0`, { recursive: true }));
   await write(wire, "u", "xy");
-  await admin("backup run", wire);
+  await incompleteBackup(wire);
   await assertRefused(/t\/0 lacks any records from offset 3 on: the partition was offline/, "backup status", wire);
   await swept();
   const copy = await restored();
@@ -164,12 +175,94 @@ backupTest(
       for (const name of ["t", "u"]) await removeWhileInUse(`${wire.folder}/${name}`);
     });
     await wire.createTopic("u");
-    await admin("backup run", wire);
+    await incompleteBackup(wire);
     await swept();
     await assertRefused(/t\/0 lacks .* vanished/, "backup status", wire);
     await admin("restore --topic t", wire);
     assert.deepEqual(await valuesOf(wire, "t"), [..."abc"]);
-    assert.match((await admin("backup run", wire)).problems.join(), /^u-lost-\w+\/0 lacks [^/]*$/);
+    assert.match((await incompleteBackup(wire)).problems.join(), /^u-lost-\w+\/0 lacks [^/]*$/);
     assert.deepEqual((await admin("backup run --accept-losses", wire)).problems, []);
   },
 );
+
+backupTest(
+  "After a crash that takes the last segment, a person lets consumers pass the unknown offsets",
+  {},
+  async ({ wire }) => {
+    await backedUp(wire, "abc");
+    await whileStopped(wire, () => {
+      Deno.removeSync(segmentsOf(wire).at(-1)!);
+      // The fence of a leader that has died.
+      Deno.mkdirSync(`${wire.folder}/t/0/.owner.leader.${wire.topicId("t")}.0.dead-1`);
+    });
+    await incompleteBackup(wire);
+    await write(wire, "t", "d");
+    await admin("backup run --accept-losses", wire);
+    assert.deepEqual(await valuesOf(wire, "t"), [..."abcd"]);
+    await admin("backup verify", wire);
+  },
+);
+
+backupTest("A damaged stub in front of a missing last segment keeps no log closed", {}, async ({ wire }) => {
+  await backedUp(wire, "ab", { ...tiered, "segment.bytes": "200" });
+  await untilLocalFrom(wire, "t", 1);
+  const [stub, last] = segmentsOf(wire).filter((path, at) => at > 0 || path.endsWith(".remote"));
+  await whileStopped(wire, () => {
+    Deno.truncateSync(stub, 10);
+    Deno.removeSync(last);
+  });
+  assert.deepEqual(await valuesOf(wire, "t"), [..."ab"]);
+});
+
+backupTest(
+  "Healing brings no key back that was deleted since the backup",
+  { "log.cleaner.backoff.ms": 20 },
+  async ({ wire }) => {
+    const compacted = { "cleanup.policy": "compact", "delete.retention.ms": "0", "min.cleanable.dirty.ratio": "0" };
+    const append = (key: string, value: string | null) => wire.append("t", { records: [{ key, value }] });
+    await wire.createTopic("t", { ...compacted, "segment.bytes": "100" });
+    await wire.append("t", { records: [{ key: "a", value: "kept" }, { key: "b", value: "erased" }] });
+    await admin("backup run", wire);
+    // Lets the leader see the backup.
+    await wire.restart();
+    await append("b", null);
+    for (const round of "1234") {
+      const offset = await append("c", round);
+      const checkpoint = () =>
+        Deno.readTextFile(`${wire.folder}/t/0/cleaner-checkpoint.json`).then(JSON.parse, () => ({}));
+      await until(async () => (await checkpoint()).cleanedUpTo === offset, "compaction");
+    }
+    await whileStopped(wire, () => damage(segmentsOf(wire)[0], 65));
+    await until(
+      async () => fetchedValues((await wire.fetch("t", 0)).records).join() === "kept",
+      "healing and compaction",
+    );
+    await untilHealed(wire, 1);
+  },
+);
+
+backupTest("An earlier backup stands in for what the latest has lost", {}, async ({ wire, store }) => {
+  await wire.createTopic("u");
+  await backedUp(wire, "a", {});
+  const first = pathsIn(store.path, OBJECT);
+  await write(wire, "t", "bc", VALUE_BYTES);
+  await admin("backup run", wire);
+  await whileStopped(wire, () => {
+    for (const path of pathsIn(store.path, OBJECT)) if (!first.includes(path)) Deno.removeSync(path);
+    Deno.removeSync(`${wire.folder}/u`, { recursive: true });
+    damage(segmentsOf(wire)[0], 100);
+  });
+  await admin("restore --topic t --as earlier", wire);
+  assert.match((await incompleteBackup(wire)).problems.join(), /^u\/0 lacks [^/]* vanished [^/]*$/);
+  assert.deepEqual(await valuesOf(wire, "t"), [..."abc"]);
+});
+
+backupTest("A folder that has lost its backup state heals from its former repository", {}, async ({ wire }) => {
+  await backedUp(wire, "abcde");
+  await whileStopped(wire, () => {
+    Deno.removeSync(`${wire.folder}/__cluster/backup`, { recursive: true });
+    Deno.removeSync(segmentsOf(wire)[1]);
+  });
+  await admin("backup run", wire);
+  assert.deepEqual(await valuesOf(wire, "t"), [..."abcde"]);
+});

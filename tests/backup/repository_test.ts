@@ -11,10 +11,12 @@ import { steadyClock } from "../support/brokers/steady_clock.ts";
 import { WireBroker } from "../support/brokers/wire_broker.ts";
 import { until } from "../support/processes/broker_process.ts";
 import { mayMount, mountImage } from "../support/volumes/small_volume.ts";
+import { damage } from "../unit/storage/support.ts";
 import { backupTest, OBJECT, onRequest, sweeping } from "./backup_case.ts";
 import {
   admin,
   assertRefused,
+  incompleteBackup,
   pathsIn,
   temporaryFolder,
   tiered,
@@ -127,6 +129,7 @@ backupTest("Clusters that share a URL cannot read each other, and a person can t
   const drill = await restored();
   await admin(`restore ${url} --topic pay --as again`, drill);
   await admin("backup run", drill);
+  assert.ok((await tryAdmin("topics delete again --purge --yes", drill)).err.includes(url));
   await using other = await WireBroker.start({ "backup.url": store.url, ...onRequest });
   await admin("backup run", other);
   await assertRefused(/only from its own repository/, `restore ${url} --topic pay`, other);
@@ -227,7 +230,7 @@ Deno.test("A former store that is gone stops no backup, and is named", async () 
   await using wire = await startAt("new");
   await wire.createTopic("u");
   await write(wire, "u", "xy");
-  await admin("backup run", wire);
+  await incompleteBackup(wire);
   await assertRefused(/still needs file:\S+\/old\/[^]*t\/0 lacks offsets/, "backup status", wire);
   await admin("restore --topic u --as v", wire);
   Deno.renameSync(`${root.path}/away`, `${root.path}/old`);
@@ -261,7 +264,7 @@ Deno.test(
     }, { disk: { ...realDisk, rename } });
     await wire.createTopic("t", { "segment.bytes": "2100000", "retention.bytes": "70000000" });
     await write(wire, "t", "x".repeat(70), 1e6);
-    const running = admin("backup run", wire);
+    const running = tryAdmin("backup run", wire);
     await hung.promise;
     try {
       for (let count = 0; count < 70; count++) {
@@ -273,5 +276,39 @@ Deno.test(
     }
     await running;
     assert.deepEqual((await admin("backup run", wire)).problems, []);
+  },
+);
+
+Deno.test("No sweep deletes while a data folder is only a mount point", async () => {
+  using root = temporaryFolder();
+  const second = `${root.path}/second`;
+  for (const path of [second, `${root.path}/store`]) Deno.mkdirSync(path);
+  const folders = { "log.dirs": [`${root.path}/first`, second], "backup.url": `${root.url}/store` };
+  await using wire = await WireBroker.start({ ...onRequest, ...sweeping, ...folders });
+  await admin("backup run", wire);
+  await wire.restart(() => Deno.rename(second, `${root.path}/away`).then(() => Deno.mkdir(second)));
+  const failure = /sweep failed: use data folder \S+second/;
+  await until(async () => failure.test((await tryAdmin("backup status", wire)).err), "the sweep to fail");
+  await admin("backup run", wire);
+});
+
+backupTest(
+  "A damaged object is found in a new topic too, and a restore names the loss that is on record",
+  {},
+  async (setup) => {
+    const { wire, store } = setup;
+    await tieredTopic(wire);
+    await wire.deleteTopic("t");
+    await admin("backup run", wire);
+    await admin("topics undelete t", wire);
+    const { url, extents: [{ key, position }] } = JSON.parse(
+      Deno.readTextFileSync(pathsIn(`${wire.folder}/t`, /remote$/)[0]),
+    );
+    damage(new URL(`${url}/${key}`).pathname, position + 30);
+    await assertRefused(/the records of \S+t\/0\S+ cannot be read/, "backup verify", wire);
+    await incompleteBackup(wire);
+    await assertRefused(/damaged/, "backup verify", wire);
+    await incompleteBackup(wire);
+    await assertRefused(/t\/0 lacks offsets 0 to 0/, `restore ${store.url} --data ${store.path}/new`);
   },
 );

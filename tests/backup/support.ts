@@ -19,6 +19,13 @@ export async function admin(...[command, options]: Parameters<typeof tryAdmin>) 
   return JSON.parse(out);
 }
 
+/** Returns the JSON result of a `backup run` that makes a backup, but must say that some records are lacking. */
+export async function incompleteBackup(broker: { port: number }) {
+  const { code, out } = await tryAdmin("backup run --json", broker);
+  assert.equal(code, 1);
+  return JSON.parse(out);
+}
+
 export async function assertRefused(message: RegExp, ...command: Parameters<typeof tryAdmin>): Promise<void> {
   const { code, out, err } = await tryAdmin(...command);
   assert.match(out + err, message);

@@ -49,6 +49,7 @@ export async function run(context: CommandContext, options: Options & { readonly
     if (problems.length === 0) return `backup ${id} is up to date: ${sizes}\n`;
     return `backup ${id} was made, but not every record can be read back:\n${bulleted(problems)}`;
   });
+  if (report.problems?.length) throw new CommandFailure("the backup is incomplete");
 }
 
 function bulleted(lines: readonly string[]): string {
@@ -67,12 +68,13 @@ export async function status(context: CommandContext, from: string | undefined, 
   }
   const found = await withCluster(context, options, backupHealth);
   if (found.url === null) throw new CommandFailure("the brokers have no backup.url");
-  say(context, options, found, ({ url, intervalMs, ageMs, running, backups, neededUrls, pins }) =>
+  say(context, options, found, ({ url, intervalMs, ageMs, running, backups, neededUrls, formerUrls, pins }) =>
     [
       `${url}, ${intervalMs === 0 ? "on request" : `every ${intervalMs / 1000} s`}`,
       ...ageMs === null ? [] : [`holds all but the last ${Math.ceil(ageMs / 1000)} s`],
       ...running,
       ...neededUrls.map((other) => `still needs ${other}`),
+      ...formerUrls.filter((other) => !neededUrls.includes(other)).map((other) => `no longer uses ${other}`),
       ...pins.map((pin) => `another cluster keeps objects from expiring: ${pin}`),
       `\n${backupTable(backups)}`,
     ].join("\n"));
@@ -142,6 +144,7 @@ export async function restore(
       ...liftedLines(topics),
       `Restored as of ${timeText(takenMs)}, from backup ${id}.`,
       ...(lacks ? incompletenessLines(lacks) : []).map((line) => `- ${line}`),
+      ...lacks?.gaps.length ? ["Transactions that wrote to these partitions may be incomplete."] : [],
       `Brokers read from ${url} until they have copied the records.`,
       ...pinProblem === null ? [] : [`If its cluster still runs, the backup may expire meanwhile: ${pinProblem}`],
       ...generationProblem

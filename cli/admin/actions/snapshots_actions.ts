@@ -92,11 +92,11 @@ export async function nameOtherCopies(
   if (ids.length > 0) terminal.err(`These snapshots may still have the records: ${ids.join(" ")}\n`);
   const backup = await backupStatus(client).catch(() => null);
   if (topics.length === 0 || !backup?.url || backup.erasureMs < 0) return;
-  const { url, intervalMs, erasureMs, neededUrls, pins } = backup;
+  const { url, intervalMs, erasureMs, neededUrls, formerUrls, pins } = backup;
   const condition = intervalMs === 0 ? ", if you run kaas admin backup run now" : "";
   terminal.err(`The last copy leaves ${url} by ${timeText(Date.now() + intervalMs + erasureMs)}${condition}.\n`);
-  const others = [...neededUrls, ...pins];
-  if (others.length > 0) terminal.err(`These may keep a copy for longer: ${others.join(" ")}\n`);
+  const others = [...new Set([...neededUrls, ...formerUrls, ...pins])];
+  if (others.length > 0) terminal.err(`Until you delete them, these may keep a copy: ${others.join(" ")}\n`);
 }
 
 function contentOf({ isOfCluster, topics }: ListedSnapshot): string {

@@ -21,8 +21,8 @@ import { accepted, runJob } from "./jobs.ts";
 export async function backupStatus(client: ClusterClient) {
   await client.metadata([]);
   const reply = accepted("backup", await client.controller(describeBackupRequest, describeBackupResponse, {}));
-  const { url, intervalMs, ageMs, backups, running, problems, neededUrls, pins, erasureMs } = reply;
-  return { url, intervalMs, ageMs: ageMs < 0 ? null : ageMs, backups, running, problems, neededUrls, pins, erasureMs };
+  const { errorCode: _code, errorMessage: _message, ...status } = reply;
+  return { ...status, ageMs: status.ageMs < 0 ? null : status.ageMs };
 }
 
 export async function runBackup(

@@ -1,17 +1,13 @@
 /** Writes the folders of a backup to a volume. Every function is durable when it resolves, and throws `DiskError`. */
 
 import { mapLimited } from "../../base/async/map_limited.ts";
-import { contains, intersection, type OffsetRange } from "../../base/offset_range.ts";
-import { baseOffset, nextOffset, setBaseOffset, sizeInBytes } from "../../protocol/records/batch.ts";
-import { buildEndTransactionMarker } from "../../protocol/records/control.ts";
-import { buildBatch } from "../../protocol/records/record.ts";
+import { intersection, type OffsetRange } from "../../base/offset_range.ts";
 import { type BoundedSegment, boundedSegments, type LogImage } from "../../storage/image/log_image.ts";
+import { salvage } from "../../storage/image/salvage.ts";
 import { concatenated, lengthOf, readExtent } from "../../storage/remote/extent.ts";
 import { ignoreLost } from "../../storage/remote/object_store.ts";
 import { isStubName } from "../../storage/remote/stub.ts";
 import { AbortedTransactions } from "../../storage/segment/aborted_transactions.ts";
-import { checkRecords, wholeSegment } from "../../storage/segment/record_check.ts";
-import { MAX_SEGMENT_OFFSETS } from "../../storage/segment/segment.ts";
 import { writeSynced } from "../../volume/disk/atomic_replace.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
 import { compactJson } from "../../volume/disk/json_file.ts";
@@ -50,7 +46,9 @@ export async function downloadLog(target: Target, log: StoredLog, holes: readonl
   const segments = boundedSegments(log.image);
   for (const segment of segments) {
     const range = { firstOffset: segment.baseOffset, endOffset: segment.endOffset };
-    if (intersection(holes, range).length > 0) salvagedBytes.set(segment.stem, await salvage(target, log, segment));
+    if (intersection(holes, range).length > 0) {
+      salvagedBytes.set(segment.stem, await downloadRemains(target, log, segment));
+    }
   }
   await mapLimited([...log.files.values()], REQUESTS_AT_ONCE, async (node) => {
     const { name } = node;
@@ -72,11 +70,8 @@ export async function downloadLog(target: Target, log: StoredLog, holes: readonl
   };
 }
 
-/**
- * Writes a segment with the batches that are left, as compaction would, so that consumers pass the holes. Resolves to
- * its size. A lost abort marker is made again: a consumer would otherwise drop the producer's later transactions too.
- */
-async function salvage({ disk, repository, folder }: Target, { files }: StoredLog, segment: BoundedSegment) {
+/** Writes what is left of a segment, and resolves to its size. */
+async function downloadRemains({ disk, repository, folder }: Target, { files }: StoredLog, segment: BoundedSegment) {
   const stubNode = files.get(`${segment.stem}.remote`);
   const abortedNode = files.get(`${segment.stem}.txnindex`);
   const extents = (stubNode && await repository.stub(stubNode).catch(ignoreLost))?.extents ?? [];
@@ -87,37 +82,5 @@ async function salvage({ disk, repository, folder }: Target, { files }: StoredLo
     async (extent) => await readExtent(repository.store, extent).catch(ignoreLost) ?? new Uint8Array(extent.length),
   );
   const file = await disk.open(`${folder}/${segment.stem}.log`, "create");
-  let sizeBytes = 0;
-  let offset = segment.baseOffset;
-  const append = async (batch: Uint8Array) => {
-    await file.write(sizeBytes, batch);
-    sizeBytes += batch.length;
-    offset = nextOffset(batch);
-  };
-  const skipTo = async (endOffset: number) => {
-    const hole = { firstOffset: offset, endOffset };
-    for (const { producerId, lastOffset } of aborted.filter(({ lastOffset }) => contains(hole, lastOffset))) {
-      const marker = buildEndTransactionMarker(
-        { result: "abort", producerId, producerEpoch: 0, coordinatorEpoch: 0 },
-        0,
-      );
-      setBaseOffset(marker, 0, lastOffset);
-      await append(marker);
-    }
-  };
-  try {
-    await checkRecords(source, wholeSegment(segment, lengthOf(extents)), async (bytes, start) => {
-      if (baseOffset(bytes, start) > offset) await skipTo(baseOffset(bytes, start));
-      await append(bytes.subarray(start, start + sizeInBytes(bytes, start)));
-    });
-    await skipTo(segment.endOffset);
-    // An empty batch shows that the segment is whole. Where no index could hold its offset, it lies behind the end.
-    const isTooFar = segment.endOffset - segment.baseOffset > MAX_SEGMENT_OFFSETS;
-    const last = buildBatch({ records: [], baseOffset: segment.endOffset - (isTooFar ? 0 : 1), lastOffsetDelta: 0 });
-    if (offset < segment.endOffset) await append(last);
-    await file.sync();
-  } finally {
-    await file.close();
-  }
-  return sizeBytes;
+  return await salvage({ segment, source, sourceBytes: lengthOf(extents), aborted }, file);
 }

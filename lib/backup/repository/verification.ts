@@ -84,7 +84,12 @@ export class Verifier {
     return [...holes.flat(), ...coverage.gaps.filter((gap) => !isHole(gap) && names.has(gap.topic))];
   }
 
-  async #partition(backup: Backup, { offsets }: Coverage, topic: TopicDefinition, index: number): Promise<Gap[]> {
+  async #partition(
+    backup: Backup,
+    { offsets, gaps: recorded }: Coverage,
+    topic: TopicDefinition,
+    index: number,
+  ): Promise<Gap[]> {
     const folder = `${topic.name}/${index}`;
     const named = { topic: topic.name, partition: index };
     const reading = readLog(this.repository, backup, partitionPath(topic.topicId, index));
@@ -103,17 +108,22 @@ export class Verifier {
     const found = await mapLimited(boundedSegments(log.image), SEGMENTS_AT_ONCE, async (segment) => {
       const node = log.files.get(`${segment.stem}.remote`);
       const known = gapsOfSegment(segment, node?.records);
-      const { gaps, cause } = await this.#segment(`${folder}/${segment.stem}.log`, segment, node);
+      // A damaged object is still listed.
+      const isSuspect = recorded.some((gap) =>
+        gap.cause === "lost" && gap.topic === topic.name && gap.partition === index &&
+        gap.endOffset === segment.endOffset
+      );
+      const { gaps, cause } = await this.#segment(`${folder}/${segment.stem}.log`, segment, node, isSuspect);
       return [...gapsOf(known, "damaged"), ...gapsOf(difference(gaps, known), cause)];
     });
     return joined([...gapsOf(gapInFront(log.image), "damaged"), ...found.flat()]);
   }
 
-  async #segment(path: string, segment: BoundedSegment, node: TreeNode | undefined) {
+  async #segment(path: string, segment: BoundedSegment, node: TreeNode | undefined, isSuspect: boolean) {
     const { repository, progress } = this;
     const stub = node && await this.#noting(path, repository.stub(node));
     let cause: Gap["cause"] = stub ? "damaged" : "lost";
-    if (stub?.extents.every(({ key }) => this.#trusted.has(key))) return { gaps: [], cause };
+    if (!isSuspect && stub?.extents.every(({ key }) => this.#trusted.has(key))) return { gaps: [], cause };
     const unread = new Set(stub?.extents);
     const load = async (extent: Extent) => {
       if (unread.delete(extent)) progress.advance(extent.length);

@@ -24,6 +24,7 @@ import { storeUrl } from "../../config/backup_settings.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { describeBackupResponse, restoreTopicRequest } from "../../protocol/messages/snapshots.ts";
 import type { InputOf, ValueOf } from "../../protocol/schema.ts";
+import { ignoreLost } from "../../storage/remote/object_store.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
 import type { Platform } from "../../volume/platform.ts";
 import type { Cluster } from "../partitions/cluster_view.ts";
@@ -105,6 +106,7 @@ export class Backups {
       stores,
       snapshots,
       dataFolders,
+      folders: context.folders,
       topicStore: context.store,
       isKeeper: () => this.#isKeeper,
     });
@@ -208,8 +210,11 @@ export class Backups {
         logger.error("objects of a backup are missing or damaged", { url, id: wanted.id, objects: keys.length });
         await this.#keeper.update(({ lost }) => ({ lost: [...new Set([...lost, ...keys])] }));
       }
-      progress?.("verifying the remote segments of snapshots and deleted topics");
-      return { ...found, unreadableStubs: await this.#keeper.verifyStubs() };
+      progress?.("verifying the remote segments that the backup does not have");
+      const backup = await stores.backup(url, backupKey(wanted.id)).catch(ignoreLost);
+      const coverage = backup && await stores.coverage(backup).catch(ignoreLost);
+      const newTopics = [...this.context.topics.all()].filter(({ topicId }) => !coverage?.offsets[topicId]);
+      return { ...found, unreadableStubs: await this.#keeper.verifyStubs(newTopics) };
     });
   }
 
@@ -268,15 +273,15 @@ export class Backups {
     const given = order.url?.replace(/\/$/, "") ?? own;
     for (const { url, ids } of await this.#findRepositories(own, given, order.backup ?? undefined)) {
       for (const id of ids) {
-        // A backup may have expired since the listing.
-        const backup = await stores.backup(url, backupKey(id)).catch((error) =>
-          error.problem === "missing" ? null : Promise.reject(error)
+        // A backup may have expired since the listing, or have lost an object.
+        const topics = await stores.backup(url, backupKey(id)).then((backup) => stores.topics(backup)).catch(
+          ignoreLost,
         );
-        const topic = backup && (await stores.topics(backup)).find(({ name }) => name === order.topic);
+        const topic = topics?.find(({ name }) => name === order.topic);
         if (topic) return { url, id, topic };
       }
     }
-    const backups = order.backup === null ? "no backup" : `no backup ${order.backup}`;
+    const backups = order.backup === null ? "no readable backup" : `no readable backup ${order.backup}`;
     throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `${backups} in ${given} has a topic ${order.topic}`);
   }
 
@@ -317,6 +322,7 @@ export class Backups {
         ...overdueProblems(backups.length > 0, { ageMs, intervalMs }),
       ],
       neededUrls: neededRepositories(state, url),
+      formerUrls: state.ancestors,
       pins: state.foreignPins.map((key) => `${url}/${key}`),
       erasureMs: Math.min(
         config.get("backup.retention.ms") + 2 * config.get("backup.sweep.interval.ms"),

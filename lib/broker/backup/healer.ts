@@ -1,6 +1,6 @@
 /** Heals the partitions that this broker leads, one at a time; see `lib/storage/image/healing.ts`. */
 
-import { backedUpLog, type CopiesOptions } from "../../backup/segment_copies.ts";
+import { backedUpLogs, type CopiesOptions } from "../../backup/segment_copies.ts";
 import { KeyedMutex } from "../../base/async/mutex.ts";
 import { Backoff } from "../../base/async/retry.ts";
 import type { Clock } from "../../base/clock.ts";
@@ -35,18 +35,19 @@ export class Healer {
   }
 
   /** Resolves when the attempt has ended, or the partition is hung. A failure is logged once, and tried again. */
-  async heal(partition: Partition): Promise<void> {
-    await partition.unlessHung(this.#healing.run(partition.folder, () => this.#attempt(partition)));
+  async heal(partition: Partition, acceptsLosses = false): Promise<void> {
+    await partition.unlessHung(this.#healing.run(partition.folder, () => this.#attempt(partition, acceptsLosses)));
   }
 
-  async #attempt(partition: Partition): Promise<void> {
+  async #attempt(partition: Partition, acceptsLosses: boolean): Promise<void> {
     const { disk, clock, config, logger, suspects } = this.options;
     const named = { topic: partition.topic, partition: partition.index };
     if (partition.state === "unopened" || partition.state === "opening") await partition.opened();
     suspects.delete(partition);
     try {
       const files = await partition.heal({
-        backup: () => backedUpLog(this.options, partition.topicId!, partition.index),
+        acceptsLosses,
+        backups: () => backedUpLogs(this.options, partition.topicId!, partition.index),
         hasRoom: async (bytes) => await hasRoom(disk, config, await partition.located(), bytes),
       });
       for (const file of files) logger.warn("segment healed from the backup", { ...named, file });

@@ -375,7 +375,6 @@ export class Partition implements ReadablePartition {
       this.handover = undefined;
       await this.isFree;
       this.#stepStartMs = clock.monotonicMs();
-      const backup = await this.#logBackup();
       const fence = await this.#acquire();
       if (fence === null) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
       const directory = this.#directory = fence.folder;
@@ -386,7 +385,7 @@ export class Partition implements ReadablePartition {
         logger,
         resources: this.options.resources?.at(directory),
         handover,
-        backup,
+        backup: this.#logBackup(),
         mayLead: this.options.mayLead,
         onStep: (step) => this.#stepStartMs = this.options.steps?.of(step).recordSince(this.#stepStartMs) ?? 0,
         onRecovering: () =>
@@ -426,11 +425,10 @@ export class Partition implements ReadablePartition {
     }
   }
 
-  async #logBackup(): Promise<LogBackup | undefined> {
-    const { backup } = this.options;
-    if (backup === undefined || this.topicId === null) return undefined;
-    const offsets = await backup.offsetsOf(this.topicId, this.index);
-    return { offsets, onSuspect: () => backup.suspects.add(this) };
+  #logBackup(): LogBackup | undefined {
+    const { options: { backup }, topicId } = this;
+    if (backup === undefined || topicId === null) return undefined;
+    return { offsets: () => backup.offsetsOf(topicId, this.index), onSuspect: () => backup.suspects.add(this) };
   }
 
   /** Returns whether the folder is still this topic's, and the partition has not been closed or released meanwhile. */

@@ -22,7 +22,8 @@ export function backedUpOffsetsFile(disk: ReadOnlyDisk, dataFolder: string): Jso
 }
 
 export function rangeIn(offsets: BackedUpOffsets | undefined, topicId: string, index: number): OffsetRange | undefined {
-  const found = offsets?.[topicId]?.[index];
+  // A topic is listed from the start of its first upload on.
+  const found = offsets?.[topicId] && (offsets[topicId][index] ?? [0, 0]);
   return found && { firstOffset: found[0], endOffset: found[1] };
 }
 

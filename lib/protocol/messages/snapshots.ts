@@ -117,8 +117,9 @@ export const snapshotStepRequest = request(918, "SnapshotStep", {
   rolls: bool(),
   /** Whether a partition that cannot be saved is left out. */
   skipsOffline: bool().tagged(0, 0),
-  /** For the step `heal`. */
+  /** These two are for the step `heal`. */
   suspects: array(struct({ topic: string(), partition: int32(), offset: int64() })).tagged(1, 0),
+  acceptsLosses: bool().tagged(2, 0),
 });
 export const snapshotStepResponse = response(918, "SnapshotStep", {
   /** The partitions and shards that were cut. */
@@ -168,6 +169,8 @@ export const describeBackupResponse = response(920, "DescribeBackup", {
   pins: array(string()).tagged(1, 0),
   /** How long deleted records stay in the store after the next backup, at most. */
   erasureMs: int64().default(-1).tagged(2, 0),
+  /** The repositories that the cluster has come from. It deletes nothing there. */
+  formerUrls: array(string()).tagged(3, 0),
 });
 
 export const runBackupRequest = request(921, "RunBackup", { ...job, acceptsLosses: bool().tagged(0, 0) });

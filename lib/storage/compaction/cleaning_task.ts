@@ -31,6 +31,8 @@ export interface CleaningPlan {
   /** Wall-clock ms. */
   readonly nowMs: number;
   readonly deleteRetentionMs: number;
+  /** See `BatchCleanerOptions`. */
+  readonly backedUpOffset?: number | undefined;
   readonly indexIntervalBytes: number;
   /** Memory for the key table (`log.cleaner.dedupe.buffer.size`), and its maximum load factor. */
   readonly dedupeBytes: number;
@@ -158,13 +160,14 @@ export class InlineCleaningTask implements CleaningTask {
 
   /** Creates a batch cleaner from the keys collected so far. */
   #createCleaner(): BatchCleaner {
-    const { aborted, producers, endOffset, nowMs, deleteRetentionMs } = this.#plan;
+    const { aborted, producers, endOffset, nowMs, deleteRetentionMs, backedUpOffset } = this.#plan;
     return new BatchCleaner({
       keys: this.#keys,
       last: this.#last,
       producers,
       nowMs,
       deleteRetentionMs,
+      backedUpOffset,
       pace: this.#parts.pace,
       transactions: new CleanedTransactions(aborted),
       endOffset: Math.min(endOffset, this.#collector.fullAt ?? Infinity),

@@ -31,6 +31,7 @@ import {
 } from "../compaction/cleaner_checkpoint.ts";
 import { isTiered } from "../log/log_config.ts";
 import { type LogState, stallKindOf } from "../log/log_state.ts";
+import { deleteRecords } from "../log/log_trim.ts";
 import type { SegmentChangeParts } from "../log/tiering.ts";
 import { blocksOf, concatenated, type Extent, hasBlocks, holds, lengthOf } from "../remote/extent.ts";
 import { type Stub, stubFile } from "../remote/stub.ts";
@@ -41,18 +42,22 @@ import type { Segment } from "../segment/segment.ts";
 import { snapshotFile } from "../side_files/producer_snapshot.ts";
 import { checkpointFile, readCheckpoint } from "../side_files/recovery_checkpoint.ts";
 import { type BoundedSegment, boundedSegments, type LogImage } from "./log_image.ts";
+import { salvage } from "./salvage.ts";
 
 /** A log in a backup. Every method throws `StoreError`, and finds nothing of what the store has lost. */
 export interface BackedUpLog {
   readonly image: LogImage;
+  readonly isLatest: boolean;
   stub(stem: string): Promise<Stub | undefined>;
   file(name: string): Promise<Uint8Array | undefined>;
   extent(extent: Extent): Promise<Uint8Array | undefined>;
 }
 
 export interface HealingOptions {
-  /** Finds the log in the latest backup. */
-  backup(): Promise<BackedUpLog | undefined>;
+  /** Yields the log in the latest backup, and then in earlier backups for as long as the store has lost something. */
+  backups(): AsyncIterable<BackedUpLog>;
+  /** Whether a person has decided to give up the records that no backup has; see `salvage.ts`. */
+  readonly acceptsLosses?: boolean;
   /** Returns whether the volume can spare so many bytes. */
   hasRoom(bytes: number): Promise<boolean>;
 }
@@ -72,7 +77,8 @@ interface Region extends OffsetRange {
 interface HealedSegment {
   /** The path of its files, without a suffix. */
   readonly stemPath: string;
-  readonly content: ScanSource;
+  /** Creates the .log file, with durable content. */
+  write(path: TemporaryPath): Promise<unknown>;
   readonly sizeBytes: number;
   readonly gaps: readonly OffsetRange[];
   /** Whether the store has had every block that was needed. */
@@ -86,7 +92,7 @@ interface HealedSegment {
 const NO_FILE = { file: { read: () => Promise.resolve(0) }, fileBytes: 0, youngerPosition: 0 };
 
 /**
- * Examines the suspect segments. Resolves to the paths of the healed segments; if there are any, the log has stalled.
+ * Examines the suspect segments. Resolves to the paths of the healed segments. If any file has changed, the log has stalled.
  * Calls must not overlap. @throws {DiskError} the segments stay suspect then
  */
 export async function heal(parts: SegmentChangeParts, options: HealingOptions): Promise<string[]> {
@@ -94,11 +100,10 @@ export async function heal(parts: SegmentChangeParts, options: HealingOptions): 
   const suspects = new Set(damage.suspects);
   if (suspects.size === 0 || state.refusal() !== null) return [];
   try {
-    const backup = await options.backup();
     if (suspects.has(state.active)) await parts.roll();
     await parts.exclusively(({ flush }) => flush());
-    const cleaner = (await readCleanerCheckpoint(state.disk, state.folder)).value;
-    const healed = await new Healing(parts, backup, cleaner).run(suspects, options);
+    const healing = await planHealing(parts, suspects, options);
+    const healed = await healing.apply(options);
     for (const segment of suspects) damage.suspects.delete(segment);
     damage.healingFailure = null;
     return healed;
@@ -109,12 +114,32 @@ export async function heal(parts: SegmentChangeParts, options: HealingOptions): 
   }
 }
 
+/** Returns the healing by the newest backup that helps. */
+async function planHealing(
+  parts: SegmentChangeParts,
+  suspects: ReadonlySet<Segment>,
+  options: HealingOptions,
+): Promise<Healing> {
+  const cleaner = (await readCleanerCheckpoint(parts.state.disk, parts.state.folder)).value;
+  let healing: Healing | undefined;
+  for await (const backup of options.backups()) {
+    // Compaction keeps only the tombstones and markers that the records of the latest backup need.
+    if (!backup.isLatest && (cleaner?.cleanedUpTo ?? 0) > backup.image.logEndOffset) break;
+    healing = await new Healing(parts, backup, cleaner).plan(suspects);
+    if (healing.helps) return healing;
+  }
+  if (options.acceptsLosses) return await new Healing(parts, undefined, cleaner).planSalvage(suspects);
+  return healing ?? await new Healing(parts, undefined, cleaner).plan(suspects);
+}
+
 class Healing {
   readonly #state: LogState;
   readonly #copies: readonly BoundedSegment[];
   /** Both in log order. */
   readonly #replaced: Segment[] = [];
   readonly #healed: HealedSegment[] = [];
+  /** See `LogDamage`. */
+  #beyondRepair: readonly OffsetRange[];
 
   /** @param cleaner set if the log has been compacted, which is the only good reason for a segment to change */
   constructor(
@@ -123,33 +148,77 @@ class Healing {
     private readonly cleaner: CleanerCheckpoint | undefined,
   ) {
     this.#state = parts.state;
+    this.#beyondRepair = parts.state.damage.beyondRepair;
     const copies = backup ? boundedSegments(backup.image) : [];
     this.#copies = copies.filter(({ bytes, endOffset }) => bytes > 0 && endOffset > parts.state.logStartOffset);
   }
 
-  async run(suspects: ReadonlySet<Segment>, { hasRoom }: HealingOptions): Promise<string[]> {
-    const { segments, logStartOffset, disk, fence, folder } = this.#state;
+  get helps(): boolean {
+    return this.#healed.length > 0;
+  }
+
+  /** Only reads. */
+  async plan(suspects: ReadonlySet<Segment>): Promise<this> {
+    const { segments, logStartOffset } = this.#state;
     const sealed = segments.filter((segment) => this.parts.sync.isFinished(segment));
     const front = { firstOffset: 0, endOffset: segments[0].baseOffset };
-    if (logStartOffset < front.endOffset) await this.#plan({ ...front, ...NO_FILE, gaps: [front] });
+    if (logStartOffset < front.endOffset) await this.#planRegion({ ...front, ...NO_FILE, gaps: [front] });
     for (const segment of sealed) {
-      if (suspects.has(segment) || this.#mustUndoCompaction(segment)) await this.#plan(await this.#examine(segment));
+      if (suspects.has(segment) || this.#mustUndoCompaction(segment)) {
+        await this.#planRegion(await this.#examine(segment));
+      }
     }
-    if (this.#healed.length === 0) return [];
+    return this;
+  }
 
+  /** Plans to close the gaps instead. Missing first segments are given up at once, by raising the log start offset. */
+  async planSalvage(suspects: ReadonlySet<Segment>): Promise<this> {
+    const { state, sync, indexing, exclusively } = this.parts;
+    await exclusively((rolling) => deleteRecords(state, sync, state.segments[0].baseOffset, rolling));
+    for (const segment of state.segments.filter((one) => suspects.has(one) && sync.isFinished(one))) {
+      const { gaps, file, fileBytes } = await this.#examine(segment);
+      if (gaps.length === 0) continue;
+      for (const gap of gaps) state.logger.warn("giving up damaged records", { folder: state.folder, ...gap });
+      await indexing.aborted(segment);
+      const isInStore = Boolean(segment.stub?.url);
+      const sourceBytes = isInStore ? segment.sizeBytes : fileBytes;
+      const source = isInStore ? segment.file : pastBadSectors(file);
+      const damaged = { segment, source, sourceBytes, aborted: segment.aborted!.entries() };
+      this.#replaced.push(segment);
+      this.#healed.push({
+        stemPath: segment.logPath.replace(/\.log$/, ""),
+        write: async (path) => await salvage(damaged, await state.disk.open(path, "create")),
+        sizeBytes: sourceBytes,
+        gaps: [],
+        isCopyWhole: false,
+        stub: undefined,
+        aborted: segment.aborted,
+      });
+    }
+    return this;
+  }
+
+  /** Carries the plan out. Resolves to the paths of the segments that have got records from the backup. */
+  async apply({ hasRoom }: HealingOptions): Promise<string[]> {
+    const { damage, logger, fence, folder } = this.#state;
+    for (const range of difference(this.#beyondRepair, damage.beyondRepair)) {
+      logger.error("damaged records are not in the backup", { folder, ...range });
+    }
+    damage.beyondRepair = this.#beyondRepair;
+    if (!this.helps) return [];
     const temporaries = new Map<HealedSegment, TemporaryPath>();
     try {
       for (const healed of this.#healed.filter(({ stub }) => stub === undefined)) {
         if (!await hasRoom(healed.sizeBytes)) throw new DiskError("no-space", "heal", folder);
         const temporary = fence.temporaryFor(`${healed.stemPath}.log`);
         temporaries.set(healed, temporary);
-        await copyInto(disk, healed.content, temporary, { end: healed.sizeBytes });
+        await healed.write(temporary);
       }
       await this.parts.exclusively(({ flush }) => this.#install(temporaries, flush));
     } finally {
       for (const temporary of temporaries.values()) await fence.discard(temporary);
     }
-    return this.#healed.map(({ stemPath }) => `${stemPath}.log`);
+    return this.backup ? this.#healed.map(({ stemPath }) => `${stemPath}.log`) : [];
   }
 
   /** Records from before a compaction need the tombstones and transaction markers from before that compaction. */
@@ -182,8 +251,8 @@ class Healing {
   }
 
   /** Adds the segments that would improve a region, and notes what stays unreadable. */
-  async #plan(region: Region): Promise<void> {
-    const { damage, logStartOffset, logger, folder } = this.#state;
+  async #planRegion(region: Region): Promise<void> {
+    const { logStartOffset } = this.#state;
     const { segment } = region;
     const served = { firstOffset: logStartOffset, endOffset: region.endOffset };
     const gaps = intersection(region.gaps, served);
@@ -202,11 +271,7 @@ class Healing {
       (undoesChange || difference(gaps, gapsAfter).length > 0);
     if (isBetter) this.#healed.push(...healed);
     if (isBetter && segment) this.#replaced.push(segment);
-    const lost = isBetter ? gapsAfter : gaps;
-    for (const range of difference(lost, damage.beyondRepair)) {
-      logger.error("damaged records are not in the backup", { folder, ...range });
-    }
-    damage.beyondRepair = [...difference(damage.beyondRepair, [region]), ...lost];
+    this.#beyondRepair = [...difference(this.#beyondRepair, [region]), ...isBetter ? gapsAfter : gaps];
   }
 
   /** Returns the backup's segments that would be live inside a region. */
@@ -271,7 +336,7 @@ class Healing {
     const staysRemote = isTiered(state.config) && isCopyWhole && youngerBytes === 0 && stub.tiered !== undefined;
     return {
       stemPath: `${state.folder}/${copy.stem}`,
-      content,
+      write: (path) => copyInto(state.disk, content, path, { end: sizeBytes }),
       sizeBytes,
       gaps,
       isCopyWhole,
@@ -319,7 +384,6 @@ class Healing {
 
   async #sideFiles(): Promise<Replacement[]> {
     const { disk, folder, segments, logStartOffset, damage } = this.#state;
-    const { logEndOffset: offset, producers, undecided, cleaner: formerCleaner } = this.backup!.image;
     const files: Replacement[] = [];
     const { value: checkpoint } = await readCheckpoint(disk, folder);
     if (checkpoint) {
@@ -328,6 +392,8 @@ class Healing {
       const damaged = [...stillDamaged, ...others].map((path) => basename(path));
       files.push(checkpointFile(folder, { ...checkpoint, sealedSizes: undefined, damaged }));
     }
+    if (this.backup === undefined) return files;
+    const { logEndOffset: offset, producers, undecided, cleaner: formerCleaner } = this.backup.image;
     const cleanedUpTo = this.cleaner?.cleanedUpTo ?? 0;
     if (this.cleaner) {
       const horizonMs = formerCleaner?.horizonMs ?? this.cleaner.horizonMs;

@@ -5,8 +5,8 @@ import type { Segment } from "../segment/segment.ts";
 
 /** How a log is connected to the backups of its cluster. */
 export interface LogBackup {
-  /** What the latest backup has of the log, if anything. All of that was once synced on the volume. */
-  readonly offsets: OffsetRange | undefined;
+  /** Returns what the latest backup has of the log. All of that was once synced on the volume. @throws {DiskError} */
+  offsets(): Promise<OffsetRange | undefined>;
   /** Asks for a call of `PartitionLog.heal`. */
   onSuspect(): void;
 }
@@ -18,7 +18,7 @@ export class LogDamage {
   /** Why the last attempt to heal has failed, for example because the store is away. */
   healingFailure: string | null = null;
 
-  constructor(private readonly backup: LogBackup | undefined) {}
+  constructor(readonly backup: LogBackup | undefined) {}
 
   get hasBackup(): boolean {
     return this.backup !== undefined;

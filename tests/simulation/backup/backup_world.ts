@@ -6,7 +6,7 @@ import { backupStateFile } from "../../../lib/backup/backup_state.ts";
 import { SharedProgress } from "../../../lib/backup/repository/progress.ts";
 import type { BackupSummary } from "../../../lib/backup/repository/repository.ts";
 import { restoreCluster, type RestoreReport } from "../../../lib/backup/restore.ts";
-import { backedUpLog, latestCopies } from "../../../lib/backup/segment_copies.ts";
+import { backedUpLogs, latestCopies } from "../../../lib/backup/segment_copies.ts";
 import { type Stores, StoreWork } from "../../../lib/backup/store_work.ts";
 import type { Clock, Random } from "../../../lib/base/clock.ts";
 import type { Broker } from "../../../lib/broker/handlers/shared/served_broker.ts";
@@ -127,12 +127,12 @@ export class BackupWorld {
   async takeOverToHeal(leaderEpoch: number, disk = this.broker.disk): Promise<() => Promise<unknown>> {
     const { clock, config, topics } = this.broker;
     const { topicId } = topics.get("t")!;
-    const offsets = await backedUpOffsetsReader(disk, clock, "data")(topicId, 0);
+    const offsets = () => backedUpOffsetsReader(disk, clock, "data")(topicId, 0);
     const log = await this.takeOver(FOLDER, leaderEpoch, disk, { offsets, onSuspect() {} });
-    const backup = () => backedUpLog({ disk, config, stores: this.stores, dataFolder: "data" }, topicId, 0);
+    const backups = () => backedUpLogs({ disk, config, stores: this.stores, dataFolder: "data" }, topicId, 0);
     return async () => {
       for (const offset of log.segmentBaseOffsets()) log.suspect(offset);
-      await log.heal({ backup, hasRoom: () => Promise.resolve(true) });
+      await log.heal({ backups, hasRoom: () => Promise.resolve(true) });
     };
   }
 

@@ -38,7 +38,7 @@ export interface SnapshotContext extends SnapshotStoreOptions {
 
 /** Replaces a partition's damaged segments from the backup. */
 export interface PartitionHealer {
-  heal(partition: Partition): Promise<void>;
+  heal(partition: Partition, acceptsLosses: boolean): Promise<void>;
 }
 
 /** A `catch` handler that turns an expected failure into a response. Rethrows other errors. */

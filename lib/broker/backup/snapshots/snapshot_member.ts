@@ -96,11 +96,11 @@ export class SnapshotMember {
     }
   }
 
-  async #heal({ suspects }: StepRequest): Promise<void> {
+  async #heal({ suspects, acceptsLosses }: StepRequest): Promise<void> {
     const { partitions } = this.context;
     for (const [partition, some] of Map.groupBy(suspects, (one) => partitions.get(one.topic, one.partition))) {
       for (const { offset } of some) if (offset >= 0) partition?.openLog?.suspect(offset);
-      if (partition) await this.healer?.heal(partition);
+      if (partition) await this.healer?.heal(partition, acceptsLosses);
     }
   }
 
@@ -170,10 +170,15 @@ export class SnapshotMember {
         const saving = cut.image((name) => disk.link(`${directory}/${name}`, prefix + name)).then(
           (image) => void saved.push({ topicId, index, folder, image }),
           (error) => {
+            // The next attempt finds a partition that has only moved or been healed.
+            const hasMoved = partition.state === "closed" ||
+              partition.openLog?.refusal === ErrorCode.NOT_LEADER_OR_FOLLOWER;
+            if (hasMoved || (partition.state !== "leading" && !skipsOffline)) {
+              throw unavailable(`${topic}/${index} was closed`);
+            }
             const lacksLinks = error instanceof DiskError && error.operation === "link" && !isGone(error);
-            if (lacksLinks && partition.state === "leading") error.message += "; snapshots need hard links";
-            else if (skipsOffline && error instanceof DiskError) return;
-            throw partition.state === "leading" ? error : unavailable(`${topic}/${index} was closed`);
+            if (lacksLinks) error.message += "; snapshots need hard links";
+            if (lacksLinks || !skipsOffline || !(error instanceof DiskError)) throw error;
           },
         );
         if (!await partition.unlessHung(saving) && !skipsOffline) throw unavailable(`${topic}/${index} is hung`);

@@ -62,20 +62,28 @@ export class Snapshots {
   take(order: SnapshotOrder & { readonly unlessDigest?: string | undefined }): Promise<Snapshot | null> {
     return this.#taking.run(async () => {
       if (typeof order.name === "string") await this.#checkName(order.name);
-      const { clock, config } = this.context;
-      // A backup waits for a failover, and then does without the partitions that are still not served.
-      const patienceMs = order.kind === "backup" ? 2 * config.get("broker.session.timeout.ms") : Infinity;
-      const sinceMs = clock.monotonicMs();
-      const needsAll = () => clock.monotonicMs() - sinceMs < patienceMs;
-      return await throughFailover(this.context, () => this.#attempt(order, order.unlessDigest, needsAll()));
+      const attempt = (needsAll: boolean) => this.#attempt(order, order.unlessDigest, needsAll);
+      return await throughFailover(this.context, () => attempt(true)).catch((error) => {
+        // A backup waits for a failover, and then does without the partitions that are still not served.
+        const isUnavailable = error instanceof KafkaError && error.code === ErrorCode.LEADER_NOT_AVAILABLE;
+        return order.kind === "backup" && isUnavailable ? attempt(false) : Promise.reject(error);
+      });
     });
   }
 
   /** Resolves when the leaders have tried to heal these partitions. The next snapshot shows whether they could. */
-  heal(suspects: readonly Suspect[]): Promise<void> {
+  heal(suspects: readonly Suspect[], acceptsLosses = false): Promise<void> {
     const { clock, random, cluster } = this.context;
     const id = snapshotIdOf(clock.wallMs(), random.uuid());
-    const request = { id, step: "heal", topics: null, rolls: false, skipsOffline: true, suspects: [...suspects] };
+    const request = {
+      id,
+      step: "heal",
+      topics: null,
+      rolls: false,
+      skipsOffline: true,
+      suspects: [...suspects],
+      acceptsLosses,
+    };
     return this.#taking.run(async () => {
       await Promise.allSettled(cluster.nodeIds().map((nodeId) => this.#ask(nodeId, request)));
     });
@@ -115,7 +123,14 @@ export class Snapshots {
     const id = snapshotIdOf(clock.wallMs(), random.uuid());
     const nodeIds = cluster.nodeIds();
     const isBackup = kind === "backup";
-    const request = { id, topics: patterns && [...patterns], rolls: !isBackup, skipsOffline: isBackup, suspects: [] };
+    const request = {
+      id,
+      topics: patterns && [...patterns],
+      rolls: !isBackup,
+      skipsOffline: isBackup,
+      suspects: [],
+      acceptsLosses: false,
+    };
     const everywhere = (step: Step) => settleAll(nodeIds.map((nodeId) => this.#ask(nodeId, { ...request, step })));
     progress?.("opening partitions");
     await everywhere("prepare");

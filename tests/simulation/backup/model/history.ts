@@ -197,7 +197,8 @@ export class History implements AsyncDisposable {
       await this.backUp();
       const isUsed = (path: string) => Deno.readTextFile(path).then((text) => text.includes(old), () => true);
       const served = await Promise.all(this.#topics.flatMap(({ name }) => this.#files(name, /\.remote$/)).map(isUsed));
-      return !served.includes(true) && !(await tryAdmin("backup status", this.#site)).out.includes(old);
+      return !served.includes(true) &&
+        !(await tryAdmin("backup status", this.#site)).out.includes(`still needs file://${old}`);
     }, "the old store to be unneeded");
     await this.#site.stop();
     Deno.removeSync(old, { recursive: true });
@@ -275,7 +276,7 @@ export class History implements AsyncDisposable {
     }
     await this.#start();
     await tryAdmin("backup verify", this.#site);
-    await this.backUp();
+    await tryAdmin("backup run", this.#site);
     await this.#site.stop();
     Deno.writeFileSync(path, bytes);
     await this.#start();

@@ -1,0 +1,68 @@
+/** Gives up the unreadable records of a segment, so that consumers pass them as they pass what compaction has removed. */
+
+import { contains } from "../../base/offset_range.ts";
+import { baseOffset, nextOffset, setBaseOffset, sizeInBytes } from "../../protocol/records/batch.ts";
+import { buildEndTransactionMarker } from "../../protocol/records/control.ts";
+import { buildBatch } from "../../protocol/records/record.ts";
+import type { FileHandle } from "../../volume/disk/disk.ts";
+import type { AbortedTransaction } from "../segment/aborted_transactions.ts";
+import type { ScanSource } from "../segment/batch_scan.ts";
+import { checkRecords, wholeSegment } from "../segment/record_check.ts";
+import { MAX_SEGMENT_OFFSETS } from "../segment/segment.ts";
+
+export interface DamagedSegment {
+  readonly segment: { readonly baseOffset: number; readonly endOffset: number };
+  readonly source: ScanSource;
+  readonly sourceBytes: number;
+  /** Those whose markers belong into the segment. */
+  readonly aborted: readonly AbortedTransaction[];
+}
+
+/**
+ * Writes the valid batches into the empty `file`, which is then synced and closed. Resolves to its size. A lost abort
+ * marker is made again: a consumer would otherwise drop the producer's later transactions too.
+ * @throws {DiskError}
+ */
+export async function salvage(
+  { segment, source, sourceBytes, aborted }: DamagedSegment,
+  file: FileHandle,
+): Promise<number> {
+  let sizeBytes = 0;
+  let offset = segment.baseOffset;
+  const append = async (batch: Uint8Array) => {
+    await file.write(sizeBytes, batch);
+    sizeBytes += batch.length;
+    offset = nextOffset(batch);
+  };
+  const skipTo = async (endOffset: number) => {
+    const hole = { firstOffset: offset, endOffset };
+    for (const { producerId, lastOffset } of aborted.filter(({ lastOffset }) => contains(hole, lastOffset))) {
+      const marker = buildEndTransactionMarker(
+        { result: "abort", producerId, producerEpoch: 0, coordinatorEpoch: 0 },
+        0,
+      );
+      setBaseOffset(marker, 0, lastOffset);
+      await append(marker);
+    }
+  };
+  try {
+    await checkRecords(source, wholeSegment(segment, sourceBytes), async (bytes, start) => {
+      if (baseOffset(bytes, start) > offset) await skipTo(baseOffset(bytes, start));
+      await append(bytes.subarray(start, start + sizeInBytes(bytes, start)));
+    });
+    await skipTo(segment.endOffset);
+    // An empty batch shows that the segment is whole. Where no index could hold its offset, the batch lies behind
+    // the end: three offsets from the last, since no flipped bit gives that distance.
+    const isTooFar = segment.endOffset - segment.baseOffset > MAX_SEGMENT_OFFSETS;
+    const last = buildBatch({
+      records: [],
+      baseOffset: segment.endOffset - 1 + (isTooFar ? 3 : 0),
+      lastOffsetDelta: 0,
+    });
+    if (offset < segment.endOffset) await append(last);
+    await file.sync();
+  } finally {
+    await file.close();
+  }
+  return sizeBytes;
+}
