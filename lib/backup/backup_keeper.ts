@@ -82,6 +82,11 @@ export interface BackupOrder {
   readonly acceptsLosses?: boolean;
 }
 
+/** One of the backups that an order leads to. */
+interface Round extends BackupOrder {
+  readonly followsHealing?: boolean;
+}
+
 /** Operations run one at a time. They throw `DiskError`, of which `StoreError` and `FencedError` are kinds. */
 export class BackupKeeper {
   /** As last read or written. */
@@ -128,7 +133,7 @@ export class BackupKeeper {
       let suspects = await this.#backUpOnce(held, url, { checksObjects }, progress);
       for (let round = 0; round < HEALING_ROUNDS && suspects.length > 0; round++) {
         await snapshots.heal(suspects);
-        suspects = await this.#backUpOnce(held, url, {}, progress);
+        suspects = await this.#backUpOnce(held, url, { followsHealing: true }, progress);
       }
       if (acceptsLosses && held.state.gaps.length > 0) {
         const damaged = held.state.gaps.filter(({ cause }) => cause === "damaged");
@@ -216,7 +221,7 @@ export class BackupKeeper {
   }
 
   /** Makes one backup, unless nothing has changed. Resolves to the damage that has kept partitions as they were. */
-  async #backUpOnce(held: HeldState, url: string, order: BackupOrder, progress: SharedProgress): Promise<Suspect[]> {
+  async #backUpOnce(held: HeldState, url: string, order: Round, progress: SharedProgress): Promise<Suspect[]> {
     const { stores, clock, snapshots } = this.options;
     const { backups, previous } = await this.#findBackups(held.state, url);
     const isLatest = previous?.url === url && url === held.state.url && previous.id === held.state.backups.at(-1)?.id;
@@ -246,7 +251,7 @@ export class BackupKeeper {
   async #upload(
     { state: { backups, lost, sweptMs }, fence }: HeldState,
     url: string,
-    { snapshot, previous, order }: { snapshot: Snapshot; previous: FoundBackup | undefined; order: BackupOrder },
+    { snapshot, previous, order }: { snapshot: Snapshot; previous: FoundBackup | undefined; order: Round },
     progress: SharedProgress,
   ): Promise<UploadResult> {
     const { disk, stores, topicStore, dataFolders, snapshots: { store } } = this.options;
@@ -265,6 +270,7 @@ export class BackupKeeper {
         ...await topicStore.deletedIds(),
         ...(await topicStore.deleted.list()).map(({ topicId }) => topicId),
       ],
+      followsHealing: order.followsHealing ?? false,
       acceptsLosses: order.acceptsLosses ?? false,
     };
     const upload = await stores.upload(

@@ -29,11 +29,15 @@ const NEWEST_KEPT = 10;
 export class GoodCopy {
   readonly #offsets: readonly OffsetRange[];
 
-  /** @param image the log on the volume */
-  constructor(private readonly stored: StoredLog, private readonly image: LogImage) {
+  /**
+   * @param image the log on the volume
+   * @param followsHealing whether the leader has just compared its log with this very copy
+   */
+  constructor(private readonly stored: StoredLog, private readonly image: LogImage, followsHealing: boolean) {
     const deleted = { firstOffset: 0, endOffset: image.logStartOffset };
     // What is beyond repair has no good copy: the leader has tried to read that copy.
-    this.#offsets = difference([offsetsOf(stored.image)], [deleted, ...gapsOfLog(stored), ...image.beyondRepair ?? []]);
+    const beyondRepair = followsHealing ? image.beyondRepair ?? [] : [];
+    this.#offsets = difference([offsetsOf(stored.image)], [deleted, ...gapsOfLog(stored), ...beyondRepair]);
   }
 
   /** Judges by the log's ends, and by the names of its segments. */

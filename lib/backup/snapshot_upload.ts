@@ -50,6 +50,8 @@ export interface UploadedSnapshot {
   readonly clusterFolder: string;
   /** The IDs of the topics whose deletion is on record. */
   readonly deletedIds: readonly string[];
+  /** Whether the leaders have just tried to heal what the previous upload has found. */
+  readonly followsHealing: boolean;
   /** Whether a person has decided to give up what the volume has lost, and healing has been tried. */
   readonly acceptsLosses: boolean;
 }
@@ -210,7 +212,9 @@ export class SnapshotUpload {
 
   async #fromVolume(place: Place, { image, prefix }: SnapshotPartition): Promise<StoredLog | Gap["cause"]> {
     const { disk, snapshot } = this.options;
-    const goodCopy = place.former && !snapshot.acceptsLosses ? new GoodCopy(place.former, image) : undefined;
+    const goodCopy = place.former && !snapshot.acceptsLosses
+      ? new GoodCopy(place.former, image, snapshot.followsHealing)
+      : undefined;
     const suspects = goodCopy?.lostByLog().map(({ firstOffset }) => firstOffset) ?? [];
     let isUnreadable = false;
     const nodes = await mapLimited(boundedSegments(image), SEGMENTS_AT_ONCE, async (segment) => {

@@ -2,10 +2,11 @@
 
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../lib/base/errors.ts";
-import { fetchedValues, type WireBroker } from "../support/brokers/wire_broker.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import { fetchedValues, WireBroker } from "../support/brokers/wire_broker.ts";
 import { removeWhileInUse, until } from "../support/processes/broker_process.ts";
 import { damage } from "../unit/storage/support.ts";
-import { backupTest, OBJECT, sweeping } from "./backup_case.ts";
+import { backupTest, OBJECT, onRequest, sweeping } from "./backup_case.ts";
 import {
   admin,
   assertRefused,
@@ -238,6 +239,33 @@ backupTest(
       "healing and compaction",
     );
     await untilHealed(wire, 1);
+  },
+);
+
+backupTest(
+  "Damage that is found during the upload of its records is healed after that upload",
+  {},
+  async ({ store }) => {
+    let beforePublishing = () => Promise.resolve();
+    async function rename(from: string, to: string) {
+      if (to.includes("/backups/")) await beforePublishing();
+      await realDisk.rename(from, to);
+    }
+    await using wire = await WireBroker.start({ ...onRequest, "backup.url": store.url }, {
+      disk: { ...realDisk, rename },
+    });
+    await wire.createTopic("t", small);
+    await write(wire, "t", "abc", VALUE_BYTES);
+    await wire.restart();
+    beforePublishing = async () => {
+      beforePublishing = () => Promise.resolve();
+      damage(segmentsOf(wire)[0], 100);
+      await until(async () => (await wire.fetch("t", 0)).errorCode === ErrorCode.CORRUPT_MESSAGE, "an error");
+    };
+    await admin("backup run", wire);
+    await write(wire, "t", "d");
+    await admin("backup run", wire);
+    assert.deepEqual(await valuesOf(wire, "t"), [..."abcd"]);
   },
 );
 

@@ -56,6 +56,7 @@ function setUp(folder: { path: string; url: string }, bytes: number) {
       partitions: [{ topicId: "id", index: 0, folder: null, image, prefix: `${folder.path}/` }],
       clusterFolder,
       deletedIds: [],
+      followsHealing: false,
       acceptsLosses: false,
     };
     const { root, bytes } = await stores.upload(url, snapshot, { previous, lost: [], sweptMs }, progress);
