@@ -76,7 +76,7 @@ export interface SegmentState extends SegmentName {
 export interface PartitionState {
   /** By base offset, then epoch; live and dead ones. */
   readonly segments: readonly SegmentState[];
-  /** The live ones, in log order. */
+  /** The live segments, in log order. */
   readonly live: readonly SegmentState[];
   /** Highest epoch of any segment; −1 when there is none. The manifest may know a higher one. */
   readonly epoch: number;

@@ -18,7 +18,7 @@ export function isForBitnami(environment: ProviderSources["environment"]): boole
   return Object.keys(environment).some((name) => /^KAFKA_(CFG_|CLIENT_USERS|CERTIFICATE_PASSWORD)/.test(name));
 }
 
-/** Returns the settings that they stand for, which yield to all others. @throws {UsageError} */
+/** Returns the settings that Bitnami's variables stand for, which yield to all others. @throws {UsageError} */
 export async function bitnamiSettings(sources: ProviderSources, isContainer: boolean): Promise<GivenSetting[]> {
   if (!isForBitnami(sources.environment)) return [];
   const settings = [...await userSettings(sources), ...await tlsSettings(sources)];

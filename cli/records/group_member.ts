@@ -31,7 +31,7 @@ const EXPELLED: readonly number[] = [
   ErrorCode.STALE_MEMBER_EPOCH,
 ];
 
-/** Its methods throw {@link Refused}. */
+/** A member of a consumer group. Methods throw {@link Refused}. */
 export class GroupMember {
   readonly #memberId = crypto.randomUUID();
   readonly #committed = new WeakMap<Range, number>();

@@ -38,7 +38,7 @@ const WAIT_MS = 200;
 const JOINING = 0;
 const LEAVING = -1;
 
-/** Its methods throw {@link Refused}. */
+/** A member of a share group. Methods throw {@link Refused}. */
 export class ShareMember {
   readonly #identity: { readonly groupId: string; readonly memberId: string };
   readonly #leaders: Leaders;

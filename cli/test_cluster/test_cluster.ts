@@ -27,7 +27,7 @@ const DEFAULTS: Settings = {
 const WAIT_MS = 30_000;
 const POLL_MS = 5;
 
-/** Its methods check their arguments, which come from untyped tests. */
+/** The controls of a cluster for tests. Methods check their arguments, which come from untyped tests. */
 export class TestCluster {
   readonly #clock = new SkippingClock();
   readonly #refusals: Refusals = new Map();

@@ -10,7 +10,7 @@ import { backupFolder } from "./paths.ts";
 import { gapSchema } from "./repository/layout.ts";
 import { backupKey, summarySchema } from "./repository/repository.ts";
 
-/** Its times are the cluster's `uptimeMs`. */
+/** A backup as the cluster lists it. Times are the cluster's `uptimeMs`. */
 const listedSchema = summarySchema.extend({
   /** Unknown for a backup that this cluster has only found. */
   madeMs: z.number().optional(),

@@ -33,7 +33,7 @@ export async function findBackups(stores: Stores, url: string, id?: string): Pro
   throw new CommandFailure(`${base} has the backups of several clusters; name one of these:${choices.join("")}`);
 }
 
-/** Returns those of these repositories that have a backup, or the backup `id`. @throws {StoreError} */
+/** Returns the given repositories that have a backup, or the backup `id`. @throws {StoreError} */
 export async function withBackups(stores: Stores, urls: readonly string[], id?: string): Promise<FoundRepository[]> {
   const all = await Array.fromAsync(urls, async (url) => ({
     url,

@@ -127,7 +127,7 @@ export class MemoryPool {
 /** The memory of one thing whose size changes. Growth is charged to the client that causes it. */
 export class Holding {
   #bytes = 0;
-  /** In order of their first growth. */
+  /** The clients that are charged, in order of their first growth. */
   readonly #payers: { readonly client: string; bytes: number }[] = [];
   #wait: { cancel(): void } | null = null;
 

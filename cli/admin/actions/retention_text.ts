@@ -8,7 +8,7 @@ interface RestoredTopic {
   readonly retention?: RetentionReport | undefined;
 }
 
-/** Returns the limits in one line, without its end. */
+/** Returns the limits in one line, without a line break. */
 export function limitsText({ retention }: RestoredTopic): string {
   if (retention === undefined) return "as before: this broker is too old for --config";
   return retention.map(({ name, value }) => `${name}=${value}`).join(" ") || "no limit by age or size";

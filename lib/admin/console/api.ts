@@ -30,7 +30,7 @@ export interface Queries {
   snapshots(input: Nothing): Snapshot[];
   users(input: Nothing): User[];
   quotas(input: Nothing): Quota[];
-  /** All, or those that cover a topic. Null if the brokers have no authorizer. */
+  /** All ACLs, or those that cover a topic. Null if the brokers have no authorizer. */
   acls(input: { topic?: string }): Acl[] | null;
   checkAccess(input: AccessQuestion): { isAllowed: boolean; reason: string };
 }

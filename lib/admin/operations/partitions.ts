@@ -9,7 +9,7 @@ import { findOffsets, LATEST } from "../../network/client/offsets.ts";
 import { Refused } from "../../network/client/refused.ts";
 import { deleteRecordsRequest, deleteRecordsResponse } from "../../protocol/messages/delete_records.ts";
 
-/** Returns those of the partitions that exist. */
+/** Returns the given partitions that exist. */
 export async function existingPartitions<Key extends TopicPartition>(
   client: ClusterClient,
   keys: readonly Key[],

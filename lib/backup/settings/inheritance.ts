@@ -32,7 +32,7 @@ import {
 export const INHERITANCE_PATH = "__cluster/inherited.json";
 
 const inheritanceSchema = z.object({
-  /** Null if they are unknown: kaas 0.1.0 saved none, and a file can be damaged. */
+  /** Null if the settings are unknown: kaas 0.1.0 saved none, and a file can be damaged. */
   settings: savedSettingsSchema.nullable(),
   /** The URL of the repository that the folder was restored from. */
   repository: z.string().optional(),

@@ -32,7 +32,7 @@ const snapshotSchema = z.object({
   kind: z.enum(["manual", "scheduled", "restore", "clone", "backup"]),
   /** Wall-clock ms. The snapshot has everything that was acknowledged by then. */
   takenMs: z.number(),
-  /** Whether it has all topics, and the settings, users and ACLs. */
+  /** Whether the snapshot has all topics, and the settings, users and ACLs. */
   isOfCluster: z.boolean(),
   topics: z.array(topicDefinition),
   nodeIds: z.array(z.int()),

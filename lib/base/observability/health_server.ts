@@ -40,7 +40,7 @@ export type HealthAccess = (
 const CLOSE_MS = 2000;
 const MAX_CONNECTIONS = 64;
 
-/** Serves until it is closed. @throws {Error} when the address cannot be listened on */
+/** Serves health checks until the server is closed. @throws {Error} when the address cannot be listened on */
 export function serveHealth(
   { hostname, port, tls }: HealthAddress & Pick<HttpOptions, "tls">,
   source: HealthSource,

@@ -48,7 +48,7 @@ const serveSocket: (
   onListen: () => void,
 ) => Deno.HttpServer = Reflect.get(Deno, Reflect.get(Deno, "internal")).serveHttpOnConnection;
 
-/** Serves from its creation until it is closed. */
+/** An HTTP listener. Serves from its creation until it is closed. */
 export class HttpServer {
   readonly port: number;
   /** Ordered by the time of each connection's latest request. */

@@ -26,7 +26,7 @@ const RESERVED_IDS = [ZERO_UUID, ZERO_UUID.replace(/0$/, "1")];
 /** What is remembered of a client. Times are monotonic. */
 interface Instance {
   readonly subscriptionId: number;
-  /** When it may ask for its subscription again, and when it may push again. */
+  /** When the client may ask for its subscription again, and when it may push again. */
   askAtMs: number;
   pushAtMs: number;
   hasTerminated: boolean;

@@ -15,7 +15,7 @@ import { OFFSETS_TOPIC } from "../../cluster/topics/topic_name.ts";
 export interface PartitionLeadership {
   readonly nodeId: number;
   readonly leaderEpoch: number;
-  /** The broker it is moving to, or null. */
+  /** The broker that the partition is moving to, or null. */
   readonly movesTo: number | null;
   /** The leader that an operator chose, or null. */
   readonly chosen: number | null;

@@ -99,7 +99,7 @@ export class Partition implements ReadablePartition {
   failedToOpen = false;
   /** Set before the epoch is released to the controller. Prevents opening, since another broker may then lead. */
   isReleased = false;
-  /** When it stopped serving, in wall-clock ms. */
+  /** When the partition stopped serving, in wall-clock ms. */
   closedMs: number | undefined;
   /** Called when the log has been opened. */
   onOpen: (() => void) | null = null;
@@ -123,7 +123,7 @@ export class Partition implements ReadablePartition {
   constructor(
     readonly topic: string,
     readonly index: number,
-    /** Its path in the home folder; see {@link located}. */
+    /** The partition's path in the home folder; see {@link located}. */
     readonly folder: string,
     /** The epoch under which this broker leads the partition. */
     readonly leaderEpoch: number,

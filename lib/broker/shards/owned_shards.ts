@@ -15,7 +15,7 @@ import { Witness } from "../../volume/state/witness.ts";
 interface Coordinator<Listing> {
   /** Resolves when loading has succeeded or failed. */
   readonly loaded: Promise<unknown>;
-  /** NONE while it serves requests. */
+  /** NONE while the coordinator serves requests. */
   readonly availability: ErrorCode;
   list(): Iterable<Listing>;
   /** @throws {DiskError} if some changes could not be saved */

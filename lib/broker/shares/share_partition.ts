@@ -64,7 +64,7 @@ export interface ShareRead extends Demand {
 export interface Delivery {
   readonly runs: readonly Run[];
   readonly records: Uint8Array;
-  /** Whether they have failed so often that no others may go with them. */
+  /** Whether the records have failed so often that no others may go with them. */
   readonly isSuspect: boolean;
   release(): void;
 }

@@ -33,7 +33,7 @@ export interface WorkerCalls {
   load(): void;
   /** Starts the worker. Resolves when it has a session. */
   join(start: WorkerStart): Promise<void>;
-  /** Resolves when it serves clients. */
+  /** Resolves when the worker serves clients. */
   started(): Promise<void>;
   /** Resolves with the reason when it can never serve again. */
   superseded(): Promise<string>;

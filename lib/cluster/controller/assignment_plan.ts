@@ -32,9 +32,9 @@ import { Vacancies } from "./vacancies.ts";
 export interface PlannedBroker extends ListedBroker {
   readonly alive: boolean;
   readonly draining: boolean;
-  /** Whether it has yet to apply its first assignment. A partition that moved there would wait for the start. */
+  /** Whether the broker has yet to apply its first assignment. A partition that moved there would wait for the start. */
   readonly isStarting?: boolean;
-  /** Epoch of its session. */
+  /** Epoch of the broker's session. */
   readonly brokerEpoch: number;
   readonly given: BrokerRegistration["given"];
   /** The last sign of life of a dead broker, in wall-clock ms. */

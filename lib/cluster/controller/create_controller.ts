@@ -40,7 +40,7 @@ export interface VolumeView {
 
 /** An external election. Only its winner acquires the lease on the volume. See `kubernetes/lease_election.ts`. */
 export interface Election {
-  /** Its name, the same for all candidates. */
+  /** The election's name, the same for all candidates. */
   readonly name: string;
   readonly isHeld: boolean;
   /** True if the Lease is still valid when time spent in suspension is counted. */

@@ -63,7 +63,7 @@ export interface BalanceOrder {
 
 export interface BalancePlan {
   readonly by: BalancePolicy["by"];
-  /** Those in progress, and those yet to start. */
+  /** The moves in progress, and those yet to start. */
   readonly moves: readonly Move[];
   readonly shares: readonly Share[];
   /** Whether the controller already follows the policy. */

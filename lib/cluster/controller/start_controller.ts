@@ -43,7 +43,7 @@ export interface ActiveController {
   readonly brokers: LeaseWatch<BrokerRecord>;
   /** Returns the fence of the current term. @throws {DiskError} between terms */
   fence(): Replacer;
-  /** Returns the latest assignment it wrote, or null. */
+  /** Returns the latest assignment that this controller wrote, or null. */
   assignment(): Assignment | null;
   /** Must be checked before each action that only the active controller may take. */
   isActive(): boolean;

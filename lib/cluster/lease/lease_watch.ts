@@ -44,7 +44,7 @@ interface Seen<Record> {
   /** The latest record that came by heartbeat. */
   heard?: Record | undefined;
   changedAtMs: number;
-  /** Whether it has expired, or its process is known to have died. */
+  /** Whether the lease has expired, or its process is known to have died. */
   gone: boolean;
 }
 

@@ -94,7 +94,7 @@ export function parseAssignment(json: unknown): Assignment {
   return assignmentSchema.parse(json);
 }
 
-/** Validates some of its partitions, at least one. @throws {z.ZodError} */
+/** Validates one or more partitions of an assignment. @throws {z.ZodError} */
 export function parsePartitions(json: unknown): PartitionAssignment[] {
   return somePartitionsSchema.parse(json);
 }

@@ -13,7 +13,7 @@ const partitionAt = z.object({
   epoch: z.int(),
   /** Distinguishes a recreated topic, whose epochs restart. Absent for shards. */
   topicId: z.string().nullish(),
-  /** When it stopped being served, in wall-clock ms. Only for metrics. */
+  /** When the partition stopped being served, in wall-clock ms. Only for metrics. */
   endedMs: z.number().optional(),
   /** The offset below which its leader has synced the log. */
   syncedOffset: z.int().optional(),
@@ -29,17 +29,17 @@ const recordSchema = z.looseObject({
     /** Marks the listener at which other brokers log in. */
     interBroker: z.enum(["plain", "tls"]).optional(),
   })),
-  /** How many workers its broker has, each with a record of its own; 1 if absent. */
+  /** How many workers this node's broker has, each with a record of its own; 1 if absent. */
   workers: z.int().positive().optional(),
-  /** URL of its health checks; null if it has none. */
+  /** URL of the broker's health checks; null if it has none. */
   health: z.string().nullable().optional(),
   /** How clients can log in (`tls`, or a SASL mechanism in lower case), and `acls` if those are enforced. */
   security: z.array(z.string()).optional(),
-  /** Whether its health listener asks for a log-in. Dedicated controllers then do so too. */
+  /** Whether the broker's health listener asks for a log-in. Dedicated controllers then do so too. */
   healthNeedsLogin: z.boolean().optional(),
-  /** Its `delete.topic.enable`, which the Kubernetes operator obeys too; true if absent. */
+  /** The broker's `delete.topic.enable`, which the Kubernetes operator obeys too; true if absent. */
   deletesTopics: z.boolean().optional(),
-  /** Whether its `delete.topic.retention.ms` was positive at its start; true if absent. */
+  /** Whether the broker's `delete.topic.retention.ms` was positive at its start; true if absent. */
   keepsDeletedTopics: z.boolean().optional(),
   /** When this record was written, in wall-clock ms. Only for metrics. */
   writtenMs: z.number().optional(),
@@ -49,7 +49,7 @@ const recordSchema = z.looseObject({
   draining: z.boolean(),
   /** Version of the assignment that it has applied. */
   assignmentVersion: z.int(),
-  /** Partitions that it has closed, or that stalled under that leader epoch. Listed until they are reassigned. */
+  /** Partitions that the broker has closed, or that stalled under that leader epoch. Listed until they are reassigned. */
   given: z.array(partitionAt.extend({ why: z.enum(["closed", "stalled"]) })),
   /** Leaders and replica lists chosen manually through this broker. Listed until the assignment includes them. */
   leaderChoices: z.array(

@@ -19,7 +19,7 @@ export interface ReportedBroker {
   readonly coordinators: number;
   readonly host: string;
   readonly addresses: readonly string[];
-  /** URL of its health endpoint. */
+  /** URL of the broker's health endpoint. */
   readonly health: string | null;
 }
 

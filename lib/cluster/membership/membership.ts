@@ -62,7 +62,7 @@ export interface MembershipOptions {
   readonly healthNeedsLogin?: boolean;
   readonly keepsDeletedTopics?: boolean;
   readonly deletesTopics?: boolean;
-  /** URL of its health checks; null if it has none. */
+  /** URL of the broker's health checks; null if it has none. */
   readonly health?: string | null;
   readonly security?: BrokerRegistration["security"];
   readonly durationMs: number;

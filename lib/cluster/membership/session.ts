@@ -4,6 +4,6 @@ export interface Session {
   isValid(): boolean;
   /** Like {@link isValid}, but after a clock jump it waits until the volume has shown whether the session survived. */
   confirm(): boolean | Promise<boolean>;
-  /** Returns the current one of successive sessions. The result stays invalid even after a new session starts. */
+  /** Returns the current session. The result stays invalid even after a new session starts. */
   current?(): Session | null;
 }

@@ -78,7 +78,7 @@ export interface DataFoldersOptions {
 /** A data folder other than the home folder. */
 interface Other {
   readonly path: string;
-  /** Null while its identity file is unavailable. */
+  /** Null while the data folder's identity file is unavailable. */
   id: string | null;
 }
 

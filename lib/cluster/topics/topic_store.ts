@@ -52,9 +52,9 @@ export interface StoredTopic {
   readonly replicationFactor?: number | undefined;
   /** The content of its `.config.json`; null if that and its copy are damaged, and absent if they do not exist. */
   readonly config?: StoredConfig | null;
-  /** Whether its `.config.json` was ever written. */
+  /** Whether the topic's `.config.json` was ever written. */
   readonly hasConfig?: boolean | undefined;
-  /** Its partition indexes, ascending. */
+  /** The topic's partition indexes, ascending. */
   readonly partitions: readonly number[];
 }
 

@@ -65,7 +65,7 @@ export interface GroupSettings extends OffsetSettings {
   readonly minSessionTimeoutMs: number;
   readonly maxSessionTimeoutMs: number;
   readonly maxSize: number;
-  /** Null if it is not configured; see `initial_delay.ts`. */
+  /** Null if `group.initial.rebalance.delay.ms` is not configured; see `initial_delay.ts`. */
   readonly initialDelayMs: number | null;
   readonly consumer: ConsumerSettings;
   readonly share: MembershipSettings;

@@ -11,7 +11,7 @@ import { ShareGroup } from "./share/share_group.ts";
 /** A group from which {@link ShareTopics.whileEmpty} keeps members out. */
 export interface EmptyShareGroup {
   readonly topics: ReadonlySet<string>;
-  /** Durable when it resolves. */
+  /** Stores the group's topics durably. */
   setTopics(topics: ReadonlySet<string>): Promise<void>;
 }
 

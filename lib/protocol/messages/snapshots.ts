@@ -134,7 +134,7 @@ export const restoreOffsetsRequest = request(919, "RestoreOffsets", {
   topic: string(),
   topicId: uuid(),
   offsets: array(struct({ groupId: string(), partition: int32(), offset: int64Exact(), metadata: string() })),
-  /** Those that have state in the topic's partitions. */
+  /** The share groups that have state in the topic's partitions. */
   shareGroups: array(string()),
 });
 export const restoreOffsetsResponse = response(919, "RestoreOffsets", {

@@ -22,7 +22,7 @@ import { checkpointFile } from "../side_files/recovery_checkpoint.ts";
 export interface SegmentImage extends SegmentName {
   /** The valid bytes of its records. */
   readonly bytes: number;
-  /** Whether its leader may have appended more bytes since. */
+  /** Whether the partition's leader may have appended more bytes since. */
   readonly isGrowing: boolean;
   readonly isDamaged: boolean;
   readonly mayHaveAborted: boolean;

@@ -10,7 +10,7 @@
 export interface JournalRecord {
   readonly key: Uint8Array;
   readonly value: Uint8Array | null;
-  /** Its position in the feed. Meaningless for entries that are not part of it. */
+  /** The record's position in the feed. Meaningless for entries that are not part of it. */
   readonly offset: number;
   /** Wall-clock ms; −1 if unknown. */
   readonly timestamp: number;

@@ -43,7 +43,7 @@ export interface TieringOptions {
   confirmSettings(): Promise<void>;
 }
 
-/** What it takes to change the segments of a log. */
+/** The parts of a log that are needed to change its segments. */
 export interface SegmentChangeParts {
   readonly state: LogState;
   readonly sync: LogSync;

@@ -12,7 +12,7 @@ const MIN_CHUNK_BYTES = 1 << 8;
 
 interface Chunk {
   readonly owner: MemoryTail;
-  /** Position of its first byte in the segment. */
+  /** Position of the chunk's first byte in the segment. */
   readonly position: number;
   readonly bytes: Uint8Array;
   /** Bytes used. */

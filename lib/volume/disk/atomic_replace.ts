@@ -20,7 +20,7 @@ let replacements = 0;
 export interface Replacement {
   readonly path: string;
   readonly bytes: Uint8Array;
-  /** Whether only its owner may read it. */
+  /** Whether only the file's owner may read it. */
   readonly isPrivate?: boolean;
 }
 

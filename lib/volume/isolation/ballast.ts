@@ -32,7 +32,7 @@ export class Ballast {
     }
   }
 
-  /** Returns its size in bytes: 0 if it was released, null if it does not exist. */
+  /** Returns the ballast's size in bytes: 0 if it was released, null if it does not exist. */
   async size(): Promise<number | null> {
     try {
       return (await this.disk.stat(this.path)).size;
@@ -42,7 +42,7 @@ export class Ballast {
     }
   }
 
-  /** Fills it durably with `bytes`, and proves that `spareBytes` more fit. Ends early when `signal` is aborted. */
+  /** Fills the ballast file durably with `bytes`, and proves that `spareBytes` more fit. Ends early when `signal` is aborted. */
   async fill(bytes: number, spareBytes: number, signal: AbortSignal): Promise<void> {
     await createMarker(this.disk, this.path);
     await this.#withFile(async (file) => {
@@ -59,7 +59,7 @@ export class Ballast {
     if (bytes === 0) await this.disk.remove(this.path);
   }
 
-  /** Frees its space. */
+  /** Frees the ballast's space. */
   async release(): Promise<void> {
     await this.#withFile(async (file) => {
       await file.truncate(0);

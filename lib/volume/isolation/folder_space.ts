@@ -47,7 +47,7 @@ export interface FolderWriter {
   readonly nodeId: number;
   /** Returns false if the folder is only a mount point now. */
   isMounted(): Promise<boolean>;
-  /** Returns the bytes that it has accepted but not written yet. */
+  /** Returns the bytes that the writer has accepted but not written yet. */
   unwrittenBytes(): number;
   /** Resolves when the accepted bytes are written, or their write has failed. */
   flush(): Promise<unknown>;

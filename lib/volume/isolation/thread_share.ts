@@ -28,7 +28,7 @@ export interface Operation<T> {
   readonly path: string;
   readonly scope: string;
   /**
-   * What happens once its scope is hung. `wait`: nothing. `refuse`: it fails unless it has started. `abandon`: it fails
+   * What happens once the operation's scope is hung. `wait`: nothing. `refuse`: it fails unless it has started. `abandon`: it fails
    * even then, which suits operations that change nothing.
    */
   readonly ifHung: "wait" | "refuse" | "abandon";

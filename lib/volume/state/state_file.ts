@@ -41,7 +41,7 @@ export interface StateOptions {
   readonly notifier?: StateChangeNotifier;
   /** Collects the paths of the files that need a repair, for metrics. */
   readonly lostFiles?: Set<string>;
-  /** Its `__cluster` folder must exist and be durable. */
+  /** The first data folder. Its `__cluster` folder must exist and be durable. */
   readonly dataFolder: string;
 }
 

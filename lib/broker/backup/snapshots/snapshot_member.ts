@@ -48,7 +48,7 @@ export const OFFLINE = "offline";
 
 interface Cuts {
   readonly logs: readonly { readonly partition: Partition; readonly topicId: string; readonly cut: LogCut }[];
-  /** By their paths in a data folder. */
+  /** The cuts of the journals, by their paths in a data folder. */
   readonly journals: ReadonlyMap<string, JournalCut>;
   /** The keys of the partitions that cannot be opened, and that the snapshot does without. */
   readonly offline: readonly string[];

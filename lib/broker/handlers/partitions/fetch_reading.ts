@@ -24,7 +24,7 @@ const ZSTD_SINCE = 10;
 /** First Fetch version that names topics by id (KIP-516). */
 export const TOPIC_IDS_SINCE = 13;
 
-/** Their first blocks take half of the cache of remote blocks. */
+/** The first blocks of this many partitions take half of the cache of remote blocks. */
 const PREFETCHED_PARTITIONS = 32;
 /** Conversion takes no further batch once it has grown the records by this much. */
 const MAX_GROWTH_BYTES = 16 << 20;

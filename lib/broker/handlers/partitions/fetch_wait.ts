@@ -14,7 +14,7 @@ export type WaitEnd = "bytes" | "time" | "gone";
 /** A partition from a read that returned too few bytes. */
 export interface WaitedFor {
   readonly partition: ReadablePartition;
-  /** Its high watermark at that read. */
+  /** The partition's high watermark at that read. */
   readonly highWatermark: number;
 }
 

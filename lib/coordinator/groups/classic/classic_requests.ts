@@ -44,6 +44,6 @@ export interface LeavingMember {
 
 export interface GroupLimits {
   readonly maxSize: number;
-  /** Null if it is not configured; see `initial_delay.ts`. */
+  /** Null if `group.initial.rebalance.delay.ms` is not configured; see `initial_delay.ts`. */
   readonly initialDelayMs: number | null;
 }

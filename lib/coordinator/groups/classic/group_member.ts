@@ -32,9 +32,9 @@ export class GroupMember {
   sync: ((reply: SyncReply) => void) | null = null;
   /** When the session expires unless renewed, in monotonic ms. */
   sessionEndMs = 0;
-  /** Whether its first JoinGroup is still pending. */
+  /** Whether the member's first JoinGroup is still pending. */
   isNew = true;
-  /** Whether it has joined the generation but not yet sent SyncGroup. */
+  /** Whether the member has joined the generation but not yet sent SyncGroup. */
   owesSync = false;
 
   constructor(readonly memberId: string, public metadata: MemberMetadata) {}

@@ -7,7 +7,7 @@ export interface AssignorMember {
   readonly instanceId: string | null;
   /** Unique ids of the subscribed topics that exist. Members may share one array. */
   readonly topicIds: readonly string[];
-  /** Its previous target assignment. */
+  /** The member's previous target assignment. */
   readonly target: TopicPartitions;
 }
 

@@ -34,9 +34,9 @@ export interface Current {
   readonly state: ReconciliationState;
   /** The partitions assigned to it so far. */
   readonly assigned: TopicPartitions;
-  /** The partitions that it must revoke and may still own. */
+  /** The partitions that the member must revoke and may still own. */
   readonly revoking: TopicPartitions;
-  /** The epoch in which it got each assigned or revoking partition (KIP-1251). */
+  /** The epoch in which the member got each assigned or revoking partition (KIP-1251). */
   readonly assignedAt: PartitionEpochs;
 }
 
@@ -68,7 +68,7 @@ export class Member<M extends ClientMetadata = ClientMetadata> {
 
   constructor(readonly memberId: string, public metadata: M) {}
 
-  /** Whether it is a static member that has left and may rejoin. */
+  /** Whether this is a static member that has left and may rejoin. */
   get isAway(): boolean {
     return this.current.epoch === STATIC_LEAVING_EPOCH;
   }

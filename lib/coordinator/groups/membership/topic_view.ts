@@ -11,7 +11,7 @@ export interface TopicView {
   byId(topicId: string): TopicInfo | undefined;
   /** Returns the names that regexes are matched against. */
   names(): Iterable<string>;
-  /** Returns those of the names that a member may describe. Absent if all members may describe all topics. */
+  /** Returns the given topics that a member may describe. Absent if all members may describe all topics. */
   visible?(
     names: readonly string[],
     member: { readonly user?: string; readonly clientHost: string },

@@ -14,11 +14,11 @@ import { parseTaskKey, taskKey, type TaskOffsets, TaskRole } from "./tasks.ts";
 export interface StreamThread {
   readonly memberId: string;
   readonly processId: string;
-  /** Its values of the rack-aware tags, in the same order for all members. */
+  /** The member's values of the rack-aware tags, in the same order for all members. */
   readonly tags: readonly (string | undefined)[];
-  /** Its previous target assignment. */
+  /** The member's previous target assignment. */
   readonly target: TopicPartitions;
-  /** The state that it has reported to be on its disk. */
+  /** The state that the member has reported to be on its disk. */
   readonly taskOffsets: TaskOffsets;
 }
 
@@ -40,7 +40,7 @@ interface Task extends TaskGroup {
   owner?: Thread;
   /** The threads that have its state, the most recent state first. */
   readonly keepers: Thread[];
-  /** The threads that it has been assigned to, the active one first. */
+  /** The threads that the task has been assigned to, the active one first. */
   readonly copies: Thread[];
 }
 

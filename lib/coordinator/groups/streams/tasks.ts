@@ -47,7 +47,7 @@ export function listTasks(tasks: TopicPartitions): TaskLists {
   };
 }
 
-/** Returns the active ones among the tasks, as standby tasks. */
+/** Returns the active tasks, as standby tasks. */
 export function asStandby(tasks: TopicPartitions): TopicPartitions {
   return new Map(
     tasks.entries().flatMap(([key, partitions]) => {
