@@ -40,10 +40,10 @@ export class ProgressBar {
     this.#drawnAtMs = now;
     this.#drawn = true;
     if (this.#total === Infinity) return this.#terminal.err(`${CLEAR_LINE}${label}`);
-    const share = this.#total === 0 ? 1 : Math.min(1, this.#done / this.#total);
-    const full = Math.floor(share * BAR_CELLS);
+    const fraction = this.#total === 0 ? 1 : Math.min(1, this.#done / this.#total);
+    const full = Math.floor(fraction * BAR_CELLS);
     const bar = "█".repeat(full) + "░".repeat(BAR_CELLS - full);
-    this.#terminal.err(`${CLEAR_LINE}${bar} ${String(Math.floor(share * 100)).padStart(3)} %  ${label}`);
+    this.#terminal.err(`${CLEAR_LINE}${bar} ${String(Math.floor(fraction * 100)).padStart(3)} %  ${label}`);
   }
 
   /** Erases the bar. */

@@ -100,7 +100,7 @@ async function measure(client: ClusterClient, topic: string, options: PerfOption
     }));
     const recordsPerSecond = records / seconds();
     times.sort((a, b) => a - b);
-    const [medianMs, p99Ms] = [0.5, 0.99].map((share) => times[Math.floor(share * times.length)]);
+    const [medianMs, p99Ms] = [0.5, 0.99].map((quantile) => times[Math.floor(quantile * times.length)]);
     return { test, records, recordsPerSecond, bytesPerSecond: recordsPerSecond * recordSize, medianMs, p99Ms };
   };
   const upTo = (bytes: number) => (seconds: number) => seconds >= duration || written() * recordSize >= bytes;

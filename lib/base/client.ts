@@ -1,5 +1,5 @@
 /**
- * The unit of fairness. Memory, time, the change lock and the audit trail are shared out among *clients*: a client is a
+ * The unit of fairness. Memory, time, the change lock and the audit trail are divided among *clients*: a client is a
  * principal with all its connections, or an address if there is no log-in.
  */
 

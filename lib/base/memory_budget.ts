@@ -62,7 +62,7 @@ export class MemoryPool {
     return this.#held;
   }
 
-  /** Returns how much more a client may take; negative if it is above its share. */
+  /** Returns how much more a client may take; negative if it is above its limit. */
   roomFor(client: string): number {
     return (this.limitBytes - this.#countedBytes - (this.#held.get(client) ?? 0)) / 2;
   }
@@ -75,7 +75,7 @@ export class MemoryPool {
     return false;
   }
 
-  /** Like {@link admits}, for memory that is soon released: one item may be larger than a share. */
+  /** Like {@link admits}, for memory that is soon released: one item may be larger than the limit. */
   admitsBriefly(client: string, bytes: number): boolean {
     return this.admits(client, Math.min(bytes, LARGEST_WAIT * this.limitBytes));
   }

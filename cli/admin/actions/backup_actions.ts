@@ -176,9 +176,9 @@ async function withStores<T>(
   const bar = new ProgressBar(terminal, systemClock, 1);
   let shown = 0;
   const redraws = repeat(systemClock, 100, () => {
-    const share = progress.done / progress.total || 0;
-    bar.advance(share - shown, "");
-    shown = share;
+    const fraction = progress.done / progress.total || 0;
+    bar.advance(fraction - shown, "");
+    shown = fraction;
   });
   try {
     return await keepAlive(work(new StoreWork(machine, { environment, timeoutMs: timeout * 1000 }), progress));

@@ -61,7 +61,7 @@ async function watch(
   return isBalanced ? null : reason;
 }
 
-function shown(by: string, moves: readonly Move[], shares: readonly Share[]): string {
+function shown(by: string, moves: readonly Move[], loads: readonly Share[]): string {
   const kib = (bytes: number) => (bytes / 1024).toFixed(1);
   const moveTable = moves.length === 0 ? "" : `${
     table(
@@ -69,11 +69,11 @@ function shown(by: string, moves: readonly Move[], shares: readonly Share[]): st
       moves.map((move) => [move.partition, move.from, move.to, kib(move.bytesPerSecond)]),
     )
   }\n`;
-  const shareTable = table(
+  const loadTable = table(
     ["BROKER", "#PARTITIONS", "#AFTER", "#KIB/S", "#AFTER"],
-    shares.map(({ broker, partitions, bytesPerSecond }) => [broker, ...partitions, ...bytesPerSecond.map(kib)]),
+    loads.map(({ broker, partitions, bytesPerSecond }) => [broker, ...partitions, ...bytesPerSecond.map(kib)]),
   );
   return `by ${by}: ${
     moves.length === 0 ? "nothing has to move" : `${counted(moves.length, "move")}`
-  }\n${moveTable}${shareTable}`;
+  }\n${moveTable}${loadTable}`;
 }

@@ -58,7 +58,7 @@ export interface Check {
   readonly name: string;
   readonly meaning: string;
   /** Fraction of the time budget; 0 for a check with a fixed amount of work. */
-  readonly share: number;
+  readonly timeFraction: number;
   /** May throw {@link DiskError}s, which {@link runCheck} turns into a verdict. */
   run(context: CheckContext): Promise<CheckOutcome>;
 }

@@ -14,7 +14,7 @@ const CONTENDERS = 2;
 export const exclusiveCheck: Check = {
   name: "exclusive-create",
   meaning: "Two brokers could both take the same name or epoch, and both believe that they lead.",
-  share: 0.1,
+  timeFraction: 0.1,
   async run(context) {
     const views = Array.from({ length: CONTENDERS }, () => [context.own, context.other]).flat();
     let rounds = 0;

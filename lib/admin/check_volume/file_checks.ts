@@ -11,7 +11,7 @@ const LEAST_SYNCS = 20;
 export const syncCheck: Check = {
   name: "fsync",
   meaning: "Writes would not be durable: acknowledged records could be lost.",
-  share: 0.05,
+  timeFraction: 0.05,
   async run(context) {
     const { disk, folder } = context.own;
     const handle = await disk.open(`${folder}/synced`, "create");
@@ -37,7 +37,7 @@ export const syncCheck: Check = {
 export const appendCheck: Check = {
   name: "append",
   meaning: "Records would be written over others, or with holes between them.",
-  share: 0.05,
+  timeFraction: 0.05,
   async run(context) {
     let expected = new Uint8Array();
     await writeNew(context.own.disk, `${context.own.folder}/log`, expected);
@@ -90,7 +90,7 @@ function joined(a: Uint8Array, b: Uint8Array): Uint8Array<ArrayBuffer> {
 export const linksCheck: Check = {
   name: "hard-links",
   meaning: "Snapshots, clones and backups would fail, and undeleting a topic would copy it.",
-  share: 0,
+  timeFraction: 0,
   async run({ own: { disk, folder } }) {
     await writeNew(disk, `${folder}/first`, new Uint8Array(1));
     try {
@@ -112,7 +112,7 @@ export const linksCheck: Check = {
 export const namesCheck: Check = {
   name: "file-names",
   meaning: "Some topic names that Kafka allows could not be used, or two topics would share one folder.",
-  share: 0,
+  timeFraction: 0,
   async run({ own }: CheckContext) {
     const remarks: string[] = [];
     const longest = await longestName(own);

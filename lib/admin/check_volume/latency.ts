@@ -28,7 +28,7 @@ export interface Measurement {
   readonly name: string;
   readonly what: string;
   /** Fraction of the time budget. */
-  readonly share: number;
+  readonly timeFraction: number;
   /** Warning threshold for the 99th percentile, in ms. */
   readonly acceptableMs: number;
   readonly whenSlow: string;
@@ -40,7 +40,7 @@ export const measurements: readonly Measurement[] = [
   {
     name: "write-sync",
     what: "write of 16 KiB and fdatasync",
-    share: 0.1,
+    timeFraction: 0.1,
     acceptableMs: 50,
     whenSlow: "slow, but works: a producer with acks=all waits that long; give it larger batches",
     async prepare({ own }) {
@@ -60,7 +60,7 @@ export const measurements: readonly Measurement[] = [
   {
     name: "rename-sync",
     what: "rename and fsync of the folder",
-    share: 0.08,
+    timeFraction: 0.08,
     acceptableMs: 100,
     whenSlow: "slow, but works: topic changes, moves and state commits take that much longer",
     async prepare({ own }) {
@@ -78,7 +78,7 @@ export const measurements: readonly Measurement[] = [
   {
     name: "open-close",
     what: "open and close of a file",
-    share: 0.04,
+    timeFraction: 0.04,
     acceptableMs: 20,
     whenSlow: "slow, but works: a takeover opens some files for each partition",
     async prepare({ own }) {
@@ -89,7 +89,7 @@ export const measurements: readonly Measurement[] = [
   {
     name: "list",
     what: "listing of a folder with up to 1,000 names",
-    share: 0.08,
+    timeFraction: 0.08,
     acceptableMs: 200,
     whenSlow: "slow, but works: folders are listed at startup and on takeover",
     async prepare(context) {

@@ -24,7 +24,7 @@ const LITTLE_ROOM = 1024 * 1024 * 1024;
 export const deletionCheck: Check = {
   name: "delete-while-open",
   meaning: "Deleted topics and segments would not free their space or their names.",
-  share: 0,
+  timeFraction: 0,
   async run(context) {
     const { disk, folder } = context.own;
     const closed = `${folder}/closed`;
@@ -93,7 +93,7 @@ async function canRemoveFolder({ own }: CheckContext, folder: string): Promise<b
 export const replacementCheck: Check = {
   name: "replace-while-open",
   meaning: "A reader may not find a state file while it is being replaced.",
-  share: 0,
+  timeFraction: 0,
   async run({ own: { disk, folder } }) {
     await writeNew(disk, `${folder}/state`, contentOf(1));
     const handle = await disk.open(`${folder}/state`, "read");
@@ -120,7 +120,7 @@ export const replacementCheck: Check = {
 export const roomCheck: Check = {
   name: "free-space",
   meaning: "A full volume refuses every write: partitions stall until space is freed.",
-  share: 0,
+  timeFraction: 0,
   async run({ own }) {
     let space: { freeBytes: number; totalBytes: number };
     try {
@@ -147,7 +147,7 @@ export function lockCheck(probe: (path: string, otherPath: string) => Promise<Lo
   return {
     name: "locks",
     meaning: "Only a delay: a broker that restarts on the same machine waits for its old lease to expire.",
-    share: 0,
+    timeFraction: 0,
     async run({ own, other }) {
       const found = await probe(`${own.folder}/lock`, `${other.folder}/lock`);
       switch (found) {

@@ -36,7 +36,7 @@ interface Watch {
 export const renameCheck: Check = {
   name: "atomic-rename",
   meaning: "A broker that starts or takes over could read half a state file, or find none, and lose that state.",
-  share: 0.1,
+  timeFraction: 0.1,
   async run(context) {
     const { own, other } = context;
     const target = (view: View) => `${view.folder}/state`;

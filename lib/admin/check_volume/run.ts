@@ -34,7 +34,7 @@ import { waitsCheck } from "./waits_check.ts";
 
 /** Half the default session timeout. kaas does not tolerate longer visibility delays. */
 export const DEFAULT_BOUND_MS = 5000;
-/** A check may take this long for its least amount of work, whatever its share of the budget. */
+/** A check may take this long for its least amount of work, whatever its fraction of the budget. */
 const LEAST_WORK_MS = 1500;
 /** No check begins after this many times the budget, or after {@link MIN_DEADLINE_MS} if that is later. */
 const DEADLINE_BUDGETS = 4;
@@ -178,7 +178,7 @@ async function contextOf(
   { clock, signal, second, budgetMs, boundMs }: VolumeCheckOptions,
   own: View,
   other: View,
-  { name, share }: { readonly name: string; readonly share: number },
+  { name, timeFraction }: { readonly name: string; readonly timeFraction: number },
 ): Promise<CheckContext> {
   const at = (view: View): View => ({ disk: view.disk, folder: `${view.folder}/${name}` });
   const views = { own: at(own), other: at(other) };
@@ -195,7 +195,7 @@ async function contextOf(
       signal.throwIfAborted();
       const elapsedMs = clock.monotonicMs() - startMs;
       // Some checks alternate between two cases.
-      return done < 2 || elapsedMs < budgetMs * share || (done < least && elapsedMs < LEAST_WORK_MS);
+      return done < 2 || elapsedMs < budgetMs * timeFraction || (done < least && elapsedMs < LEAST_WORK_MS);
     },
   };
 }

@@ -27,7 +27,7 @@ export const closeToOpenCheck: Check = {
   name: "close-to-open",
   meaning:
     "A broker that takes a partition over could miss the last acknowledged records, and hand out their offsets again.",
-  share: 0.05,
+  timeFraction: 0.05,
   async run(context) {
     await writeNew(context.own.disk, `${context.own.folder}/content`, contentOf(0));
     if (await delayUntil(context, () => sees(context.other, "content", 0)) === null) {
@@ -53,7 +53,7 @@ export const closeToOpenCheck: Check = {
 export const renamedCheck: Check = {
   name: "rename-visible",
   meaning: "Brokers would keep using old assignments and leases after they were replaced.",
-  share: 0.05,
+  timeFraction: 0.05,
   run: (context) =>
     names(context, "a file that was renamed into place", async ({ own, other }, round) => {
       const fresh = `fresh-${round}`;
@@ -72,7 +72,7 @@ export const renamedCheck: Check = {
 export const listingCheck: Check = {
   name: "listing-visible",
   meaning: "A broker that takes a partition over could miss its newest segment, or its previous leader.",
-  share: 0.05,
+  timeFraction: 0.05,
   run: (context) => listings(context, "listed"),
 };
 
@@ -84,7 +84,7 @@ export function topListingCheck(own: View, other: View, prefix: string): Check {
   return {
     name: "top-listing-visible",
     meaning: "Other brokers would not notice when topics are added or removed.",
-    share: 0,
+    timeFraction: 0,
     run: (context) => listings({ ...context, own, other }, prefix),
   };
 }
@@ -92,7 +92,7 @@ export function topListingCheck(own: View, other: View, prefix: string): Check {
 export const renamedFolderCheck: Check = {
   name: "folder-renamed",
   meaning: "After a topic was deleted and created again, a broker could write to the deleted topic.",
-  share: 0.05,
+  timeFraction: 0.05,
   run: (context) =>
     names(context, "a folder that took the name of another", async ({ own: { disk, folder }, other }, round) => {
       await disk.makeFolder(`${folder}/next`);
@@ -110,7 +110,7 @@ export const renamedFolderCheck: Check = {
 export const removedFolderCheck: Check = {
   name: "folder-removed",
   meaning: "A deposed leader could still change or remove the files of its successor.",
-  share: 0.05,
+  timeFraction: 0.05,
   async run(context) {
     const { own, other: { disk, folder } } = context;
     await writeNew(disk, `${folder}/file`, contentOf(0));

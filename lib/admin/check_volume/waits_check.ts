@@ -19,7 +19,7 @@ const CONFIRM_MS = 12_000;
 export const waitsCheck: Check = {
   name: "client-waits",
   meaning: "Brokers would lose their sessions without any failure.",
-  share: 0.15,
+  timeFraction: 0.15,
   async run(context) {
     const { own, other, clock, boundMs, areTwoMounts } = context;
     let rounds = 0;

@@ -1,5 +1,5 @@
 /**
- * Shares the event loop among clients. Callers await {@link Yielder.beforeNext} before each step, and report its time.
+ * Divides the event loop among clients. Callers await {@link Yielder.beforeNext} before each step, and report its time.
  *
  * Work goes in rounds, with timers and socket events in between. A client gets one slice of each round, however many
  * connections it has, and waiting clients take turns. A step cannot be interrupted. After a long step, its client rests,

@@ -42,7 +42,7 @@ interface Window {
   readonly kind: Kind;
   readonly timer: Timer;
   readonly seen: Set<string>;
-  readonly shares: Map<string, { written: number; omitted: number }>;
+  readonly countsByClient: Map<string, { written: number; omitted: number }>;
   written: number;
 }
 
@@ -76,7 +76,7 @@ export class Audit {
   /** Counts a denial without looking at it. */
   deniedAgain(actor: Actor): void {
     const window = this.#windowFor("denial", actor);
-    if (window !== null) shareIn(window, actor).omitted++;
+    if (window !== null) countsOf(window, actor).omitted++;
   }
 
   /** Records a change that has been made, such as "topic created". */
@@ -101,19 +101,19 @@ export class Audit {
   #record(kind: Kind, message: string, actor: Actor, details: LogFields, rule?: () => string): void {
     const window = this.#windowFor(kind, actor);
     if (window === null) return;
-    const share = shareIn(window, actor);
+    const counts = countsOf(window, actor);
     const { linesPerWindow } = kinds[kind];
-    if (share.written >= (window.written < BUSY_CLIENTS * linesPerWindow ? linesPerWindow : 1)) {
-      return void share.omitted++;
+    if (counts.written >= (window.written < BUSY_CLIENTS * linesPerWindow ? linesPerWindow : 1)) {
+      return void counts.omitted++;
     }
     const { principal, clientHost, clientId, listener } = actor;
     if (kind === "denial") {
       const key = `${message} ${principal?.id} ${clientHost} ${Object.values(details).map(shortened)}`;
-      if (window.seen.has(key)) return void share.omitted++;
+      if (window.seen.has(key)) return void counts.omitted++;
       window.seen.add(key);
     }
     window.written++;
-    share.written++;
+    counts.written++;
     const source = { principal: principal?.id, client: clientHost, listener: listener?.name, clientId };
     const fields = Object.entries({ audit: kind, ...source, ...details, rule: rule?.() })
       .map(([key, value]) => [key, shortened(value)]);
@@ -122,15 +122,15 @@ export class Audit {
 
   #open(name: string, kind: Kind): Window {
     const timer = this.clock.schedule(WINDOW_MS, () => this.#close(name, window));
-    const window: Window = { kind, timer, seen: new Set(), shares: new Map(), written: 0 };
+    const window: Window = { kind, timer, seen: new Set(), countsByClient: new Map(), written: 0 };
     this.#windows.set(name, window);
     return window;
   }
 
-  #close(name: string, { kind, timer, shares }: Window): void {
+  #close(name: string, { kind, timer, countsByClient }: Window): void {
     timer.cancel();
     this.#windows.delete(name);
-    for (const [of, { omitted }] of shares) {
+    for (const [of, { omitted }] of countsByClient) {
       if (omitted > 0) {
         this.#logger.warn("audit events were left out", { audit: kind, of: shortened(of), events: omitted });
       }
@@ -138,10 +138,10 @@ export class Audit {
   }
 }
 
-function shareIn({ shares }: Window, actor: Actor) {
+function countsOf({ countsByClient }: Window, actor: Actor) {
   const own = clientOf(actor);
-  const client = shares.size < MAX_CLIENTS || shares.has(own) ? own : "others";
-  return shares.get(client) ?? shares.set(client, { written: 0, omitted: 0 }).get(client)!;
+  const client = countsByClient.size < MAX_CLIENTS || countsByClient.has(own) ? own : "others";
+  return countsByClient.get(client) ?? countsByClient.set(client, { written: 0, omitted: 0 }).get(client)!;
 }
 
 function shortened(value: unknown): unknown {

@@ -1,7 +1,7 @@
 /**
  * Work on the records inside batches: validation, recompression, conversion for old clients, search by time. A 100 KiB
  * batch may decompress to 128 MiB, which takes seconds. So anything larger than a usual batch runs on a helper thread,
- * one batch at a time, and clients take turns. A client whose queued batches exceed its share of memory is
+ * one batch at a time, and clients take turns. A client whose queued batches exceed its memory limit is
  * disconnected and has to retry.
  *
  * Invariant: the result is the same on either thread.

@@ -53,7 +53,7 @@ export interface ShareHome {
   rulesOf(groupId: string): ShareRules;
 }
 
-/** A demand, and the limits of its read. */
+/** What a member asks for, and the limits of its read. */
 export interface ShareRead extends Demand {
   readonly maxBytes: number;
   /** Checked after the read: a member that has gone must not be given locks. */
@@ -83,7 +83,7 @@ const MIN_READ_BYTES = 16 * 1024;
 const REMOTE_WAIT_MS = 500;
 
 export class SharePartition {
-  /** In order of arrival. Only one is woken at a time, and passes on what it leaves. */
+  /** The waiting fetches, in order of arrival. Only one is woken at a time, and passes on what it leaves. */
   readonly waiters = new Set<ShareWaiter>();
   readonly #reads = new Mutex();
   readonly #saves = new Coalesced(() => this.#write());
@@ -91,20 +91,20 @@ export class SharePartition {
   #timer: Timer | null = null;
   #timerDueMs = Infinity;
   #isClosed = false;
-  #isBurying = false;
-  /** From the last read. They size the next, since clients ask for 50 MB and take 500 records. */
+  #isWritingDeadLetters = false;
+  /** Sizes from the last read. They limit the next, since clients ask for 50 MB and take 500 records. */
   #bytesPerOffset = 0;
   #batchBytes = 0;
   /** Offsets in which a read has found nothing, and which must not wake a waiter again. */
-  #barren: Span | null = null;
+  #emptyRange: Span | null = null;
 
-  constructor(readonly groupId: string, private readonly window: ShareWindow, private readonly home: ShareHome) {
+  constructor(readonly groupId: string, private readonly window: ShareWindow, private readonly context: ShareHome) {
     this.#changed();
   }
 
   /** Whether requests have to look the group up again: it has been reset, or the log takes no more writes. */
   get isClosed(): boolean {
-    return this.#isClosed || this.home.log.refusal !== null;
+    return this.#isClosed || this.context.log.refusal !== null;
   }
 
   /** An estimate of the bytes that could be acquired now; 0 only if there are none. */
@@ -120,7 +120,7 @@ export class SharePartition {
 
   /** Returns the start offset, the lag (KIP-1226), and what part of the lag is not available. */
   status() {
-    const { window, home: { log } } = this;
+    const { window, context: { log } } = this;
     this.#changed();
     const locks = new Map<string, number>();
     for (const { memberId, first, end } of window.runs) {
@@ -138,7 +138,7 @@ export class SharePartition {
   /** Returns for how many ms a member has held its oldest lock; Infinity if it holds none. */
   heldMs(memberId: string): number {
     const run = this.window.runs.find((run) => run.memberId === memberId);
-    return run === undefined ? Infinity : this.home.clock.monotonicMs() - run.dueMs + this.#rules().lockMs;
+    return run === undefined ? Infinity : this.context.clock.monotonicMs() - run.dueMs + this.#rules().lockMs;
   }
 
   /** Reads and locks the next records. Resolves to null if there are none, or to the error of the read. */
@@ -157,10 +157,10 @@ export class SharePartition {
     ) {
       return refuse(ErrorCode.INVALID_RECORD_STATE, "share.renew.acknowledge.enable is false for this group.");
     }
-    const refusal = this.window.acknowledge(memberId, all, rules, this.home.clock.monotonicMs());
+    const refusal = this.window.acknowledge(memberId, all, rules, this.context.clock.monotonicMs());
     if (refusal !== null) return refusal;
     for (const { type, first, end } of all) {
-      this.home.counts[TYPE_NAMES[type]] += Math.max(0, end - Math.max(first, startOffset));
+      this.context.counts[TYPE_NAMES[type]] += Math.max(0, end - Math.max(first, startOffset));
     }
     this.#changed();
     return null;
@@ -168,7 +168,7 @@ export class SharePartition {
 
   /** Releases the locks of a member whose session has ended. */
   release(memberId: string): void {
-    this.window.release(memberId, this.#rules(), this.home.clock.monotonicMs());
+    this.window.release(memberId, this.#rules(), this.context.clock.monotonicMs());
     this.#changed();
   }
 
@@ -182,12 +182,12 @@ export class SharePartition {
   close(): void {
     this.#isClosed = true;
     this.#timer?.cancel();
-    this.home.memory.set(this, 0);
+    this.context.memory.set(this, 0);
     this.wake();
   }
 
   async #acquire(request: ShareRead): Promise<Delivery | ErrorCode | null> {
-    const { log, clock } = this.home;
+    const { log, clock } = this.context;
     this.window.follow(log.logStartOffset);
     const ready = request.isWanted() ? this.#ready(request.maxRecords) : null;
     if (ready === null) return null;
@@ -206,7 +206,7 @@ export class SharePartition {
     if (read.kind === "refused") return read.errorCode === ErrorCode.OFFSET_OUT_OF_RANGE ? null : read.errorCode;
     let runs: Run[] = [];
     if (read.bytes.length === 0) {
-      if (request.isFirst && !isRemote) this.#barren = { first: offset, end: limit };
+      if (request.isFirst && !isRemote) this.#emptyRange = { first: offset, end: limit };
     } else if (!this.isClosed && request.isWanted()) {
       const stretch = stretchOf(offset, read.bytes, read.abortedTransactions);
       this.#bytesPerOffset = read.bytes.length / (stretch.end - baseOffset(read.bytes));
@@ -219,7 +219,7 @@ export class SharePartition {
       return null;
     }
     const records = batchesAround(read.bytes, runs[0].first, runs.at(-1)!.end);
-    this.home.partition.fetchedBytes += records.length;
+    this.context.partition.fetchedBytes += records.length;
     const hasFailed = runs.some(({ deliveryCount }) => isSuspect(deliveryCount - 1, this.#rules().deliveryLimit));
     return { runs, records, isSuspect: hasFailed, release: read.release };
   }
@@ -229,26 +229,26 @@ export class SharePartition {
     const wanted = this.window.wanted(maxRecords, this.#rules());
     const limit = this.#limit();
     if (wanted === null || wanted.first >= limit) return null;
-    return wanted.first === this.#barren?.first && limit === this.#barren.end ? null : wanted;
+    return wanted.first === this.#emptyRange?.first && limit === this.#emptyRange.end ? null : wanted;
   }
 
   #limit(): number {
-    return this.#rules().readsCommitted ? this.home.log.lastStableOffset : this.home.log.highWatermark;
+    return this.#rules().readsCommitted ? this.context.log.lastStableOffset : this.context.log.highWatermark;
   }
 
   #offsetBytes(): number {
-    const { log } = this.home;
+    const { log } = this.context;
     return this.#bytesPerOffset ||
       (log.sizeBytes + log.remoteBytes) / Math.max(1, log.logEndOffset - log.logStartOffset);
   }
 
   #rules(): ShareRules {
-    return this.home.rulesOf(this.groupId);
+    return this.context.rulesOf(this.groupId);
   }
 
   /** Starts all that a change of the window calls for. */
   #changed(): void {
-    const { window, home: { log, memory } } = this;
+    const { window, context: { log, memory } } = this;
     if (this.#isClosed) return;
     window.follow(log.logStartOffset);
     if (window.isDirty) {
@@ -258,17 +258,17 @@ export class SharePartition {
     }
     memory.set(this, SHARE_BYTES + 4 * this.groupId.length + RUN_BYTES * window.runs.length);
     this.#arm();
-    if (!this.#isBurying && window.runs.some(isDead)) void this.#bury();
+    if (!this.#isWritingDeadLetters && window.runs.some(isDead)) void this.#writeDeadLetters();
     this.wake();
   }
 
   #write(): Promise<void> {
-    const { groupId, home: { log, clock } } = this;
+    const { groupId, context: { log, clock } } = this;
     return log.shares.save(groupId, this.window.stored(groupId, clock.wallMs() - clock.monotonicMs()));
   }
 
   #arm(): void {
-    const { window, window: { dueMs }, home: { clock, counts } } = this;
+    const { window, window: { dueMs }, context: { clock, counts } } = this;
     if (dueMs >= this.#timerDueMs) return;
     this.#timer?.cancel();
     this.#timerDueMs = dueMs;
@@ -280,33 +280,33 @@ export class SharePartition {
   }
 
   /** Writes dead letters until none is left. Their records stay in the window meanwhile, however long that takes. */
-  async #bury(): Promise<void> {
-    const { groupId, window, home, home: { partition: { topic, index } } } = this;
+  async #writeDeadLetters(): Promise<void> {
+    const { groupId, window, context, context: { partition: { topic, index } } } = this;
     const fields = { group: groupId, topic, partition: index };
     const backoff = new Backoff({ minMs: 100, maxMs: 5000 });
     let reported = "";
-    this.#isBurying = true;
+    this.#isWritingDeadLetters = true;
     for (let dead; !this.isClosed && (dead = window.runs.filter(isDead)).length > 0;) {
       try {
         // Otherwise a record could be delivered again after its dead letter.
         await this.#saving;
         const rules = this.#rules();
         const isDropped = rules.deadLetterTopic === "";
-        if (isDropped) home.logger.warn("dead letters dropped: the group no longer has a topic for them", fields);
-        window.archive(isDropped ? dead : await home.deadLetters.write(home, groupId, dead, rules));
+        if (isDropped) context.logger.warn("dead letters dropped: the group no longer has a topic for them", fields);
+        window.archive(isDropped ? dead : await context.deadLetters.write(context, groupId, dead, rules));
         backoff.reset();
         this.#changed();
       } catch (failure) {
         if (this.isClosed) break;
         const error = errorText(failure, { forPeople: true });
         if (error !== reported) {
-          home.logger.warn("dead letters wait", { ...fields, error });
+          context.logger.warn("dead letters wait", { ...fields, error });
         }
         reported = error;
-        await sleep(home.clock, backoff.nextMs());
+        await sleep(context.clock, backoff.nextMs());
       }
     }
-    this.#isBurying = false;
+    this.#isWritingDeadLetters = false;
   }
 }
 

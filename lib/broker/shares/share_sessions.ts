@@ -14,7 +14,7 @@ import { SharePartition } from "./share_partition.ts";
 export interface SessionPartition extends TopicIdPartition {
   /** Where the member may hold locks. */
   share?: SharePartition;
-  /** Whether the client's last news of the partition is that it has no error. */
+  /** Whether the client was last told that the partition has no error. */
   isReported?: boolean;
 }
 

@@ -29,7 +29,7 @@ export interface Move {
   readonly bytesPerSecond: number;
 }
 
-/** A broker's share, before and after. */
+/** A broker's partitions and traffic, before and after a rebalance. */
 export interface Share {
   readonly broker: string;
   readonly partitions: readonly [before: number, after: number];
@@ -65,6 +65,7 @@ export interface BalancePlan {
   readonly by: BalancePolicy["by"];
   /** The moves in progress, and those yet to start. */
   readonly moves: readonly Move[];
+  /** The key is part of the output of `--json`. */
   readonly shares: readonly Share[];
   /** Whether the controller already follows the policy. */
   readonly isObeyed: boolean;
@@ -117,7 +118,7 @@ export class StoredPlacement implements Placement {
     return {
       by: policy.by,
       moves: plannedMoves(planned, loads),
-      shares: sharesOf(brokers, assignment, planned, loads),
+      shares: brokerLoadsOf(brokers, assignment, planned, loads),
       isObeyed: applied.by === policy.by && applied.releases >= policy.releases,
     };
   }
@@ -186,7 +187,7 @@ function plannedMoves(planned: Assignment, loads: PartitionLoads): Move[] {
   }));
 }
 
-function sharesOf(
+function brokerLoadsOf(
   brokers: readonly ReportedBroker[],
   before: Assignment,
   after: Assignment,

@@ -48,7 +48,7 @@ export interface ConnectionOptions {
 
 /** Highest versions that identify topics by name. Later versions use topic ids. */
 const byName: Readonly<Record<number, number>> = { [offsetCommitRequest.apiKey]: 9, [offsetFetchRequest.apiKey]: 9 };
-/** The share of its lifetime after which a session is renewed (KIP-368). */
+/** The fraction of its lifetime after which a session is renewed (KIP-368). */
 const RENEWAL_SHARE = 0.8;
 /** A larger response size means that the peer is not a Kafka broker. */
 const MAX_RESPONSE_BYTES = 256 * 1024 * 1024;

@@ -16,7 +16,7 @@
  *   pending, or {@link MAX_UNWRITTEN_BYTES} of responses are unwritten. A request with a possibly large response starts
  *   only when no other response is pending.
  * - A client that exceeds a quota gets its response, but no further request starts until the throttle time has passed.
- * - Time and memory are charged to the client (`lib/base/client.ts`), which waits when it has used its share.
+ * - Time and memory are charged to the client (`lib/base/client.ts`), which waits when it has reached its limit.
  * - One write is in flight at a time. Responses that become ready meanwhile are batched into the next.
  */
 

@@ -65,7 +65,7 @@ export class ConnectionRegistry {
   readonly #countByHost = new Map<string, number>();
   #nextId = 1;
   #loginCount = 0;
-  /** The share of the process's file descriptors. */
+  /** How many of the process's file descriptors connections may use. */
   #maxOpen = Infinity;
   #sweep: Timer | null = null;
   /** Limits that are currently reached and were already logged. */

@@ -10,7 +10,7 @@
  * - Trailing bytes after the body are ignored: librdkafka's Metadata request for all topics has some.
  * - If a handler fails, the response carries a top-level error code. If it has no such field, the connection is closed.
  *
- * Every API gets its fair share here. A handler runs for its client (`lib/base/client.ts`), who is charged for the time
+ * Fairness is enforced here for all APIs. A handler runs for its client (`lib/base/client.ts`), who is charged for the time
  * and for the decoded request. A large request is decoded, handled and encoded in separate turns.
  *
  * Sockets, ordering and bytes in flight are handled by the connection.
@@ -61,7 +61,7 @@ const LARGE_BYTES = 2 << 20;
 const LARGE_FRAME_BYTES = 128 << 10;
 /** Reserved for a possibly large response after a wait for memory, so that not all such waits end together. */
 const RESPONSE_BYTES = 1 << 20;
-/** A client that holds twice its share gets no response that takes more memory than this. */
+/** A client that holds twice its limit gets no response that takes more memory than this. */
 const SMALL_RESPONSE_BYTES = 64 << 10;
 
 /** An exchange's view of its connection. */
@@ -375,7 +375,7 @@ export class Dispatcher {
     return isWritten;
   }
 
-  /** Responses whose size nobody could foresee may become ready together, and take their client far beyond its share. */
+  /** Responses whose size nobody could foresee may become ready together, and take their client far beyond its limit. */
   #isExcessive({ client, memory }: Exchange, writer: Writer): boolean {
     const { held, limitBytes } = this.memory.responses;
     return writer.position > SMALL_RESPONSE_BYTES && (held.get(client) ?? 0) - (memory?.bytes ?? 0) > limitBytes;

@@ -144,7 +144,7 @@ export async function writeLog(
   return shares.map(({ groupId }) => groupId);
 }
 
-/** Shares the files whose paths are `prefix` plus their names. A growing segment is copied instead. */
+/** Hard-links the files whose paths are `prefix` plus their names. A growing segment is copied instead. */
 export function sharing(disk: Disk, prefix: string): PlaceFile {
   return (segment, name, path) =>
     segment.isGrowing && name === logNameOf(segment)

@@ -1,5 +1,5 @@
 /**
- * Shares the process's file descriptors between log files, client connections, and a reserve for everything else.
+ * Divides the process's file descriptors between log files, client connections, and a reserve for everything else.
  *
  * The limit cannot be read with the permissions that kaas has. A low one is found by {@link Descriptors.probe}, and any
  * other from the first EMFILE. Until then nothing is restricted.
@@ -31,13 +31,13 @@ export interface DescriptorSharers {
   count(key: string, added: number): number;
 }
 
-/** Counts open files, and makes opens wait while their share is used up. */
+/** Counts open files, and makes opens wait while their budget is used up. */
 export class Descriptors {
   /** The cache of segment handles, once there is one. */
   cache: { shrinkTo(maxOpen: number): void } | null = null;
   /** The client connections, once they are served. */
   clients: { total(): number; limitTo(maxOpen: number): void } | null = null;
-  /** The broker's workers, if it has several. They are in one process, and get equal shares of its limit. */
+  /** The broker's workers, if it has several. They are in one process, and get equal parts of its limit. */
   workers: DescriptorSharers | null = null;
   #limit = 0;
   #opening = 0;

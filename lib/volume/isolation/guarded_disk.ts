@@ -37,9 +37,9 @@ export interface GuardedDiskOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly config: BrokerConfig;
-  /** Returns `disk` with a new thread pool. If absent, operations wait while all threads of their share are hung. */
+  /** Returns `disk` with a new thread pool. If absent, operations wait while all threads of their queue are hung. */
   readonly sparePool?: () => DiskPool;
-  /** Pools that take the place of a share of `disk`. `folders` is in the order of the data folders. */
+  /** Pools that take the place of the threads of `disk`. `folders` is in the order of the data folders. */
   readonly pools?: {
     readonly leases?: DiskPool;
     readonly control?: DiskPool;
@@ -71,17 +71,17 @@ export class GuardedDisk implements Disk {
   constructor(private readonly options: GuardedDiskOptions) {
     const { disk, clock, logger, config, pools } = options;
     const hungMs = config.get("broker.session.timeout.ms");
-    const share = (pool: DiskPool | undefined, threads: number, isQuiet = false) => {
+    const queue = (pool: DiskPool | undefined, threads: number, isQuiet = false) => {
       const own = pool && { disk: pool, threads: POOL_THREADS };
       return new ThreadShare({ ...options, threads, ...own, isQuiet, hungMs, onHung: this.#onHung });
     };
     this.writerId = disk.writerId;
     this.descriptors = new Descriptors(clock, logger);
     this.spaces = dataFoldersOf(config).map((folder) => new FolderSpace({ disk: this, clock, logger, config, folder }));
-    this.#leases = share(pools?.leases, CONTROL_THREADS, true);
-    this.#control = share(pools?.control, CONTROL_THREADS, true);
+    this.#leases = queue(pools?.leases, CONTROL_THREADS, true);
+    this.#control = queue(pools?.control, CONTROL_THREADS, true);
     const threads = Math.max(1, Math.floor((POOL_THREADS - 2 * CONTROL_THREADS) / this.spaces.length));
-    this.#folders = this.spaces.map((space, i) => ({ space, threads: share(pools?.folders[i], threads) }))
+    this.#folders = this.spaces.map((space, i) => ({ space, threads: queue(pools?.folders[i], threads) }))
       .sort((a, b) => b.space.folder.length - a.space.folder.length);
   }
 
@@ -121,8 +121,8 @@ export class GuardedDisk implements Disk {
         if (hang !== null && (hungMs += STOP_POLL_MS) > STOP_GRACE_MS) throw new Error(hang);
       }
     } finally {
-      for (const share of [this.#leases, this.#control, ...this.#folders.map(({ threads }) => threads)]) {
-        share.stopTimer();
+      for (const queue of [this.#leases, this.#control, ...this.#folders.map(({ threads }) => threads)]) {
+        queue.stopTimer();
       }
     }
   }
@@ -212,8 +212,8 @@ export class GuardedDisk implements Disk {
     const isJournal = second === "groups" || second === "transactions";
     // A renewal of the controller's lease also lists and syncs `__cluster` itself.
     const isLease = second === "" || LEASE_NAME.test(second);
-    const share = isJournal ? threads : isLease ? this.#leases : this.#control;
-    return { threads: share, space, scope: `${top}/${second}/${third}`, isClusterState: true };
+    const queue = isJournal ? threads : isLease ? this.#leases : this.#control;
+    return { threads: queue, space, scope: `${top}/${second}/${third}`, isClusterState: true };
   }
 
   readonly #onHung = (operation: Operation<unknown>, isHung: boolean): void => {

@@ -1,10 +1,10 @@
 /**
- * A share of the runtime's threads for file operations, and the queue for it.
+ * A queue of file operations, with a fixed number of the runtime's threads.
  *
  * An operation that hangs keeps its thread, and cannot be cancelled. Invariants:
- * - A share never uses more of the main pool than its own threads, so it cannot hold up another share.
+ * - A queue never uses more of the main pool than its own threads, so it cannot hold up another queue.
  * - One scope, such as a partition, has at most {@link PER_SCOPE} operations running or ready to run.
- * - While slow operations occupy half of the share, spare pools make up for them, so other scopes progress.
+ * - While slow operations occupy half of these threads, spare pools make up for them, so other scopes progress.
  * - A spare pool also stands in for a pool that is blocked, and gets the operations that were withdrawn from it.
  * - A scope is *hung* while one of its operations has run for `hungMs`. Only time in which this process ran counts.
  */
@@ -14,7 +14,7 @@ import { NamedTimings, Timings } from "../../base/observability/timings.ts";
 import { DiskError } from "../disk/disk.ts";
 import { type DiskPool, WithdrawnError } from "../disk/disk_thread.ts";
 
-/** Threads of a pool that shares may use. The runtime has 32 for each JavaScript thread, and needs a few itself. */
+/** Threads of a pool that queues may use. The runtime has 32 for each JavaScript thread, and needs a few itself. */
 export const POOL_THREADS = 30;
 const PER_SCOPE = 8;
 const MAX_SPARE_POOLS = 4;
@@ -41,7 +41,7 @@ export interface ThreadShareOptions {
   /** The main pool. */
   readonly disk: DiskPool;
   readonly clock: Clock;
-  /** How many threads of the main pool it may use. */
+  /** How many threads of the main pool the queue may use. */
   readonly threads: number;
   readonly hungMs: number;
   /** Whether operations are rare. Stopping the timer after each then costs less than the wake-up for its last tick. */

@@ -29,7 +29,7 @@ export interface OtlpExporterOptions {
 
 /** The exporter of a process. */
 export class OtlpExporter {
-  /** The share of requests that should get a span. */
+  /** The fraction of requests that should get a span. */
   readonly sampleRatio: number;
   readonly #resource: Attributes;
   readonly #startMs: number;

@@ -20,7 +20,7 @@ export interface OtlpSettings {
   readonly traces: OtlpTarget | null;
   readonly resource: Readonly<Record<string, string>>;
   readonly metricIntervalMs: number;
-  /** The share of requests that get a span. */
+  /** The fraction of requests that get a span. */
   readonly sampleRatio: number;
   readonly spanDelayMs: number;
   readonly maxQueuedSpans: number;

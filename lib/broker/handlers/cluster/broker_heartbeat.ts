@@ -1,4 +1,4 @@
-/** BrokerHeartbeat (0–2): news from another process of the cluster. See `heartbeats.ts`. */
+/** BrokerHeartbeat (0–2): a heartbeat from another process of the cluster. See `heartbeats.ts`. */
 
 import type { Handler } from "../../../network/server/handler.ts";
 import { brokerHeartbeatRequest, brokerHeartbeatResponse } from "../../../protocol/messages/broker_heartbeat.ts";

@@ -106,7 +106,7 @@ class ShareFetching {
       const healthy = open.filter((one) => this.#outcomes.get(one) === null).map(({ share }) => share!);
       if (healthy.length === 0) return await this.#wait([], Math.min(maxWaitMs, ERROR_WAIT_MS));
       // A read may have skipped only aborted records, and the next must not follow without a pause.
-      if (this.#hasNews(healthy)) await yieldToEventLoop();
+      if (this.#shouldWake(healthy)) await yieldToEventLoop();
       else await this.#wait(healthy, deadlineMs - clock.monotonicMs());
     }
   }
@@ -227,14 +227,14 @@ class ShareFetching {
         resolve();
         return true;
       };
-      const waiter = { offer: () => this.#hasNews(shares) && end() };
+      const waiter = { offer: () => this.#shouldWake(shares) && end() };
       const timer = clock.schedule(Math.ceil(timeoutMs), end);
       signal.addEventListener("abort", end);
       for (const { waiters } of shares) waiters.add(waiter);
     });
   }
 
-  #hasNews(shares: readonly SharePartition[]): boolean {
+  #shouldWake(shares: readonly SharePartition[]): boolean {
     return shares.some(({ isClosed }) => isClosed) || this.#isReady(shares);
   }
 

@@ -113,14 +113,14 @@ export function handleHeartbeat<M extends ClientMetadata>(
 
   const { epoch, assigned } = member.current;
   // A member that sends its previous epoch has missed a response, so the assignment is resent.
-  const isNews = meaning.isFull || memberEpoch !== before.epoch || memberEpoch === JOINING_EPOCH ||
+  const sendsAssignment = meaning.isFull || memberEpoch !== before.epoch || memberEpoch === JOINING_EPOCH ||
     !samePartitions(before.assigned, assigned);
   return {
     errorCode: ErrorCode.NONE,
     errorMessage: null,
     memberId,
     memberEpoch: epoch,
-    assignment: isNews ? assigned : null,
+    assignment: sendsAssignment ? assigned : null,
   };
 }
 

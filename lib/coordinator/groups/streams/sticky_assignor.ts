@@ -1,11 +1,11 @@
 /**
- * The `sticky` assignor of streams groups (KIP-1071). A member is a thread. The threads of a process share its disk, and
+ * The `sticky` assignor of streams groups (KIP-1071). A member is a thread. The threads of a process quota its disk, and
  * fail together.
  *
  * - The members' numbers of active tasks differ by at most one.
  * - As far as that allows, a task stays where it is, or else goes to a process that has its state.
  * - The copies of a task are in different processes, if possible with different values of the rack-aware tags.
- * - A standby task stays with a member that has its state, unless that member has more than its share of all tasks.
+ * - A standby task stays with a member that has its state, unless that member has more than its quota of all tasks.
  */
 
 import { PartitionsBuilder, type TopicPartitions } from "../membership/topic_partitions.ts";
@@ -105,11 +105,11 @@ function assignActive(tasks: readonly Task[], threads: readonly Thread[]): void 
 
 function assignStandby(tasks: readonly Task[], threads: readonly Thread[], replicas: number): void {
   const stateful = tasks.filter(({ isStateful }) => isStateful);
-  const share = Math.ceil((tasks.length + replicas * stateful.length) / threads.length);
+  const quota = Math.ceil((tasks.length + replicas * stateful.length) / threads.length);
   for (const task of stateful) {
     while (task.copies.length <= replicas) {
       const candidates = farthestFrom(task, threads);
-      const keeper = task.keepers.find((one) => one.load < share && candidates.includes(one));
+      const keeper = task.keepers.find((one) => one.load < quota && candidates.includes(one));
       if (keeper === undefined) break;
       give(task, keeper);
     }
@@ -119,7 +119,7 @@ function assignStandby(tasks: readonly Task[], threads: readonly Thread[], repli
   }
 }
 
-/** Returns the threads of other processes that share the fewest tag values with the task's copies. */
+/** Returns the threads of other processes that quota the fewest tag values with the task's copies. */
 function farthestFrom({ copies }: Task, threads: readonly Thread[]): Thread[] {
   const others = threads.filter(({ process }) => copies.every((copy) => copy.process !== process));
   if (copies[0].tags.length === 0) return others;

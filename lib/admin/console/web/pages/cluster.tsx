@@ -105,7 +105,7 @@ function Moves({ moves }: { moves: Move[] }) {
             show: ({ unavailableMs: ms }) => (
               <>
                 {duration(ms)}
-                <Bar share={(ms ?? 0) / longest} />
+                <Bar fraction={(ms ?? 0) / longest} />
               </>
             ),
             class: "number",

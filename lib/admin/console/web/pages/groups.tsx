@@ -161,7 +161,7 @@ function GroupDetails({ group }: { group: Group }) {
               show: ({ lag }) => (
                 <>
                   {count(lag)}
-                  <Bar share={(lag ?? 0) / largest} />
+                  <Bar fraction={(lag ?? 0) / largest} />
                 </>
               ),
               class: "number",

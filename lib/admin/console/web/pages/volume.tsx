@@ -18,20 +18,20 @@ function when(ms: number | null): string {
 }
 
 function Space({ total, free, isFull }: { total: number; free: number; isFull: boolean }) {
-  const share = 1 - free / total;
+  const fraction = 1 - free / total;
   const topics = useQuery("topics", {}, 5000).data;
   const leftMs = topics?.every(({ rates }) => rates) ? msUntilFull(topics, free) : null;
   return (
     <>
       <Figures
         of={{
-          "Used": <span class={share > 0.9 ? "bad" : ""}>{Math.round(100 * share)} %</span>,
+          "Used": <span class={fraction > 0.9 ? "bad" : ""}>{Math.round(100 * fraction)} %</span>,
           "Free": bytes(free),
           "Capacity": bytes(total),
           "Full": isFull ? <span class="bad">now</span> : when(leftMs),
         }}
       />
-      <Bar share={share} />
+      <Bar fraction={fraction} />
       <small>
         The forecast assumes that the topics you can see are all here, and grow at their current rates until retention
         sets in.

@@ -99,11 +99,11 @@ export function Figures({ of }: { of: Record<string, ComponentChildren> }) {
   );
 }
 
-/** A bar that illustrates the number beside it. `share` is from 0 to 1. */
-export function Bar({ share }: { share: number }) {
+/** A bar that illustrates the number beside it. `fraction` is from 0 to 1. */
+export function Bar({ fraction }: { fraction: number }) {
   return (
     <span class="bar" aria-hidden="true">
-      <i style={{ width: `${100 * share || 0}%` }} />
+      <i style={{ width: `${100 * fraction || 0}%` }} />
     </span>
   );
 }
