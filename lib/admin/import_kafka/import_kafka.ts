@@ -122,7 +122,8 @@ class Import {
       throw error;
     });
     await makeDurableFolder(disk, `${dataFolder}/__cluster`);
-    await clusterIdOf({ ...this.options, logger: silentLogger, clusterFolder: `${dataFolder}/__cluster` }, clusterId);
+    const { random } = this.options;
+    await clusterIdOf({ disk, random, logger: silentLogger, clusterFolder: `${dataFolder}/__cluster` }, clusterId);
     const copied = topics.filter(({ name }) => logs.has(name) && !isInternalTopic(name));
     const advance = this.options.onStart(bytesOf(copied.flatMap(({ name }) => logs.get(name)!)));
     for (const topic of copied) {

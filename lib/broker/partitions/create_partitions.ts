@@ -46,7 +46,7 @@ export async function createPartitions(
   const { config, dataFolder, folders, guard, membership, store, topics, resources, states, moves, suspects } = options;
   const stalls = new StallBackoff(clock, membership);
   if (guard) guard.descriptors.cache = resources.handles;
-  const partitions: Partitions = new Partitions({
+  return new Partitions({
     backup: config.get("backup.url") === null
       ? undefined
       : { suspects, offsetsOf: backedUpOffsetsReader(disk, clock, dataFolder) },
@@ -62,13 +62,8 @@ export async function createPartitions(
     isPresent: (name, topicId) => store.isPresent({ name, topicId }),
     folders,
     mayLead: () => membership.confirm(),
-    onStalled: (partition) =>
-      stalls.stalled(
-        partition,
-        () => membership.isValid() && partitions.get(partition.topic, partition.index) === partition,
-      ),
+    onStalled: (partition) => stalls.stalled(partition, () => membership.isValid()),
   });
-  return partitions;
 }
 
 /** Returns a function that gives the current log settings of a topic, or the defaults if it is unknown. */

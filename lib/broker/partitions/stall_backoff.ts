@@ -19,7 +19,7 @@ export class StallBackoff {
   constructor(private readonly clock: Clock, private readonly membership: Pick<Membership, "release">) {}
 
   /** Releases a partition: at once the first time, otherwise after the backoff, if it is still led and stalled. */
-  stalled(partition: Partition, isStillLed: () => boolean): void {
+  stalled(partition: Partition, hasSession: () => boolean): void {
     const { topic, topicId, index, leaderEpoch } = partition;
     const nowMs = this.clock.monotonicMs();
     for (const [key, { atMs }] of this.#stalls) {
@@ -41,7 +41,7 @@ export class StallBackoff {
     if (backoff === undefined || kind === "healed") return release();
     this.clock.schedule(backoff.nextMs(), () => {
       // Skip a closed partition: the handover or folder move that closed it releases or reopens it.
-      if (isStillLed() && partition.state !== "leading" && partition.state !== "closed") release();
+      if (hasSession() && partition.state !== "leading" && partition.state !== "closed") release();
     });
   }
 }

@@ -51,7 +51,7 @@ export function createCoordinators(
   const { config, dataFolder, guard, membership: session, cluster, links } = options;
   const { topics, deleted, partitions, authorizer, memory, lostFiles } = options;
   const { nodeId } = session;
-  const shards = (kind: string): OwnedShardsOptions => ({
+  const shardOptions = (kind: string): OwnedShardsOptions => ({
     disk,
     guard,
     clock,
@@ -63,11 +63,18 @@ export function createCoordinators(
     folderOf: (shard) => `${dataFolder}/${kind}/${shard}`,
     onStalled: (shard, epoch) => void session.release([{ topic: kind, partition: shard, epoch }], "stalled"),
   });
-  const groups = new GroupCoordinators({ ...shards(GROUP_SHARDS), config, topics, deleted, random, authorizer });
+  const groups = new GroupCoordinators({
+    shards: shardOptions(GROUP_SHARDS),
+    config,
+    topics,
+    deleted,
+    random,
+    authorizer,
+  });
   const producerIds = new ProducerIds(disk, `${dataFolder}/__cluster/producer_ids`, nodeId);
   const guards = new TransactionGuards();
   const transactions = new TransactionCoordinators({
-    ...shards(TRANSACTION_SHARDS),
+    shards: shardOptions(TRANSACTION_SHARDS),
     config,
     topics,
     producerIds,

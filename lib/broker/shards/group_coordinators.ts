@@ -27,7 +27,8 @@ import type { Journal } from "../../storage/journal/journal.ts";
 import { OffsetsPartition } from "./offsets_partition.ts";
 import { OwnedShards, type OwnedShardsOptions } from "./owned_shards.ts";
 
-export interface GroupCoordinatorsOptions extends OwnedShardsOptions {
+export interface GroupCoordinatorsOptions {
+  readonly shards: OwnedShardsOptions;
   readonly topics: Topics;
   readonly deleted?: DeletedTopics;
   readonly random: Random;
@@ -41,7 +42,7 @@ export class GroupCoordinators extends OwnedShards<GroupCoordinator, GroupListin
 
   constructor(options: GroupCoordinatorsOptions) {
     const common = coordinatorOptions(options);
-    super(options, {
+    super(options.shards, {
       absent: GroupCoordinator.absent(common),
       shardOf: groupShardOf,
       create: (journal, ready) => new GroupCoordinator({ ...common, journal, ready }),
@@ -63,7 +64,7 @@ export class GroupCoordinators extends OwnedShards<GroupCoordinator, GroupListin
 
 /** Moves the offsets of a deleted topic from a coordinator into that topic's folder. */
 async function dropOffsets(
-  { deleted, logger }: GroupCoordinatorsOptions,
+  { deleted, shards: { logger } }: GroupCoordinatorsOptions,
   shard: number,
   coordinator: GroupCoordinator,
   { name, topicId }: Topic,
@@ -80,7 +81,8 @@ async function dropOffsets(
 }
 
 function coordinatorOptions(options: GroupCoordinatorsOptions): Omit<CoordinatorOptions, "journal"> {
-  const { clock, random, config, logger } = options;
+  const { clock, logger } = options.shards;
+  const { random, config } = options;
   const delay = "group.initial.rebalance.delay.ms";
   const initialDelayMs = config.layersOf(delay)[0].layer === "default" ? null : config.get(delay);
   const settingsOf: CoordinatorOptions["settings"] = (groupId) => ({
@@ -105,7 +107,7 @@ function coordinatorOptions(options: GroupCoordinatorsOptions): Omit<Coordinator
   return {
     clock,
     random,
-    memory: options.memory,
+    memory: options.shards.memory,
     topics: topicViewOf(options),
     settings(groupId) {
       const key = (groupId === undefined ? undefined : config.groupOverrides.get(groupId)) ?? config;
@@ -139,7 +141,7 @@ function streamsSettingsOf(config: BrokerConfig, groupId?: string): StreamsSetti
   };
 }
 
-function topicViewOf({ topics, authorizer, clock }: GroupCoordinatorsOptions): TopicView {
+function topicViewOf({ topics, authorizer, shards: { clock } }: GroupCoordinatorsOptions): TopicView {
   return {
     monotonicMs: () => clock.monotonicMs(),
     byName: (name) => topics.readable.get(name),

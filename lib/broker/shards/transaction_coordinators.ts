@@ -19,7 +19,8 @@ import { DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
 import { OwnedShards, type OwnedShardsOptions } from "./owned_shards.ts";
 import type { ProducerIds } from "./producer_ids.ts";
 
-export interface TransactionCoordinatorsOptions extends OwnedShardsOptions {
+export interface TransactionCoordinatorsOptions {
+  readonly shards: OwnedShardsOptions;
   readonly config: BrokerConfig;
   readonly producerIds: ProducerIds;
   readonly topics: Pick<Topics, "get">;
@@ -31,7 +32,7 @@ export interface TransactionCoordinatorsOptions extends OwnedShardsOptions {
 export class TransactionCoordinators extends OwnedShards<TransactionCoordinator, Transaction> {
   constructor(options: TransactionCoordinatorsOptions) {
     const common = coordinatorOptions(options);
-    super(options, {
+    super(options.shards, {
       absent: new TransactionCoordinator(common),
       shardOf: transactionShardOf,
       create: (journal, ready) => new TransactionCoordinator({ ...common, journal, ready }),
@@ -40,10 +41,11 @@ export class TransactionCoordinators extends OwnedShards<TransactionCoordinator,
 }
 
 function coordinatorOptions(options: TransactionCoordinatorsOptions): Omit<TransactionCoordinatorOptions, "journal"> {
-  const { clock, config, logger, producerIds, topics } = options;
+  const { clock, logger } = options.shards;
+  const { config, producerIds, topics } = options;
   return {
     clock,
-    memory: options.memory,
+    memory: options.shards.memory,
     environment: {
       newProducerId: () => newProducerId(producerIds, logger),
       writeMarkers: reachingDeletedTopics(options),

@@ -103,12 +103,12 @@ export async function startController(
   const lock = new ChangeLock({ ...platform, dataFolder, holder: name, expiryMs: durationMs });
   // Only the brokers know how long deleted topics are kept.
   const store = new FolderTopicStore({ ...platform, dataFolder, folders, lock, retentionMs: () => Infinity });
-  const changes = new ControllerTopics({ clock, brokers });
+  const controllerTopics = new ControllerTopics({ clock, brokers });
   const topics = await Topics.load({
     ...platform,
     config,
     store,
-    closedEverywhere: (topic) => changes.closedEverywhere(topic),
+    closedEverywhere: (topic) => controllerTopics.closedEverywhere(topic),
   });
 
   // The controller, and its heartbeats to the brokers.
@@ -131,11 +131,12 @@ export async function startController(
     folders,
     election,
     heartbeats,
-    onAssigned: (assignment) => changes.assigned(assignment),
+    onAssigned: (assignment) => controllerTopics.assigned(assignment),
     // Brokers campaign once the presence lease has expired.
     shouldYield: () => presence.lease.confirm() === false,
   });
-  changes.connect(topics, controller);
+  // Topics and the controller need each other: a deletion waits for an assignment, which is planned from the topics.
+  controllerTopics.connect(topics, controller);
   await brokers.observe();
   const active: ActiveController = {
     name,
@@ -144,7 +145,7 @@ export async function startController(
     lock,
     topics,
     brokers,
-    assignment: () => changes.assignment,
+    assignment: () => controllerTopics.assignment,
     isActive: () => controller.isActive,
     fence: () => controller.fence,
   };
@@ -172,7 +173,7 @@ export async function startController(
     logins,
     controller,
     whileActive(platform, active, onActive),
-    changes,
+    controllerTopics,
     polling(clock, brokers.pollIntervalMs(), async () => {
       // An active controller watches the brokers itself.
       if (!controller.isActive) await brokers.observe().catch(ignoreDiskError);
@@ -198,15 +199,15 @@ function whileActive(
   onActive: StartControllerOptions["onActive"],
 ): Component {
   let wasActive = false;
-  let duty: Component | undefined;
+  let work: Component | undefined;
   return inOrder(
-    { stop: () => duty?.stop() },
+    { stop: () => work?.stop() },
     polling(clock, LEASE_POLL_MS, () => {
       if (active.isActive() === wasActive) return;
       wasActive = !wasActive;
       logger.info(wasActive ? "this controller is active" : "this controller stands by", { controller: active.name });
-      void duty?.stop();
-      duty = wasActive ? onActive?.(active) : undefined;
+      void work?.stop();
+      work = wasActive ? onActive?.(active) : undefined;
     }),
   );
 }

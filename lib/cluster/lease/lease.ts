@@ -384,7 +384,7 @@ async function succeedUnknown(options: LeaseOptions, found: "missing" | "damaged
   const marks = new LeaseMarks(options.disk, options.path);
   const claimed = await marks.highestEpoch();
   if (found === "damaged" || claimed > 0) {
-    await waitForHolder({ ...options, durationMs: await marks.durationMs(options.durationMs) }, 0);
+    await waitForHolder(options, 0, await marks.durationMs(options.durationMs));
   }
   const epoch = await claimEpoch(options, Math.max(claimed, await options.recordedEpoch?.() ?? 0) + 1);
   const now = await readLease(options);
@@ -415,16 +415,15 @@ async function claimEpoch(options: LeaseOptions, first: number): Promise<number>
   while (!await marks.claim(epoch)) {
     // Failed attempts, as on a full volume, leave many claims. One wait covers them all.
     const highest = await marks.highestEpoch();
-    await waitForHolder(options, epoch);
+    await waitForHolder(options, epoch, options.durationMs);
     epoch = Math.max(epoch, highest) + 1;
   }
   return epoch;
 }
 
-/** Waits for one lease duration. @throws {LeaseHeldError} if a lease of at least `epoch` appears */
-async function waitForHolder(options: LeaseOptions, epoch: number): Promise<void> {
-  const { clock, durationMs } = options;
-  await until(clock, async () => {
+/** Waits for `durationMs`. @throws {LeaseHeldError} if a lease of at least `epoch` appears */
+async function waitForHolder(options: LeaseOptions, epoch: number, durationMs: number): Promise<void> {
+  await until(options.clock, async () => {
     const now = await readLease(options);
     if (isRecord(now) && now.epoch >= epoch) throw new LeaseHeldError(now, options.path);
     return false;

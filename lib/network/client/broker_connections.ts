@@ -67,7 +67,8 @@ export class BrokerConnections {
     if (kept?.address === formatAddress(address) && !kept.isClosed) return kept;
     kept?.close();
     const connection = new Connection(address, {
-      ...this.options,
+      clock: this.options.clock,
+      clientId: this.options.clientId,
       connect: (_, signal) => this.#connect(nodeId, address, signal),
       negotiatesVersions: false,
     });

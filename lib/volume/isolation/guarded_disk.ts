@@ -69,12 +69,18 @@ export class GuardedDisk implements Disk {
   readonly #hung = new Set<Operation<unknown>>();
 
   constructor(private readonly options: GuardedDiskOptions) {
-    const { disk, clock, logger, config, pools } = options;
+    const { disk, clock, logger, config, pools, sparePool } = options;
     const hungMs = config.get("broker.session.timeout.ms");
-    const queue = (pool: DiskPool | undefined, threads: number, isQuiet = false) => {
-      const own = pool && { disk: pool, threads: POOL_THREADS };
-      return new ThreadShare({ ...options, threads, ...own, isQuiet, hungMs, onHung: this.#onHung });
-    };
+    const queue = (pool: DiskPool | undefined, threads: number, isQuiet = false) =>
+      new ThreadShare({
+        disk: pool ?? disk,
+        threads: pool ? POOL_THREADS : threads,
+        clock,
+        sparePool,
+        isQuiet,
+        hungMs,
+        onHung: this.#onHung,
+      });
     this.writerId = disk.writerId;
     this.descriptors = new Descriptors(clock, logger);
     this.spaces = dataFoldersOf(config).map((folder) => new FolderSpace({ disk: this, clock, logger, config, folder }));

@@ -21,11 +21,10 @@ const SPARE_IDLE_MS = 10_000;
  * @param module the program's main module, or null to start no threads
  */
 export async function accessVolume(
-  options: GuardedDiskOptions,
+  { disk, clock, logger, config }: Omit<GuardedDiskOptions, "pools" | "sparePool">,
   module: string | null,
 ): Promise<{ disk: GuardedDisk; locks: MachineLocks }> {
-  if (module === null) return { disk: new GuardedDisk(options), locks: machineLocks };
-  const { clock, config } = options;
+  if (module === null) return { disk: new GuardedDisk({ disk, clock, logger, config }), locks: machineLocks };
   const isLocal = (folder: string) =>
     within(clock, STATFS_TIMEOUT_MS, fileSystemOf(folder).then((kind) => kind === "local", () => false), false);
   const areLocal = await Promise.all(dataFoldersOf(config).map(isLocal));
@@ -43,7 +42,7 @@ export async function accessVolume(
   await Promise.all(starts);
   const sparePool = () => threadDisk(new DiskThread(module, clock, SPARE_IDLE_MS));
   return {
-    disk: new GuardedDisk({ ...options, pools, sparePool }),
+    disk: new GuardedDisk({ disk, clock, logger, config, pools, sparePool }),
     locks: control ? threadLocks(control) : machineLocks,
   };
 }
