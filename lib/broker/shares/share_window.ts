@@ -59,7 +59,7 @@ export interface Demand {
   readonly batchSize: number;
 }
 
-/** A stretch of the log, and its batches that may be delivered. Its other offsets are compacted away or aborted. */
+/** A range of the log, and its batches that may be delivered. Its other offsets are compacted away or aborted. */
 export interface Stretch extends Span {
   readonly batches: readonly Span[];
 }
@@ -149,7 +149,7 @@ export class ShareWindow {
     return first === Infinity ? null : { first, end };
   }
 
-  /** Locks records of a stretch for a member, oldest first, and returns their runs. */
+  /** Locks records of a fetched range for a member, oldest first, and returns their runs. */
   acquire(stretch: Stretch, demand: Demand, rules: DeliveryRules, nowMs: number): Run[] {
     if (stretch.first < this.endOffset) this.#skip(holesOf(stretch));
     const { spans, left } = this.#redeliveries(stretch, demand, rules);

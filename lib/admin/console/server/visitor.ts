@@ -1,6 +1,6 @@
 /**
  * A user at an address, and their connections to the brokers. The brokers authorize, throttle and audit these like any
- * client's. Nothing that was read for one visitor is shown to another.
+ * client's. Nothing that was read for one user is shown to another.
  */
 
 import { ANONYMOUS_PRINCIPAL } from "../../../base/principal.ts";
