@@ -6,7 +6,10 @@ import type { GivenSetting } from "../config_file.ts";
 const SECRETS = "/etc/kafka/secrets";
 const NO_USERS = "PlainLoginModule required;";
 
-/** Returns the settings that the image's variables for secrets stand for. A variable whose file is unreadable is left out, and so is reported. */
+/**
+ * Returns the settings that the image's variables for secrets stand for. A variable whose file is unreadable is left
+ * out, and so is reported.
+ */
 export async function imageSecrets(
   { environment, readTextFile }: Pick<CommandContext, "environment" | "readTextFile">,
 ): Promise<GivenSetting[]> {

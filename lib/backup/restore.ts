@@ -73,7 +73,9 @@ export interface RestoreReport extends Pick<BackupSummary, "id" | "takenMs"> {
   readonly generationProblem?: string | null;
 }
 
-/** Restores a cluster, durably. @throws {CommandFailure} @throws {KafkaError} for invalid `configs` @throws {DiskError} */
+/**
+ * Restores a cluster, durably. @throws {CommandFailure} @throws {KafkaError} for invalid `configs` @throws {DiskError}
+ */
 export async function restoreCluster(options: RestoreOptions): Promise<RestoreReport> {
   const { disk, stores, random, dataFolder, progress, allowsIncomplete = false } = options;
   const given = parseGiven(options.configs);

@@ -77,7 +77,7 @@ export class ShareSessions {
     return session;
   }
 
-  /** Adds and removes partitions. A session that exceeds its client's share of memory ends. */
+  /** Adds and removes partitions. A session that exceeds its client's memory limit ends. */
   update(session: ShareSession, added: readonly TopicIdPartition[], forgotten: readonly TopicIdPartition[]): void {
     const { key, partitions, memory, client } = session;
     for (const one of added) {

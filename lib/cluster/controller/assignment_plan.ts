@@ -32,7 +32,9 @@ import { Vacancies } from "./vacancies.ts";
 export interface PlannedBroker extends ListedBroker {
   readonly alive: boolean;
   readonly draining: boolean;
-  /** Whether the broker has yet to apply its first assignment. A partition that moved there would wait for the start. */
+  /**
+   * Whether the broker has yet to apply its first assignment. A partition that moved there would wait for the start.
+   */
   readonly isStarting?: boolean;
   /** Epoch of the broker's session. */
   readonly brokerEpoch: number;

@@ -49,7 +49,9 @@ const recordSchema = z.looseObject({
   draining: z.boolean(),
   /** Version of the assignment that it has applied. */
   assignmentVersion: z.int(),
-  /** Partitions that the broker has closed, or that stalled under that leader epoch. Listed until they are reassigned. */
+  /**
+   * Partitions that the broker has closed, or that stalled under that leader epoch. Listed until they are reassigned.
+   */
   given: z.array(partitionAt.extend({ why: z.enum(["closed", "stalled"]) })),
   /** Leaders and replica lists chosen manually through this broker. Listed until the assignment includes them. */
   leaderChoices: z.array(

@@ -375,7 +375,9 @@ export class Dispatcher {
     return isWritten;
   }
 
-  /** Responses whose size nobody could foresee may become ready together, and take their client far beyond its limit. */
+  /**
+   * Responses whose size nobody could foresee may become ready together, and take their client far beyond its limit.
+   */
   #isExcessive({ client, memory }: Exchange, writer: Writer): boolean {
     const { held, limitBytes } = this.memory.responses;
     return writer.position > SMALL_RESPONSE_BYTES && (held.get(client) ?? 0) - (memory?.bytes ?? 0) > limitBytes;

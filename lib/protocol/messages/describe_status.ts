@@ -22,7 +22,7 @@ export const describeStatusRequest = message(
 export const describeStatusResponse = message(
   { name: "DescribeStatusResponse", apiKey: 900, type: "response", versions: "0", flexible: "0+" },
   {
-    /** This broker's share of the traffic of the last seconds. Idle topics are left out. */
+    /** This broker's part of the traffic of the last seconds. Idle topics are left out. */
     topics: array(struct({
       topic: string(),
       bytesInPerSecond: float64(),

@@ -40,7 +40,10 @@ export class Certificate {
   readonly isVersion3: boolean;
   /** The runtime does not check the key of a peer whose certificate it cannot parse, and anybody can encode one anew. */
   readonly #isCanonical: boolean;
-  /** Whether the certificate has the obsolete unique IDs. The runtime may not check the key of a certificate that it cannot parse. */
+  /**
+   * Whether the certificate has the obsolete unique IDs. The runtime may not check the key of a certificate that it
+   * cannot parse.
+   */
   readonly #hasUniqueIds: boolean;
   readonly #signatureAlgorithm: string;
   readonly #extensions = new Map<string, { readonly isCritical: boolean; readonly der: Buffer }>();

@@ -89,7 +89,9 @@ interface Queued {
 export interface JournalCut {
   /** Equal for two cuts of a journal only if their entries are. */
   readonly version: string;
-  /** Writes the entries, if any, as a journal in a new folder. Durable once its parent is synced. @throws {DiskError} */
+  /**
+   * Writes the entries, if any, as a journal in a new folder. Durable once its parent is synced. @throws {DiskError}
+   */
   save(disk: Disk, folder: string): Promise<void>;
 }
 

@@ -42,7 +42,10 @@ export class Ballast {
     }
   }
 
-  /** Fills the ballast file durably with `bytes`, and proves that `spareBytes` more fit. Ends early when `signal` is aborted. */
+  /**
+   * Fills the ballast file durably with `bytes`, and proves that `spareBytes` more fit. Ends early when `signal` is
+   * aborted.
+   */
   async fill(bytes: number, spareBytes: number, signal: AbortSignal): Promise<void> {
     await createMarker(this.disk, this.path);
     await this.#withFile(async (file) => {

@@ -28,8 +28,8 @@ export interface Operation<T> {
   readonly path: string;
   readonly scope: string;
   /**
-   * What happens once the operation's scope is hung. `wait`: nothing. `refuse`: it fails unless it has started. `abandon`: it fails
-   * even then, which suits operations that change nothing.
+   * What happens once the operation's scope is hung. `wait`: nothing. `refuse`: it fails unless it has started.
+   * `abandon`: it fails even then, which suits operations that change nothing.
    */
   readonly ifHung: "wait" | "refuse" | "abandon";
   /** The pool to stay in while spare pools are in use. */
